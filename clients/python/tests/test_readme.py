@@ -75,3 +75,17 @@ def test_the_workers_on_a_keyed_queue_run_as_they_stand(own_server: Handfast) ->
 def test_the_examples_of_deduplication_and_administration_run_as_they_stand(own_server: Handfast) -> None:
     assert run_example(own_server, "Deduplication") == "True True\n3 4\n"
     assert run_example(own_server, "Managing queues") == "not a payment - no amount\n1\n"
+
+
+def test_the_worker_and_its_test_run_as_they_stand(own_server: Handfast) -> None:
+    run_example(own_server, "A first program")
+    path = os.pathsep.join([str(Path(sys.executable).parent), str(Path(own_server.program).parent), os.environ["PATH"]])
+    environment = {**os.environ, "HANDFAST_SERVER": own_server.url, "PATH": path}
+    for heading in ("Workers", "Testing"):
+        _, text = README.split(f"\n## {heading}\n")
+        found = re.search(r"Save this as `(.*?)`:\s*```python\n(.*?)```\s*```sh\n(.*?)```", text, re.DOTALL)
+        assert found
+        (own_server.path / found[1]).write_text(found[2])
+        subprocess.run(["sh", "-e", "-c", found[3]], cwd=own_server.path, env=environment, check=True)
+    with closing(sqlite3.connect(own_server.path / "shop.db")) as db:
+        assert db.execute("select count(*) from booking").fetchall() == [(2,)]

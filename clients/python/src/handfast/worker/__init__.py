@@ -1,0 +1,101 @@
+"""Runs a function for each message of a queue, in a transaction. Start it with `python -m handfast.worker MODULE`.
+
+from handfast.worker import Worker
+
+worker = Worker()
+
+@worker.handler("orders")
+def ship(tx, order):
+    tx.send("shipments", order.body)
+"""
+
+from __future__ import annotations
+
+import asyncio
+import signal
+import threading
+from collections.abc import Mapping
+from typing import Any, Callable, TypeVar
+
+from .._blocking import server_url
+from ..errors import HandfastError
+from ._handler import Handler, Reject
+from ._supervisor import Supervisor
+
+__all__ = ["Reject", "Worker"]
+
+_F = TypeVar("_F", bound=Callable[..., object])
+
+
+class Worker:
+    """A set of handlers. `url` defaults to the value that `HANDFAST_SERVER` has when the worker starts."""
+
+    def __init__(self, url: str | None = None) -> None:
+        self._url = url
+        self._handlers: dict[str, Handler] = {}
+        self._running = threading.Lock()
+        self._is_stopped = False
+
+    def handler(
+        self,
+        queue: str,
+        *,
+        concurrency: int = 1,
+        batch: int | None = None,
+        join: Mapping[str, Callable[[], Any]] | None = None,
+        timeout: float = 60.0,
+    ) -> Callable[[_F], _F]:
+        """Registers `function(tx, message, *connections)`. Returning commits `tx`, and an exception rolls it back.
+
+        The function runs in `concurrency` threads, or in as many tasks if it is `async`. With `batch`, it gets a list
+        of up to so many messages. `join` maps the name of each database to a function that opens a connection, which
+        the worker joins to the transaction and passes on. `timeout` is that of the transaction, in seconds.
+        """
+        if callable(queue):
+            raise TypeError('handler needs the name of a queue, as in @worker.handler("orders")')
+
+        def register(function: _F) -> _F:
+            handler = Handler(function, queue, concurrency, batch, join or {}, timeout)
+            if queue in self._handlers:
+                raise ValueError(f"queue {queue} has a handler already")
+            self._handlers[queue] = handler
+            return function
+
+        return register
+
+    def run(self, *, until_empty: bool = False) -> None:
+        """Runs the handlers until `stop`, SIGTERM or SIGINT, and lets them finish. A second signal ends the process.
+
+        With `until_empty` it also returns once no message is available, and raises an outage's error instead of waiting
+        for its end. Signals are handled only in the main thread.
+        """
+        numbers = (signal.SIGTERM, signal.SIGINT) if threading.current_thread() is threading.main_thread() else ()
+
+        def stop(*_: object) -> None:
+            self.stop()
+            for number in numbers:
+                signal.signal(number, signal.SIG_DFL)
+
+        previous = {number: signal.signal(number, stop) for number in numbers}
+        try:
+            asyncio.run(self.serve(until_empty=until_empty))
+        finally:
+            for number, handler in previous.items():
+                signal.signal(number, handler or signal.SIG_DFL)
+
+    async def serve(self, *, until_empty: bool = False) -> None:
+        """Like `run`, but in the running event loop and without signal handlers. A cancellation acts as `stop`."""
+        if not self._handlers:
+            raise HandfastError('the worker has no handler; register one with @worker.handler("QUEUE")')
+        supervisor = Supervisor(server_url(self._url), list(self._handlers.values()), until_empty=until_empty)
+        if not self._running.acquire(blocking=False):
+            raise HandfastError("the worker is running already")
+        try:
+            await supervisor.run(lambda: self._is_stopped)
+        finally:
+            self._is_stopped = False
+            self._running.release()
+
+    def stop(self) -> None:
+        """Makes the worker return after its current transactions. Any thread, handler or signal handler may call it."""
+        self._is_stopped = True

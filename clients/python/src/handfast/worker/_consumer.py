@@ -1,0 +1,230 @@
+"""One thread or task of a worker: it receives, calls the handler and commits, and backs off during an outage."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import logging
+import random
+import threading
+import time
+from abc import ABC, abstractmethod
+from dataclasses import dataclass, field
+from typing import Any
+
+from .._asyncio import AsyncTransaction
+from .._blocking import Transaction
+from .._io import run
+from .._session import Server
+from .._work import Work
+from ..errors import HandfastError, NoMessage
+from ..messages import Received
+from ._handler import Handler, Reject
+
+log = logging.getLogger("handfast.worker")
+
+# The wait of one receive, which bounds the time to stop. Withdrawing a longer one could count a message as abandoned.
+WAIT, WAIT_UNTIL_EMPTY = 1.0, 0.2
+# The backoff after failures that count against no message.
+PAUSE_MIN, PAUSE_MAX = 0.1, 5.0
+# With `until_empty`, so many of these failures in a row end the worker.
+FAILURES_MAX = 5
+# How long after the transaction's timeout a handler is given up. By then the server has counted the timeout.
+GRACE = 1.0
+POLL = 0.05
+
+
+@dataclass
+class Shared:
+    """The state that the consumers of a worker share. Each field is only assigned, so threads need no lock."""
+
+    until_empty: bool
+    is_stopping: bool = False
+    error: BaseException | None = None
+    last_end: object = field(default_factory=object)
+    """Replaced whenever a transaction with messages ends, which may have made other messages available."""
+
+
+class Consumer(ABC):
+    def __init__(self, handler: Handler, server: Server, shared: Shared) -> None:
+        self.handler = handler
+        self.deadline = float("inf")
+        """The time by which the application's function that is now running must have returned."""
+        self.empty_after: object = None
+        """The `last_end` after which a receive has found the queue empty."""
+        self.messages: list[Received] = []
+        self._server = server
+        self._shared = shared
+        self._connections: dict[str, Any] = {}
+        self._is_given_up = False
+
+    @property
+    @abstractmethod
+    def is_alive(self) -> bool: ...
+
+    def give_up(self) -> None:
+        """Makes the consumer end as soon as it can."""
+        self._is_given_up = True
+
+    @abstractmethod
+    async def _transact(self, work: Work) -> None:
+        """Calls `_process` inside the transaction's block."""
+
+    @abstractmethod
+    async def _result(self, returned: Any) -> Any:
+        """The result of a function that may be `async`."""
+
+    @property
+    def subject(self) -> str:
+        """Names the current work in the log."""
+        if len(self.messages) > 1:
+            return f"a batch of {len(self.messages)} messages from {self.handler.queue}"
+        return f"message {self.messages[0].id} from {self.handler.queue}" if self.messages else self.handler.queue
+
+    @property
+    def _is_wanted(self) -> bool:
+        return not self._shared.is_stopping and not self._is_given_up
+
+    async def _consume(self) -> None:
+        failures = 0
+        try:
+            while self._is_wanted:
+                outage = await self._attempt()
+                if outage is None:
+                    if failures:
+                        log.info("receiving from %s again", self.handler.queue)
+                    failures = 0
+                    continue
+                if not self._is_wanted:
+                    log.warning("%s: %s: %s", self.subject, type(outage).__name__, outage)
+                    return
+                failures += 1
+                if self._shared.until_empty and failures >= FAILURES_MAX:
+                    raise outage
+                await self._back_off(failures, outage)
+        except BaseException as error:
+            if self._is_wanted:
+                self._shared.error = error
+        finally:
+            await self._disconnect()
+            if self._shared.is_stopping:
+                self._server.close()  # A thread that has hung may outlive its worker.
+
+    async def _attempt(self) -> Exception | None:
+        """Runs one transaction. Returns its failure if that counted against no message, and so would recur at once."""
+        work, self.messages = Work(self._server, self.handler.timeout), []
+        try:
+            await self._connect()
+            await self._transact(work)
+        except Exception as error:
+            self.deadline = float("inf")
+            # The application or an outage may have left a connection in any state.
+            await self._disconnect()
+            if not self.messages or not work.is_counted:
+                return error
+            log.exception("%s failed", self.subject)
+            return None
+        finally:
+            if self.messages:
+                self._shared.last_end = object()
+        if not self.messages or work.outcome is None or work.outcome.state == "committed":
+            return None
+        if not work.is_counted:
+            return HandfastError("the handler has not committed, and has given no reason")
+        log.warning("%s was rolled back by its handler", self.subject)
+        return None
+
+    async def _process(self, tx: Transaction | AsyncTransaction) -> None:
+        handler, last_end = self.handler, self._shared.last_end
+        wait = WAIT_UNTIL_EMPTY if self._shared.until_empty else WAIT
+        try:
+            self.messages = await self._result(tx.receive_many(handler.queue, handler.batch or 1, wait))
+        except NoMessage:
+            self.empty_after = last_end
+            return
+        self.empty_after, self.deadline = None, time.monotonic() + handler.timeout + GRACE
+        try:
+            for name, connection in self._connections.items():
+                await self._result(tx.join(name, connection))
+            await self._call(tx, self.messages[0] if handler.batch is None else list(self.messages))
+        except Reject as error:
+            log.warning("%s is rejected: %s", self.subject, error)
+            await self._result(tx.reject(str(error)))
+        finally:
+            self.deadline = float("inf")
+
+    async def _call(self, tx: Transaction | AsyncTransaction, received: Received | list[Received]) -> None:
+        try:
+            await self._result(self.handler.function(tx, received, *self._connections.values()))
+        except (SystemExit, asyncio.CancelledError) as error:
+            if isinstance(error, asyncio.CancelledError) and not self._is_wanted:
+                raise
+            # Neither would count against the message, which could then end every worker that receives it.
+            raise RuntimeError(f"the handler raised {error!r}") from error
+
+    async def _connect(self) -> None:
+        """Opens the connections before the receive, so that an unreachable database locks no message."""
+        for name, connect in self.handler.join.items():
+            if name not in self._connections:
+                self.deadline = time.monotonic() + self.handler.timeout + GRACE
+                self._connections[name] = await self._result(connect())
+                self.deadline = float("inf")
+
+    async def _disconnect(self) -> None:
+        while self._connections:
+            name, connection = self._connections.popitem()
+            try:
+                await self._result(connection.close())
+            except Exception as error:
+                log.debug("closing the connection to %s failed: %s", name, error)
+
+    async def _back_off(self, failures: int, error: Exception) -> None:
+        pause = min(PAUSE_MAX, PAUSE_MIN * 2 ** min(failures - 1, 16)) * random.uniform(0.5, 1)
+        log.warning("%s: %s: %s; trying again in %.1f s", self.subject, type(error).__name__, error, pause)
+        until = time.monotonic() + pause
+        while self._is_wanted and time.monotonic() < until:
+            await self._server.io.sleep(POLL)
+
+
+class ThreadConsumer(Consumer):
+    def __init__(self, handler: Handler, server: Server, shared: Shared) -> None:
+        super().__init__(handler, server, shared)
+        # A daemon, so that a handler that hangs does not keep the process from exiting.
+        name = f"handfast-{handler.queue}"
+        self._thread = threading.Thread(target=lambda: run(self._consume()), name=name, daemon=True)
+        self._thread.start()
+
+    @property
+    def is_alive(self) -> bool:
+        return self._thread.is_alive()
+
+    async def _transact(self, work: Work) -> None:
+        with Transaction(work) as tx:
+            await self._process(tx)
+
+    async def _result(self, returned: Any) -> Any:
+        if inspect.iscoroutine(returned) or inspect.isgenerator(returned):
+            returned.close()
+            raise TypeError(f"{returned.__qualname__} would not run; define the handler with async def, without yield")
+        return returned
+
+
+class TaskConsumer(Consumer):
+    def __init__(self, handler: Handler, server: Server, shared: Shared) -> None:
+        super().__init__(handler, server, shared)
+        self._task = asyncio.create_task(self._consume(), name=f"handfast-{handler.queue}")
+
+    @property
+    def is_alive(self) -> bool:
+        return not self._task.done()
+
+    def give_up(self) -> None:
+        super().give_up()
+        self._task.cancel()
+
+    async def _transact(self, work: Work) -> None:
+        async with AsyncTransaction(work) as tx:
+            await self._process(tx)
+
+    async def _result(self, returned: Any) -> Any:
+        return await returned if inspect.isawaitable(returned) else returned

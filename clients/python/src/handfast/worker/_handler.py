@@ -1,0 +1,65 @@
+"""A registered handler with its validated options."""
+
+from __future__ import annotations
+
+import contextlib
+import inspect
+from collections.abc import Mapping
+from typing import Any, Callable
+
+from .._arguments import as_batch_size, as_count, as_seconds, as_text
+
+CONCURRENCY_MAX = 1_000
+
+
+class Reject(Exception):
+    """Raise it in a handler to roll back and dead-letter the message at once, with this text as the error.
+
+    The messages of a batch are redelivered one at a time instead, so that only the bad one is rejected.
+    """
+
+
+class Handler:
+    def __init__(
+        self,
+        function: Callable[..., object],
+        queue: str,
+        concurrency: int,
+        batch: int | None,
+        join: Mapping[str, Callable[[], Any]],
+        timeout: float,
+    ) -> None:
+        self.function = function
+        self.queue = as_text("queue", queue)
+        self.concurrency = as_count("concurrency", concurrency, "threads or tasks", 1, CONCURRENCY_MAX)
+        self.batch = None if batch is None else as_batch_size(batch, "batch")
+        self.join = _as_join(join)
+        self.timeout = as_seconds("timeout", timeout)
+        if self.timeout < 0.001:
+            raise ValueError("timeout must be more than 0 seconds")
+        self.is_async = any(map(inspect.iscoroutinefunction, (function, type(function).__call__)))
+        self._check_function()
+
+    def _check_function(self) -> None:
+        """A function that cannot work would otherwise dead-letter every message, or consume them unprocessed."""
+        if inspect.isgeneratorfunction(self.function) or inspect.isasyncgenfunction(self.function):
+            raise TypeError(f"the handler of {self.queue} must not be a generator")
+        arguments = ["tx", "message" if self.batch is None else "messages", *self.join]
+        # Some built-in functions have no signature. A decorator may supply arguments of the function that it wraps.
+        with contextlib.suppress(ValueError):
+            try:
+                inspect.signature(self.function, follow_wrapped=False).bind(*arguments)
+            except TypeError as error:
+                raise TypeError(f"the handler of {self.queue} must take ({', '.join(arguments)}): {error}") from None
+
+
+def _as_join(join: Mapping[str, Callable[[], Any]]) -> dict[str, Callable[[], Any]]:
+    example = 'as in join={"ledger": lambda: psycopg.connect("dbname=shop")}'
+    if not isinstance(join, Mapping):
+        raise TypeError(f"join must be a dict, {example}")
+    for name, connect in join.items():
+        as_text("a name in join", name)
+        # A connection of sqlite3 is callable.
+        if not callable(connect) or (hasattr(connect, "cursor") and not isinstance(connect, type)):
+            raise TypeError(f"join[{name!r}] must be a function that opens a connection, {example}")
+    return dict(join)

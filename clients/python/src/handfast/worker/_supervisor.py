@@ -1,0 +1,76 @@
+"""Starts the consumers of a worker, replaces those whose handler hangs, and waits for them to finish."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from typing import Callable
+
+from .._io import Asyncio, Blocking
+from .._session import Server
+from ..errors import HandfastError
+from ._consumer import POLL, Consumer, Shared, TaskConsumer, ThreadConsumer, log
+from ._handler import Handler
+
+# Python cannot end a thread. With more than so many that hang, the worker exits so that it can be restarted.
+HANGING_MAX = 100
+
+
+class Supervisor:
+    def __init__(self, url: str, handlers: list[Handler], *, until_empty: bool) -> None:
+        self._handlers = handlers
+        self._blocking, self._asyncio = Server(url, Blocking()), Server(url, Asyncio())
+        self._shared = Shared(until_empty)
+        self._consumers: list[Consumer] = []
+        self._hanging: list[Consumer] = []
+
+    async def run(self, is_stopped: Callable[[], bool]) -> None:
+        try:
+            for handler in self._handlers:
+                log.info("receiving from %s at %s", handler.queue, self._blocking.url)
+                for _ in range(handler.concurrency):
+                    self._start(handler)
+            while not is_stopped() and self._shared.error is None and not self._is_done():
+                await self._watch()
+        finally:
+            await self._finish()
+        if self._shared.error:
+            raise self._shared.error
+
+    def _start(self, handler: Handler) -> None:
+        if handler.is_async:
+            self._consumers.append(TaskConsumer(handler, self._asyncio, self._shared))
+        else:
+            self._consumers.append(ThreadConsumer(handler, self._blocking, self._shared))
+
+    def _is_done(self) -> bool:
+        last_end = self._shared.last_end
+        is_empty = self._shared.until_empty and all(each.empty_after is last_end for each in self._consumers)
+        return is_empty and last_end is self._shared.last_end
+
+    async def _watch(self) -> None:
+        await asyncio.sleep(POLL)
+        now = time.monotonic()
+        for consumer in [each for each in self._consumers if each.deadline < now]:
+            log.error("%s: no result within the timeout of %g s", consumer.subject, consumer.handler.timeout)
+            consumer.give_up()
+            self._consumers.remove(consumer)
+            self._hanging = [each for each in (*self._hanging, consumer) if each.is_alive]
+            if len(self._hanging) > HANGING_MAX:
+                self._shared.error = HandfastError(f"more than {HANGING_MAX} handlers hang; restart the worker")
+            elif not self._shared.is_stopping:
+                self._start(consumer.handler)
+
+    async def _finish(self) -> None:
+        self._shared.is_stopping = True
+        log.info("finishing the current transactions")
+        try:
+            while any(each.is_alive for each in self._consumers):
+                await self._watch()
+        finally:
+            # Consumers are left only after a cancellation during this wait.
+            for consumer in self._consumers:
+                consumer.give_up()
+            self._blocking.close()
+            self._asyncio.close()
+        log.info("stopped")

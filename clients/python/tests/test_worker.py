@@ -1,0 +1,293 @@
+"""Tests the worker with threads and with asyncio, and its command."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import signal
+import sqlite3
+import subprocess
+import sys
+import threading
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
+
+import psycopg
+import pytest
+from conftest import Databases, Proxies, eventually, left, new_queue
+from private_servers import Handfast
+
+import handfast
+from handfast import AsyncTransaction, Received, Transaction
+from handfast.worker import Reject, Worker
+
+
+@contextlib.contextmanager
+def running(worker: Worker) -> Iterator[None]:
+    with ThreadPoolExecutor(1) as threads:
+        ended = threads.submit(worker.run)
+        try:
+            yield
+        finally:
+            worker.stop()
+        ended.result()
+
+
+def errors(hf: handfast.Handfast, dead: str) -> dict[str, str]:
+    return {each.text: each.dead_letter.error for each in hf.peek(dead) if each.dead_letter}
+
+
+@pytest.mark.parametrize("batch", [None, 4])
+@pytest.mark.parametrize("is_async", [False, True])
+def test_bad_messages_are_dead_lettered_and_the_others_committed(
+    server: Handfast, hf: handfast.Handfast, databases: Databases, is_async: bool, batch: int | None
+) -> None:
+    database, dead, shipments = databases("postgres"), new_queue(hf), new_queue(hf)
+    orders = new_queue(hf, dead_letter=dead, max_attempts=2, max_abandoned=3, retry=0.001)
+    good = [str(number) for number in range(8)]
+    hf.send_many(orders, ["bad", *good[:4], "reject", "raise", "exit", "cancel", *good[4:]])
+    raised = {
+        "reject": Reject("no id"),
+        "raise": KeyError("id"),
+        "exit": SystemExit(),
+        "cancel": asyncio.CancelledError(),
+    }
+
+    def texts(received: Any) -> list[str]:
+        found = [each.text for each in (received if batch else [received])]
+        for text in raised.keys() & found:
+            raise type(raised[text])(*raised[text].args)
+        return found
+
+    def book(tx: Transaction, received: Any, db: psycopg.Connection[Any]) -> None:
+        for text in texts(received):
+            db.execute(database.insert, [text])
+            tx.send(shipments, text)
+
+    async def book_async(tx: AsyncTransaction, received: Any, db: psycopg.AsyncConnection[Any]) -> None:
+        for text in texts(received):
+            await db.execute(database.insert, [text])
+            await tx.send(shipments, text)
+
+    url = f"host=127.0.0.1 port={database.port} user=handfast dbname={database.address}"
+    driver: Any = psycopg.AsyncConnection if is_async else psycopg.Connection
+    worker = Worker(server.url)
+    register = worker.handler(orders, concurrency=2, batch=batch, join={database.name: lambda: driver.connect(url)})
+    register(book_async if is_async else book)
+    with running(worker):
+        eventually(lambda: hf.queue(orders).messages == 0)
+    assert database.bodies() == sorted(left(hf, shipments)) == good
+    found = errors(hf, dead)
+    assert "check constraint" in found.pop("bad")
+    assert found == {
+        "reject": "no id",
+        "raise": "KeyError: 'id'",
+        "exit": "RuntimeError: the handler raised SystemExit()",
+        "cancel": "RuntimeError: the handler raised CancelledError()",
+    }
+
+
+def test_until_empty_follows_messages_from_handler_to_handler(server: Handfast, hf: handfast.Handfast) -> None:
+    first, second, worker, seen = new_queue(hf), new_queue(hf), Worker(server.url), []
+
+    @worker.handler(first)
+    async def slow(tx: AsyncTransaction, message: Received) -> None:
+        await asyncio.sleep(0.5)
+        await tx.send_many(second, ["a", "b", "c"])
+
+    @worker.handler(second, batch=10)
+    def collect(tx: Transaction, messages: list[Received]) -> None:
+        seen.append([each.text for each in messages])
+
+    hf.send(first, "go")
+    worker.run(until_empty=True)
+    assert seen == [["a", "b", "c"]]
+    assert signal.getsignal(signal.SIGINT) is signal.default_int_handler
+
+
+def test_a_handler_that_hangs_blocks_no_other_message(server: Handfast, hf: handfast.Handfast) -> None:
+    dead, worker, released = new_queue(hf), Worker(server.url), threading.Event()
+    queues = [new_queue(hf, dead_letter=dead, max_abandoned=1) for _ in range(2)]
+    handled = set()
+
+    @worker.handler(queues[0], timeout=0.2)
+    def thread(tx: Transaction, message: Received) -> None:
+        handled.add(message.text)
+        if message.text.startswith("hangs"):
+            released.wait()
+
+    @worker.handler(queues[1], timeout=0.2)
+    async def task(tx: AsyncTransaction, message: Received) -> None:
+        handled.add(message.text)
+        if message.text.startswith("hangs"):
+            await asyncio.Event().wait()
+
+    for number, queue in enumerate(queues):
+        hf.send_many(queue, [f"hangs {number}", f"next {number}"])
+    try:
+        with running(worker):
+            eventually(lambda: len(handled) == 4 and errors(hf, dead).keys() >= {"hangs 0", "hangs 1"})
+    finally:
+        released.set()
+    eventually(lambda: all(queues[0] not in each.name for each in threading.enumerate()))
+
+
+def test_an_outage_is_waited_out_and_counts_against_no_message(
+    server: Handfast, hf: handfast.Handfast, databases: Databases, proxies: Proxies, caplog: pytest.LogCaptureFixture
+) -> None:
+    database, orders = databases("postgres"), new_queue(hf)
+    proxy, opened, seen = proxies(database.port), [], []
+
+    def connect() -> Any:
+        opened.append(True)
+        if len(opened) < 3:
+            raise psycopg.OperationalError("the database is starting up")
+        return database.connect(proxy.port)
+
+    worker = Worker(server.url)
+
+    @worker.handler(orders, join={database.name: connect})
+    def book(tx: Transaction, order: Received, db: psycopg.Connection[Any]) -> None:
+        seen.append((order.attempts, order.abandoned))
+        db.execute(database.insert, [order.text])
+
+    proxy.lose_request = b"into booking"
+    hf.send(orders, "order")
+    with running(worker):
+        eventually(lambda: database.bodies() == ["order"])
+    assert (seen, len(opened)) == ([(0, 0), (0, 0)], 4)
+    assert caplog.text.count("trying again in") == 3
+
+
+def test_a_worker_outlasts_a_restart_of_the_server(own_server: Handfast, caplog: pytest.LogCaptureFixture) -> None:
+    worker, seen = Worker(own_server.url), set()
+    worker.handler("orders")(lambda tx, order: seen.add(order.text))
+    with running(worker), handfast.Handfast(own_server.url) as hf:
+        eventually(lambda: "QueueNotFound" in caplog.text)
+        hf.create_queue("orders")
+        own_server.kill()
+        eventually(lambda: "Unreachable" in caplog.text)
+        own_server.start()
+        hf.send("orders", "after")
+        eventually(lambda: seen == {"after"})
+
+
+def test_until_empty_raises_an_error_that_persists(server: Handfast, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("handfast.worker._consumer.PAUSE_MAX", 0)
+    worker = Worker(server.url)
+    worker.handler("missing")(lambda tx, message: None)
+    with pytest.raises(handfast.QueueNotFound):
+        worker.run(until_empty=True)
+
+
+def test_a_cancelled_worker_finishes_its_transaction(server: Handfast, hf: handfast.Handfast) -> None:
+    orders, worker = new_queue(hf), Worker(server.url)
+    hf.send_many(orders, ["first", "second"])
+
+    async def main() -> None:
+        @worker.handler(orders)
+        async def handle(tx: AsyncTransaction, order: Received) -> None:
+            serving.cancel()
+            await asyncio.sleep(0.1)
+
+        serving = asyncio.create_task(worker.serve())
+        with pytest.raises(asyncio.CancelledError):
+            await serving
+
+    asyncio.run(main())
+    assert left(hf, orders) == ["second"]
+
+
+def test_a_coroutine_that_nobody_awaits_consumes_no_message(server: Handfast, hf: handfast.Handfast) -> None:
+    dead, worker = new_queue(hf), Worker(server.url)
+    orders = new_queue(hf, dead_letter=dead, max_abandoned=1)
+    worker.handler(orders)(lambda tx, order: asyncio.sleep(0))
+    hf.send(orders, "order")
+    worker.run(until_empty=True)
+    eventually(lambda: "async def" in errors(hf, dead).get("order", ""))
+
+
+def test_a_wrong_registration_is_named() -> None:
+    def handle(tx: Transaction, message: Received) -> None: ...
+
+    def generate(tx: Transaction, message: Received) -> Iterator[None]:
+        yield
+
+    worker: Any = Worker()
+    with pytest.raises(handfast.HandfastError, match="no handler"):
+        worker.run()
+    worker.handler("taken")(handle)
+    with contextlib.closing(sqlite3.connect(":memory:")) as db:
+        for named, register in [
+            ("name of a queue", lambda: worker.handler(handle)),
+            ("has a handler already", lambda: worker.handler("taken")(handle)),
+            ("generator", lambda: worker.handler("q")(generate)),
+            ("concurrency must be from 1", lambda: worker.handler("q", concurrency=0)(handle)),
+            ("batch must be a whole number", lambda: worker.handler("q", batch=True)(handle)),
+            ("timeout must be more", lambda: worker.handler("q", timeout=0)(handle)),
+            ("join must be a dict", lambda: worker.handler("q", join="ledger")(handle)),
+            ("function that opens", lambda: worker.handler("q", join={"ledger": db})(handle)),
+            (r"\(tx, message, ledger\)", lambda: worker.handler("q", join={"ledger": lambda: db})(handle)),
+        ]:
+            with pytest.raises((TypeError, ValueError), match=named):
+                register()  # type: ignore[no-untyped-call]
+
+
+TASKS = """
+import os, sys
+from handfast.worker import Worker
+
+worker = Worker()
+
+@worker.handler(os.environ["QUEUE"])
+def handle(tx, message):
+    print(message.text, flush=True)
+    sys.stdin.readline()
+"""
+
+
+@pytest.mark.parametrize("signals", [1, 2])
+def test_the_command_finishes_its_work_at_one_signal_and_ends_at_two(
+    server: Handfast, hf: handfast.Handfast, tmp_path: Path, signals: int
+) -> None:
+    orders = new_queue(hf)
+    hf.send_many(orders, ["first", "second"])
+    (tmp_path / "tasks.py").write_text(TASKS)
+    command, pipe = [sys.executable, "-m", "handfast.worker", "tasks"], subprocess.PIPE
+    environment = {**os.environ, "HANDFAST_SERVER": server.url, "QUEUE": orders}
+    with subprocess.Popen(command, cwd=tmp_path, env=environment, stdin=pipe, stdout=pipe, stderr=pipe) as process:
+        assert process.stdout
+        assert process.stderr
+        try:
+            assert process.stdout.readline() == b"first\n"
+            process.terminate()
+            assert any(b"finishing" in line for line in process.stderr)
+            if signals == 2:
+                process.terminate()
+                assert process.wait(60) == -signal.SIGTERM
+                eventually(lambda: len(hf.peek(orders)) == 2)
+            else:
+                assert (process.communicate(b"\n", 60)[0], process.returncode) == (b"", 0)
+                assert left(hf, orders) == ["second"]
+        finally:
+            process.kill()
+
+
+@pytest.mark.parametrize(
+    ("target", "said"),
+    [("missing.tasks", "no module"), ("tasks.py", "not the name"), ("json", "no Worker"), ("two", "two:NAME")],
+)
+def test_the_command_names_a_wrong_target(
+    target: str, said: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    from handfast.worker.__main__ import main
+
+    (tmp_path / "two.py").write_text("from handfast.worker import Worker\na, b = Worker(), Worker()\n")
+    monkeypatch.syspath_prepend(tmp_path)
+    monkeypatch.setattr(sys, "argv", ["worker", target])
+    with pytest.raises(SystemExit, match="2"):
+        main()
+    assert said in capsys.readouterr().err
