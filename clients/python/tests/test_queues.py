@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import pickle
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
@@ -164,6 +165,7 @@ def test_an_exclusive_reader_notices_a_lost_connection(connect: Connect, server:
     hf.open_exclusive(queue, wait=60).close()
 
 
+@pytest.mark.skipif(not os.environ.get("HANDFAST_NIGHTLY"), reason="takes as long as a lease")
 def test_leases_outlast_slow_handlers_and_end_with_forgotten_readers(server: Handfast, hf: handfast.Handfast) -> None:
     """The server's lease is 10 s."""
     first, second = new_queue(hf), new_queue(hf)

@@ -7,10 +7,11 @@ import concurrent.futures
 import logging
 import uuid
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from datetime import datetime, timedelta, timezone
 
 import pytest
-from conftest import Connect, Proxies, counts, left, new_queue
+from conftest import Connect, Databases, Proxies, counts, left, new_queue
 from mock_member import Member
 from private_servers import Handfast
 from proxy import SEND
@@ -143,6 +144,32 @@ def test_a_cancelled_wait_for_capacity_sends_nothing(server: Handfast, hf: handf
     assert hf.receive(queue).text == "first"
     hf.send(queue, "third", wait=60)
     assert left(hf, queue) == ["third"]
+
+
+def test_messages_travel_with_the_commit_in_their_order(either: handfast.Handfast) -> None:
+    queue, bodies = new_queue(either), ["a", LARGE, "b"]
+    with either.transaction() as tx:
+        tx.send_with_commit(queue, "rolled back")
+        tx.rollback()
+    with either.transaction() as tx:
+        for body in bodies:
+            tx.send_with_commit(queue, body, key="k")
+        tx.send_with_commit(queue, "later", after=3600)
+    assert [(each.text, each.key) for each in either.peek(queue)] == [(body, "k") for body in bodies]
+    assert either.queue(queue).scheduled == 1
+
+
+@pytest.mark.parametrize("is_full", [False, True])
+def test_a_refused_message_rolls_its_commit_back(hf: handfast.Handfast, databases: Databases, is_full: bool) -> None:
+    database, orders, full = databases("sqlite"), new_queue(hf), new_queue(hf, quota_messages=1)
+    hf.send(orders, "order")
+    hf.send(full, "first")
+    with closing(database.connect()) as db, pytest.raises(handfast.RolledBack) as raised, hf.transaction() as tx:
+        tx.join(database.name, db)
+        db.execute(database.insert, [tx.receive(orders).text])
+        tx.send_with_commit(full if is_full else "missing", "ship it")
+    assert raised.value.is_retryable == is_full
+    assert (database.bodies(), counts(hf, orders)) == ([], (0, 0 if is_full else 1))
 
 
 def test_a_producer_counts_messages_and_resumes(connect: Connect, server: Handfast, proxies: Proxies) -> None:

@@ -19,6 +19,7 @@ import psycopg
 import pytest
 from conftest import Databases, Proxies, eventually, left, new_queue
 from private_servers import Handfast
+from proxy import REPORT_OUTCOME
 
 import handfast
 from handfast import AsyncTransaction, Received, Transaction
@@ -160,6 +161,24 @@ def test_an_outage_is_waited_out_and_counts_against_no_message(
         eventually(lambda: database.bodies() == ["order"])
     assert (seen, len(opened)) == ([(0, 0), (0, 0)], 4)
     assert caplog.text.count("trying again in") == 3
+
+
+def test_a_report_that_is_lost_after_the_commit_repeats_no_message(
+    server: Handfast, hf: handfast.Handfast, databases: Databases, proxies: Proxies
+) -> None:
+    database, orders, shipments, proxy = databases("postgres"), new_queue(hf), new_queue(hf), proxies(server.port)
+    worker, bodies = Worker(f"http://127.0.0.1:{proxy.port}"), list("abc")
+
+    @worker.handler(orders, join={database.name: database.connect})
+    def book(tx: Transaction, order: Received, db: psycopg.Connection[Any]) -> None:
+        db.execute(database.insert, [order.text])
+        tx.send_with_commit(shipments, order.text)
+
+    proxy.lose_request = REPORT_OUTCOME
+    hf.send_many(orders, bodies)
+    with running(worker):
+        eventually(lambda: hf.queue(orders).messages == 0)
+    assert database.bodies() == sorted(left(hf, shipments)) == bodies
 
 
 def test_a_worker_outlasts_a_restart_of_the_server(own_server: Handfast, caplog: pytest.LogCaptureFixture) -> None:

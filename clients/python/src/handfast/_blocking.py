@@ -201,6 +201,21 @@ class Transaction(QueueOperations):
         """
         run(self._work.join(name, connection))
 
+    def send_with_commit(
+        self,
+        queue: str,
+        message: str | bytes | Message,
+        *,
+        key: str | None = None,
+        after: float | timedelta | None = None,
+        at: datetime | None = None,
+    ) -> None:
+        """Like `send`, but saves its round trip: the message travels with the commit, behind those of `send`.
+
+        If the server refuses the message, the commit raises `RolledBack`.
+        """
+        run(self._work.send_with_commit(Outgoing(queue, [message], key, after, at, 0)))
+
     def commit(self) -> None:
         """Commits without waiting for the block to exit. Raises `NotCommitted` unless the commit is confirmed."""
         run(self._work.commit())

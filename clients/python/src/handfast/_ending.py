@@ -86,20 +86,24 @@ class Ending:
         self._deciding: Branch | None = None
         self._decision: Decision | None = None
 
-    async def commit(self) -> None:
-        """Commits, and raises an exception for any other outcome."""
+    async def commit(self, sends: list[wire.NewMessage], *, is_ahead: bool) -> None:
+        """Commits with the last `sends`, and raises an exception for any other outcome.
+
+        `is_ahead`: if the last resource is the only one, its commit is the outcome, and the report is not waited for.
+        """
         try:
-            await self._commit()
+            await self._commit(sends, is_ahead=is_ahead and len(self._branches) == 1 and not self._remotes)
         except RolledBack:
             # A coordinator that restarted before it prepared these branches does not know them.
             await self._roll_back_remotes(wire.Blame())
             raise
 
-    async def _commit(self) -> None:
+    async def _commit(self, sends: list[wire.NewMessage], *, is_ahead: bool) -> None:
         if self._session is None or not self._id:
             self.outcome = COMMITTED
             return
         ask, last = await self._finish()
+        ask.messages = sends
         try:
             self._is_asked = True
             answer = await self._session.ask_either(ask, wire.Go, wire.TransactionOutcome, ANSWERED_WITHIN)
@@ -114,7 +118,7 @@ class Ending:
             if isinstance(answer, wire.Go):
                 if last is None:
                     raise self._unknown()
-                await self._decide(last)
+                await self._decide(last, is_ahead=is_ahead)
                 return
             await self._roll_back_databases()
             outcome = known(answer)
@@ -150,7 +154,7 @@ class Ending:
                 raise RolledBack(f"rolled back: {text}", self._id) from error
         return ask, last
 
-    async def _decide(self, last: Branch) -> None:
+    async def _decide(self, last: Branch, *, is_ahead: bool) -> None:
         """Commits at the last resource after `go`."""
         try:
             self._deciding = last
@@ -158,6 +162,13 @@ class Ending:
         except Failure as failure:
             self._deciding = None
             raise await self._fail(last, failure) from failure
+        if is_ahead and decision.is_committed:
+            assert self._session
+            # Without the report, the coordinator finds the marker row (P12).
+            with contextlib.suppress(RequestError):
+                await self._session.tell(wire.ReportOutcome(self._id, committed=True, ahead=True))
+            self.outcome = COMMITTED
+            return
         outcome = await self._report(decision.is_committed)
         if outcome.state == "rolled back" and decision.is_committed:
             outcome = Outcome("heuristic", f"{last.name} has committed, and the coordinator has rolled back")

@@ -43,12 +43,19 @@ class Outgoing:
     def give_up_at(self, until: float) -> None:
         self._until = min(self._until, until)
 
-    async def send(self, session: Session, ask: wire.Send, is_wanted: Callable[[], bool] | None = None) -> Sent:
-        """Fills in `ask` and sends it. Only a wait for capacity is withdrawn once `is_wanted` returns false."""
+    @property
+    def size(self) -> int:
+        return sum(map(_stored_bytes, self.messages))
+
+    def check_support(self, session: Session, *, is_idempotent: bool = False) -> None:
         if any(message.order_key for message in self.messages):
             session.require_order_keys()
-        if self._is_scheduled or ask.once:
+        if self._is_scheduled or is_idempotent:
             session.require(TIMES_SINCE, "scheduled messages and idempotent sends")
+
+    async def send(self, session: Session, ask: wire.Send, is_wanted: Callable[[], bool] | None = None) -> Sent:
+        """Fills in `ask` and sends it. Only a wait for capacity is withdrawn once `is_wanted` returns false."""
+        self.check_support(session, is_idempotent=bool(ask.once))
         while True:
             # A refusal discards the staged bodies.
             ask.messages = await stage(session, self.messages)
@@ -58,8 +65,7 @@ class Outgoing:
             except QueueFull:
                 if (seconds := self._until - time.monotonic()) <= 0:
                     raise
-            room = wire.AskRoom(self.queue, len(self.messages), sum(map(_stored_bytes, self.messages)))
-            room.wait_ms = round(seconds * 1000)
+            room = wire.AskRoom(self.queue, len(self.messages), self.size, round(seconds * 1000))
             await session.ask_either(room, wire.Done, wire.Done, is_wanted=is_wanted)
 
 

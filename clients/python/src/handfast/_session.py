@@ -317,6 +317,11 @@ class Session:
             raise self._unreadable(f"it answered {type(ask).__name__} with something else")
         return answer
 
+    async def tell(self, ask: wire.Ask) -> None:
+        """Sends a request whose response nobody waits for. The session's later requests are handled after it."""
+        await self._send(ask)
+        del self._unanswered[self._next_id - 1]
+
     def _refusal(self, refusal: wire.Refusal) -> RequestError:
         """To callers, the end of a leader's epoch looks like a lost connection (P74)."""
         if refusal.text == UNKNOWN_REQUEST:

@@ -26,6 +26,9 @@ class Field(NamedTuple):
     is_repeated: bool
     # An optional field is written even if it has its type's zero.
     is_optional: bool
+    is_varint: bool
+    # The encoded number and wire type.
+    tag: bytes
 
 
 def _field(number: int, kind: type[Any], default: Any = None, *, repeated: bool = False) -> Any:
@@ -78,44 +81,48 @@ def _texts(at: int) -> list[str]:
 @dataclasses.dataclass
 class Message:
     def encode(self) -> bytes:
-        out = bytearray()
-        for field in fields(type(self)):
-            value = getattr(self, field.name)
-            if field.is_repeated:
-                for element in value:
-                    _write(out, field, element)
-            elif value is not None and (value or field.is_optional):
-                _write(out, field, value)
+        out, values = bytearray(), vars(self)
+        for name, _, kind, is_repeated, is_optional, is_varint, tag in fields(type(self)):
+            value = values[name]
+            if not value and (value is None or not is_optional):
+                continue
+            for each in value if is_repeated else (value,):
+                out += tag
+                if is_varint:
+                    out += varint(int(each))
+                else:
+                    encoded = each if kind is bytes else each.encode()
+                    out += varint(len(encoded))
+                    out += encoded
         return bytes(out)
 
     @classmethod
     def decode(cls: type[M], encoded: bytes) -> M:
         message, by_number = cls(), _by_number(cls)
-        at, end = 0, len(encoded)
+        at, end, values = 0, len(encoded), vars(message)
         while at < end:
-            key, at = read_varint(encoded, at)
-            wire, value = key & 7, b""
-            if wire == VARINT:
-                scalar, at = read_varint(encoded, at)
-            elif wire in (BYTES, FIXED32, FIXED64):
-                length = {FIXED32: 4, FIXED64: 8}.get(wire)
-                if length is None:
-                    length, at = read_varint(encoded, at)
-                value, at = encoded[at : at + length], at + length
-                if at > end:
-                    raise Malformed("a field is longer than its message")
+            # Most varints have one byte, and a call for each would double the time of a large batch.
+            key, at = (encoded[at], at + 1) if encoded[at] < 0x80 else read_varint(encoded, at)
+            wire = key & 7
+            if wire in (VARINT, BYTES):
+                number, at = (encoded[at], at + 1) if encoded[at] < 0x80 else read_varint(encoded, at)
+            elif wire in (FIXED32, FIXED64):
+                number = 4 if wire == FIXED32 else 8
             else:
                 raise Malformed(f"wire type {wire} is unknown")
-            field = by_number.get(key >> 3)
-            if field is None:
+            begin = at
+            if wire != VARINT and (at := at + number) > end:
+                raise Malformed("a field is longer than its message")
+            if (field := by_number.get(key >> 3)) is None:
                 continue
-            if (wire == VARINT) != (field.kind in (int, bool)):
-                raise Malformed(f"{cls.__name__}.{field.name} has another type")
-            read = field.kind(scalar) if wire == VARINT else _read(field.kind, value)
-            if field.is_repeated:
-                getattr(message, field.name).append(read)
+            name, _, kind, is_repeated, _, is_varint, _ = field
+            if (wire == VARINT) != is_varint:
+                raise Malformed(f"{cls.__name__}.{name} has another type")
+            value = kind(number) if is_varint else _read(kind, encoded[begin:at])
+            if is_repeated:
+                values[name].append(value)
             else:
-                setattr(message, field.name, read)
+                values[name] = value
         return message
 
 
@@ -128,7 +135,9 @@ def fields(kind: type[Message]) -> tuple[Field, ...]:
     def read(field: dataclasses.Field[Any]) -> Field:
         is_repeated = field.default_factory is not dataclasses.MISSING
         number, of = field.metadata["number"], field.metadata["kind"]
-        return Field(field.name, number, of, is_repeated, not is_repeated and field.default is None)
+        is_optional, is_varint = not is_repeated and field.default is None, of in (int, bool)
+        tag = varint(number << 3 | (VARINT if is_varint else BYTES))
+        return Field(field.name, number, of, is_repeated, is_optional, is_varint, tag)
 
     if kind not in _FIELDS:
         _FIELDS[kind] = tuple(map(read, dataclasses.fields(kind)))
@@ -139,14 +148,6 @@ def _by_number(kind: type[Message]) -> dict[int, Field]:
     if kind not in _BY_NUMBER:
         _BY_NUMBER[kind] = {field.number: field for field in fields(kind)}
     return _BY_NUMBER[kind]
-
-
-def _write(out: bytearray, field: Field, value: Any) -> None:
-    if field.kind in (int, bool):
-        out += varint(field.number << 3 | VARINT) + varint(int(value))
-        return
-    encoded = value.encode() if field.kind is not bytes else value
-    out += varint(field.number << 3 | BYTES) + varint(len(encoded)) + encoded
 
 
 def _read(kind: type[Any], value: bytes) -> Any:
@@ -516,6 +517,7 @@ class Commit(Ask):
     ASKS = 52
     gtrid: str = _text(1)
     prepared: list[str] = _texts(2)
+    messages: list[NewMessage] = _repeated(3, NewMessage)
 
 
 @dataclasses.dataclass
@@ -523,6 +525,7 @@ class ReportOutcome(Ask):
     ASKS = 53
     gtrid: str = _text(1)
     committed: bool = _flag(2)
+    ahead: bool = _flag(3)
 
 
 @dataclasses.dataclass

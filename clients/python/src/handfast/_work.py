@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Callable, NamedTuple, Union
 from . import _wire as wire
 from ._arguments import as_batch_size, as_place, as_seconds, as_text, as_wanted_key
 from ._blame import blame, blame_for
-from ._bodies import whole_body
+from ._bodies import PART_BYTES_MAX, stage, whole_body
 from ._branch import Branch, Joining, join
 from ._ending import Ending, tell_rollback
 from ._io import Owner, clean_up, run
@@ -32,6 +32,9 @@ TIMEOUT = 60.0
 
 # A join times out this long before the transaction does, so that a busy database does not count against the messages.
 JOIN_MARGIN = 2.0
+
+# The most messages that travel with the commit request.
+LAST_SENDS_MAX = 1_000
 
 HAS_ENDED = "this transaction has ended; begin another one"
 
@@ -68,6 +71,8 @@ class Work:
     ) -> None:
         self.id: str | None = None
         self.outcome: Outcome | None = None
+        self.commits_ahead = False
+        """The commit returns when the last resource has committed, and the queues follow."""
         self.is_counted = False
         """The rollback has counted against the received messages."""
         # The name by which requests belong to the transaction.
@@ -82,6 +87,8 @@ class Work:
         self._remotes: dict[str, RemoteBranch] = {}
         # The server's key of each received message, by its remote, queue and ID.
         self._held: dict[tuple[str | None, str, str], wire.MessageKey | None] = {}
+        self._last_sends: list[wire.NewMessage] = []
+        self._last_sends_size = 0
         self._fault: Fault | None = None
         self._received_bytes = 0
         # The most messages that one receive has returned, by queue.
@@ -193,6 +200,24 @@ class Work:
                 self._fail_unless_refused("a send", failure)
                 raise failure  # noqa: B904
 
+    async def send_with_commit(self, outgoing: Outgoing) -> None:
+        async with self._turn():
+            session, transaction = await self._begin()
+            outgoing.check_support(session)
+            size = self._last_sends_size + outgoing.size
+            if size <= PART_BYTES_MAX and len(self._last_sends) < LAST_SENDS_MAX:
+                self._last_sends += outgoing.messages
+                self._last_sends_size = size
+                return
+            # The transaction has to own a staged body, however the commit ends.
+            try:
+                messages = await stage(session, self._last_sends + outgoing.messages)
+                await session.ask(wire.Send(transaction, messages), wire.Sent)
+            except BaseException as error:
+                self._fail("a send", error)
+                raise
+            self._last_sends, self._last_sends_size = [], 0
+
     async def cancel(self, queue: str, id: str, remote: str | None = None) -> None:  # noqa: A002
         ask = wire.CancelMessage(None, as_text("queue", queue), as_text("id", id))
         async with self._turn():
@@ -247,7 +272,7 @@ class Work:
 
     async def _commit(self, ending: Ending) -> None:
         if self._fault is None:
-            await ending.commit()
+            await ending.commit(self._last_sends, is_ahead=self.commits_ahead)
             return
         error = self._fault.rolled_back("rolled back", self.id)
         await ending.roll_back(error, lambda: self.blame_for(error))

@@ -113,6 +113,8 @@ class Consumer(ABC):
     async def _attempt(self) -> Exception | None:
         """Runs one transaction. Returns its failure if that counted against no message, and so would recur at once."""
         work, self.messages = Work(self._server, self.handler.timeout), []
+        # With `until_empty`, the sent messages must be visible before the other consumers look for them.
+        work.commits_ahead = not self._shared.until_empty
         try:
             await self._connect()
             await self._transact(work)
