@@ -36,11 +36,12 @@ def test_a_queue_is_created_changed_shown_and_deleted(either: handfast.Handfast)
     assert pickle.loads(pickle.dumps(shown)) == shown
     assert queue in [each.name for each in either.queues()]
     assert either.purge_queue(queue) == 2
-    kept = either.send(queue, "kept")
+    kept, dead = either.send(queue, "kept"), new_queue(either)
+    either.set_queue(queue, dead_letter=dead)
     either.delete_queue(queue)
     with pytest.raises(handfast.QueueNotFound):
         either.queue(queue)
-    eventually(lambda: kept in [each.id for each in either.peek("dead-letter", 1000, body_bytes=0)])
+    assert either.receive(dead).id == kept
 
 
 def test_a_peek_pages_through_a_queue_and_locks_nothing(either: handfast.Handfast) -> None:
