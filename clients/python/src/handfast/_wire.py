@@ -101,7 +101,7 @@ class Message:
         message, by_number = cls(), _by_number(cls)
         at, end, values = 0, len(encoded), vars(message)
         while at < end:
-            # Most varints have one byte, and a call for each would double the time of a large batch.
+            # Most varints have one byte, which is read without a call.
             key, at = (encoded[at], at + 1) if encoded[at] < 0x80 else read_varint(encoded, at)
             wire = key & 7
             if wire in (VARINT, BYTES):
