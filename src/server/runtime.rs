@@ -222,6 +222,11 @@ impl Runtime {
     pub async fn shut_down(self) -> Result<(), ServeError> {
         tracing::info!("stopping");
         self.stats().cluster.hand_over().await;
+        self.close().await
+    }
+
+    /// Stops and closes the store, whose threads must not run while the process exits.
+    pub async fn close(self) -> Result<(), ServeError> {
         let store = self.stop().await?;
         // Wait for closing sessions, so that the next server on this directory can open the store.
         tokio::time::timeout(STOP_GRACE, closed(store)).await.ok();

@@ -172,7 +172,14 @@ impl Server {
             let restart = tokio::select! {
                 biased;
                 () = &mut stop => return runtime.shut_down().await,
-                restart = runtime.run() => restart?,
+                restart = runtime.run() => restart,
+            };
+            let restart = match restart {
+                Err(refused @ ServeError::Cluster(_)) => {
+                    runtime.close().await.ok();
+                    return Err(refused);
+                }
+                restart => restart?,
             };
             let is_first_join = matches!(restart, Restart::FirstJoin);
             tokio::select! {

@@ -86,7 +86,8 @@ impl Servers {
     }
 
     /// Returns the first connection and the index of its address. Fails once every address has failed and the time for
-    /// a failover has passed.
+    /// a failover has passed. A single server is used only if no other address answers, because it may be a wiped
+    /// member that was started without `--join`.
     async fn first_to_answer(&self, shared: &Shared, generation: u64) -> Result<(usize, Link), RequestError> {
         let attempt = |index, pause: Option<Duration>| async move {
             if let Some(pause) = pause {
@@ -99,8 +100,17 @@ impl Servers {
         let mut has_failed = vec![false; self.addresses.len()];
         let mut attempts: FuturesUnordered<_> = (0..self.addresses.len()).map(|index| attempt(index, None)).collect();
         let mut reported = unreachable(shared, Cause::TimedOut);
+        let mut single = None;
         while let Some((index, result)) = attempts.next().await {
+            has_failed[index] = true;
             let error = match result {
+                Ok(link) if self.cluster.is_none() && link.welcome().members.is_empty() => {
+                    single.get_or_insert((index, link));
+                    if has_failed.contains(&false) || Instant::now() < until {
+                        continue;
+                    }
+                    break;
+                }
                 Ok(link) => return Ok((index, link)),
                 Err(error) => error,
             };
@@ -114,12 +124,11 @@ impl Servers {
             if relevance(&error) >= relevance(&reported) {
                 reported = error;
             }
-            has_failed[index] = true;
             if !is_failover && !has_failed.contains(&false) {
                 break;
             }
         }
-        Err(reported)
+        single.filter(|_| relevance(&reported) == 0).ok_or(reported)
     }
 
     async fn attempt(&self, index: usize, shared: &Shared, generation: u64) -> Result<Link, RequestError> {

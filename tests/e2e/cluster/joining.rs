@@ -142,4 +142,22 @@ fn a_member_starts_at_another_address_although_its_join_address_is_gone() {
     cluster[1].kill();
     cluster[1].start_again();
     cluster.until("the other two elect a leader", || cluster[1].run(&["queue", "list"]).code == Some(0));
+
+    // A list that includes the wiped server leads to the cluster, although a single server answers first.
+    cluster[1].run(&["queue", "create", "orders"]).done();
+    for _ in 0..10 {
+        cluster.run(&["send", "orders", "for the cluster"]).done();
+    }
+}
+
+#[test]
+fn a_mistyped_member_address_is_reported() {
+    let mut cluster = Cluster::start();
+    let member = cluster.follower();
+    cluster[member].kill();
+    cluster[member].program.flags.extend(["--member-address".to_owned(), free_address()]);
+    cluster[member].start_again();
+    let is_reported = |row: &serde_json::Value| row["problem"] == "cannot be reached at its address";
+    cluster.until("the problem is listed", || cluster.list().get(member).is_some_and(is_reported));
+    assert!(cluster.run(&["member", "list"]).text().contains("None may fail"));
 }

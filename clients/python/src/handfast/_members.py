@@ -84,16 +84,25 @@ class Members:
         return session
 
     async def _first_to_answer(self, io: Io, connect: Connect, addresses: list[Address]) -> Session:
-        """Fails once every address has failed and the time for a failover has passed."""
+        """Fails once every address has failed and the time for a failover has passed.
+
+        A single server is used only if no other address answers, because it may be a wiped member that was started
+        without `--join`.
+        """
         began, until = time.monotonic(), self._lost_at + FAILOVER_WITHIN
         failures: dict[Address, RequestError] = {}
+        singles: dict[Address, Session] = {}
         is_over = False
 
         async def keep_trying(address: Address) -> Session | None:
             nonlocal until
             while not is_over:
                 try:
-                    return await self._attempt(connect, address, CONNECT_WITHIN)
+                    session = await self._attempt(connect, address, CONNECT_WITHIN)
+                    if is_over or self._cluster is not None or session.welcome.members:
+                        return session
+                    singles[address] = session
+                    failures[address] = Unreachable(f"{address.host_and_port} is not a member of a cluster")
                 except RequestError as error:
                     failures[address] = error
                 if isinstance(failures[address], Unavailable):
@@ -101,17 +110,24 @@ class Members:
                 now = time.monotonic()
                 if now >= until and len(failures) == len(addresses):
                     raise max(list(failures.values()), key=_relevance)
-                if not failures[address].is_retryable or now >= began + CONNECT_WITHIN:
+                if address in singles or not failures[address].is_retryable or now >= began + CONNECT_WITHIN:
                     break
                 await io.sleep(FAILOVER_PAUSE if now < until else MEMBER_PAUSE)
             return None
 
+        session = None
         try:
-            session = await io.first([keep_trying(address) for address in addresses], lambda late: late.close())
+            with contextlib.suppress(RequestError):
+                session = await io.first([keep_trying(address) for address in addresses], lambda late: late.close())
+            if session is None:
+                failure = max(list(failures.values()), key=_relevance)
+                if not singles or any(_relevance(failure)):
+                    raise failure
+                session = singles.pop(next(iter(singles)))
         finally:
             is_over = True
-        if session is None:
-            raise max(failures.values(), key=_relevance)
+            for single in list(singles.values()):
+                single.close()
         return session
 
     async def _attempt(self, connect: Connect, address: Address, within: float) -> Session:

@@ -30,8 +30,8 @@ use crate::codec::messages::{Reply, decode_reply};
 use crate::limits::REQUESTS_IN_FLIGHT_MAX;
 use crate::peers::{Channel, Peers};
 
-/// The receiver of a snapshot syncs its last files before it replies.
-const STORED_WITHIN: Duration = Duration::from_secs(600);
+/// The receiver of a snapshot syncs its last file and opens the store before it replies.
+const STORED_WITHIN: Duration = Duration::from_secs(60);
 
 pub(super) struct MemberNetwork {
     peers: Arc<dyn Peers>,

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use handfast_queue::leader::Space;
 use handfast_replica::Link;
 use handfast_state_machine::limits::FEATURE_LEVEL;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::local_member::{LocalMember, link};
 use super::messages::{DiskSpace, Hello, Purpose, Status, decode, encode};
@@ -34,26 +34,40 @@ impl LocalMember {
             settings: self.profile.shared_settings().collect(),
             known: Some(known),
             checksum,
+            cannot_reach: local.cannot_reach.iter().copied().collect(),
             report: self.core.epoch().map(|_| local.report.clone()).filter(|report| report.has_leader),
         }
     }
 
     /// Sends this member's status to another one until the task is aborted.
     pub(super) async fn talk_to(self: Arc<Self>, to: u64) {
+        let mut reached = Instant::now();
         loop {
-            let Err(error) = self.send_statuses(to).await;
+            let Err(error) = self.send_statuses(to, &mut reached).await;
             tracing::debug!(to, %error, "cannot send the status");
+            if !self.registry.heard().get(&to).is_some_and(|heard| heard.is_reachable) {
+                reached = Instant::now();
+                self.local().cannot_reach.remove(&to);
+            } else if reached.elapsed() > 2 * self.profile.unreachable_after() && self.local().cannot_reach.insert(to) {
+                let member = self.registry.description(to).unwrap_or_default();
+                tracing::warn!(%error, "member {} is running, but cannot be reached at {}", member.name, member.address);
+            }
             sleep(GOSSIP_EVERY).await;
         }
     }
 
-    async fn send_statuses(&self, to: u64) -> io::Result<Infallible> {
-        let mut link = link(self.transport.open(to, Purpose::Gossip, None).await?);
-        loop {
+    /// Ends when the member's address changes, so that the new one is tried.
+    async fn send_statuses(&self, to: u64, reached: &mut Instant) -> io::Result<Infallible> {
+        let address = || self.registry.description(to).map(|member| member.address);
+        let (opened_at, mut link) = (address(), link(self.transport.open(to, Purpose::Gossip, None).await?));
+        self.local().cannot_reach.remove(&to);
+        while address() == opened_at {
             link.send(encode(&self.status())).await?;
             timeout(self.profile.unreachable_after(), link.receive()).await??;
+            *reached = Instant::now();
             sleep(GOSSIP_EVERY).await;
         }
+        Err(io::Error::other("the member has a new address"))
     }
 
     pub(super) async fn listen_to(&self, hello: &Hello, mut link: Link) -> io::Result<()> {

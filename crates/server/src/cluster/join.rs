@@ -132,11 +132,14 @@ impl Attempts<'_> {
                     continue;
                 }
             };
+            let error_is_retryable = error.is_retryable();
             match error {
                 _ if error.code() == Some(RefusalCode::AccessDenied) => {
                     return Err(format!("{error}. A join needs an administrator's key in HANDFAST_KEY"));
                 }
-                _ if error.is_retryable() => self.wait(&error.to_string()).await,
+                // The client's own text would advise starting a server there, which founds another cluster.
+                RequestError::Unreachable { cause, .. } if error_is_retryable => self.wait(&cause.to_string()).await,
+                _ if error_is_retryable => self.wait(&error.to_string()).await,
                 _ => return Err(error.to_string()),
             }
         }

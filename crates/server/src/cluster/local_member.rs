@@ -3,6 +3,7 @@
 //! Raft and the connections between members have a thread of their own, so that a stalled store causes no election
 //! (P84).
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -74,6 +75,7 @@ pub(super) struct Local {
     pub space: Space,
     pub free_bytes: u64,
     pub has_wrong_clock: bool,
+    pub cannot_reach: BTreeSet<u64>,
     pub report: v1::Members,
     /// `None` unless this member leads.
     pub view: Option<View>,

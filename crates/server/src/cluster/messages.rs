@@ -108,6 +108,9 @@ pub struct Status {
     /// Only from a leader whose epoch runs.
     #[prost(message, optional, tag = "12")]
     pub report: Option<v1::Members>,
+    /// The members that the sender hears, but cannot connect to at their recorded addresses.
+    #[prost(uint64, repeated, tag = "13")]
+    pub cannot_reach: Vec<u64>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Enumeration)]

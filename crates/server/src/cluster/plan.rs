@@ -24,7 +24,7 @@ pub(super) struct View {
     pub reachable: Descriptions,
     /// The reachable members that are less than a second behind.
     pub current: BTreeSet<u64>,
-    /// The members that should not lead, because their disk is nearly full or their clock is wrong.
+    /// The members that should not lead, because their disk is nearly full, or their clock or address is wrong.
     pub unfit: BTreeSet<u64>,
 }
 
@@ -140,8 +140,8 @@ impl View {
             _ if id == self.leader => Ok(()),
             _ if !self.is_voter(id) => Err("it is a learner"),
             _ if !self.reachable.contains_key(&id) => Err("it is unreachable"),
+            _ if self.unfit.contains(&id) => Err("it has a problem; see: handfast member list"),
             _ if !self.current.contains(&id) => Err("it is too far behind"),
-            _ if self.unfit.contains(&id) => Err("its disk is nearly full or its clock is wrong"),
             _ if self.is_leaving(id) => Err("it is being removed"),
             _ => Ok(()),
         }

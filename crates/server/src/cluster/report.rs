@@ -100,6 +100,9 @@ fn problems(view: &View, id: u64, heard: &BTreeMap<u64, Heard>) -> Vec<String> {
         return problems;
     };
     problems.extend(member.status.problems.iter().cloned());
+    if is_cut_off(id, heard) {
+        problems.push("cannot be reached at its address".to_owned());
+    }
     if member.status.space() != DiskSpace::Ample {
         problems.push("low disk space".to_owned());
     }
@@ -116,12 +119,18 @@ fn problems(view: &View, id: u64, heard: &BTreeMap<u64, Heard>) -> Vec<String> {
     problems
 }
 
+/// Whether all other members hear this one, but none can connect to it.
+pub(super) fn is_cut_off(id: u64, heard: &BTreeMap<u64, Heard>) -> bool {
+    let mut others = heard.iter().filter(|(other, heard)| **other != id && heard.is_reachable).peekable();
+    others.peek().is_some() && others.all(|(_, heard)| heard.status.cannot_reach.contains(&id))
+}
+
 /// Lists the voters that are unreachable or, if `lags` is set, behind.
 fn failed_voters(view: &View, lags: bool) -> Vec<String> {
     let failure = |(id, member): (&u64, &v1::MemberDescription)| match id {
         _ if !view.is_voter(*id) => None,
         _ if !view.reachable.contains_key(id) => Some(format!("{} is unreachable", member.name)),
-        _ => (lags && !view.current.contains(id)).then(|| format!("{} is behind", member.name)),
+        _ => (lags && !view.current.contains(id)).then(|| format!("{} is behind or has a problem", member.name)),
     };
     view.members.iter().filter_map(failure).collect()
 }

@@ -199,8 +199,10 @@ impl View {
     fn with_health(mut self, heard: &BTreeMap<u64, Heard>, is_current: impl Fn(u64) -> bool) -> View {
         for (&id, Heard { status, .. }) in heard.iter().filter(|(_, heard)| heard.is_reachable) {
             self.reachable.insert(id, status.description.clone().unwrap_or_default());
-            self.current.extend(is_current(id).then_some(id));
-            self.unfit.extend((status.has_wrong_clock || status.space() == DiskSpace::Low).then_some(id));
+            // No follower could relay to such a member, and the next leader could not replicate to it.
+            let is_cut_off = report::is_cut_off(id, heard);
+            self.current.extend((is_current(id) && !is_cut_off).then_some(id));
+            self.unfit.extend((is_cut_off || status.has_wrong_clock || status.space() == DiskSpace::Low).then_some(id));
         }
         self
     }
