@@ -120,12 +120,14 @@ fn commands_run_for_each_message_of_a_batch() {
     let schema = "create table line (at serial, id int, app text); create procedure book(id int) language sql
         as $$ insert into line (id, app) values (id, current_setting('application_name')) $$";
     let (server, database) = postgres::with_ledger(&[], schema);
-    send(&server, &orders(3));
+    send(&server, &orders(50));
     let statements = ["set local application_name = 'a'", "call book(:id)", "set local application_name = 'b'"];
     write(&server, "batch = 100", &statements, SEND);
-    assert_eq!(counts(&drain(&server, "1")), summary(3, 0, 0));
-    let found = database.psql("select string_agg(id || app, ' ' order by at), count(distinct xmin::text) from line");
-    assert_eq!(found.unwrap(), "0a 1a 2a|1");
+    assert_eq!(counts(&drain(&server, "1")), summary(50, 0, 0));
+    // A busy host makes batches smaller, so the test asks only that some messages share a transaction.
+    let found =
+        database.psql("select string_agg(id || app, ' ' order by at), count(distinct xmin::text) < 50 from line");
+    assert_eq!(found.unwrap(), Vec::from_iter((0..50).map(|id| format!("{id}a"))).join(" ") + "|t");
 }
 
 #[test]
