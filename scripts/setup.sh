@@ -47,6 +47,10 @@ if [ "$purpose" = tests ] || [ "$purpose" = nightly ]; then
     have mariadbd || [ -x /usr/sbin/mariadbd ] || need mariadb-server-core 'tests start a private MariaDB from its binaries'
     have mariadb || need mariadb-client-core 'tests install the tables of MariaDB'
     python3 -c 'import ensurepip' 2>/dev/null || need python3-venv 'the Python client is tested in an environment of its own'
+    pkg-config --exists libmariadb 2>/dev/null || pkg-config --exists mysqlclient 2>/dev/null ||
+        need libmariadb-dev 'the tests of the Python client compile mysqlclient'
+    python3 -c 'import os, sysconfig; os.stat(sysconfig.get_path("include") + "/Python.h")' 2>/dev/null ||
+        need python3-dev 'the tests of the Python client compile mysqlclient'
     have sqlite3 || need sqlite3 'a test runs the first program of the Python client'
     have nginx || [ -x /usr/sbin/nginx ] || need nginx-light "a test runs the manual's configuration of nginx"
     have openssl || need openssl 'tests make certificates'

@@ -10,10 +10,12 @@ import uuid
 from collections.abc import Iterator
 from contextlib import ExitStack, closing
 from pathlib import Path
-from typing import Any, Callable, Literal, cast
+from typing import Any, Callable, Literal, cast, get_args
 
+import MySQLdb
 import private_servers
 import psycopg
+import psycopg2
 import pymysql
 import pytest
 from private_servers import Handfast
@@ -21,9 +23,14 @@ from proxy import Proxy
 
 import handfast
 
-Kind = Literal["postgres", "two-phase", "sqlite", "mariadb", "mariadb-multi"]
+Kind = Literal[
+    "postgres", "two-phase", "sqlite", "mariadb", "mariadb-multi", "psycopg2", "psycopg2-two-phase", "mysqlclient"
+]
 
-KINDS: list[Kind] = ["postgres", "two-phase", "sqlite", "mariadb", "mariadb-multi"]
+KINDS: list[Kind] = list(get_args(Kind))
+
+# These kinds use the database of another kind, through another driver.
+SHARED: dict[Kind, Kind] = {"psycopg2": "postgres", "psycopg2-two-phase": "two-phase", "mysqlclient": "mariadb"}
 
 
 @pytest.fixture(scope="session")
@@ -170,18 +177,30 @@ class Database:
     def insert(self) -> str:
         return f"insert into booking values ({'?' if self.kind == 'sqlite' else '%s'})"
 
+    @property
+    def is_two_phase(self) -> bool:
+        return self.kind.endswith("two-phase")
+
+    @property
+    def is_mariadb(self) -> bool:
+        return SHARED.get(self.kind, self.kind).startswith("mariadb")
+
     def connect(self, port: int | None = None) -> Any:
         if self.kind == "sqlite":
             return sqlite3.connect(self.address)
         if self.kind in ("postgres", "two-phase"):
             return psycopg.connect(f"host=127.0.0.1 port={port or self.port} user=handfast dbname={self.address}")
+        if self.kind.startswith("psycopg2"):
+            return psycopg2.connect(host="127.0.0.1", port=port or self.port, user="handfast", dbname=self.address)
+        if self.kind == "mysqlclient":
+            return MySQLdb.connect(host="127.0.0.1", port=port or self.port, user="app", database=self.address)
         flag = pymysql.constants.CLIENT.MULTI_STATEMENTS if self.kind == "mariadb-multi" else 0
         port = port or self.port
         return pymysql.connect(host="127.0.0.1", port=port, user="app", database=self.address, client_flag=flag)
 
     def has(self, bodies: list[str]) -> bool:
         """Whether the table has these rows. Those of a prepared transaction come a moment after its outcome."""
-        until = time.monotonic() + (20 if self.kind == "two-phase" else 0)
+        until = time.monotonic() + (20 if self.is_two_phase else 0)
         while self.bodies() != bodies:
             if time.monotonic() >= until:
                 return False
@@ -227,6 +246,8 @@ def registered(request: pytest.FixtureRequest, server: Handfast, tmp_path_factor
         return Database(name, kind, port, address)
 
     def get(kind: Kind, number: int = 1) -> Database:
+        if kind in SHARED:
+            return dataclasses.replace(get(SHARED[kind], number), kind=kind)
         if (kind, number) not in made:
             made[kind, number] = register(kind, number)
         return made[kind, number]

@@ -13,7 +13,10 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from typing import Any, Callable
 
+import asyncpg
+import MySQLdb
 import psycopg
+import psycopg2
 import psycopg_pool
 import pymysql
 import pytest
@@ -137,6 +140,9 @@ def test_interrupts_and_outages_count_nothing(server: Handfast, hf: handfast.Han
     works: list[Callable[[handfast.Transaction], object]] = [
         *map(raising, (KeyboardInterrupt(), SystemExit(), asyncio.CancelledError(), sqlalchemy.exc.TimeoutError())),
         lambda _: psycopg.connect(f"host=127.0.0.1 port={port}"),
+        lambda _: psycopg2.connect(f"host=127.0.0.1 port={port}"),
+        lambda _: asyncio.run(asyncpg.connect(host="127.0.0.1", port=port)),
+        lambda _: MySQLdb.connect(host="127.0.0.1", port=port),
         lambda _: pymysql.connect(host="127.0.0.1", port=port),
         lambda _: sqlite3.connect("/no/such/directory/shop.db"),
         from_a_pool,
@@ -160,7 +166,7 @@ def test_a_busy_sqlite_counts_nothing(hf: handfast.Handfast, queue: str, databas
     assert counts(hf, queue) == (0, 0)
 
 
-@pytest.mark.parametrize("kind", ["postgres", "mariadb"])
+@pytest.mark.parametrize("kind", ["postgres", "psycopg2", "mariadb", "mysqlclient"])
 def test_a_lost_database_counts_nothing_if_its_error_is_caught(
     hf: handfast.Handfast, queue: str, databases: Databases, proxies: Proxies, kind: Kind
 ) -> None:
@@ -180,7 +186,7 @@ def test_a_lost_database_counts_nothing_if_its_error_is_caught(
     assert counts(hf, queue) == (0, 0)
 
 
-@pytest.mark.parametrize("kind", ["postgres", "two-phase"])
+@pytest.mark.parametrize("kind", ["postgres", "two-phase", "psycopg2", "psycopg2-two-phase"])
 @pytest.mark.parametrize("goes_on", [False, True])
 def test_a_caught_error_of_postgres_counts(
     hf: handfast.Handfast, queue: str, databases: Databases, kind: Kind, goes_on: bool
@@ -189,10 +195,10 @@ def test_a_caught_error_of_postgres_counts(
 
     def work(tx: handfast.Transaction) -> None:
         tx.join(database.name, db)
-        with contextlib.suppress(psycopg.Error):
-            db.execute(database.insert, ["bad"])
+        with contextlib.suppress(psycopg.Error, psycopg2.Error):
+            db.cursor().execute(database.insert, ["bad"])
         if goes_on:
-            db.execute(database.insert, ["good"])
+            db.cursor().execute(database.insert, ["good"])
 
     with closing(database.connect()) as db:
         assert not getattr(fail(hf, queue, work), "is_retryable", False)
@@ -297,7 +303,7 @@ def commit_implicitly(database: Database, db: Any) -> None:
     if database.kind == "sqlite":
         db.executescript("select 1")
     else:
-        db.cursor().execute("create table other (body text)" if "mariadb" in database.kind else "commit")
+        db.cursor().execute("create or replace table other (body text)" if database.is_mariadb else "commit")
 
 
 @pytest.mark.parametrize("then", ["end", "implicitly", "go on", "raise", "roll back", "close", "join again"])

@@ -78,7 +78,7 @@ def check_all_or_nothing(
     assert left(hf, queue) == []
 
 
-@pytest.mark.parametrize("kind", ["postgres", "two-phase", "sqlite", "mariadb-multi"])
+@pytest.mark.parametrize("kind", ["postgres", "two-phase", "sqlite", "mariadb-multi", "psycopg2", "mysqlclient"])
 @pytest.mark.parametrize("is_asyncio", [False, True])
 def test_an_interrupted_transaction_tells_its_outcome_and_counts_nothing(
     server: Handfast,

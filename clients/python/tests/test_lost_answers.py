@@ -38,7 +38,7 @@ def test_an_answer_of_the_server_is_lost(
         proxy.lose_answer_to = request_
 
     with handfast.Handfast(f"http://127.0.0.1:{proxy.port}") as far:
-        if is_committed or database.kind == "two-phase":
+        if is_committed or database.is_two_phase:
             # With a database that prepares, the server's answer is the outcome, and the client asks for it again.
             book(far, queue, database, database.port, arm)
             assert database.has(["order"])
@@ -49,7 +49,7 @@ def test_an_answer_of_the_server_is_lost(
     assert hf.receive(queue, wait=5).text == "order"
 
 
-@pytest.mark.parametrize("kind", ["postgres", "mariadb"])
+@pytest.mark.parametrize("kind", ["postgres", "psycopg2", "mariadb", "mysqlclient"])
 @pytest.mark.parametrize("is_answer", [True, False])
 def test_the_database_is_lost_while_it_commits(
     hf: handfast.Handfast,
@@ -64,7 +64,7 @@ def test_the_database_is_lost_while_it_commits(
     proxy = proxies(database.port)
 
     def arm() -> None:
-        commit = b"; COMMIT" if kind == "postgres" else b"COMMIT AND"
+        commit = b"COMMIT AND" if database.is_mariadb else b"COMMIT"
         if is_answer:
             proxy.lose_answer_to = commit
         else:
@@ -81,10 +81,11 @@ def test_the_database_is_lost_while_it_commits(
         assert (order.text, order.attempts) == ("order", 0)
 
 
+@pytest.mark.parametrize("kind", ["two-phase", "psycopg2-two-phase"])
 def test_a_prepared_transaction_whose_answer_is_lost_is_rolled_back(
-    hf: handfast.Handfast, queue: str, databases: Databases, proxies: Proxies
+    hf: handfast.Handfast, queue: str, databases: Databases, proxies: Proxies, kind: Kind
 ) -> None:
-    database = databases("two-phase")
+    database = databases(kind)
     hf.send(queue, "order")
     proxy = proxies(database.port)
 

@@ -11,8 +11,9 @@ import pytest
 from handfast import _wire as wire
 from handfast._branch import Joining
 from handfast._io import Blocking
-from handfast._mysql import MysqlBranch, Run, judge
+from handfast._mysql import Run, judge
 from handfast._postgres import Error
+from handfast._pymysql import PymysqlBranch
 from handfast._sqlite import SqliteBranch
 
 JOINING = Joining(Blocking(), wire.Resource("ledger", "sqlite-marker"), "", 60)
@@ -57,7 +58,7 @@ def test_sqlite_and_mariadb_blame_the_message_for_its_own_faults_only() -> None:
         vars(error)["sqlite_errorcode"] = code
         assert sqlite.blames(error) == is_to_blame, code
     assert sqlite.blames(sqlite3.IntegrityError(""))
-    mysql = MysqlBranch(JOINING, pymysql.connect(defer_connect=True))
+    mysql = PymysqlBranch(JOINING, pymysql.connect(defer_connect=True))
     for number, is_to_blame in ((1062, True), (1264, True), (1146, True), (1205, False), (1213, False), (1969, False)):
         assert mysql.blames(pymysql.err.OperationalError(number, "")) == is_to_blame, number
     assert not mysql.blames(pymysql.err.InterfaceError(0, ""))

@@ -138,7 +138,8 @@ def test_nothing_is_done_in_another_database(
     for path, error in ((":memory:", "its id is missing"), (str(copy), "a copy of it")):
         with closing(sqlite3.connect(path)) as db, pytest.raises(handfast.JoinError, match=error):
             join(hf, file, db)
-    with closing(sqlite3.connect(copy)) as db, pytest.raises(handfast.JoinError, match="of psycopg 3, not sqlite3"):
+    refusal = "sqlite3.Connection cannot join .* psycopg 3 or psycopg2 or asyncpg"
+    with closing(sqlite3.connect(copy)) as db, pytest.raises(handfast.JoinError, match=refusal):
         join(hf, one, db)
 
 
@@ -150,16 +151,16 @@ def join(hf: handfast.Handfast, database: Database, db: Any) -> None:
 def test_deferred_work_that_fails_is_the_messages_fault(
     hf: handfast.Handfast, queue: str, databases: Databases
 ) -> None:
-    for kind in ("postgres", "two-phase"):
+    for kind in ("postgres", "two-phase", "psycopg2", "psycopg2-two-phase"):
         database = databases(kind)
         with closing(database.connect()) as db:
-            db.execute("alter table booking add unique (body) deferrable initially deferred")
+            db.cursor().execute("alter table booking add unique (body) deferrable initially deferred")
             db.commit()
             hf.send(queue, "order")
             with pytest.raises(handfast.RolledBack, match="23505") as raised, hf.transaction() as tx:
                 tx.join(database.name, db)
                 order = tx.receive(queue).text
-                db.execute("insert into booking values (%s), (%s)", [order, order])
+                db.cursor().execute("insert into booking values (%s), (%s)", [order, order])
             assert not raised.value.is_retryable
         assert hf.receive(queue, wait=5).attempts == 1
 

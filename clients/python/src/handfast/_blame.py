@@ -37,7 +37,7 @@ MYSQL_SESSION_LIMITS = (1153, 4031)
 
 # Refusals of a login that the recipe lists otherwise or not at all, and the numbers of the client library's errors.
 MYSQL_LOGIN = (1044, 1049, 1130, 1698, 1862, 3118, 4151)
-MYSQL_CLIENT = range(2000, 2014)
+MYSQL_CLIENT = (*range(2000, 2014), 2026, 2055)
 
 # Maps SQLite error messages to result codes, which Python exposes only from 3.11 on.
 SQLITE_CODES = {
@@ -84,9 +84,12 @@ def blame_for(
     for cause in found:
         if any(branch.blames(cause) for branch in branches if not branch.is_lost):
             return blame(cause)
-    is_down = any(map(is_outage, found)) or any(branch.is_lost for branch in branches)
+    # SQLAlchemy closes a lost connection before its branch can notice.
+    is_invalidated = any(getattr(cause, "connection_invalidated", False) for cause in found)
+    lost = [branch for branch in branches if branch.is_lost or is_invalidated]
+    is_down = any(map(is_outage, found)) or bool(lost)
     # MariaDB drops the connection at a statement that is too large. Escaping can double the size of a value.
-    is_too_large = any(branch.is_lost and 2 * received_bytes > branch.statement_bytes_max for branch in branches)
+    is_too_large = any(2 * received_bytes > branch.statement_bytes_max for branch in lost)
     if is_down and not is_too_large and not any(map(_is_session_limit, found)):
         return wire.Blame()
     if not branches and any(map(_is_driver_cut_short, found)):
@@ -124,18 +127,20 @@ def is_outage(error: BaseException) -> bool:
         return number in {*recipe("mysql").numbers("blame", "connection", "world"), *MYSQL_LOGIN, *MYSQL_CLIENT}
     if is_of(error, ("sqlite3",)):
         return sqlite_code(error) in recipe("sqlite").numbers("blame", "world")
+    if isinstance(error, OSError) and not isinstance(error, TimeoutError):
+        return _passed_through(error, ("asyncpg",))  # asyncpg does not wrap the errors of its socket.
     return is_of(error, ("sqlalchemy",), "TimeoutError", "DisconnectionError")
 
 
 def _is_postgres_outage(error: BaseException) -> bool:
-    code, postgres = _sqlstate(error), recipe("postgres")
+    code, postgres = sqlstate(error), recipe("postgres")
     if not code:
         if "number of parameters must be" in str(error):  # libpq refuses the statement, and the connection is sound.
             return False
         # The errors of psycopg_pool are of the first class too. psycopg2 has the last one for a closed connection.
         is_closed = is_of(error, POSTGRES_DRIVERS, "InterfaceError") and "connection" in str(error)
         return is_closed or is_of(error, POSTGRES_DRIVERS, "OperationalError", "PoolError")
-    if getattr(getattr(error, "diag", None), "source_function", None) in postgres.codes("blame", "refuses_all"):
+    if refuses_all(error):
         return True
     others = (*POSTGRES_MISUSE, *postgres.codes("blame", "unlisted"))
     return code.startswith(postgres.codes("blame", "world")) and not code.startswith(others)
@@ -143,14 +148,17 @@ def _is_postgres_outage(error: BaseException) -> bool:
 
 def _is_driver_cut_short(error: BaseException) -> bool:
     """Whether a timeout of the program's own, such as `wait_for`, has ended a wait inside a driver or its pool."""
-    modules = (str(frame.f_globals.get("__name__")) for frame, _ in traceback.walk_tb(error.__traceback__))
-    drivers = (*POSTGRES_DRIVERS, *MYSQL_DRIVERS, "psycopg_pool")
     is_cancellation = not isinstance(error, Exception) or isinstance(error, TimeoutError)
-    return is_cancellation and any(module.partition(".")[0] in drivers for module in modules)
+    return is_cancellation and _passed_through(error, (*POSTGRES_DRIVERS, *MYSQL_DRIVERS, "psycopg_pool"))
+
+
+def _passed_through(error: BaseException, packages: Sequence[str]) -> bool:
+    modules = (str(frame.f_globals.get("__name__")) for frame, _ in traceback.walk_tb(error.__traceback__))
+    return any(module.partition(".")[0] in packages for module in modules)
 
 
 def _is_session_limit(error: BaseException) -> bool:
-    return _sqlstate(error) in POSTGRES_SESSION_LIMITS or mysql_number(error) in MYSQL_SESSION_LIMITS
+    return sqlstate(error) in POSTGRES_SESSION_LIMITS or mysql_number(error) in MYSQL_SESSION_LIMITS
 
 
 def is_of(value: object, packages: Sequence[str], *names: str) -> bool:
@@ -161,8 +169,14 @@ def is_of(value: object, packages: Sequence[str], *names: str) -> bool:
     )
 
 
-def _sqlstate(error: BaseException) -> str:
+def sqlstate(error: BaseException) -> str:
     return str(getattr(error, "sqlstate", None) or getattr(error, "pgcode", None) or "")
+
+
+def refuses_all(error: BaseException) -> bool:
+    """Whether PostgreSQL raised the error in a routine that fails for every message."""
+    routine = getattr(getattr(error, "diag", None), "source_function", getattr(error, "server_source_function", None))
+    return routine in recipe("postgres").codes("blame", "refuses_all")
 
 
 def mysql_number(error: BaseException) -> int | None:

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import importlib
 import time
 import uuid
 import weakref
 from abc import ABC, abstractmethod
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, NamedTuple, Union
+from typing import TYPE_CHECKING, Any, Callable, NamedTuple, Union
 
 from ._blame import is_of
 from ._io import Io, clean_up
@@ -17,11 +18,21 @@ from .errors import JoinError
 if TYPE_CHECKING:
     import sqlite3
 
+    import asyncpg
+    import MySQLdb.connections
     import psycopg
+    import psycopg2.extensions
     import pymysql
 
     Connection = Union[
-        psycopg.Connection[Any], psycopg.AsyncConnection[Any], sqlite3.Connection, pymysql.connections.Connection[Any]
+        psycopg.Connection[Any],
+        psycopg.AsyncConnection[Any],
+        psycopg2.extensions.connection,
+        asyncpg.Connection,
+        asyncpg.pool.PoolConnectionProxy,
+        pymysql.connections.Connection[Any],
+        MySQLdb.connections.Connection,
+        sqlite3.Connection,
     ]
 
 # The time limit of a deciding COMMIT or a PREPARE. If a client does not report within 30 s, the coordinator fences
@@ -88,6 +99,9 @@ class Joining:
             said = f"its id is {found or 'missing'}, expected {self.resource_id}"
             raise JoinError(f"{self.name} is another database than this connection's: {said}; {remedy}")
 
+    def connection_is_closed(self) -> JoinError:
+        return JoinError(f"the connection given for {self.name} is closed")
+
     def transaction_is_open(self) -> JoinError:
         state = "is inside a transaction, which a SELECT may have opened as well"
         return JoinError(f"the connection given for {self.name} {state}; commit or roll back first")
@@ -108,6 +122,12 @@ class Branch(ABC):
         """The database did not answer the rollback."""
         self.was_committed = self.was_rolled_back = False
         """The rollback found that the program had ended the transaction in this way."""
+        self.is_adopted = False
+        """The program had begun the transaction before the join, and its earlier work is part of it."""
+        self.prepared_as: str | None = None
+        """The name under which the database has prepared the transaction."""
+        self.is_disowned: Callable[[], bool] = lambda: False
+        """Whether the ORM that lent the connection has closed it or has returned it to its pool."""
         self.statement_bytes_max = float("inf")
         self._is_joined = False
         self._is_proved = False
@@ -120,8 +140,10 @@ class Branch(ABC):
         left = COMMIT_WITHIN if self._is_joined else self.joining.until - time.monotonic()
         return max(0.1, min(COMMIT_WITHIN, left))
 
-    async def start(self) -> None:
-        await self.check()
+    async def start(self, *, may_adopt: bool) -> None:
+        self.is_adopted = await self.check()
+        if self.is_adopted and not may_adopt:
+            raise self.joining.transaction_is_open()
         _users[self._key] = self
         try:
             await self.begin()
@@ -132,7 +154,7 @@ class Branch(ABC):
 
     def is_given_away(self) -> bool:
         """Whether the program has closed the connection, or has let it join another transaction."""
-        return _users.get(self._key) is not self or self.is_closed_by_program()
+        return _users.get(self._key) is not self or self.is_disowned() or self.is_closed_by_program()
 
     async def end_by_rollback(self) -> None:
         if not self.is_ended and not self.is_given_away():
@@ -144,8 +166,8 @@ class Branch(ABC):
             _users.pop(self._key, None)
 
     @abstractmethod
-    async def check(self) -> None:
-        """Raises a `JoinError` if the connection is closed or inside a transaction. Changes nothing."""
+    async def check(self) -> bool:
+        """Returns whether the connection is inside a transaction. Raises a `JoinError` if it is unusable."""
 
     @abstractmethod
     async def begin(self) -> None:
@@ -181,44 +203,52 @@ class Branch(ABC):
         """Whether this is an error of the database that the values of a message caused (P22)."""
 
 
-async def join(joining: Joining, connection: Connection) -> Branch:
-    """Checks that the connection leads to the registered database, and begins the work there."""
-    kind = joining.resource.kind
-    database, driver = {
-        "postgres-marker": ("PostgreSQL", "psycopg"),
-        "postgres-two-phase": ("PostgreSQL", "psycopg"),
-        "sqlite-marker": ("SQLite", "sqlite3"),
-        "mysql-marker": ("MariaDB or MySQL", "pymysql"),
-    }.get(kind, (kind, ""))
-    if not driver:
-        raise JoinError(f"{joining.name} is registered as {database}; this client cannot join it")
-    # `pymysql.install_as_MySQLdb()` can load PyMySQL's classes under the other name. mysqlclient has no `_sock`.
-    packages = [driver, "MySQLdb"] if driver == "pymysql" and hasattr(connection, "_sock") else [driver]
-    if not is_of(connection, packages, "Connection", "AsyncConnection"):
-        raise JoinError(f"{joining.name} is registered as {database}; {_needed(driver, connection)}")
-    # Each of these modules imports its driver, which need not be installed.
-    branch: Branch
-    if driver == "psycopg":
-        from ._postgres import PostgresBranch
+class Driver(NamedTuple):
+    name: str
+    package: str
+    """Where the class of its connections is defined."""
+    branch: str
+    """The module and the class of its branch. The module imports the driver, which need not be installed."""
 
-        branch = PostgresBranch(joining, connection)  # type: ignore[arg-type]
-    elif driver == "sqlite3":
-        from ._sqlite import SqliteBranch
 
-        branch = SqliteBranch(joining, connection)  # type: ignore[arg-type]
-    else:
-        from ._mysql import MysqlBranch
+PYMYSQL = Driver("PyMySQL", "pymysql", "_pymysql.PymysqlBranch")
+POSTGRES = (
+    Driver("psycopg 3", "psycopg", "_psycopg.PsycopgBranch"),
+    Driver("psycopg2", "psycopg2", "_psycopg2.Psycopg2Branch"),
+    Driver("asyncpg", "asyncpg", "_asyncpg.AsyncpgBranch"),
+)
+DATABASES: dict[str, tuple[str, tuple[Driver, ...]]] = {
+    "postgres-marker": ("PostgreSQL", POSTGRES),
+    "postgres-two-phase": ("PostgreSQL", POSTGRES),
+    "sqlite-marker": ("SQLite", (Driver("sqlite3", "sqlite3", "_sqlite.SqliteBranch"),)),
+    "mysql-marker": (
+        "MariaDB or MySQL",
+        (PYMYSQL, Driver("mysqlclient", "MySQLdb", "_mysqlclient.MysqlclientBranch")),
+    ),
+}
 
-        branch = MysqlBranch(joining, connection)  # type: ignore[arg-type]
-    await branch.start()
+
+async def join(joining: Joining, connection: object, *, may_adopt: bool = False) -> Branch:
+    """Checks that the connection leads to the registered database, and begins the work there.
+
+    `may_adopt`: an open transaction becomes the branch. The caller knows that no savepoint is open in it.
+    """
+    module, _, kind = _driver_of(joining, connection).branch.partition(".")
+    branch: Branch = getattr(importlib.import_module(f".{module}", __package__), kind)(joining, connection)
+    await branch.start(may_adopt=may_adopt)
     return branch
 
 
-def _needed(driver: str, given: object) -> str:
-    name = "psycopg 3" if driver == "psycopg" else driver
-    text = f"give a connection of {name}, not {type(given).__module__}.{type(given).__name__}"
-    if is_of(given, ["sqlalchemy"]):
-        return f"{text}; SQLAlchemy's Connection has it in .connection.driver_connection"
-    if is_of(given, ["django"]):
-        return f"{text}; Django's has it in .connection, after ensure_connection()"
-    return text
+def _driver_of(joining: Joining, connection: object) -> Driver:
+    if joining.resource.kind not in DATABASES:
+        raise JoinError(f"{joining.name} is registered as {joining.resource.kind}; this client cannot join it")
+    database, drivers = DATABASES[joining.resource.kind]
+    for driver in drivers:
+        if is_of(connection, [driver.package], "Connection", "AsyncConnection", "connection", "PoolConnectionProxy"):
+            # `pymysql.install_as_MySQLdb()` can load PyMySQL's classes under the other name.
+            return PYMYSQL if driver.package == "MySQLdb" and hasattr(connection, "_sock") else driver
+    given = f"{type(connection).__module__}.{type(connection).__qualname__}"
+    names = " or ".join(driver.name for driver in drivers)
+    raise JoinError(
+        f"{given} cannot join {joining.name}, which is registered as {database}; give a connection of {names}"
+    )

@@ -1,19 +1,16 @@
-"""Implements a MariaDB or MySQL branch on a PyMySQL connection. This branch is always the last resource.
+"""Implements a MariaDB or MySQL branch, which is always the last resource. A subclass adapts each driver.
 
 The commit consists of four statements: a check that the open transaction is the one Handfast started (P48), an
 assignment of the outcome, which is null unless the server flushes every commit (P49), the marker row insert, and
-COMMIT. The number of statements that succeeded determines the result. PyMySQL sends them in one round trip if the
+COMMIT. The number of statements that succeeded determines the result. They are sent in one round trip if the
 connection has the MULTI_STATEMENTS flag, and one at a time otherwise.
 """
 
 from __future__ import annotations
 
+from abc import abstractmethod
 from collections.abc import Sequence
 from typing import Any, NamedTuple
-
-import pymysql
-from pymysql.constants import CLIENT, SERVER_STATUS
-from pymysql.cursors import Cursor
 
 from ._blame import MYSQL_DRIVERS, MYSQL_SESSION_LIMITS, is_of, mysql_number
 from ._branch import ENDED, Branch, Decision, Failure, Joining
@@ -26,6 +23,10 @@ RECIPE = recipe("mysql")
 OUTCOME_TABLE = "handfast_outcome"
 
 NO_TABLE = 1146
+# The program has not fetched all rows of an unbuffered cursor.
+OUT_OF_SYNC = 2014
+
+MULTI_STATEMENTS = 1 << 16
 
 # The session's counters tell in which way a transaction has ended whose savepoint is gone.
 COUNTERS = "SHOW SESSION STATUS WHERE Variable_name IN ('Com_commit', 'Com_rollback', 'Handler_rollback')"
@@ -50,58 +51,58 @@ class Run(NamedTuple):
 
 
 class MysqlBranch(Branch):
-    def __init__(self, joining: Joining, connection: pymysql.connections.Connection[Any]) -> None:
+    def __init__(self, joining: Joining, connection: Any) -> None:
         super().__init__(joining, connection)
         self._connection = connection
-        self._restore: list[str] = []
+        self._restore: Sequence[str] = []
         self._counters: dict[str, str] = {}
         self._session_id: object = None
 
-    async def check(self) -> None:
+    @abstractmethod
+    def _cursor(self) -> Any:
+        """A buffered cursor whose rows are tuples."""
+
+    @abstractmethod
+    async def _read_settings(self, query: str) -> tuple[Sequence[str], bool]:
+        """Returns the row of the query, and whether a transaction is open."""
+
+    async def check(self) -> bool:
+        """Also records the session settings, so that they can be restored when the transaction ends."""
         if not self._connection.open:
-            raise JoinError(f"the connection given for {self.name} is closed")
-        await self._note_settings()
-
-    async def begin(self) -> None:
-        await self._check()
-        counters = await self._read_counters()
-        seconds = str(int(self.joining.seconds_left) + WAIT_LONGER)
-        await self._do(*RECIPE.text("transaction", "begin", seconds=seconds).split("; "))
-        self._counters, self._session_id = counters, self._thread_id()
-
-    def is_closed_by_program(self) -> bool:
-        # A connection that PyMySQL has lost is not open either, but lacks this flag.
-        return bool(getattr(self._connection, "_closed", False))
-
-    def _thread_id(self) -> object:
-        """The server's number of the session. It changes if the program reconnects, as `ping()` may."""
-        return self._connection.thread_id()  # type: ignore[no-untyped-call]
-
-    async def _read_counters(self) -> dict[str, str]:
-        return {row[0]: row[1] for row in (await self._run(COUNTERS)).rows}
-
-    async def _note_settings(self) -> None:
-        """Records the session settings so that they can be restored when the transaction ends."""
+            raise self.joining.connection_is_closed()
         version, packet_bytes = (await self._do("SELECT VERSION(), @@max_allowed_packet")).row
         self.statement_bytes_max = int(packet_bytes)
         # MariaDB and MySQL use different names for the access mode variable.
         access = "tx_read_only" if "MariaDB" in version else "transaction_read_only"
-        settings = await self._do(
+        self._restore, is_open = await self._read_settings(
             "SELECT CONCAT('SET SESSION autocommit = ', @@SESSION.autocommit, ', SESSION completion_type = ', "
             "QUOTE(@@SESSION.completion_type), ', SESSION wait_timeout = ', @@SESSION.wait_timeout), "
-            f"CONCAT('SET SESSION TRANSACTION ', IF(@@SESSION.{access}, 'READ ONLY', 'READ WRITE'))",
-            # PyMySQL updates `server_status` only after a statement without rows.
-            "DO 0",
+            f"CONCAT('SET SESSION TRANSACTION ', IF(@@SESSION.{access}, 'READ ONLY', 'READ WRITE'))"
         )
-        if self._connection.server_status & SERVER_STATUS.SERVER_STATUS_IN_TRANS:  # type: ignore[attr-defined]
-            raise self.joining.transaction_is_open()
-        self._restore = list(settings.row)
+        return is_open
+
+    async def begin(self) -> None:
+        seconds = str(int(self.joining.seconds_left) + WAIT_LONGER)
+        begin = RECIPE.text("transaction", "begin", seconds=seconds).split("; ")
+        # `SET autocommit = 1` and START TRANSACTION would commit an open transaction.
+        if self.is_adopted:
+            begin = [statement for statement in begin if not statement.startswith("START")]
+        else:
+            await self._do(*RECIPE.text("session", "set").split("; "))
+        await self._check()
+        counters = await self._read_counters()
+        await self._do(*begin)
+        self._counters, self._session_id = counters, self._thread_id()
+
+    def _thread_id(self) -> object:
+        """The server's number of the session. It changes if the program reconnects, as `ping()` may."""
+        return self._connection.thread_id()
+
+    async def _read_counters(self) -> dict[str, str]:
+        return {row[0]: row[1] for row in (await self._run(COUNTERS)).rows}
 
     async def _check(self) -> None:
-        """Configures the session. Checks that the database is the registered one (P3), writable and durable."""
-        # PyMySQL has chosen the character set, and reads the answers in it.
-        settings = RECIPE.text("session", "set").split("; ")
-        await self._do(*(setting for setting in settings if not setting.startswith("SET NAMES")))
+        """Checks that the database is the registered one (P3), writable and durable."""
         takes_writes, is_flushed = (RECIPE.text("condition", name) for name in ("takes_writes", "is_flushed"))
         run = await self._run(
             f"SELECT (SELECT resource_id FROM {self.joining.table('handfast_resource')}), {takes_writes}, {is_flushed}"
@@ -121,8 +122,8 @@ class MysqlBranch(Branch):
         # commit: MariaDB cannot set it again after a read of an Aria table.
         run = await self._run("DO 0")
         if run.error:
-            is_limit = mysql_number(run.error) in MYSQL_SESSION_LIMITS
-            raise Failure(_text(run.error), Blame.UNKNOWN if is_limit else Blame.NONE)
+            may_recur = mysql_number(run.error) in (*MYSQL_SESSION_LIMITS, OUT_OF_SYNC)
+            raise Failure(_text(run.error), Blame.UNKNOWN if may_recur else Blame.NONE)
         if self._thread_id() != self._session_id:
             raise Failure("its connection was lost, and has been opened again")
 
@@ -195,7 +196,9 @@ class MysqlBranch(Branch):
 
     def blames(self, error: BaseException) -> bool:
         number = mysql_number(error)
-        return number is not None and number not in RECIPE.numbers("blame", "cut", "connection", "world")
+        if number is None or _is_of_client(number):
+            return False
+        return number not in RECIPE.numbers("blame", "cut", "connection", "world")
 
     async def _do(self, *statements: str) -> Run:
         return self._answered(await self._run(*statements))
@@ -207,16 +210,14 @@ class MysqlBranch(Branch):
 
     async def _run(self, *statements: str) -> Run:
         """Runs the statements up to the first that fails."""
-        if self._connection.client_flag & CLIENT.MULTI_STATEMENTS:
+        if self._connection.client_flag & MULTI_STATEMENTS:
             statements = ("; ".join(statements),)
         return await self.io.call(lambda: self._run_now(statements))
 
     def _run_now(self, messages: Sequence[str]) -> Run:
         answered, rows = 0, list[Any]()
-        timeout = self._connection._read_timeout  # type: ignore[attr-defined]
-        self._connection._read_timeout = self.patience  # type: ignore[attr-defined]
         try:
-            cursor = Cursor(self._connection)
+            cursor = self._cursor()
             for message in messages:
                 cursor.execute(message)
                 has_next: bool | None = True
@@ -230,8 +231,6 @@ class MysqlBranch(Branch):
             if not is_of(error, MYSQL_DRIVERS):
                 raise
             return Run(answered, rows, error)
-        finally:
-            self._connection._read_timeout = timeout  # type: ignore[attr-defined]
         return Run(answered, rows, None)
 
 
@@ -240,13 +239,18 @@ def judge(run: Run) -> str:
     if run.error is None:
         return "committed" if run.answered == COMMIT + 1 else "uncertain"
     number = mysql_number(run.error)
-    if number is None or number in RECIPE.numbers("blame", "connection"):
+    if number is None or _is_of_client(number) or number in RECIPE.numbers("blame", "connection"):
         return "uncertain"
     if run.answered == MARK and number in RECIPE.numbers("answer", "taken"):
         return "taken"
     if run.answered < COMMIT or number in RECIPE.numbers("answer", "rolled_back"):
         return "rolled back"
     return "uncertain"
+
+
+def _is_of_client(number: int) -> bool:
+    """Whether the client library raised the error, such as one of TLS. It does not tell what the server has done."""
+    return number // 1000 in (2, 5)
 
 
 def _text(error: Exception) -> str:

@@ -41,22 +41,22 @@ class SqliteBranch(Branch):
         self._synchronous = 0
         self._witness: int | None = None
 
-    async def check(self) -> None:
+    async def check(self) -> bool:
         if self.is_closed_by_program():
-            raise JoinError(f"the connection given for {self.name} is closed")
+            raise self.joining.connection_is_closed()
         if getattr(self._connection, "autocommit", None) is False:
             raise JoinError(
                 f"the connection given for {self.name} is never outside of a transaction; leave out autocommit=False"
             )
-        if self._connection.in_transaction:
-            raise self.joining.transaction_is_open()
+        return self._connection.in_transaction
 
     async def begin(self) -> None:
         try:
             self._check()
             witness = (self._rows(WITNESS)[0][0] + 1) % (1 << 31)
-            # It takes the write lock at once: a transaction that reads first and writes later may not get it (P15).
-            await self._patiently(RECIPE.text("transaction", "begin"), self.joining.until - time.monotonic())
+            if not self.is_adopted:
+                # It takes the write lock at once: a transaction that reads first and writes later may not get it (P15).
+                await self._patiently(RECIPE.text("transaction", "begin"), self.joining.until - time.monotonic())
             self._run(f"{WITNESS} = {witness}")
             self._witness = witness
             self._run(BEGUN)
@@ -95,7 +95,8 @@ class SqliteBranch(Branch):
                 "(https://www.sqlite.org/wal.html#walresetbug); use a Python with SQLite 3.51.3 or later"
             )
             warnings.warn(text, UnsafeSqliteWarning, stacklevel=1)
-        self._run(RECIPE.text("session", "flushed_in_wal" if is_wal else "flushed_elsewhere"))
+        if not self.is_adopted:  # SQLite refuses this inside a transaction. Its default suffices in WAL mode.
+            self._run(RECIPE.text("session", "flushed_in_wal" if is_wal else "flushed_elsewhere"))
         for pragma in RECIPE.text("session", "through_caches").split("; "):
             self._run(pragma)
         self._synchronous = FULL if is_wal else EXTRA
@@ -103,7 +104,7 @@ class SqliteBranch(Branch):
 
     def _check_flush(self) -> None:
         found = self._rows("PRAGMA synchronous")[0][0]
-        if found != self._synchronous:
+        if found < self._synchronous:
             raise JoinError(f"{self.name} would not be flushed: synchronous is {found}, {self._synchronous} expected")
 
     async def _patiently(self, sql: str, within: float) -> None:

@@ -1,0 +1,110 @@
+"""Runs a PostgreSQL branch on a psycopg 3 connection, blocking or asynchronous.
+
+psycopg does not expose how many statements of a query succeeded, so queries are sent through its libpq wrapper,
+`connection.pgconn`.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import time
+from typing import Any
+
+import psycopg
+from psycopg import pq
+
+from ._branch import Failure, Joining
+from ._postgres import Error, PostgresBranch, Run, Step
+from ._wire import Blame
+from .errors import JoinError
+
+Field = pq.DiagnosticField
+Status = pq.TransactionStatus
+
+
+class PsycopgBranch(PostgresBranch):
+    def __init__(self, joining: Joining, connection: psycopg.Connection[Any] | psycopg.AsyncConnection[Any]) -> None:
+        super().__init__(joining, connection)
+        self._connection = connection
+
+    async def check(self) -> bool:
+        if self._connection.closed:
+            raise self.joining.connection_is_closed()
+        if self._connection.pgconn.pipeline_status:
+            raise JoinError(f"the connection given for {self.name} is in pipeline mode; enter the pipeline after join")
+        return not self._is_idle()
+
+    def is_closed_by_program(self) -> bool:
+        return self._connection.closed and not self._connection.broken
+
+    def _is_idle(self) -> bool:
+        return self._connection.pgconn.transaction_status == Status.IDLE
+
+    def _isolation_level(self) -> str | None:
+        level = self._connection.isolation_level
+        return None if level is None else psycopg.IsolationLevel(level).name.replace("_", " ")
+
+    async def finish(self) -> None:
+        pgconn = self._connection.pgconn
+        if not self._connection.closed and (pgconn.pipeline_status or pgconn.transaction_status == Status.ACTIVE):
+            text = "a statement, a COPY or a pipeline is still running; finish it inside the transaction's block"
+            raise Failure(text, Blame.UNKNOWN, is_retryable=False)
+        await super().finish()
+
+    async def roll_back(self) -> bool:
+        if self._connection.pgconn.transaction_status != Status.ACTIVE:
+            return await super().roll_back()
+        # Cancel the abandoned statement, or its locks would outlive the connection.
+        with contextlib.suppress(psycopg.Error):
+            self._connection.pgconn.get_cancel().cancel()
+        self.close()
+        return True
+
+    def close(self) -> None:
+        self._connection.pgconn.finish()
+
+    async def _run(self, *steps: Step) -> Run:
+        """Sends all steps in one message."""
+        run = Run([], [], None)
+        last_of_steps, answered = set(itertools.accumulate(map(len, steps))), 0
+        pgconn, until = self._connection.pgconn, time.monotonic() + self.patience
+        try:
+            pgconn.send_query("; ".join(itertools.chain(*steps)).encode(self._connection.info.encoding))
+            while pgconn.flush():
+                await self.io.wait_for_socket(pgconn.socket, is_writing=True, within=until - time.monotonic())
+                pgconn.consume_input()
+            while True:
+                while pgconn.is_busy():
+                    await self.io.wait_for_socket(pgconn.socket, is_writing=False, within=until - time.monotonic())
+                    pgconn.consume_input()
+                result = pgconn.get_result()
+                if result is None:
+                    return run
+                if result.status not in (pq.ExecStatus.COMMAND_OK, pq.ExecStatus.TUPLES_OK):
+                    run = run._replace(error=run.error or self._error(result))
+                    continue
+                answered += 1
+                if answered in last_of_steps:
+                    run.rows.append(result.command_tuples or 0)
+                if result.ntuples:
+                    run.row[:] = [self._text(result.get_value(0, column)) for column in range(result.nfields)]
+        except (psycopg.Error, OSError) as error:
+            # It is unknown which statements ran. The database rolls back any uncommitted work.
+            pgconn.finish()
+            return run._replace(error=run.error or Error(str(error)))
+        except BaseException:
+            pgconn.finish()
+            raise
+
+    def _error(self, result: pq.abc.PGresult) -> Error:
+        def field(name: pq.DiagnosticField) -> str:
+            return self._text(result.error_field(name)) or ""
+
+        if not field(Field.SQLSTATE):
+            return Error(self._text(result.error_message) or "")
+        names = (Field.SEVERITY_NONLOCALIZED, Field.SQLSTATE, Field.MESSAGE_PRIMARY, Field.MESSAGE_DETAIL)
+        return Error.of_server(*map(field, (*names, Field.TABLE_NAME, Field.SCHEMA_NAME)))
+
+    def _text(self, value: bytes | None) -> str | None:
+        return None if value is None else value.decode(self._connection.info.encoding, "replace")
