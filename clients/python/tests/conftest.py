@@ -3,6 +3,7 @@ from __future__ import annotations
 import asyncio
 import dataclasses
 import inspect
+import os
 import sqlite3
 import threading
 import time
@@ -26,6 +27,8 @@ import handfast
 Kind = Literal[
     "postgres", "two-phase", "sqlite", "mariadb", "mariadb-multi", "psycopg2", "psycopg2-two-phase", "mysqlclient"
 ]
+
+IS_NIGHTLY = bool(os.environ.get("HANDFAST_NIGHTLY"))
 
 KINDS: list[Kind] = list(get_args(Kind))
 
@@ -125,6 +128,11 @@ def queue(server: Handfast) -> str:
     name = f"q-{uuid.uuid4()}"
     server.run("queue", "create", name)
     return name
+
+
+@pytest.fixture
+def no_retry_delay(server: Handfast, queue: str) -> None:
+    server.run("queue", "set", queue, "--retry", "1ms")
 
 
 def left(hf: handfast.Handfast, queue: str) -> list[str]:

@@ -66,11 +66,14 @@ def serving(command: list[str], path: Path) -> Iterator[None]:
         process.wait()
 
 
+def postgres_programs() -> Path:
+    return Path(shutil.which("initdb") or max(glob.glob("/usr/lib/postgresql/*/bin/initdb"))).parent
+
+
 @contextlib.contextmanager
 def postgres() -> Iterator[str]:
     """Gives the URL of an empty database."""
-    found = shutil.which("initdb") or max(glob.glob("/usr/lib/postgresql/*/bin/initdb"))
-    programs = Path(found).parent
+    programs = postgres_programs()
     with directory() as path:
         port, data = free_port(), str(path / "data")
         initdb = [str(programs / "initdb"), "-U", "handfast", "-A", "trust", "-E", "UTF8", "--no-sync", "-D", data]

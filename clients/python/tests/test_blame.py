@@ -28,6 +28,9 @@ from private_servers import Handfast, free_port
 import handfast
 
 
+pytestmark = pytest.mark.usefixtures("no_retry_delay")
+
+
 def fail(hf: handfast.Handfast, queue: str, work: Callable[[handfast.Transaction], object]) -> BaseException:
     """Receives a new message, and returns the exception with which `work` ends its transaction."""
     hf.send(queue, "order")

@@ -21,6 +21,8 @@ import handfast
 from handfast._mysql import Run, judge
 from handfast._postgres import user_of
 
+pytestmark = pytest.mark.usefixtures("no_retry_delay")
+
 INSERT = "insert into booking values ($1)"
 
 Handler = Callable[[handfast.AsyncTransaction, Any], Awaitable[object]]

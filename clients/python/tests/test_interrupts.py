@@ -13,7 +13,7 @@ from collections.abc import Generator, Iterator
 from typing import Any, Callable
 
 import pytest
-from conftest import Database, Databases, Kind, Proxies, counts, left
+from conftest import IS_NIGHTLY, Database, Databases, Kind, Proxies, counts, left
 from private_servers import Handfast
 from proxy import Proxy
 
@@ -78,7 +78,9 @@ def check_all_or_nothing(
     assert left(hf, queue) == []
 
 
-@pytest.mark.parametrize("kind", ["postgres", "two-phase", "sqlite", "mariadb-multi", "psycopg2", "mysqlclient"])
+@pytest.mark.parametrize(
+    "kind", ["postgres", "two-phase", "sqlite", "mariadb-multi", *(["psycopg2", "mysqlclient"] if IS_NIGHTLY else [])]
+)
 @pytest.mark.parametrize("is_asyncio", [False, True])
 def test_an_interrupted_transaction_tells_its_outcome_and_counts_nothing(
     server: Handfast,

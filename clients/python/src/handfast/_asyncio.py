@@ -153,7 +153,8 @@ class AsyncTransaction(AsyncQueueOperations):
     async def join(self, name: str, connection: Connection) -> None:
         """Adds the registered database `name` to the transaction, using your own connection to that database.
 
-        Use the connection as usual afterwards, but do not call its `commit()` or `rollback()`.
+        It may also be an `AsyncSession` or `AsyncConnection` of SQLAlchemy.
+        Use it as usual afterwards, but do not call its `commit()` or `rollback()`.
         """
         await self._work.join(name, connection)
 

@@ -197,7 +197,8 @@ class Transaction(QueueOperations):
     def join(self, name: str, connection: Connection) -> None:
         """Adds the registered database `name` to the transaction, using your own connection to that database.
 
-        Use the connection as usual afterwards, but do not call its `commit()` or `rollback()`.
+        It may also be a session or connection of SQLAlchemy, or Django's connection.
+        Use it as usual afterwards, but do not call its `commit()` or `rollback()`.
         """
         run(self._work.join(name, connection))
 

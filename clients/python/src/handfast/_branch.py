@@ -23,6 +23,9 @@ if TYPE_CHECKING:
     import psycopg
     import psycopg2.extensions
     import pymysql
+    import sqlalchemy.ext.asyncio
+    import sqlalchemy.orm
+    from django.db.backends.base.base import BaseDatabaseWrapper
 
     Connection = Union[
         psycopg.Connection[Any],
@@ -33,6 +36,13 @@ if TYPE_CHECKING:
         pymysql.connections.Connection[Any],
         MySQLdb.connections.Connection,
         sqlite3.Connection,
+        sqlalchemy.Connection,
+        sqlalchemy.orm.Session,
+        sqlalchemy.orm.scoped_session[Any],
+        sqlalchemy.ext.asyncio.AsyncConnection,
+        sqlalchemy.ext.asyncio.AsyncSession,
+        sqlalchemy.ext.asyncio.async_scoped_session[Any],
+        BaseDatabaseWrapper,
     ]
 
 # The time limit of a deciding COMMIT or a PREPARE. If a client does not report within 30 s, the coordinator fences
@@ -249,6 +259,8 @@ def _driver_of(joining: Joining, connection: object) -> Driver:
             return PYMYSQL if driver.package == "MySQLdb" and hasattr(connection, "_sock") else driver
     given = f"{type(connection).__module__}.{type(connection).__qualname__}"
     names = " or ".join(driver.name for driver in drivers)
+    orms = "SQLAlchemy's Session, AsyncSession, Connection or AsyncConnection, or Django's connection"
     raise JoinError(
-        f"{given} cannot join {joining.name}, which is registered as {database}; give a connection of {names}"
+        f"{given} cannot join {joining.name}, which is registered as {database}; "
+        f"give a connection of {names}, or on top of one of them {orms}"
     )

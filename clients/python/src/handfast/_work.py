@@ -18,6 +18,7 @@ from ._bodies import PART_BYTES_MAX, stage, whole_body
 from ._branch import Branch, Joining, join
 from ._ending import Ending, tell_rollback
 from ._io import Owner, clean_up, run
+from ._orm import MarkedForRollback, Orm, orm_of
 from ._remote import RemoteBranch
 from ._sends import Outgoing
 from ._session import KEYS_SINCE, Server, Session, Withdrawn, log
@@ -75,6 +76,8 @@ class Work:
         """The commit returns when the last resource has committed, and the queues follow."""
         self.is_counted = False
         """The rollback has counted against the received messages."""
+        self.orms: list[Orm] = []
+        """The joined ORMs whose own transaction has not ended."""
         # The name by which requests belong to the transaction.
         self._name: wire.Transaction | None = None
         self._server = server
@@ -247,7 +250,7 @@ class Work:
             self._fail_unless_refused(call, error)
             raise
 
-    async def join(self, name: str, connection: Connection) -> None:
+    async def join(self, name: str, connection: Connection | Orm) -> None:
         as_text("the name of the resource", name)
         async with self._turn():
             session, transaction = await self._begin()
@@ -257,7 +260,10 @@ class Work:
             try:
                 resource, _ = await _enlist(session, wire.Enlist(transaction.gtrid, name), until)
                 joining = Joining(self._server.io, resource, transaction.gtrid, self._seconds_left(), until)
-                self._branches[name] = await join(joining, connection)
+                orm = orm_of(connection, self)
+                self._branches[name] = await (orm.join(joining) if orm else join(joining, connection))
+                if orm and orm not in self.orms:
+                    self.orms.append(orm)
             except BaseException as error:
                 self._fail_unless_refused(f"joining {name}", error)
                 raise
@@ -267,8 +273,20 @@ class Work:
             await self._begin()
 
     async def commit(self) -> None:
+        await self._flush()
         if not await self._end(self._commit):
             raise HandfastError(HAS_ENDED)
+
+    async def _flush(self) -> None:
+        """Runs outside of a turn, because the hooks of an ORM may send."""
+        if self._is_over or self._fault is not None or not self._is_owner():
+            return
+        try:
+            for orm in self.orms:
+                await orm.flush()
+        except BaseException as error:
+            await clean_up(self._server.io, error, self.leave(error))
+            raise
 
     async def _commit(self, ending: Ending) -> None:
         if self._fault is None:
@@ -289,6 +307,8 @@ class Work:
     async def leave(self, error: BaseException | None) -> None:
         """The end of the block: commits, or rolls back after an exception."""
         if error is None:
+            with contextlib.suppress(MarkedForRollback):
+                await self._flush()
             if not self._is_over or self._is_owner():
                 await self._end(self._commit)
         elif self._is_owner():
@@ -311,6 +331,8 @@ class Work:
         self._is_over = True
         for branch in self._branches.values():
             branch.close()
+        for orm in self.orms:
+            orm.abandon()
         for remote in self._remotes.values():
             remote.session.close()
         with contextlib.suppress(RequestError), contextlib.closing(self._server.blocking()) as server:
@@ -390,6 +412,8 @@ class Work:
             raise HandfastError(HAS_ENDED)
         if self._fault is not None:
             raise self._fault.rolled_back("the transaction can only be rolled back", self.id)
+        for orm in self.orms:
+            orm.note_call()
         if self._session is None:
             self._session = await self._take_session()
         return self._session
@@ -448,6 +472,25 @@ class Work:
 
     async def _end(self, end: Callable[[Ending], Coroutine[Any, Any, None]], *, has_failed: bool = False) -> bool:
         """Returns false if the transaction had ended before."""
+        try:
+            has_ended = await self._end_in_turn(end, has_failed=has_failed)
+        except BaseException as error:
+            if self.orms:
+                await clean_up(self._server.io, error, self._end_orms())
+            raise
+        await self._end_orms()
+        return has_ended
+
+    async def _end_orms(self) -> None:
+        if self.orms and self.outcome is not None and self._is_owner():
+            orms, self.orms = self.orms, []
+            async with contextlib.AsyncExitStack() as stack:  # A failing hook of one does not skip the others.
+                for orm in orms:
+                    stack.callback(orm.run_callbacks)
+                for orm in orms:
+                    stack.push_async_callback(orm.end, is_committed=self.outcome.state == "committed")
+
+    async def _end_in_turn(self, end: Callable[[Ending], Coroutine[Any, Any, None]], *, has_failed: bool) -> bool:
         async with self._last_turn():
             if self._is_over:
                 return False

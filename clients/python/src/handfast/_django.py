@@ -1,0 +1,268 @@
+"""Lets a Django connection join a transaction.
+
+Handfast has to make the commit of the outermost atomic block. Either it opens that block itself (`Outermost`), or it
+takes over the commit of a block that Django has opened (`Enclosed`).
+
+A rollback to a savepoint cannot undo a send or a receive. So each call inside a savepoint registers an `on_commit`
+callback that does nothing. Django drops it with the savepoint, and the transaction then refuses to commit.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import sys
+import weakref
+from typing import TYPE_CHECKING, Any, Callable
+
+from django import db
+from django.db import transaction
+
+from ._branch import Branch, Joining, join
+from ._io import Blocking, run
+from ._orm import PREPARED, MarkedForRollback, Orm, wait_for_rows
+from .errors import JoinError, RolledBack
+
+if TYPE_CHECKING:
+    from ._work import Work
+
+_joined: weakref.WeakKeyDictionary[Any, Django] = weakref.WeakKeyDictionary()
+
+
+def joined(connection: Any) -> Django | None:
+    """The transaction that this thread's connection takes part in."""
+    found = _joined.get(connection)
+    if isinstance(found, Enclosed):
+        found.end_if_undone()
+    return _joined.get(connection)
+
+
+class Django(Orm):
+    def __init__(self, connection: Any, work: Work) -> None:
+        self.work = work
+        self.resource = ""
+        # `django.db.connection` is a proxy for the connection of the current thread.
+        self._connection = db.connections[connection.alias]
+        self._is_registered = connection is self._connection or connection is db.connection
+        self._branch: Branch | None = None
+        self._calls: list[Callable[[], None]] = []
+
+    def _check_autocommit(self) -> None:
+        connection = self._connection
+        if not (connection.commit_on_exit if connection.in_atomic_block else connection.get_autocommit()):
+            raise JoinError(f"Django's connection {connection.alias!r} cannot join while its autocommit is off")
+
+    async def _join_driver(self, joining: Joining, *, may_adopt: bool) -> Branch:
+        connection, driver = self._connection, self._connection.connection
+        branch = self._branch = await join(joining, driver, may_adopt=may_adopt)
+        branch.is_disowned = lambda: connection.connection is not driver or connection.closed_in_transaction
+        return branch
+
+    def note_call(self) -> None:
+        self._calls.append(lambda: None)
+        self._connection.on_commit(self._calls[-1])
+
+    def _calls_left(self) -> int:
+        """The number of calls that no rollback to a savepoint has touched."""
+        return len({*map(id, self._calls)} & {id(entry[1]) for entry in self._connection.run_on_commit})
+
+    def _check_calls(self) -> None:
+        if self._calls_left() < len(self._calls):
+            text = "an inner atomic block was rolled back after it had sent or received, which cannot be undone alone"
+            remedy = "send and receive outside of that block"
+            raise RolledBack(f"rolled back: {text}; {remedy}", self.work.id, is_retryable=False)
+
+    def _drop_connection(self) -> None:
+        with contextlib.suppress(db.Error):
+            self._connection.close()
+
+    async def _wait_for_rows(self) -> None:
+        async def is_prepared(name: str) -> bool:
+            with self._connection.cursor() as cursor:
+                cursor.execute(PREPARED.format("%s"), [name])
+                return cursor.fetchone() is not None
+
+        assert self._branch
+        with contextlib.suppress(db.Error):
+            await wait_for_rows(self._branch, is_prepared)
+
+
+class Outermost(Django):
+    """The transaction is the outermost atomic block, from the join to its end."""
+
+    _callbacks: list[object] | None = None
+
+    async def join(self, joining: Joining) -> Branch:
+        connection, self.resource = self._connection, joining.name
+        given = f"Django's connection {connection.alias!r}"
+        if not isinstance(joining.io, Blocking):
+            raise JoinError(f"{given} blocks; use Handfast in place of AsyncHandfast")
+        if not self._is_registered:
+            raise JoinError(f"{given} is not the one that django.db.connections has for this thread")
+        if connection.in_atomic_block:
+            remedy = f"join before that block, or use handfast.django.atomic({joining.name!r})"
+            raise JoinError(f"{given} is inside an atomic block; {remedy}")
+        self._check_autocommit()
+        self._atomic = transaction.atomic(connection.alias)
+        try:
+            self._atomic.__enter__()
+        except db.Error:
+            self._drop_connection()  # Django replaces a lost connection only between requests.
+            raise
+        try:
+            if connection.vendor == "sqlite":
+                connection.connection.rollback()  # Django's BEGIN has not taken the write lock.
+            branch = await self._join_driver(joining, may_adopt=False)
+        except BaseException:
+            self._leave_block()
+            raise
+        _joined[connection] = self
+        return branch
+
+    def note_call(self) -> None:
+        if self._connection.savepoint_ids:
+            super().note_call()
+
+    async def flush(self) -> None:
+        connection, id = self._connection, self.work.id  # noqa: A001
+        if connection.savepoint_ids:
+            raise RolledBack("rolled back: commit() was called inside an inner atomic block", id, is_retryable=False)
+        if connection.closed_in_transaction:
+            raise RolledBack(f"rolled back: the connection to {self.resource} was closed", id, is_retryable=False)
+        if connection.needs_rollback:
+            text = "Django has marked the transaction for rollback, after set_rollback(True) or a caught database error"
+            raise MarkedForRollback(f"rolled back: {text}", id, is_retryable=False)
+        self._check_calls()
+
+    async def end(self, *, is_committed: bool) -> None:
+        connection = self._connection
+        del _joined[connection]
+        if connection.savepoint_ids:
+            # The program has rolled back inside inner blocks. The first of them becomes the outermost one, and Django
+            # refuses queries until that has ended.
+            del connection.savepoint_ids[0], connection.atomic_blocks[0]
+            connection.needs_rollback = True
+            return
+        callbacks = connection.run_on_commit
+        self._leave_block()
+        if is_committed:
+            await self._wait_for_rows()
+            self._callbacks = callbacks
+
+    def run_callbacks(self) -> None:
+        if self._callbacks:
+            self._connection.run_on_commit = self._callbacks
+            self._connection.run_and_clear_commit_hooks()
+
+    def _leave_block(self) -> None:
+        """No work is left. Django's rollback, unlike its commit, replaces a connection that is lost."""
+        self._connection.needs_rollback = True
+        try:
+            self._atomic.__exit__(None, None, None)
+        except db.Error:
+            self._drop_connection()
+
+
+class Enclosed(Django):
+    """The transaction began inside an atomic block, as under `ATOMIC_REQUESTS`.
+
+    The database joins only when the outermost block commits, because the release or rollback of a savepoint would
+    remove what marks the branch. Django has no hook before a commit, so the connection's methods are replaced.
+    """
+
+    def __init__(self, connection: Any, work: Work, resource: str) -> None:
+        super().__init__(connection, work)
+        self._check_autocommit()
+        self.resource = resource
+        self._is_committing = False
+        methods = {
+            "commit": self._commit,
+            "rollback": functools.partial(self._undo, connection.rollback),
+            "close": functools.partial(self._undo, connection.close),
+        }
+        # Another library may have replaced them before.
+        self._replaced = {name: vars(connection).get(name) for name in methods}
+        vars(connection).update(methods)
+        _joined[connection] = self
+        work.orms.append(self)
+        # This entry stands for the block that begins the transaction, whose rows may depend on any call.
+        self.note_call()
+
+    @property
+    def _is_attached(self) -> bool:
+        return _joined.get(self._connection) is self
+
+    def _detach(self) -> None:
+        del _joined[self._connection]
+        for name, method in self._replaced.items():
+            delattr(self._connection, name)
+            if method is not None:
+                setattr(self._connection, name, method)
+
+    def end_if_undone(self) -> None:
+        """If Django has rolled back everything since the transaction began, it goes on without Handfast."""
+        if self._is_attached and not self._calls_left():
+            self._detach()
+            silent = MarkedForRollback("Django has rolled the transaction back", is_retryable=False)
+            run(self.work.leave(sys.exc_info()[1] or silent))
+
+    def end_if_unused(self) -> None:
+        if self._is_attached and len(self._calls) == 1:
+            self._detach()
+            run(self.work.give_back())
+
+    def _undo(self, method: Callable[[], None]) -> None:
+        try:
+            method()
+        finally:
+            self.end_if_undone()
+
+    def _commit(self) -> None:
+        connection = self._connection
+        connection.validate_thread_sharing()
+        connection.validate_no_atomic_block()
+        self.end_if_undone()
+        if self._is_attached:
+            callbacks = connection.run_on_commit
+            self._detach()
+            try:
+                self._commit_together()
+            finally:
+                # No work is left, unless the join has failed.
+                try:
+                    connection.rollback()
+                except db.Error:
+                    self._drop_connection()
+            connection.ensure_connection()
+            run(self._wait_for_rows())
+            connection.run_on_commit = callbacks
+        connection.commit()
+
+    def _commit_together(self) -> None:
+        self._is_committing = True
+        if self.work.outcome is not None:
+            text = "rolled back: the transaction was ended before the outermost atomic block"
+            raise RolledBack(text, self.work.id, is_retryable=False)
+        try:
+            self._check_calls()
+            run(self.work.join(self.resource, self))
+        except BaseException as error:
+            run(self.work.leave(error))
+            raise
+        run(self.work.commit())
+
+    async def join(self, joining: Joining) -> Branch:
+        return await self._join_driver(joining, may_adopt=True)
+
+    def note_call(self) -> None:
+        if not self._is_committing:
+            super().note_call()
+
+    async def flush(self) -> None:
+        if not self._is_committing:
+            text = "rolled back: commit() was called inside an atomic block, whose end commits"
+            raise RolledBack(text, self.work.id, is_retryable=False)
+
+    async def end(self, *, is_committed: bool) -> None:
+        if self._is_attached:  # The program has rolled back.
+            self._connection.needs_rollback = True

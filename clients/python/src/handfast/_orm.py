@@ -1,0 +1,74 @@
+"""The interface of an ORM that joins a transaction.
+
+An ORM buffers changes, keeps its own record of the transaction, and commits, rolls back and returns connections to
+their pool by itself. The branch runs on the driver's connection underneath, and this object keeps the ORM in step.
+"""
+
+from __future__ import annotations
+
+import time
+from abc import ABC, abstractmethod
+from collections.abc import Awaitable
+from typing import TYPE_CHECKING, Callable
+
+from ._blame import is_of
+from ._branch import COMMIT_WITHIN, Branch, Joining
+from .errors import RolledBack
+
+if TYPE_CHECKING:
+    from ._work import Work
+
+SQLALCHEMY = ("Session", "AsyncSession", "Connection", "AsyncConnection", "scoped_session", "async_scoped_session")
+DJANGO = ("ConnectionProxy", "BaseDatabaseWrapper")
+
+PREPARED = "SELECT 1 FROM pg_catalog.pg_prepared_xacts WHERE gid = {}"
+
+
+class MarkedForRollback(RolledBack):
+    """The program has asked its ORM for a rollback. The end of the transaction's block does not raise this."""
+
+
+class Orm(ABC):
+    @abstractmethod
+    async def join(self, joining: Joining) -> Branch:
+        """Begins the branch on the ORM's connection."""
+
+    def note_call(self) -> None:  # noqa: B027
+        """The program is about to receive, send or join."""
+
+    @abstractmethod
+    async def flush(self) -> None:
+        """Writes buffered changes before the commit. An exception rolls the transaction back."""
+
+    @abstractmethod
+    async def end(self, *, is_committed: bool) -> None:
+        """Ends the ORM's transaction, after the branch has ended. The ORM's hooks may raise any exception."""
+
+    def run_callbacks(self) -> None:  # noqa: B027
+        """Runs what the program has left for after the commit, once every joined ORM is usable again."""
+
+    def abandon(self) -> None:  # noqa: B027
+        """Lets go of the ORM without any I/O, because the transaction's event loop is gone."""
+
+
+def orm_of(connection: object, work: Work) -> Orm | None:
+    """Each of these modules imports its ORM, which need not be installed."""
+    if isinstance(connection, Orm):
+        return connection
+    if is_of(connection, ["sqlalchemy"], *SQLALCHEMY):
+        from ._sqlalchemy import Sqlalchemy
+
+        return Sqlalchemy(connection, work)
+    if is_of(connection, ["django"], *DJANGO):
+        from ._django import Outermost
+
+        return Outermost(connection, work)
+    return None
+
+
+async def wait_for_rows(branch: Branch, is_prepared: Callable[[str], Awaitable[bool]]) -> None:
+    """Waits until the coordinator has committed a prepared branch, because an ORM reads its rows again at once."""
+    until, pause = time.monotonic() + COMMIT_WITHIN, 0.001
+    while branch.prepared_as and await is_prepared(branch.prepared_as) and time.monotonic() < until:
+        await branch.io.sleep(pause)
+        pause = min(2 * pause, 0.1)

@@ -1,0 +1,66 @@
+"""Django's `atomic`, with messages: rows, sends and receives commit together.
+
+with handfast.django.atomic("shop") as tx:
+    order = Order.objects.create(article="lamp")
+    tx.send("orders", str(order.pk))
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+from collections.abc import Iterator
+
+from django.db import transaction
+
+from ._arguments import as_text
+from ._blocking import Handfast, Transaction, server_url
+from ._django import Enclosed, joined
+from ._work import TIMEOUT
+from .errors import JoinError
+
+__all__ = ["atomic"]
+
+
+@functools.cache
+def _shared_client(url: str) -> Handfast:
+    return Handfast(url)
+
+
+@contextlib.contextmanager
+def atomic(
+    resource: str, *, using: str | None = None, timeout: float = TIMEOUT, client: Handfast | None = None
+) -> Iterator[Transaction]:
+    """An atomic block of the Django database `using`, which is registered as `resource`. Gives its transaction.
+
+    Inside another atomic block, as under `ATOMIC_REQUESTS`, this is a savepoint, and the messages commit with the
+    outermost block. Nested blocks of one database share a transaction, with the `timeout` and `client` of the first.
+    `client` defaults to a shared client for `HANDFAST_SERVER`.
+    """
+    as_text("the name of the resource", resource)
+    connection = transaction.get_connection(using)
+    if client is None:
+        client = _shared_client(server_url(None))
+    elif not isinstance(client, Handfast):
+        raise TypeError(f"client must be a Handfast, not {type(client).__name__}")
+    if not connection.in_atomic_block:
+        with client.transaction(timeout) as tx:
+            tx.join(resource, connection)
+            yield tx
+        return
+    outer = joined(connection)
+    if outer is not None:
+        if outer.resource != resource:
+            raise JoinError(f"Django's connection {connection.alias!r} has joined as {outer.resource}, not {resource}")
+        with transaction.atomic(using):
+            yield Transaction(outer.work)
+        return
+    tx, enclosed = client.transaction(timeout), None
+    try:
+        with transaction.atomic(using):
+            enclosed = Enclosed(connection, tx._work, resource)
+            yield tx
+    finally:
+        if enclosed is not None:
+            enclosed.end_if_undone()
+            enclosed.end_if_unused()
