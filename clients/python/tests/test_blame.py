@@ -27,7 +27,6 @@ from private_servers import Handfast, free_port
 
 import handfast
 
-
 pytestmark = pytest.mark.usefixtures("no_retry_delay")
 
 
