@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager
 from typing import Any, Callable
 
 import django
 import pytest
-from conftest import Database, Databases, Kind, Proxies, counts, left
+from conftest import IS_NIGHTLY, Database, Databases, Kind, Proxies, counts, left
 from django import db, http, test, urls
 from django.conf import settings
 from django.db import transaction
@@ -56,7 +57,7 @@ def configured(shop: Database, alias: str = "default", **more: object) -> Iterat
         del db.connections[alias]
 
 
-@pytest.fixture(params=["postgres", "two-phase", "mysqlclient", "sqlite"])
+@pytest.fixture(params=["postgres", "mysqlclient", "sqlite", *(["two-phase"] if IS_NIGHTLY else [])])
 def shop(request: pytest.FixtureRequest, databases: Databases) -> Iterator[Database]:
     shop = databases(request.param)
     with configured(shop):
@@ -234,6 +235,17 @@ def test_two_databases_commit_together(hf: handfast.Handfast, databases: Databas
                 transaction.on_commit(lambda: book("hook"), "other")
                 transaction.set_rollback(body == "never")
     assert first.bodies() == second.bodies() == ["both", "hook"]
+
+
+def test_another_thread_commits(hf: handfast.Handfast, databases: Databases) -> None:
+    shop = databases("postgres")
+    with configured(shop), ThreadPoolExecutor() as threads:
+        with handfast.django.atomic(shop.name, client=hf) as tx:
+            book("order")
+            transaction.on_commit(lambda: book("hook"))
+            threads.submit(tx.commit).result()
+        book("plain")
+    assert shop.bodies() == ["hook", "order", "plain"]
 
 
 def test_a_failing_hook_leaves_the_transaction_committed(

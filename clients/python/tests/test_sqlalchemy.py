@@ -232,7 +232,9 @@ def test_a_commit_by_sql_is_noticed_in_a_transaction_that_was_open(
     assert hf.receive(dead_letters, wait=30).text == "order"
 
 
-def test_what_cannot_join_is_refused(hf: handfast.Handfast, databases: Databases) -> None:
+def test_what_cannot_join_is_refused(
+    hf: handfast.Handfast, databases: Databases, monkeypatch: pytest.MonkeyPatch
+) -> None:
     shop, other = databases("postgres"), databases("sqlite")
 
     def refused(given: Any, reason: str, name: str = shop.name) -> None:
@@ -255,6 +257,8 @@ def test_what_cannot_join_is_refused(hf: handfast.Handfast, databases: Databases
                 refused(session, "has joined a transaction already")
                 session.add(Booking(body="never"))
             assert other.bodies() == []
+    monkeypatch.setattr(sqlalchemy, "__version__", "1.4.54")
+    refused(Session(), "use SQLAlchemy 2")
 
 
 @contextlib.asynccontextmanager

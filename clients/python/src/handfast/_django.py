@@ -136,6 +136,11 @@ class Outermost(Django):
 
     async def end(self, *, is_committed: bool) -> None:
         connection = self._connection
+        if db.connections[connection.alias] is not connection:
+            # Only the connection's own thread can leave the block, which it does at the end of the transaction's.
+            connection.needs_rollback = True
+            self.work.orms.append(self)
+            return
         del _joined[connection]
         if connection.savepoint_ids:
             # The program has rolled back inside inner blocks. The first of them becomes the outermost one, and Django

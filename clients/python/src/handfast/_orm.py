@@ -6,6 +6,7 @@ their pool by itself. The branch runs on the driver's connection underneath, and
 
 from __future__ import annotations
 
+import sys
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable
@@ -13,7 +14,7 @@ from typing import TYPE_CHECKING, Callable
 
 from ._blame import is_of
 from ._branch import COMMIT_WITHIN, Branch, Joining
-from .errors import RolledBack
+from .errors import JoinError, RolledBack
 
 if TYPE_CHECKING:
     from ._work import Work
@@ -56,6 +57,8 @@ def orm_of(connection: object, work: Work) -> Orm | None:
     if isinstance(connection, Orm):
         return connection
     if is_of(connection, ["sqlalchemy"], *SQLALCHEMY):
+        if (version := sys.modules["sqlalchemy"].__version__).startswith("1."):
+            raise JoinError(f"a {type(connection).__name__} of SQLAlchemy {version} cannot join; use SQLAlchemy 2")
         from ._sqlalchemy import Sqlalchemy
 
         return Sqlalchemy(connection, work)
