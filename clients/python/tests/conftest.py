@@ -30,10 +30,10 @@ Kind = Literal[
 
 IS_NIGHTLY = bool(os.environ.get("HANDFAST_NIGHTLY"))
 
-KINDS: list[Kind] = list(get_args(Kind))
-
 # These kinds use the database of another kind, through another driver.
 SHARED: dict[Kind, Kind] = {"psycopg2": "postgres", "psycopg2-two-phase": "two-phase", "mysqlclient": "mariadb"}
+
+KINDS: list[Kind] = [kind for kind in get_args(Kind) if IS_NIGHTLY or kind not in SHARED]
 
 
 @pytest.fixture(scope="session")

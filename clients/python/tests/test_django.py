@@ -57,7 +57,7 @@ def configured(shop: Database, alias: str = "default", **more: object) -> Iterat
         del db.connections[alias]
 
 
-@pytest.fixture(params=["postgres", "mysqlclient", "sqlite", *(["two-phase"] if IS_NIGHTLY else [])])
+@pytest.fixture(params=["postgres", "mysqlclient", *(["sqlite", "two-phase"] if IS_NIGHTLY else [])])
 def shop(request: pytest.FixtureRequest, databases: Databases) -> Iterator[Database]:
     shop = databases(request.param)
     with configured(shop):

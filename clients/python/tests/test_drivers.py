@@ -1,4 +1,4 @@
-"""Tests what is particular to psycopg2, asyncpg and mysqlclient. The blocking ones also run the shared tests."""
+"""Tests what is particular to psycopg2, asyncpg and mysqlclient. Nightly, the blocking ones run the shared tests."""
 
 from __future__ import annotations
 

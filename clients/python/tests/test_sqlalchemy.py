@@ -56,7 +56,7 @@ def engine_of(address: str, **options: Any) -> Iterator[sqlalchemy.Engine]:
         engine.dispose()
 
 
-@pytest.fixture(params=DIALECTS if IS_NIGHTLY else ["postgres", "psycopg2-two-phase", "mysqlclient", "sqlite"])
+@pytest.fixture(params=DIALECTS if IS_NIGHTLY else ["psycopg2-two-phase", "mysqlclient"])
 def shop(request: pytest.FixtureRequest, databases: Databases) -> Database:
     return databases(request.param)
 

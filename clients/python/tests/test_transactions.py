@@ -7,16 +7,17 @@ import threading
 import warnings
 from contextlib import closing
 from pathlib import Path
-from typing import Any, cast
+from typing import Any, cast, get_args
 
 import psycopg
 import pytest
-from conftest import Database, Databases, left
+from conftest import Database, Databases, Kind, left
 from private_servers import Handfast
 
 import handfast
 
 
+@pytest.mark.parametrize("database", get_args(Kind), indirect=True)
 def test_all_of_it_happens_together(hf: handfast.Handfast, queue: str, database: Database) -> None:
     with closing(database.connect()) as db:
         for body in ("one", "two"):
