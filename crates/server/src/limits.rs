@@ -242,8 +242,10 @@ pub const CLOCK_OFF_WRONG: Duration = Duration::from_secs(60);
 /// The most log below the flush mark that is kept for a member that lacks it (P66).
 pub const LOG_RETAINED_BYTES_MAX: u64 = 1 << 30;
 
-/// A snapshot is sent in pieces, at a rate that leaves the disks and the network to the commits.
-pub const SNAPSHOT_PIECE_BYTES: usize = 1 << 20;
+/// A snapshot is read in large pieces and sent in small ones, at a rate that leaves the disks and the network to the
+/// commits.
+pub const SNAPSHOT_READ_BYTES: usize = 1 << 20;
+pub const SNAPSHOT_PIECE_BYTES: usize = 64 << 10;
 pub const SNAPSHOT_BYTES_PER_SECOND: f64 = (64 << 20) as f64;
 
 /// A snapshot is given up after this long without progress, and tried again after a pause. The receiver has longer to

@@ -27,7 +27,7 @@ use super::messages::{File, Files, Step, Transfer, decode, encode};
 use super::profile::Profile;
 use super::registry::lock;
 use crate::limits::{
-    SNAPSHOT_BYTES_PER_SECOND, SNAPSHOT_PIECE_BYTES, SNAPSHOT_RETRY_AFTER, SNAPSHOT_STALLED_AFTER,
+    SNAPSHOT_BYTES_PER_SECOND, SNAPSHOT_PIECE_BYTES, SNAPSHOT_READ_BYTES, SNAPSHOT_RETRY_AFTER, SNAPSHOT_STALLED_AFTER,
     SNAPSHOT_VERIFIED_WITHIN,
 };
 use crate::storage::backup::position_of;
@@ -238,37 +238,52 @@ fn keep_offered(directory: &Path, offered: &[File]) -> io::Result<Vec<File>> {
     Ok(kept)
 }
 
-fn read_piece(file: &mut fs::File) -> io::Result<Bytes> {
-    let mut piece = Vec::with_capacity(SNAPSHOT_PIECE_BYTES);
-    file.take(SNAPSHOT_PIECE_BYTES as u64).read_to_end(&mut piece)?;
-    Ok(piece.into())
+/// Reads a file into one buffer. A new allocation for each read, freed by another thread, would take hundreds of MiB.
+struct Reader {
+    file: fs::File,
+    buffer: Vec<u8>,
+    /// The checksum of all that has been read.
+    crc: u32,
+}
+
+impl Reader {
+    async fn open(path: PathBuf) -> io::Result<Reader> {
+        let buffer = Vec::with_capacity(SNAPSHOT_READ_BYTES);
+        Ok(Reader { file: blocking(move || fs::File::open(path)).await?, buffer, crc: 0 })
+    }
+
+    /// Fills the buffer with the next bytes. It is empty at the end of the file.
+    async fn next(mut self) -> io::Result<Reader> {
+        blocking(move || {
+            self.buffer.clear();
+            (&self.file).take(SNAPSHOT_READ_BYTES as u64).read_to_end(&mut self.buffer)?;
+            self.crc = crc32c::crc32c_append(self.crc, &self.buffer);
+            Ok(self)
+        })
+        .await
+    }
 }
 
 async fn crc_of(path: PathBuf) -> io::Result<u32> {
-    blocking(move || {
-        let (mut file, mut crc) = (fs::File::open(path)?, 0);
-        loop {
-            match read_piece(&mut file)? {
-                piece if piece.is_empty() => return Ok(crc),
-                piece => crc = crc32c::crc32c_append(crc, &piece),
-            }
-        }
-    })
-    .await
+    let mut reader = Reader::open(path).await?.next().await?;
+    while !reader.buffer.is_empty() {
+        reader = reader.next().await?;
+    }
+    Ok(reader.crc)
 }
 
 async fn send_file(link: &mut Link, path: PathBuf) -> io::Result<()> {
-    let (mut file, mut crc) = (blocking(move || fs::File::open(path)).await?, 0);
+    let mut reader = Reader::open(path).await?;
     loop {
-        let (began, piece);
-        (began, (piece, file)) = (Instant::now(), blocking(move || Ok((read_piece(&mut file)?, file))).await?);
-        if piece.is_empty() {
-            return send(link, Step::End(crc)).await;
+        let began = Instant::now();
+        reader = reader.next().await?;
+        if reader.buffer.is_empty() {
+            return send(link, Step::End(reader.crc)).await;
         }
-        crc = crc32c::crc32c_append(crc, &piece);
-        let takes = Duration::from_secs_f64(piece.len() as f64 / SNAPSHOT_BYTES_PER_SECOND);
-        send(link, Step::Bytes(piece)).await?;
-        sleep_until(began + takes).await;
+        for piece in reader.buffer.chunks(SNAPSHOT_PIECE_BYTES) {
+            send(link, Step::Bytes(Bytes::copy_from_slice(piece))).await?;
+        }
+        sleep_until(began + Duration::from_secs_f64(reader.buffer.len() as f64 / SNAPSHOT_BYTES_PER_SECOND)).await;
     }
 }
 
