@@ -8,15 +8,21 @@ use super::{Cli, CommandError};
 const PREFIX: &str = "HANDFAST_";
 
 /// Variables without a flag: the client's API key, crash points, and those used by the project's tests and scripts.
-const NO_FLAGS: [&str; 11] = [
+const NO_FLAGS: [&str; 17] = [
+    "HANDFAST_BATCH_KILLS",
     "HANDFAST_BENCH_DIR",
     "HANDFAST_CACHE",
+    "HANDFAST_CLUSTER_FAULTS",
     "HANDFAST_CRASH_AT",
+    "HANDFAST_FIGURES_PERCENT",
     "HANDFAST_FUZZ_SECONDS",
     "HANDFAST_KEY",
     "HANDFAST_KILLS",
     "HANDFAST_MEMBERS_SEED",
+    "HANDFAST_MYSQL",
     "HANDFAST_NIGHTLY",
+    "HANDFAST_PROGRAM",
+    "HANDFAST_RABBITMQ",
     "HANDFAST_ROWS",
     "HANDFAST_SEED",
     "HANDFAST_SYSCALLS",
