@@ -159,5 +159,5 @@ fn a_mistyped_member_address_is_reported() {
     cluster[member].start_again();
     let is_reported = |row: &serde_json::Value| row["problem"] == "cannot be reached at its address";
     cluster.until("the problem is listed", || cluster.list().get(member).is_some_and(is_reported));
-    assert!(cluster.run(&["member", "list"]).text().contains("None may fail"));
+    assert!(cluster[cluster.leader()].run(&["member", "list"]).text().contains("None may fail"));
 }

@@ -101,6 +101,11 @@ impl Registry {
         self.known.borrow().clone()
     }
 
+    /// Changes with each committed membership.
+    pub fn subscribe(&self) -> watch::Receiver<Known> {
+        self.known.subscribe()
+    }
+
     /// The newest membership that this member knows of.
     pub fn roster(&self) -> v1::Roster {
         let (latest, committed) = (lock(&self.latest).clone(), self.known.borrow().roster.clone());

@@ -9,7 +9,7 @@ use handfast_crash_points::{CrashPoint, reach};
 use handfast_replica::{Change, ChangeError, Leadership, Membership, Progress};
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet, spawn_blocking};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::error::ClusterError;
 use super::local_member::LocalMember;
@@ -175,8 +175,10 @@ impl LocalMember {
     /// Keeps the file `members` up to date. It only has to be recent, so a failed write is tried again later.
     /// Also removes the part of a snapshot that the log has made unnecessary.
     async fn store_known(&self, mut stored: Stored) -> std::convert::Infallible {
+        let mut memberships = self.registry.subscribe();
         loop {
-            sleep(KNOWN_STORED_EVERY).await;
+            // A new membership is written at once, because `member recover` reads the other members from the file.
+            timeout(KNOWN_STORED_EVERY, memberships.changed()).await.ok();
             if self.behind().is_some_and(|behind| behind < CURRENT_BEHIND_MAX) {
                 self.snapshots.discard_unfinished().await;
             }
