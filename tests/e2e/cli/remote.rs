@@ -240,7 +240,9 @@ fn a_crash_at_any_step_of_a_delivery_changes_nothing() {
         let victim = if is_berlin { &mut berlin } else { &mut plant };
         victim.wait_for_crash(step);
         victim.start_again();
-        sending.finish().ok();
+        // The sender may see that berlin is down, and say so.
+        let sent = sending.finish();
+        assert_eq!(sent.code, Some(0), "{step}: {}", sent.stderr);
         wait_until(&plant, |remote| remote["waiting"] == 0);
         assert_eq!(berlin.bodies("shipments"), ["ship it"], "{step}");
     };
