@@ -83,7 +83,7 @@ pub fn main() -> ExitCode {
     if let Err(unusable) = crash_points::enable() {
         return unusable;
     }
-    finish(args.run())
+    finish(args.run()).into()
 }
 
 #[cfg(test)]

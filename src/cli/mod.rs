@@ -169,13 +169,19 @@ pub enum Ended {
     NoMessage,
 }
 
-impl From<Ended> for ExitCode {
-    fn from(ended: Ended) -> ExitCode {
-        ExitCode::from(match ended {
+impl Ended {
+    fn exit_code(self) -> u8 {
+        match self {
             Ended::Done => 0,
             Ended::Unsound => 1,
             Ended::NoMessage => 3,
-        })
+        }
+    }
+}
+
+impl From<Ended> for ExitCode {
+    fn from(ended: Ended) -> ExitCode {
+        ExitCode::from(ended.exit_code())
     }
 }
 
@@ -185,20 +191,20 @@ pub fn main() -> ExitCode {
     if let Err(unusable) = crash_points::enable() {
         return unusable;
     }
-    finish(cli.command.run(&cli.options))
+    finish(cli.command.run(&cli.options)).into()
 }
 
 /// The exit code of a command. Prints its error, if there is one, to standard error.
-fn finish(result: Result<Ended, CommandError>) -> ExitCode {
+fn finish(result: Result<Ended, CommandError>) -> u8 {
     match result {
-        Ok(ended) => ended.into(),
+        Ok(ended) => ended.exit_code(),
         // The reader of standard output has closed it because it has read enough.
-        Err(error) if error.is_broken_pipe() => ExitCode::SUCCESS,
+        Err(error) if error.is_broken_pipe() => 0,
         Err(error) => {
             let escape = if error.has_several_lines() { escape::lines } else { escape::one_line };
             // A failed write to standard error cannot be reported anywhere.
             writeln!(std::io::stderr(), "error: {}", escape(&error.to_string())).ok();
-            if error.is_wrong_usage() { ExitCode::from(2) } else { ExitCode::FAILURE }
+            if error.is_wrong_usage() { 2 } else { 1 }
         }
     }
 }

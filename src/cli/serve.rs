@@ -16,7 +16,7 @@ use tracing::Level;
 
 use super::log::{self, LogFormat};
 use super::stop_signal::stop_signal;
-use super::{CommandError, Ended, Options, environment};
+use super::{CommandError, Ended, Options, environment, finish};
 use crate::server::{
     HostName, MemberAddress, PublicAddress, RESERVE_BYTES_MIN, Role, ServeOptions, Server, ServerBuilder,
 };
@@ -199,7 +199,7 @@ impl Args {
     }
 }
 
-/// Serves until a signal asks for a clean stop.
+/// Serves until a signal asks for a clean stop, and then ends the process. Returns only if the setup fails.
 pub fn serve(builder: ServerBuilder, options: ServeOptions, common: Common) -> Result<Ended, CommandError> {
     log::start(Level::INFO, common.log_format);
     for name in environment::unknown_variables()? {
@@ -208,7 +208,10 @@ pub fn serve(builder: ServerBuilder, options: ServeOptions, common: Common) -> R
     raise_open_files();
     let stopped = stop_signal().map_err(CommandError::Process)?;
     let runtime = Builder::new_multi_thread().worker_threads(workers()).enable_all().build();
-    runtime.map_err(CommandError::Process)?.block_on(serve_until(stopped, common.onto(builder), options))
+    let result = runtime.map_err(CommandError::Process)?.block_on(serve_until(stopped, common.onto(builder), options));
+    // After a failure, or a signal during startup, other threads may still use the store. `_exit` skips RocksDB's static
+    // destructors, which would make those threads abort the process with another exit status.
+    signal_hook::low_level::exit(finish(result).into())
 }
 
 /// Uses half of the processors for sessions, and leaves the rest to the core, log and store threads. With one worker
