@@ -94,6 +94,8 @@ fn counters_count_events_since_startup() {
     server.run(&["queue", "create", "shipments"]).ok();
     server.run_with(&["send", "orders", "--lines"], b"1\n2\n").ok();
     tokio::runtime::Runtime::new().unwrap().block_on(work(&server.url()));
+    // A rollback is answered before its attempt is counted.
+    until("the message is dead-lettered", || server.queue("dead-letter")["messages"] == 1);
 
     let page = http_get(server.address(), "/metrics");
     for name in FIRST {
