@@ -1,6 +1,7 @@
 """Compares a worker with a PostgreSQL table queue (`SKIP LOCKED`): receive a message, insert a row, send a message.
 
-Run it with `HANDFAST_PROGRAM=... python tests/benchmark.py [MESSAGES]`. Both use one thread and the same database.
+Run it with `HANDFAST_PROGRAM=... PYTHONPATH=../conformance python tests/benchmark.py [MESSAGES]`. Both use one thread
+and the same database.
 """
 
 from __future__ import annotations
