@@ -23,6 +23,8 @@ from proxy import REPORT_OUTCOME
 
 import handfast
 from handfast import AsyncTransaction, Received, Transaction
+from handfast import _wire as wire
+from handfast._session import Call, Session
 from handfast.worker import Reject, Worker
 
 
@@ -310,3 +312,65 @@ def test_the_command_names_a_wrong_target(
     with pytest.raises(SystemExit, match="2"):
         main()
     assert said in capsys.readouterr().err
+
+
+def test_a_worker_enlists_its_database_once_unless_another_one_joins(
+    server: Handfast, hf: handfast.Handfast, databases: Databases, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    ledger, audit, orders = databases("postgres"), databases("two-phase"), new_queue(hf)
+    worker, enlisted, start = Worker(server.url), [], Session.start
+
+    async def note(session: Session, ask: wire.Ask) -> Call:
+        if isinstance(ask, wire.Enlist):
+            enlisted.append(ask.resource)
+        return await start(session, ask)
+
+    @worker.handler(orders, join={ledger.name: ledger.connect})
+    def book(tx: Transaction, order: Received, db: psycopg.Connection[Any]) -> None:
+        db.execute(ledger.insert, [order.text])
+        if order.text == "c":
+            tx.join(audit.name, other)
+            other.execute(audit.insert, [order.text])
+
+    monkeypatch.setattr(Session, "start", note)
+    hf.send_many(orders, ["a", "b", "c", "d"])
+    with audit.connect() as other:
+        worker.run(until_empty=True)
+    assert enlisted == [ledger.name, ledger.name, audit.name]
+    assert ledger.has(["a", "b", "c", "d"])
+    assert audit.has(["c"])
+
+
+@pytest.mark.parametrize("second", ["good", "bad"])
+def test_work_at_a_database_that_is_no_longer_registered_neither_commits_nor_counts(
+    server: Handfast, hf: handfast.Handfast, tmp_path: Path, second: str
+) -> None:
+    old, new, name = tmp_path / "old.db", tmp_path / "new.db", new_queue(hf)
+    orders, worker, paths, seen = new_queue(hf), Worker(server.url), [old], []
+    for path, column in ((old, "body check (body <> 'bad')"), (new, "body")):
+        with contextlib.closing(sqlite3.connect(path)) as db:
+            db.execute(f"create table booking ({column})")
+
+    @worker.handler(orders, join={name: lambda: sqlite3.connect(paths[-1])})
+    def book(tx: Transaction, order: Received, db: sqlite3.Connection) -> None:
+        seen.append((order.text, order.attempts, order.abandoned))
+        db.execute("insert into booking values (?)", [order.text])
+
+    def is_removed() -> bool:
+        with contextlib.suppress(AssertionError):  # The server may still be deleting the marker row.
+            server.run("resource", "remove", name)
+        return all(each["name"] != name for each in server.resources())
+
+    server.add(name, "--sqlite", str(old))
+    hf.send(orders, "first")
+    with running(worker):
+        eventually(lambda: hf.queue(orders).messages == 0)
+        eventually(is_removed)
+        server.add(name, "--sqlite", str(new))
+        paths.append(new)
+        hf.send(orders, second)
+        eventually(lambda: hf.queue(orders).messages == 0)
+    assert seen == [("first", 0, 0), (second, 0, 0), (second, 0, 0)]
+    for path, body in ((old, "first"), (new, second)):
+        with contextlib.closing(sqlite3.connect(path)) as db:
+            assert db.execute("select body from booking").fetchall() == [(body,)]

@@ -27,6 +27,8 @@ async def stage(session: Session, messages: list[wire.NewMessage]) -> list[wire.
     if inline > SEND_BYTES_MAX:
         size = f"{inline} bytes, and the limit is {SEND_BYTES_MAX}"
         raise Refused(f"the send is too large: its bodies have {size}; send less at a time", TOO_LARGE)
+    if inline <= PART_BYTES_MAX:
+        return messages
     request = list(messages)
     for index, message in sorted(enumerate(messages), key=lambda each: _size(each[1]), reverse=True):
         body = message.body or b""
@@ -49,7 +51,7 @@ def ids(sent: wire.Sent, count: int) -> list[str]:
     found = []
     for run in sent.ids:
         manager, _, first = run.first.rpartition("-")
-        found += [f"{manager}-{int(first) + n}" for n in range(min(run.count, count))]
+        found += [f"{manager}-{number}" for number in range(int(first), int(first) + min(run.count, count))]
     if len(found) != count:
         raise Unreadable(f"a send of {count} messages was answered with {len(found)} ids")
     return found

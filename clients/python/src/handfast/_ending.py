@@ -3,7 +3,7 @@
 1. The client finishes all branches: two-phase databases prepare, and the last resource's branch is validated.
    Branches at other queue managers are ended, and the coordinator prepares them. Any failure rolls everything back.
 2. The client sends a commit request that lists the prepared branches. If there is no last resource, the response is
-   the outcome.
+   the outcome. A last resource that is the only branch is validated after this request, during the coordinator's fsync.
 3. Otherwise, the coordinator durably records that the last resource decides, and responds with `go` (P11). The client
    writes the marker row and commits at that database. This commit is the decision.
 4. The client reports the result, and the coordinator responds with the outcome. If the client reports that the result
@@ -51,6 +51,8 @@ PAUSE_MIN, PAUSE_MAX = 0.05, 2.0
 
 # The first version of the wire that has `Blame.UNKNOWN`.
 UNKNOWN_BLAME_SINCE = 7
+# Every server of this version has `Commit.joining`, and counts the blame of a rollback after `go`.
+EARLY_COMMIT_SINCE = 8
 
 UNDECIDED, COMMITTED, ROLLED_BACK = Outcome("undecided"), Outcome("committed"), Outcome("rolled back")
 
@@ -61,7 +63,10 @@ LEAVE_IT = (
 
 
 class Ending:
-    """Ends one transaction. Only a report on the original `session` decides it (P11). No ID means it never began."""
+    """Ends one transaction. Only a report on the original `session` decides it (P11). No ID means it never began.
+
+    `cached`: the last resource, if it has joined without being enlisted.
+    """
 
     def __init__(
         self,
@@ -70,6 +75,7 @@ class Ending:
         id: str | None,  # noqa: A002
         branches: list[Branch],
         remotes: list[RemoteBranch],
+        cached: wire.Resource | None,
         *,
         has_batch: bool,
     ) -> None:
@@ -81,8 +87,9 @@ class Ending:
         self._id = id or ""
         self._branches = branches
         self._remotes = remotes
+        self._cached = cached
         # The progress of the commit, which `recover` uses.
-        self._is_asked = False
+        self._request: wire.Commit | None = None
         self._deciding: Branch | None = None
         self._decision: Decision | None = None
 
@@ -102,11 +109,15 @@ class Ending:
         if self._session is None or not self._id:
             self.outcome = COMMITTED
             return
-        ask, last = await self._finish()
-        ask.messages = sends
+        last = next((branch for branch in self._branches if branch.is_last), None)  # The coordinator allows only one.
+        # Another queue manager can only record the blame before it prepares, so a failure must be found first (P22).
+        is_early = self._branches == [last] and not self._remotes and self._session.version >= EARLY_COMMIT_SINCE
+        await self._reject_if_given_away()
+        if not is_early:
+            await self._finish()
+        prepared = [branch.name for branch in self._branches if branch is not last]
         try:
-            self._is_asked = True
-            answer = await self._session.ask_either(ask, wire.Go, wire.TransactionOutcome, ANSWERED_WITHIN)
+            answer = await self._ask(wire.Commit(self._id, prepared, sends, self._cached), is_early=is_early)
         except RequestError as error:
             # No `go` came, and a late one is ignored: the last resource rolls back (P21).
             await self._roll_back_databases()
@@ -128,22 +139,33 @@ class Ending:
             outcome = Outcome("heuristic", f"{last.name} has not committed")
         self._conclude(outcome)
 
-    async def _finish(self) -> tuple[wire.Commit, Branch | None]:
-        """Prepares or validates every branch. Returns the commit request and the last resource."""
+    async def _ask(self, ask: wire.Commit, *, is_early: bool) -> wire.Go | wire.TransactionOutcome:
+        """Requests the commit. `is_early`: the last resource is validated meanwhile, and its failure comes first."""
+        assert self._session
+        self._request = ask
+        try:
+            call = await self._session.start(ask)
+        except RequestError:
+            if is_early:
+                await self._finish()
+            raise
+        if is_early:
+            await self._finish()
+        return await self._session.answer_to(call, wire.Go, wire.TransactionOutcome, ANSWERED_WITHIN)
+
+    async def _reject_if_given_away(self) -> None:
         for branch in self._branches:
             if branch.is_given_away():
                 await self._roll_back_databases()
                 raise await self._reject(f"closed or reused its connection to {branch.name}, and may have committed")
-        ask, last = wire.Commit(self._id), None
+
+    async def _finish(self) -> None:
+        """Prepares or validates every branch."""
         for branch in self._branches:
             try:
                 await branch.finish()
             except Failure as failure:
                 raise await self._fail(branch, failure) from failure
-            if branch.is_last:
-                last = branch  # The coordinator allows only one.
-            else:
-                ask.prepared.append(branch.name)
         for remote in self._remotes:
             try:
                 await remote.end()
@@ -152,7 +174,6 @@ class Ending:
                 text = f"{remote.name} could not commit: {error}"
                 await self._tell_rollback(wire.Blame(), text)
                 raise RolledBack(f"rolled back: {text}", self._id) from error
-        return ask, last
 
     async def _decide(self, last: Branch, *, is_ahead: bool) -> None:
         """Commits at the last resource after `go`."""
@@ -193,7 +214,7 @@ class Ending:
         """Completes an interrupted commit or rollback and determines the outcome, without counting a failure."""
         if self._session is None or not self._id or self.outcome != UNDECIDED:
             return
-        if self._is_asked or self._session.is_torn:
+        if self._request or self._session.is_torn:
             await self._session.settle()
         if self._deciding is not None:
             if self._decision is None:
@@ -201,10 +222,10 @@ class Ending:
             self.outcome = await self._report(self._decision is not None and self._decision.is_committed)
             return
         await self._roll_back_databases()
-        if not self._is_asked:
+        if not self._request:
             await self._roll_back_remotes(wire.Blame())
         await tell_rollback(self._session, wire.Rollback(self._id))
-        self.outcome = await self._ask_until(time.monotonic() + ASKED_FOR) if self._is_asked else ROLLED_BACK
+        self.outcome = await self._ask_until(time.monotonic() + ASKED_FOR) if self._request else ROLLED_BACK
 
     def release(self) -> None:
         """Releases the connections. If the outcome is unknown, closes them so the coordinator can resolve it (P21)."""
@@ -304,13 +325,30 @@ class Ending:
     async def _tell_rollback(self, told: wire.Blame, reason: str, *, is_for_all: bool = False) -> None:
         if self._has_batch and not is_for_all:
             told = of_batch(told)
+        if self._session and self._request:
+            # The coordinator refuses a rollback between a commit request and its `go` (P11).
+            await self._session.settle()
+        if told.kind != wire.Blame.NONE and not is_for_all and await self._has_worked_elsewhere():
+            told = wire.Blame()
         self.is_counted = told.kind != wire.Blame.NONE
         # The coordinator's rollback of these branches has no blame. Once it is asked to commit, it alone decides them.
-        if not self._is_asked:
+        if not self._request:
             await self._roll_back_remotes(told)
         if self._session and self._id:
             await tell_rollback(self._session, wire.Rollback(self._id, told))
         self.outcome = Outcome("rolled back", reason)
+
+    async def _has_worked_elsewhere(self) -> bool:
+        """Whether the cached last resource is no longer the registered one, so that its failures do not count (P22)."""
+        if self._cached is None or self._session is None:
+            return False
+        if self._request and isinstance(self._session.late_answer(self._request), wire.Go):
+            return False  # The coordinator has compared them.
+        try:
+            enlisted = await self._session.ask(wire.Enlist(self._id, self._cached.name), wire.Enlisted, ASKED_FOR)
+        except RequestError as error:
+            return isinstance(error, Refused)
+        return enlisted.resource != self._cached
 
 
 def understood(ask: R, session: Session) -> R:

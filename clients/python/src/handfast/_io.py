@@ -257,6 +257,7 @@ class BlockingLock:
 class BlockingStream:
     def __init__(self, connected: socket.socket, *, is_private: bool) -> None:
         connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        connected.settimeout(0)
         self.received = bytearray()
         self.is_private = is_private
         self._socket = connected
@@ -264,8 +265,13 @@ class BlockingStream:
 
     async def write(self, data: bytes) -> None:
         try:
-            self._socket.settimeout(WRITTEN_WITHIN)
-            self._socket.sendall(data)
+            try:
+                written = self._socket.send(data)
+            except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
+                written = 0
+            if written < len(data):
+                self._socket.settimeout(WRITTEN_WITHIN)
+                self._socket.sendall(memoryview(data)[written:])
         except OSError as error:
             raise Broken(str(error)) from error
 
@@ -288,7 +294,8 @@ class BlockingStream:
         """Reads the bytes that have come, without waiting. Returns false if there are none."""
         had = len(self.received)
         try:
-            self._socket.settimeout(0)
+            if self._socket.gettimeout():  # Setting it takes a system call.
+                self._socket.settimeout(0)
             # Python runs no signal handler between calls that `map` makes, so a KeyboardInterrupt drops no bytes.
             any(map(self.received.extend, map(self._socket.recv, [READ_BYTES])))
         except (BlockingIOError, ssl.SSLWantReadError):

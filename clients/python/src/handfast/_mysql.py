@@ -118,7 +118,7 @@ class MysqlBranch(Branch):
             raise JoinError(f"{self.name} can lose commits when the power fails; {remedy}")
 
     async def finish(self) -> None:
-        # A lost connection that is found before the coordinator is asked costs nothing. The savepoint is left to the
+        # A lost connection that is found now leaves no doubt about the outcome. The savepoint is left to the
         # commit: MariaDB cannot set it again after a read of an Aria table.
         run = await self._run("DO 0")
         if run.error:

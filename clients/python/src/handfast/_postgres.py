@@ -35,6 +35,7 @@ NOT_NULL = "23502"
 JOINED, WITNESS = "handfast.joined", "handfast.committed"
 
 DEFERRED = RECIPE.text("transaction", "deferred")
+CONDITIONS = {name: RECIPE.text("condition", name) for name in ("is_begun", "is_flushed")}
 
 Step = Sequence[str]
 """Statements of which it does not matter which one fails."""
@@ -121,48 +122,60 @@ class PostgresBranch(Branch):
     async def begin(self) -> None:
         if not self.is_adopted and (error := await self._enter()):
             raise self._unusable(error)
-        await self._check()
         begin, gtrid = RECIPE.text("transaction", "begin").split("; "), _literal(self.joining.gtrid)
         if self.is_adopted:
             # A rollback of the program removes this note too, and is then taken for a commit.
-            statements = [f"SET {JOINED} = {gtrid}", *begin[1:]]
+            first, then = [self._identify()], [f"SET {JOINED} = {gtrid}", *begin[1:]]
         else:
-            values = {JOINED: gtrid, WITNESS: "'off'"}
-            note = ", ".join(f"pg_catalog.set_config('{name}', {value}, false)" for name, value in values.items())
-            statements = [*([] if self.tracks_transaction else ["BEGIN"]), f"SELECT {note}", "COMMIT", *begin]
+            notes = {JOINED: gtrid, WITNESS: "'off'"}
+            note = ", ".join(f"pg_catalog.set_config('{name}', {value}, false)" for name, value in notes.items())
+            if self.tracks_transaction:
+                # asyncpg prepares and caches a query that returns rows, so its text has to be constant.
+                first, then = [self._identify()], [f"SELECT {note}", "COMMIT", *begin]
+            else:
+                first, then = ["BEGIN", f"{self._identify()}, {note}"], ["COMMIT", *begin]
             if level := self._isolation_level():
-                statements.append(f"SET TRANSACTION ISOLATION LEVEL {level}")
-        if error := (await self._run([*statements, f"SET {WITNESS} = 'on'"])).error:
-            raise self._unusable(error)
+                then.append(f"SET TRANSACTION ISOLATION LEVEL {level}")
+        run = await self._run(first, [*then, f"SET {WITNESS} = 'on'"])
+        if run.rows:
+            self._check(run.row)
+        elif run.error and run.error.code in ("42P01", "3F000"):  # There is no such table or schema.
+            self.joining.check_id(None)
+        if run.error:
+            raise self._unusable(run.error)
 
     def _unusable(self, error: Error) -> JoinError:
         is_retryable = not error.code.startswith(POSTGRES_MISUSE)
         return JoinError(f"{self.name} cannot be used: {error.text}", is_retryable=is_retryable)
 
-    async def _check(self) -> None:
+    def _identify(self) -> str:
+        """The query whose row `_check` reads. More columns can be appended."""
+        can_finish = "true"
+        if not self.is_last:
+            can_finish = (
+                "(SELECT pg_catalog.pg_has_role(oid, current_user, 'MEMBER') FROM pg_catalog.pg_roles "
+                f"WHERE rolname = {_literal(user_of(self.joining.resource.address))})"
+            )
+        columns = (
+            f"(SELECT resource_id::text FROM {self.joining.table('handfast_resource')})",
+            "pg_catalog.pg_is_in_recovery() OR pg_catalog.current_setting('transaction_read_only') = 'on'",
+            "pg_catalog.quote_literal(session_user)",
+            "pg_catalog.quote_literal(pg_catalog.current_setting('role'))",
+            "current_user",
+            can_finish,
+        )
+        return f"SELECT {', '.join(columns)}"
+
+    def _check(self, row: list[str | None]) -> None:
         """Checks that this is the registered database (P3) and takes writes. Notes the user that it works as.
 
         Only the user that prepared a branch can commit it, and the coordinator has to do that.
         """
-        name, registered = self.name, _literal(user_of(self.joining.resource.address))
-        query = (
-            f"SELECT (SELECT resource_id::text FROM {self.joining.table('handfast_resource')}), "
-            "pg_catalog.pg_is_in_recovery() OR pg_catalog.current_setting('transaction_read_only') = 'on', "
-            "pg_catalog.quote_literal(session_user), "
-            "pg_catalog.quote_literal(pg_catalog.current_setting('role')), current_user, "
-            "(SELECT pg_catalog.pg_has_role(oid, current_user, 'MEMBER') FROM pg_catalog.pg_roles "
-            f"WHERE rolname = {registered})"
-        )
-        run = await self._run([query])
-        if run.error:
-            if run.error.code in ("42P01", "3F000"):  # There is no such table or schema.
-                self.joining.check_id(None)
-            raise self._unusable(run.error)
-        found, only_reads, session, role, user, can_finish = run.row
+        name, (found, only_reads, session, role, user, can_finish, *_) = self.name, row
         self.joining.check_id(found)
         if only_reads != "f":
             raise JoinError(f"{name} is a standby or read-only; connect to its primary, and let the connection write")
-        if not self.is_last and can_finish == "f":
+        if can_finish == "f":
             remedy = f"connect as the registered user, or run: GRANT {user} TO that user"
             raise JoinError(
                 f"the connection given for {name} is of {user}, whose branches the server cannot commit; {remedy}"
@@ -171,7 +184,7 @@ class PostgresBranch(Branch):
 
     async def finish(self) -> None:
         if self.is_last:
-            # A failure that is found before the coordinator is asked costs nothing.
+            # A connection that is found lost now, unlike during the commit, leaves no doubt about the outcome.
             await self._examine()
             return
         # It may be prepared all the same, if only the answer was lost. The coordinator finds it by its name and rolls
@@ -194,8 +207,7 @@ class PostgresBranch(Branch):
     async def _examine(self) -> None:
         """Checks whether the final query would fail, because of a constraint or because another transaction is open."""
         table = self.joining.table(OUTCOME_TABLE)
-        begun = RECIPE.text("condition", "is_begun")
-        look = f"SELECT {begun}, pg_catalog.to_regclass({_literal(table)}) IS NOT NULL"
+        look = f"SELECT {CONDITIONS['is_begun']}, pg_catalog.to_regclass({_literal(table)}) IS NOT NULL"
         run = await self._run([DEFERRED], [*self._own_user, look])
         if run.error:
             raise run.error.failure(is_of_work=not run.rows)
@@ -231,8 +243,7 @@ class PostgresBranch(Branch):
 
     def _mark(self) -> str:
         gtrid = _literal("\\x" + self.joining.gtrid_bytes.hex())
-        condition = {name: RECIPE.text("condition", name) for name in ("is_begun", "is_flushed")}
-        return RECIPE.text("transaction", "mark", outcome=self.joining.table(OUTCOME_TABLE), gtrid=gtrid, **condition)
+        return RECIPE.text("transaction", "mark", outcome=self.joining.table(OUTCOME_TABLE), gtrid=gtrid, **CONDITIONS)
 
     async def roll_back(self) -> bool:
         if self._is_idle() and self._is_proved:

@@ -22,11 +22,14 @@ from .errors import JoinError
 Field = pq.DiagnosticField
 Status = pq.TransactionStatus
 
+SUCCEEDED = (pq.ExecStatus.COMMAND_OK, pq.ExecStatus.TUPLES_OK)
+
 
 class PsycopgBranch(PostgresBranch):
     def __init__(self, joining: Joining, connection: psycopg.Connection[Any] | psycopg.AsyncConnection[Any]) -> None:
         super().__init__(joining, connection)
         self._connection = connection
+        self._encoding = "ascii"
 
     async def check(self) -> bool:
         if self._connection.closed:
@@ -70,7 +73,8 @@ class PsycopgBranch(PostgresBranch):
         last_of_steps, answered = set(itertools.accumulate(map(len, steps))), 0
         pgconn, until = self._connection.pgconn, time.monotonic() + self.patience
         try:
-            pgconn.send_query("; ".join(itertools.chain(*steps)).encode(self._connection.info.encoding))
+            self._encoding = self._connection.info.encoding
+            pgconn.send_query("; ".join(itertools.chain(*steps)).encode(self._encoding))
             while pgconn.flush():
                 await self.io.wait_for_socket(pgconn.socket, is_writing=True, within=until - time.monotonic())
                 pgconn.consume_input()
@@ -81,7 +85,7 @@ class PsycopgBranch(PostgresBranch):
                 result = pgconn.get_result()
                 if result is None:
                     return run
-                if result.status not in (pq.ExecStatus.COMMAND_OK, pq.ExecStatus.TUPLES_OK):
+                if result.status not in SUCCEEDED:
                     run = run._replace(error=run.error or self._error(result))
                     continue
                 answered += 1
@@ -107,4 +111,4 @@ class PsycopgBranch(PostgresBranch):
         return Error.of_server(*map(field, (*names, Field.TABLE_NAME, Field.SCHEMA_NAME)))
 
     def _text(self, value: bytes | None) -> str | None:
-        return None if value is None else value.decode(self._connection.info.encoding, "replace")
+        return None if value is None else value.decode(self._encoding, "replace")

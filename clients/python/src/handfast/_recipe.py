@@ -23,7 +23,7 @@ class Recipe:
     def text(self, table: str, entry: str, **values: str) -> str:
         """An entry, with a value in the place of each `{name}`. Braces within a value mean nothing."""
         text: str = self._tables[table][entry]
-        return re.sub(r"{(\w+)}", lambda found: values.get(found[1], found[0]), text)
+        return re.sub(r"{(\w+)}", lambda found: values.get(found[1], found[0]), text) if values else text
 
     def numbers(self, table: str, *entries: str) -> set[int]:
         return {number for entry in entries for number in self._tables[table][entry]}

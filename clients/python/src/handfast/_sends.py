@@ -37,7 +37,7 @@ class Outgoing:
         self._until = time.monotonic() + as_seconds("wait", wait, may_be_past=True)
         self._is_scheduled = after is not None or at is not None
         self.queue, self.messages = queue, outgoing(queue, messages, key)
-        for message in self.messages:
+        for message in self.messages if self._is_scheduled else ():
             message.deliver_after_ms, message.deliver_at_ms = after_ms, at_ms
 
     def give_up_at(self, until: float) -> None:
@@ -71,6 +71,7 @@ class Outgoing:
 
 def _stored_bytes(message: wire.NewMessage) -> int:
     """The size that counts towards a quota."""
-    properties = message.properties or wire.Properties()
+    if (properties := message.properties) is None:
+        return len(message.body or b"")
     headers = sum(len(header.name.encode()) + len(header.value) for header in properties.extension)
     return len(message.body or b"") + len(properties.label.encode()) + len(properties.correlation_id) + headers

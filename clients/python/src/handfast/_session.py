@@ -307,19 +307,29 @@ class Session:
         is_wanted: Callable[[], bool] | None = None,
     ) -> A | B:
         """The same for a request with two kinds of answers. Raises `Withdrawn` once `is_wanted` returns false."""
-        call = await self._send(ask)
+        return await self.answer_to(await self.start(ask), kind, other, within, is_wanted)
+
+    async def answer_to(
+        self,
+        call: Call,
+        kind: type[A],
+        other: type[B],
+        within: float | None = None,
+        is_wanted: Callable[[], bool] | None = None,
+    ) -> A | B:
+        """The second half of `ask_either`, for a caller that has done other work since `start`."""
         if not await self._wait(call, within, is_wanted):
             raise self._lost("no answer in time")
         answer = self._answer(call)
         if isinstance(answer, wire.Refusal):
             raise self._refusal(answer)
         if not isinstance(answer, (kind, other)):
-            raise self._unreadable(f"it answered {type(ask).__name__} with something else")
+            raise self._unreadable(f"it answered {type(call.ask).__name__} with something else")
         return answer
 
     async def tell(self, ask: wire.Ask) -> None:
         """Sends a request whose response nobody waits for. The session's later requests are handled after it."""
-        await self._send(ask)
+        await self.start(ask)
         del self._unanswered[self._next_id - 1]
 
     def _refusal(self, refusal: wire.Refusal) -> RequestError:
@@ -391,7 +401,7 @@ class Session:
             await self.settle()
             return
         with contextlib.suppress(RequestError):
-            await self._wait(await self._send(wire.ShowQueue(ask.queue)), SETTLED_SOON)
+            await self._wait(await self.start(wire.ShowQueue(ask.queue)), SETTLED_SOON)
         self._last = receive
 
     @property
@@ -399,7 +409,8 @@ class Session:
         """Whether an interrupted write may have left a partial request, which makes the connection unusable."""
         return not all(call.is_written for call in list(self._unanswered.values()))
 
-    async def _send(self, ask: wire.Ask) -> Call:
+    async def start(self, ask: wire.Ask) -> Call:
+        """Sends a request, and does not wait for its response."""
         if self.is_closed or self.is_torn:
             raise Unreachable(f"the connection to {self.server.url} was lost before")
         request_id = self._next_id

@@ -7,7 +7,7 @@ client uses are defined; unknown ones are skipped.
 from __future__ import annotations
 
 import dataclasses
-from typing import Any, ClassVar, NamedTuple, Optional, TypeVar, cast
+from typing import Any, Callable, ClassVar, NamedTuple, Optional, TypeVar, cast
 
 M = TypeVar("M", bound="Message")
 
@@ -62,6 +62,10 @@ def _optional_number(at: int) -> int | None:
     return cast(Optional[int], _field(at, int))
 
 
+def _optional_flag(at: int) -> bool | None:
+    return cast(Optional[bool], _field(at, bool))
+
+
 def _optional_text(at: int) -> str | None:
     return cast(Optional[str], _field(at, str))
 
@@ -81,54 +85,78 @@ def _texts(at: int) -> list[str]:
 @dataclasses.dataclass
 class Message:
     def encode(self) -> bytes:
-        out, values = bytearray(), vars(self)
-        for name, _, kind, is_repeated, is_optional, is_varint, tag in fields(type(self)):
-            value = values[name]
-            if not value and (value is None or not is_optional):
+        out, by_name = bytearray(), _BY_NAME.get(type(self)) or _by_name(type(self))
+        for name, value in self.__dict__.items():
+            if value is None or not (value or by_name[name].is_optional):
                 continue
+            _, _, kind, is_repeated, _, is_varint, tag = by_name[name]
             for each in value if is_repeated else (value,):
                 out += tag
-                if is_varint:
-                    out += varint(int(each))
+                encoded = b"" if is_varint else each if kind is bytes else each.encode()
+                number = int(each) if is_varint else len(encoded)
+                if number < 0x80:
+                    out.append(number)
                 else:
-                    encoded = each if kind is bytes else each.encode()
-                    out += varint(len(encoded))
-                    out += encoded
+                    out += varint(number)
+                out += encoded
         return bytes(out)
 
     @classmethod
     def decode(cls: type[M], encoded: bytes) -> M:
-        message, by_number = cls(), _by_number(cls)
-        at, end, values = 0, len(encoded), vars(message)
+        """Raises `ValueError` or `IndexError`. A batch spends most of its time here, so the loop avoids calls."""
+        message, readers = cls(), _READERS.get(cls) or _readers(cls)
+        at, end = 0, len(encoded)
         while at < end:
-            # Most varints have one byte, which is read without a call.
-            key, at = (encoded[at], at + 1) if encoded[at] < 0x80 else read_varint(encoded, at)
-            wire = key & 7
-            if wire in (VARINT, BYTES):
-                number, at = (encoded[at], at + 1) if encoded[at] < 0x80 else read_varint(encoded, at)
-            elif wire in (FIXED32, FIXED64):
-                number = 4 if wire == FIXED32 else 8
-            else:
-                raise Malformed(f"wire type {wire} is unknown")
-            begin = at
-            if wire != VARINT and (at := at + number) > end:
-                raise Malformed("a field is longer than its message")
-            if (field := by_number.get(key >> 3)) is None:
+            key = encoded[at]
+            at += 1
+            if key >= 0x80:
+                key, at = read_varint(encoded, at - 1)
+            if key not in readers:
+                at = cls._skip(encoded, key, at)
                 continue
-            name, _, kind, is_repeated, _, is_varint, _ = field
-            if (wire == VARINT) != is_varint:
-                raise Malformed(f"{cls.__name__}.{name} has another type")
-            value = kind(number) if is_varint else _read(kind, encoded[begin:at])
+            name, read, is_repeated = readers[key]
+            value: Any = encoded[at]
+            at += 1
+            if value >= 0x80:
+                value, at = read_varint(encoded, at - 1)
+            if key & BYTES:
+                begin, at = at, at + value
+                if at > end:
+                    raise Malformed("a field is longer than its message")
+                value = encoded[begin:at]
+            if read:
+                value = read(value)
             if is_repeated:
-                values[name].append(value)
+                getattr(message, name).append(value)
             else:
-                values[name] = value
+                setattr(message, name, value)
         return message
 
+    @classmethod
+    def _skip(cls, encoded: bytes, key: int, at: int) -> int:
+        """Returns the end of an unknown field."""
+        for field in (_BY_NAME.get(cls) or _by_name(cls)).values():
+            if field.number == key >> 3:
+                raise Malformed(f"{cls.__name__}.{field.name} has another type")
+        wire = key & 7
+        if wire in (VARINT, BYTES):
+            number, at = read_varint(encoded, at)
+            at += number if wire == BYTES else 0
+        elif wire in (FIXED32, FIXED64):
+            at += 4 if wire == FIXED32 else 8
+        else:
+            raise Malformed(f"wire type {wire} is unknown")
+        if at > len(encoded):
+            raise Malformed("a field is longer than its message")
+        return at
 
-# Read once for each kind of message.
-_FIELDS: dict[type[Message], tuple[Field, ...]] = {}
-_BY_NUMBER: dict[type[Message], dict[int, Field]] = {}
+
+# A field's name, the conversion of its number or bytes, and whether it is repeated.
+Reader = tuple[str, Optional[Callable[[Any], Any]], bool]
+
+# Built once for each kind of message. The readers are by the field's number and wire type.
+_BY_NAME: dict[type[Message], dict[str, Field]] = {}
+_READERS: dict[type[Message], dict[int, Reader]] = {}
 
 
 def fields(kind: type[Message]) -> tuple[Field, ...]:
@@ -139,26 +167,20 @@ def fields(kind: type[Message]) -> tuple[Field, ...]:
         tag = varint(number << 3 | (VARINT if is_varint else BYTES))
         return Field(field.name, number, of, is_repeated, is_optional, is_varint, tag)
 
-    if kind not in _FIELDS:
-        _FIELDS[kind] = tuple(map(read, dataclasses.fields(kind)))
-    return _FIELDS[kind]
+    return tuple(map(read, dataclasses.fields(kind)))
 
 
-def _by_number(kind: type[Message]) -> dict[int, Field]:
-    if kind not in _BY_NUMBER:
-        _BY_NUMBER[kind] = {field.number: field for field in fields(kind)}
-    return _BY_NUMBER[kind]
+def _by_name(kind: type[Message]) -> dict[str, Field]:
+    return _BY_NAME.setdefault(kind, {field.name: field for field in fields(kind)})
 
 
-def _read(kind: type[Any], value: bytes) -> Any:
-    if kind is bytes:
-        return value
-    if kind is str:
-        try:
-            return value.decode()
-        except UnicodeDecodeError as error:
-            raise Malformed("a text is not UTF-8") from error
-    return kind.decode(value)
+def _readers(kind: type[Message]) -> dict[int, Reader]:
+    plain: dict[type[Any], Callable[[Any], Any] | None] = {int: None, bytes: None, bool: bool, str: bytes.decode}
+    readers = {
+        read_varint(tag, 0)[0]: (name, of.decode if issubclass(of, Message) else plain[of], is_repeated)
+        for name, _, of, is_repeated, _, _, tag in fields(kind)
+    }
+    return _READERS.setdefault(kind, readers)
 
 
 def varint(value: int) -> bytes:
@@ -233,6 +255,19 @@ class ProducerSequence(Message):
     epoch: int = _number(2)
     sequence: int = _number(3)
     mark: int = _number(4)
+
+
+@dataclasses.dataclass
+class Resource(Message):
+    name: str = _text(1)
+    kind: str = _text(2)
+    address: str = _text(3)
+    resource_id: bytes = _data(4)
+    # Quoted for SQL.
+    schema: str = _text(5)
+    # The server compares these with its own in `Commit.joining`.
+    foreign_keys: bool | None = _optional_flag(6)
+    passwords_bound: bool = _flag(7)
 
 
 # The client's requests. `ASKS` is the number of each in `Request`.
@@ -518,6 +553,7 @@ class Commit(Ask):
     gtrid: str = _text(1)
     prepared: list[str] = _texts(2)
     messages: list[NewMessage] = _repeated(3, NewMessage)
+    joining: Resource | None = _optional(4, Resource)
 
 
 @dataclasses.dataclass
@@ -744,16 +780,6 @@ class Voted(Answer):
 class Branches(Answer):
     ANSWERS = 34
     xids: list[Xid] = _repeated(1, Xid)
-
-
-@dataclasses.dataclass
-class Resource(Message):
-    name: str = _text(1)
-    kind: str = _text(2)
-    address: str = _text(3)
-    resource_id: bytes = _data(4)
-    # Quoted for SQL.
-    schema: str = _text(5)
 
 
 @dataclasses.dataclass

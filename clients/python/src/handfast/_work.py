@@ -16,7 +16,7 @@ from ._arguments import as_batch_size, as_place, as_seconds, as_text, as_wanted_
 from ._blame import blame, blame_for
 from ._bodies import PART_BYTES_MAX, stage, whole_body
 from ._branch import Branch, Joining, join
-from ._ending import Ending, tell_rollback
+from ._ending import EARLY_COMMIT_SINCE, Ending, tell_rollback
 from ._io import Owner, clean_up, run
 from ._orm import MarkedForRollback, Orm, orm_of
 from ._remote import RemoteBranch
@@ -74,6 +74,8 @@ class Work:
         self.outcome: Outcome | None = None
         self.commits_ahead = False
         """The commit returns when the last resource has committed, and the queues follow."""
+        self.known_resources: dict[str, wire.Resource] = {}
+        """Last resources by name, which a worker keeps for its next transaction. They can join without a request."""
         self.is_counted = False
         """The rollback has counted against the received messages."""
         self.orms: list[Orm] = []
@@ -88,6 +90,8 @@ class Work:
         self._take_session = take_session or server.session
         self._branches: dict[str, Branch] = {}
         self._remotes: dict[str, RemoteBranch] = {}
+        # The known resource that has joined, and that the commit request will enlist.
+        self._cached: wire.Resource | None = None
         # The server's key of each received message, by its remote, queue and ID.
         self._held: dict[tuple[str | None, str, str], wire.MessageKey | None] = {}
         self._last_sends: list[wire.NewMessage] = []
@@ -258,10 +262,15 @@ class Work:
                 raise JoinError(f"{name} has joined the transaction already")
             until = self._waits_end()
             try:
-                resource, _ = await _enlist(session, wire.Enlist(transaction.gtrid, name), until)
+                is_first = not self._branches and not self._remotes and session.version >= EARLY_COMMIT_SINCE
+                known = self.known_resources.get(name) if is_first else None
+                resource = known or (await self._enlist(session, name, until))[0]
                 joining = Joining(self._server.io, resource, transaction.gtrid, self._seconds_left(), until)
                 orm = orm_of(connection, self)
                 self._branches[name] = await (orm.join(joining) if orm else join(joining, connection))
+                self._cached = known
+                if is_first and self._branches[name].is_last:
+                    self.known_resources[name] = resource
                 if orm and orm not in self.orms:
                     self.orms.append(orm)
             except BaseException as error:
@@ -437,7 +446,7 @@ class Work:
             return session, transaction
         if remote not in self._remotes:
             try:
-                resource, xid = await _enlist(session, wire.Enlist(transaction.gtrid, remote), self._waits_end())
+                resource, xid = await self._enlist(session, remote, self._waits_end())
             except BaseException as error:
                 self._fail_unless_refused(f"joining {remote}", error)
                 raise
@@ -448,6 +457,16 @@ class Work:
                 raise
         branch = self._remotes[remote]
         return branch.session, wire.Transaction(xid=branch.xid)
+
+    async def _enlist(self, session: Session, name: str, until: float) -> tuple[wire.Resource, wire.Xid]:
+        """The coordinator validates each resource against the earlier ones, so a cached one is enlisted first."""
+        assert self.id
+        if cached := self._cached:
+            resource, _ = await _enlist(session, wire.Enlist(self.id, cached.name), until)
+            if resource != cached:
+                raise JoinError(f"{cached.name} was registered anew during the transaction", is_retryable=True)
+            self._cached = None
+        return await _enlist(session, wire.Enlist(self.id, name), until)
 
     def _begun(self, name: wire.Transaction) -> None:
         self._name, self.id = name, name.gtrid or None
@@ -496,7 +515,7 @@ class Work:
                 return False
             has_batch = any(size > 1 for size in self._batch_sizes.values())
             branches, remotes = list(self._branches.values()), list(self._remotes.values())
-            ending = Ending(self._server, self._session, self.id, branches, remotes, has_batch=has_batch)
+            ending = Ending(self._server, self._session, self.id, branches, remotes, self._cached, has_batch=has_batch)
             try:
                 self._is_over = True
                 await end(ending)
@@ -509,6 +528,8 @@ class Work:
             finally:
                 self.outcome, self._outer = ending.outcome, None
                 self.is_counted = ending.is_counted
+                if self.id and ending.outcome.state != "committed":
+                    self.known_resources.clear()  # The registration may have changed.
                 if self._session and self._fault and self._fault.is_interrupt:
                     self._session.close()  # The server drops the staged bodies then.
                 ending.release()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
@@ -109,14 +110,23 @@ def outgoing(queue: str, messages: Iterable[str | bytes | Message], key: str | N
     if isinstance(messages, (str, bytes, bytearray, memoryview, Mapping)) or not isinstance(messages, Iterable):
         raise TypeError(f"send_many takes a list of messages, not {type(messages).__name__}; use send for one message")
     queue, key = as_text("queue", queue), as_key(key)
-    return [_new(queue, each if isinstance(each, Message) else Message(each), key) for each in messages]
+    return [
+        _new(queue, each, key)
+        if isinstance(each, Message)
+        else wire.NewMessage(queue, None, _body(each), order_key=key)
+        for each in messages
+    ]
+
+
+def _body(body: object) -> bytes:
+    return as_bytes("the body of a message", body, "; Message.json(value) sends a value as JSON")
 
 
 def _new(queue: str, message: Message, key: str) -> wire.NewMessage:
     own_key = as_key(message.key)
     if key and own_key and key != own_key:
         raise ValueError(f"a message with the key {own_key!r} is sent with key={key!r}; give only one of them")
-    body = as_bytes("the body of a message", message.body, "; Message.json(value) sends a value as JSON")
+    body = _body(message.body)
     if not hasattr(message.headers, "items"):
         raise TypeError(f"headers must be a dict, not {type(message.headers).__name__}")
     span = message.time_to_be_received
@@ -153,7 +163,9 @@ def _priority(priority: int | None) -> int | None:
 def received(answer: wire.Received) -> Received:
     properties = answer.properties or wire.Properties()
     dead, place = answer.dead_letter, answer.key
-    return Received(
+    # The constructor of a frozen dataclass makes a call for each field, which would take twice as long.
+    message = object.__new__(Received)
+    vars(message).update(
         queue=answer.queue,
         id=answer.id,
         body=answer.body,
@@ -161,7 +173,7 @@ def received(answer: wire.Received) -> Received:
         correlation_id=properties.correlation_id,
         response_queue=properties.response_queue,
         priority=3 if properties.priority is None else properties.priority,
-        headers={header.name: header.value for header in properties.extension},
+        headers={header.name: header.value for header in properties.extension} if properties.extension else {},
         attempts=answer.attempts,
         abandoned=answer.abandoned,
         sent_at=moment(answer.sent_at_ms),
@@ -171,11 +183,13 @@ def received(answer: wire.Received) -> Received:
         place=f"{PRIORITY_MAX - place.band}.{place.sequence}" if place else "",
         deliver_at=None if answer.deliver_at_ms is None else moment(answer.deliver_at_ms),
     )
+    return message
 
 
 def peeked(answer: wire.Received) -> PeekedMessage:
     return PeekedMessage(**vars(received(answer)), body_length=answer.body_length, held_by=answer.held_by or None)
 
 
+@functools.lru_cache(64)  # The messages of a batch have few different times.
 def moment(milliseconds: int) -> datetime:
     return datetime.fromtimestamp(milliseconds / 1000, timezone.utc)

@@ -16,6 +16,7 @@ from .._asyncio import AsyncTransaction
 from .._blocking import Transaction
 from .._io import run
 from .._session import Server
+from .._wire import Resource
 from .._work import Work
 from ..errors import HandfastError, NoMessage
 from ..messages import Received
@@ -56,6 +57,7 @@ class Consumer(ABC):
         self._server = server
         self._shared = shared
         self._connections: dict[str, Any] = {}
+        self._resources: dict[str, Resource] = {}
         self._is_given_up = False
 
     @property
@@ -115,6 +117,7 @@ class Consumer(ABC):
         work, self.messages = Work(self._server, self.handler.timeout), []
         # With `until_empty`, the sent messages must be visible before the other consumers look for them.
         work.commits_ahead = not self._shared.until_empty
+        work.known_resources = self._resources
         try:
             await self._connect()
             await self._transact(work)
