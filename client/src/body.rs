@@ -4,12 +4,13 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use handfast_protocol::limits::{BODY_BYTES_MAX, CHUNK_BYTES_MAX};
 use handfast_wire::v1;
+use memmap2::MmapMut;
 
 use crate::error::{Cause, RequestError, Unreadable};
-use crate::limits::READ_WINDOW;
+use crate::limits::{MAPPED_BODY_BYTES_MIN, READ_WINDOW};
 use crate::session::{Answer, Ask, Connection, Pending, Session, expect_response};
 
 /// Uploads a body in chunks, with at most the server's staging window in flight. Returns the body's id, which is valid
@@ -65,17 +66,27 @@ fn staged(session: &Session, answer: Result<Answer, RequestError>) -> Result<u64
     expect_response!(session, answer?, Staged, "stage body").map(|staged| staged.body)
 }
 
-/// Downloads a separately stored body, prefetching several chunks. The length announced by the server is checked
-/// against the limit before any memory is allocated.
+/// Downloads a separately stored body. The length announced by the server is checked against the limit before any
+/// memory is allocated.
 pub async fn read(session: &Session, body: u64, length: u64) -> Result<Bytes, RequestError> {
     let announced = usize::try_from(length).ok().filter(|length| *length <= BODY_BYTES_MAX);
     let Some(announced) = announced else {
         return Err(session.unreadable(Unreadable::BodyLength { announced: length, found: 0 }));
     };
-    let parts = u32::try_from(announced.div_ceil(CHUNK_BYTES_MAX)).expect("64 MiB have 256 parts");
-    let mut whole = BytesMut::with_capacity(announced);
+    if announced >= MAPPED_BODY_BYTES_MIN
+        && let Ok(mut whole) = MmapMut::map_anon(announced)
+    {
+        return fill(session, body, &mut whole).await.map(|()| Bytes::from_owner(whole));
+    }
+    let mut whole = vec![0; announced];
+    fill(session, body, &mut whole).await.map(|()| whole.into())
+}
+
+/// Reads a body that must have the length of `whole`, prefetching several chunks.
+async fn fill(session: &Session, body: u64, whole: &mut [u8]) -> Result<(), RequestError> {
+    let parts = u32::try_from(whole.len().div_ceil(CHUNK_BYTES_MAX)).expect("64 MiB have 256 parts");
     let mut asked = VecDeque::with_capacity(READ_WINDOW);
-    let mut next = 0;
+    let (mut next, mut filled) = (0, 0);
     loop {
         while next < parts && asked.len() < READ_WINDOW {
             asked.push_back(session.start_ask(Ask::ReadBody(v1::ReadBody { body, part: next }), None).await?);
@@ -83,14 +94,16 @@ pub async fn read(session: &Session, body: u64, length: u64) -> Result<Bytes, Re
         }
         let Some(part) = asked.pop_front() else { break };
         let part = expect_response!(session, part.await?, BodyPart, "read body")?;
-        if whole.len() + part.bytes.len() > announced {
-            return Err(body_length(session, length, whole.len() + part.bytes.len()));
+        let end = filled + part.bytes.len();
+        if end > whole.len() {
+            return Err(body_length(session, whole.len(), end));
         }
-        whole.extend_from_slice(&part.bytes);
+        whole[filled..end].copy_from_slice(&part.bytes);
+        filled = end;
     }
-    if whole.len() == announced { Ok(whole.freeze()) } else { Err(body_length(session, length, whole.len())) }
+    if filled == whole.len() { Ok(()) } else { Err(body_length(session, whole.len(), filled)) }
 }
 
-fn body_length(session: &Session, announced: u64, found: usize) -> RequestError {
-    session.unreadable(Unreadable::BodyLength { announced, found: found as u64 })
+fn body_length(session: &Session, announced: usize, found: usize) -> RequestError {
+    session.unreadable(Unreadable::BodyLength { announced: announced as u64, found: found as u64 })
 }

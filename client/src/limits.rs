@@ -49,6 +49,10 @@ pub const MESSAGES_IN_TRANSPORT: usize = 2;
 /// Number of body chunks that a reader prefetches. 2 MiB is enough to saturate a fast link.
 pub const READ_WINDOW: usize = 8;
 
+/// A received body of at least this size gets a memory mapping of its own, which is released with the body. An allocator
+/// may keep one freed body resident while it fills the next.
+pub const MAPPED_BODY_BYTES_MIN: usize = 8 << 20;
+
 /// Number of body chunks in flight if the server announces no staging window.
 pub const STAGING_WINDOW_MIN: usize = 1;
 

@@ -26,27 +26,33 @@ queue = "shipments"
 /// Together the bodies exceed the limit, and one batch could take them all by their number.
 #[tokio::test]
 async fn a_batch_of_large_bodies_takes_a_bounded_memory() {
-    run(&[(480, 256 << 10)]).await;
+    run(&[(480, 256 << 10)], 1).await;
 }
 
 #[tokio::test]
 #[ignore = "takes minutes and 5 GB"]
 async fn nightly_a_trigger_takes_a_bounded_memory() {
-    run(&[(1_000_000, 100), (100_000, 3 << 10), (500, 1 << 20), (20, 16 << 20), (5, 64 << 20)]).await;
+    run(&[(1_000_000, 100), (100_000, 3 << 10), (500, 1 << 20), (20, 16 << 20), (5, 64 << 20)], 1).await;
+}
+
+#[tokio::test]
+#[ignore = "takes minutes and 5 GB"]
+async fn nightly_many_workers_take_a_bounded_memory() {
+    run(&[(100_000, 3 << 10), (500, 1 << 20), (50, 7 << 20), (20, 16 << 20), (8, 32 << 20)], 8).await;
 }
 
 /// Each backlog is a number of messages, and their size.
-async fn run(backlogs: &[(usize, usize)]) {
+async fn run(backlogs: &[(usize, usize)], workers: u32) {
     let mut peaks = Vec::new();
     for &(count, size) in backlogs {
-        let peak = peak_memory(count, size).await;
+        let peak = peak_memory(count, size, workers).await;
         println!("{count:>8} messages of {size:>8} bytes: the trigger took {} MiB at most", peak / MIB);
         peaks.push(peak);
     }
     assert!(peaks.iter().all(|peak| *peak < MEMORY_MAX), "{peaks:?}");
 }
 
-async fn peak_memory(count: usize, size: usize) -> u64 {
+async fn peak_memory(count: usize, size: usize, workers: u32) -> u64 {
     let server = Server::start_on(serving_the_largest, tempfile::tempdir().unwrap());
     let handfast = Handfast::connect(&server.url()).await.unwrap();
     for queue in ["orders", "shipments"] {
@@ -64,7 +70,8 @@ async fn peak_memory(count: usize, size: usize) -> u64 {
     })
     .await;
 
-    let mut trigger = Running::start(&mut server.command(&["trigger", "run", "trigger.toml"]));
+    let mut trigger =
+        Running::start(&mut server.command(&["trigger", "run", "trigger.toml", "--workers", &workers.to_string()]));
     while trigger.is_running() && handfast.queue("orders").await.unwrap().messages > 0 {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
