@@ -109,6 +109,19 @@ fn p22_a_database_outage_costs_no_attempt() {
     }
 }
 
+#[test]
+fn a_killed_trigger_leaves_no_connection_waiting_for_a_lock() {
+    let (server, database) = with_ledger(&[], "create table total (orders int); insert into total values (0)");
+    database.psql("begin; update total set orders = 1; prepare transaction 'other'").unwrap();
+    server.run(&["send", "orders", "{}"]).ok();
+    write(&server, &["update total set orders = orders + 1"]);
+    let trigger = Running::start(&mut server.command(&["trigger", "run", "trigger.toml"]));
+    let waiting = || database.psql("select count(*) from pg_stat_activity where wait_event_type = 'Lock'").unwrap();
+    until("the trigger waits for the row", || waiting() == "1");
+    trigger.kill();
+    until("its backend has ended", || waiting() == "0");
+}
+
 /// The row is prepared and the commit is decided, but the coordinator cannot log in to complete it. The trigger must
 /// keep waiting.
 #[test]

@@ -22,6 +22,13 @@ use crate::connect::{ConnectError, Connected, Target, config_of, connect, connec
 use crate::limits::IDLE_CONNECTION_AGE_MAX;
 use crate::recipe::RECIPE;
 
+/// Makes a backend that waits for a lock notice that its client is gone. Otherwise restarted clients can fill all
+/// connection slots behind a prepared transaction, and the coordinator cannot connect to end it. PostgreSQL 13 lacks the
+/// setting.
+const CHECK_CONNECTION: &str = "\
+    SELECT pg_catalog.set_config('client_connection_check_interval', '1s', false) \
+    WHERE pg_catalog.current_setting('client_connection_check_interval', true) = '0'";
+
 /// The name of the prepared marker statement in sessions that Handfast opens.
 pub const MARK: &str = "handfast_mark";
 
@@ -61,6 +68,8 @@ impl PostgresConnection {
         let set = format!("{}; {}", RECIPE.session.set, RECIPE.prepare_mark(&resource.table(marker::OUTCOME_TABLE)));
         let set = connection.client.batch_execute(&set).await;
         set.map_err(database)?;
+        // A server on Windows refuses the setting, and a broken connection fails its next statement.
+        connection.client.batch_execute(CHECK_CONNECTION).await.ok();
         Ok(connection)
     }
 
