@@ -183,6 +183,17 @@ pub async fn settle(
     Ok(())
 }
 
+/// Waits up to `within` until the transactions that are prepared now have ended. Returns at once if the database is down.
+pub async fn await_sweep(database: &Database, prepared_before: &BTreeSet<String>, within: Duration) {
+    let since = Instant::now();
+    let mut left = prepared_since(database, prepared_before).await.unwrap_or_default();
+    while !left.is_empty() && since.elapsed() < within {
+        tokio::time::sleep(POLL_INTERVAL * 10).await;
+        let prepared = database.prepared().await.unwrap_or_default();
+        left.retain(|gid| prepared.contains(gid));
+    }
+}
+
 struct Found(Vec<Event>);
 
 impl Found {

@@ -41,6 +41,12 @@ pub const KILL_WITHIN: Duration = Duration::from_millis(150);
 pub const AGAIN_ONE_IN: u32 = 4;
 pub const AGAIN_WITHIN: Duration = Duration::from_millis(120);
 
+/// With two-phase commit, a kill can leave a prepared transaction whose locks stop all workers until the sweep rolls it
+/// back (P8). That takes longer than the time between two kills, so the test waits for it after this many, up to
+/// `SWEPT_WITHIN`.
+pub const KILLS_PER_SWEEP: u64 = 10;
+pub const SWEPT_WITHIN: Duration = Duration::from_secs(15);
+
 /// After this many kills, at least one must have left a transaction in doubt. About every fourth server kill does.
 pub const KILLS_THAT_LEAVE_DOUBT: u32 = 50;
 

@@ -20,8 +20,8 @@ use crate::keys;
 use crate::launcher::Launcher;
 use crate::limits::{
     AGAIN_ONE_IN, AGAIN_WITHIN, ATTEMPTS, AUDIT_REPEATED_FOR, CLUSTER_SETTLES_WITHIN, JOURNAL_AGE, KILL_QUICK_WITHIN,
-    KILL_WITHIN, KILLS_THAT_LEAVE_DOUBT, MEMBERS_POLL_INTERVAL, POLL_INTERVAL, SETTLE_WITHIN, SHORT_RETRY,
-    STALL_TIMEOUT, STARTS_WITHIN, WORKS_WITHIN,
+    KILL_WITHIN, KILLS_PER_SWEEP, KILLS_THAT_LEAVE_DOUBT, MEMBERS_POLL_INTERVAL, POLL_INTERVAL, SETTLE_WITHIN,
+    SHORT_RETRY, STALL_TIMEOUT, STARTS_WITHIN, SWEPT_WITHIN, WORKS_WITHIN,
 };
 use crate::messages::{self, Orders, Outgoing, Validity};
 use crate::pace::Pace;
@@ -432,6 +432,9 @@ impl<P: Fn(Progress)> KillPhase<'_, P> {
                 break;
             }
             self.supervisor.await_health().await?;
+            if self.run.settings.two_phase && pace.is_none() && turn % KILLS_PER_SWEEP == 0 {
+                audit::await_sweep(&self.run.database, &self.run.prepared_before, SWEPT_WITHIN).await;
+            }
             match &pace {
                 Some(pace) => pace.burst(),
                 None => drop(allow.send_replace((messages * turn / (kills + 1)).min(messages))),
