@@ -236,7 +236,8 @@ class Blocking:
                     with shared.lock:
                         if (due := data()) is None:
                             return
-                        run(shared.write(due))
+                        if due:  # Before Python 3.10, writing no bytes to a TLS socket raises an error.
+                            run(shared.write(due))
 
         threading.Thread(target=write, name="handfast-keep-alive", daemon=True).start()
         return shared, stopped.set
