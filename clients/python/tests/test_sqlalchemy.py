@@ -257,6 +257,8 @@ def test_what_cannot_join_is_refused(
                 refused(session, "has joined a transaction already")
                 session.add(Booking(body="never"))
             assert other.bodies() == []
+            session.get(Booking, "any")
+            refused(session, "another of its binds")
     monkeypatch.setattr(sqlalchemy, "__version__", "1.4.54")
     refused(Session(), "use SQLAlchemy 2")
 

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 import importlib
+import socket
 import time
 import uuid
 import weakref
@@ -170,6 +172,22 @@ class Branch(ABC):
         if not self.is_ended and not self.is_given_away():
             self.is_lost = not await self.roll_back()
         self.is_ended = True
+
+    def cut_off(self) -> None:
+        """Makes the database roll back and release its locks, while another thread has the connection."""
+        # Each driver has its own exception for a closed connection. The duplicate stays valid if that thread closes it.
+        with contextlib.suppress(Exception), socket.fromfd(self.fileno(), socket.AF_INET, socket.SOCK_STREAM) as twin:
+            with contextlib.suppress(Exception):
+                self.cancel_statement()
+            if not self.is_ended:
+                twin.shutdown(socket.SHUT_RDWR)
+
+    def fileno(self) -> int:
+        """The connection's socket, or -1 if another thread cannot get at it."""
+        return -1
+
+    def cancel_statement(self) -> None:  # noqa: B027
+        """Cancels the statement of another thread, if the database would not notice the disconnect during it."""
 
     def release(self) -> None:
         if _users.get(self._key) is self:

@@ -26,6 +26,9 @@ class MysqlclientBranch(MysqlBranch):
         # A second close() raises an error, which would replace the outcome in the program's `with connection:`.
         self._connection.close = lambda: None
 
+    def fileno(self) -> int:
+        return int(self._connection.fileno())
+
     def _cursor(self) -> Cursor:
         return Cursor(self._connection)
 

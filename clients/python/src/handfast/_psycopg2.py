@@ -81,6 +81,13 @@ class Psycopg2Branch(PostgresBranch):
         with contextlib.suppress(psycopg2.Error):
             self._connection.close()
 
+    def fileno(self) -> int:
+        return self._connection.fileno()
+
+    def cancel_statement(self) -> None:
+        if self._connection.get_transaction_status() == extensions.TRANSACTION_STATUS_ACTIVE:
+            self._connection.cancel()
+
     async def _run(self, *steps: Step) -> Run:
         try:
             return await self.io.call(lambda: self._run_now(steps))

@@ -15,6 +15,9 @@ class PymysqlBranch(MysqlBranch):
         # A connection that PyMySQL has lost is not open either, but lacks this flag.
         return bool(getattr(self._connection, "_closed", False))
 
+    def fileno(self) -> int:
+        return int(self._connection._sock.fileno())
+
     def _cursor(self) -> Cursor:
         return Cursor(self._connection)
 

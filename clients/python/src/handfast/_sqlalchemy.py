@@ -50,7 +50,7 @@ class Sqlalchemy(Orm):
         self._listeners: list[tuple[object, str, Callable[..., None]]] = []
         # The call by which SQLAlchemy has ended the transaction.
         self._ended_by: str | None = None
-        self._was_lost = False
+        self._was_lost = self._is_flushed = False
 
     async def join(self, joining: Joining) -> Branch:
         given = f"the {type(self._given).__name__} given for {joining.name}"
@@ -98,6 +98,10 @@ class Sqlalchemy(Orm):
             raise JoinError(f"{given} has joined a transaction already")
         if connection.in_nested_transaction() or isinstance(connection.get_transaction(), TwoPhaseTransaction):
             raise JoinError(f"{given} is inside a savepoint or a two-phase transaction of SQLAlchemy")
+        begun = target.get_transaction() if isinstance(target, Session) else None
+        if begun and any(other is not connection for other, *_ in begun._connections.values()):
+            # The session would commit there by itself, after the transaction.
+            raise JoinError(f"{given} is inside a transaction at another of its binds; commit or roll back first")
         return connection
 
     def _begin(self) -> None:
@@ -156,10 +160,11 @@ class Sqlalchemy(Orm):
             if self._transaction is None or self._target.get_transaction() is not self._transaction:
                 # A session leaves the transaction of its connection open if another object has begun that.
                 self._ended_by = "commit() or close()"
-            else:
+            elif not self._is_flushed:
                 # The first half of `commit()`. Unlike `flush()`, it runs the `before_commit` hooks, which may write,
                 # and `commit()` does not run them again.
                 await self._call(self._transaction._prepare_impl)
+                self._is_flushed = True
         if self._ended_by is not None or self._connection.invalidated:
             raise self._ended()
 

@@ -281,10 +281,21 @@ class Work:
         async with self._turn():
             await self._begin()
 
+    @property
+    def open_branches(self) -> list[Branch]:
+        """The databases at which the transaction may hold locks. Any thread may ask."""
+        branches = [] if self.outcome else list(self._branches.values())
+        return [branch for branch in branches if not branch.is_ended and not branch.is_given_away()]
+
     async def commit(self) -> None:
         await self._flush()
         if not await self._end(self._commit):
             raise HandfastError(HAS_ENDED)
+
+    async def flush(self) -> None:
+        """The first step at the end of the block. An ORM that is marked for rollback ends the transaction silently."""
+        with contextlib.suppress(MarkedForRollback):
+            await self._flush()
 
     async def _flush(self) -> None:
         """Runs outside of a turn, because the hooks of an ORM may send."""
@@ -316,8 +327,7 @@ class Work:
     async def leave(self, error: BaseException | None) -> None:
         """The end of the block: commits, or rolls back after an exception."""
         if error is None:
-            with contextlib.suppress(MarkedForRollback):
-                await self._flush()
+            await self.flush()
             if not self._is_over or self._is_owner():
                 await self._end(self._commit)
         elif self._is_owner():

@@ -12,6 +12,7 @@ def ship(tx, order):
 from __future__ import annotations
 
 import asyncio
+import os
 import signal
 import threading
 from collections.abc import Mapping
@@ -70,13 +71,18 @@ class Worker:
         for its end. Signals are handled only in the main thread.
         """
         numbers = (signal.SIGTERM, signal.SIGINT) if threading.current_thread() is threading.main_thread() else ()
+        process = os.getpid()
 
-        def stop(*_: object) -> None:
+        def stop(received: int, _: object) -> None:
+            if os.getpid() != process:  # A process that a handler has forked inherits this function.
+                signal.signal(received, previous[received] or signal.SIG_DFL)
+                signal.raise_signal(received)
+                return
             self.stop()
             for number in numbers:
                 signal.signal(number, signal.SIG_DFL)
 
-        previous = {number: signal.signal(number, stop) for number in numbers}
+        previous: dict[int, Any] = {number: signal.signal(number, stop) for number in numbers}
         try:
             asyncio.run(self.serve(until_empty=until_empty))
         finally:

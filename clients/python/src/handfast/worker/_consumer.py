@@ -10,9 +10,10 @@ import threading
 import time
 from abc import ABC, abstractmethod
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, Callable
 
 from .._asyncio import AsyncTransaction
+from .._blame import is_of
 from .._blocking import Transaction
 from .._io import run
 from .._session import Server
@@ -54,6 +55,7 @@ class Consumer(ABC):
         self.empty_after: object = None
         """The `last_end` after which a receive has found the queue empty."""
         self.messages: list[Received] = []
+        self.work: Work | None = None
         self._server = server
         self._shared = shared
         self._connections: dict[str, Any] = {}
@@ -114,7 +116,8 @@ class Consumer(ABC):
 
     async def _attempt(self) -> Exception | None:
         """Runs one transaction. Returns its failure if that counted against no message, and so would recur at once."""
-        work, self.messages = Work(self._server, self.handler.timeout), []
+        work = self.work = Work(self._server, self.handler.timeout)
+        self.messages = []
         # With `until_empty`, the sent messages must be visible before the other consumers look for them.
         work.commits_ahead = not self._shared.until_empty
         work.known_resources = self._resources
@@ -125,6 +128,9 @@ class Consumer(ABC):
             self.deadline = float("inf")
             # The application or an outage may have left a connection in any state.
             await self._disconnect()
+            if self.messages and work.outcome and work.outcome.state == "committed":
+                log.exception("%s failed after its commit", self.subject)
+                return None
             if not self.messages or not work.is_counted:
                 return error
             log.exception("%s failed", self.subject)
@@ -132,6 +138,8 @@ class Consumer(ABC):
         finally:
             if self.messages:
                 self._shared.last_end = object()
+                # A session would give the next message its cached objects, and commit what this one has left in it.
+                await self._disconnect(lambda connection: is_of(connection, ["sqlalchemy"]))
         if not self.messages or work.outcome is None or work.outcome.state == "committed":
             return None
         if not work.is_counted:
@@ -149,8 +157,8 @@ class Consumer(ABC):
             return
         self.empty_after, self.deadline = None, time.monotonic() + handler.timeout + GRACE
         try:
-            for name, connection in self._connections.items():
-                await self._result(tx.join(name, connection))
+            for name in handler.join:
+                await self._result(tx.join(name, self._connections[name]))
             await self._call(tx, self.messages[0] if handler.batch is None else list(self.messages))
         except Reject as error:
             log.warning("%s is rejected: %s", self.subject, error)
@@ -160,11 +168,15 @@ class Consumer(ABC):
 
     async def _call(self, tx: Transaction | AsyncTransaction, received: Received | list[Received]) -> None:
         try:
-            await self._result(self.handler.function(tx, received, *self._connections.values()))
-        except (SystemExit, asyncio.CancelledError) as error:
+            await self._result(self.handler.function(tx, received, *map(self._connections.get, self.handler.join)))
+            # The flush runs the application's statements and hooks, so the deadline has to cover it.
+            await tx._work.flush()
+        except (Exception, KeyboardInterrupt, GeneratorExit):
+            raise
+        except BaseException as error:
             if isinstance(error, asyncio.CancelledError) and not self._is_wanted:
                 raise
-            # Neither would count against the message, which could then end every worker that receives it.
+            # An exit or a panic would not count against the message, which could then end every worker in turn.
             raise RuntimeError(f"the handler raised {error!r}") from error
 
     async def _connect(self) -> None:
@@ -175,11 +187,10 @@ class Consumer(ABC):
                 self._connections[name] = await self._result(connect())
                 self.deadline = float("inf")
 
-    async def _disconnect(self) -> None:
-        while self._connections:
-            name, connection = self._connections.popitem()
+    async def _disconnect(self, is_meant: Callable[[Any], bool] = lambda _: True) -> None:
+        for name in [name for name, connection in self._connections.items() if is_meant(connection)]:
             try:
-                await self._result(connection.close())
+                await self._result(self._connections.pop(name).close())
             except Exception as error:
                 log.debug("closing the connection to %s failed: %s", name, error)
 

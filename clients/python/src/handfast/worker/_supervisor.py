@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import threading
 import time
+import weakref
 from typing import Callable
 
+from .._branch import Branch
 from .._io import Asyncio, Blocking
 from .._session import Server
 from ..errors import HandfastError
@@ -23,6 +26,7 @@ class Supervisor:
         self._shared = Shared(until_empty)
         self._consumers: list[Consumer] = []
         self._hanging: list[Consumer] = []
+        self._cut_off: weakref.WeakSet[Branch] = weakref.WeakSet()
 
     async def run(self, is_stopped: Callable[[], bool]) -> None:
         try:
@@ -60,6 +64,20 @@ class Supervisor:
                 self._shared.error = HandfastError(f"more than {HANGING_MAX} handlers hang; restart the worker")
             elif not self._shared.is_stopping:
                 self._start(consumer.handler)
+        for consumer in self._hanging:
+            if isinstance(consumer, ThreadConsumer) and consumer.deadline < now:
+                self._free_locks(consumer, now)
+
+    def _free_locks(self, consumer: Consumer, now: float) -> None:
+        """The locks of a thread that hangs would make the following messages time out too."""
+        for branch in consumer.work.open_branches if consumer.work else ():
+            if branch.joining.resource.kind == "sqlite-marker":
+                if consumer.deadline + consumer.handler.timeout < now:  # Only the end of the process frees this lock.
+                    text = f"a handler hangs while it has the write lock of {branch.name}; restart the worker"
+                    self._shared.error = HandfastError(text)
+            elif branch not in self._cut_off:
+                self._cut_off.add(branch)
+                threading.Thread(target=branch.cut_off, name="handfast-cut-off", daemon=True).start()
 
     async def _finish(self) -> None:
         self._shared.is_stopping = True
