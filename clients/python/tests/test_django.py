@@ -119,6 +119,11 @@ def test_each_way_to_roll_back_undoes_rows_and_messages(
             tx.send(queue, "never")
             raise KeyError
 
+    def undo_a_send_directly(tx: handfast.Transaction) -> None:
+        savepoint = transaction.savepoint()
+        tx.send(queue, "never")
+        transaction.savepoint_rollback(savepoint)
+
     is_enclosed = outer is transaction.atomic
     cases: list[tuple[Callable[[handfast.Transaction], object], type[Exception] | None, tuple[int, int]]] = [
         (lambda _: {}[0], KeyError, (0, 1)),  # type: ignore[index, unused-ignore]
@@ -131,6 +136,7 @@ def test_each_way_to_roll_back_undoes_rows_and_messages(
         (reject_inside, handfast.RolledBack if is_enclosed else None, (1, 0)),
         (commit_inside, handfast.RolledBack, (0, 1)),
         (undo_a_send, handfast.RolledBack, (0, 1)),
+        (undo_a_send_directly, handfast.RolledBack, (0, 1)),
     ]
     for number, (end, error, counted) in enumerate(cases):
         hf.send(queue, "order")

@@ -37,6 +37,20 @@ def joined(connection: Any) -> Django | None:
     return _joined.get(connection)
 
 
+class _SavepointsUpTo:
+    """The IDs of a connection's first `count` savepoints, which end in their numbers.
+
+    Django's own set for an `on_commit` callback lacks the savepoints of `transaction.savepoint()`.
+    """
+
+    def __init__(self, count: int) -> None:
+        self._count = count
+
+    def __contains__(self, savepoint: str) -> bool:
+        number = savepoint.rpartition("_x")[2]
+        return number.isdigit() and int(number) <= self._count
+
+
 class Django(Orm):
     def __init__(self, connection: Any, work: Work) -> None:
         self.work = work
@@ -59,8 +73,12 @@ class Django(Orm):
         return branch
 
     def note_call(self) -> None:
+        connection = self._connection
         self._calls.append(lambda: None)
-        self._connection.on_commit(self._calls[-1])
+        connection.on_commit(self._calls[-1])
+        if connection.in_atomic_block:
+            _, *callback = connection.run_on_commit.pop()
+            connection.run_on_commit.append((_SavepointsUpTo(connection.savepoint_state), *callback))
 
     def _calls_left(self) -> int:
         """The number of calls that no rollback to a savepoint has touched."""
@@ -117,10 +135,11 @@ class Outermost(Django):
             self._leave_block()
             raise
         _joined[connection] = self
+        self._savepoints_before = connection.savepoint_state
         return branch
 
     def note_call(self) -> None:
-        if self._connection.savepoint_ids:
+        if self._connection.savepoint_ids or self._connection.savepoint_state != self._savepoints_before:
             super().note_call()
 
     async def flush(self) -> None:
