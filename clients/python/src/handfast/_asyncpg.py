@@ -25,6 +25,7 @@ class AsyncpgBranch(PostgresBranch):
         self._given = connection
         self._connection = _behind(connection)
         self._transaction: Any = None
+        self._was_busy = False
         super().__init__(joining, self._connection)
 
     async def check(self) -> bool:
@@ -50,6 +51,10 @@ class AsyncpgBranch(PostgresBranch):
         transaction, self._transaction = self._transaction, None
         if transaction is not None and await self._attempt(transaction.rollback):
             self.close()
+
+    async def roll_back(self) -> bool:
+        """A statement that is still running, as after a failed `gather`, prevents the rollback but is no outage."""
+        return await super().roll_back() or self._was_busy
 
     def close(self) -> None:
         if not self._connection.is_closed() and not self.is_closed_by_program():
@@ -80,6 +85,7 @@ class AsyncpgBranch(PostgresBranch):
                 names = ("severity_en", "sqlstate", "message", "detail", "table_name", "schema_name")
                 return Error.of_server(*(getattr(error, name) or "" for name in names))
             self.close()
+            self._was_busy |= "another operation is in progress" in str(error)
             # The program may have closed the connection, or may still be running a statement on it.
             return Error(str(error) or "no answer in time", may_recur=isinstance(error, asyncpg.InterfaceError))
         except BaseException:

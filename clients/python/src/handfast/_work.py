@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Callable, NamedTuple, Union
 
 from . import _wire as wire
 from ._arguments import as_batch_size, as_place, as_seconds, as_text, as_wanted_key
-from ._blame import blame, blame_for
+from ._blame import blame, blame_for, causes
 from ._bodies import PART_BYTES_MAX, stage, whole_body
 from ._branch import Branch, Joining, join
 from ._ending import EARLY_COMMIT_SINCE, Ending, tell_rollback
@@ -22,7 +22,7 @@ from ._orm import MarkedForRollback, Orm, orm_of
 from ._remote import RemoteBranch
 from ._sends import Outgoing
 from ._session import KEYS_SINCE, Server, Session, Withdrawn, log
-from .errors import HandfastError, JoinError, NoMessage, NotCommitted, Outcome, RequestError, RolledBack
+from .errors import HandfastError, JoinError, NoMessage, NotCommitted, Outcome, Refused, RequestError, RolledBack
 from .messages import Received, received
 
 if TYPE_CHECKING:
@@ -97,6 +97,8 @@ class Work:
         self._last_sends: list[wire.NewMessage] = []
         self._last_sends_size = 0
         self._fault: Fault | None = None
+        # The server's refusal of a join, which no message has caused: the resource is not registered, for example.
+        self._refused_join: Refused | None = None
         self._received_bytes = 0
         # The most messages that one receive has returned, by queue.
         self._batch_sizes: dict[str, int] = {}
@@ -274,6 +276,8 @@ class Work:
                 if orm and orm not in self.orms:
                     self.orms.append(orm)
             except BaseException as error:
+                if isinstance(error, Refused):
+                    self._refused_join = error
                 self._fail_unless_refused(f"joining {name}", error)
                 raise
 
@@ -364,6 +368,8 @@ class Work:
         # `wait_for` around a call of ours turns its cancellation into a timeout.
         is_timeout = isinstance(error, (asyncio.TimeoutError, TimeoutError))
         if fault and fault.is_interrupt and (is_timeout or error is fault.error):
+            return wire.Blame()
+        if error is not None and self._refused_join in causes(error, self._outer):
             return wire.Blame()
         return blame_for(error, list(self._branches.values()), self._outer, self._received_bytes)
 

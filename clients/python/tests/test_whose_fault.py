@@ -1,0 +1,44 @@
+"""Tests failures that look like an outage but recur with one message, and the other way round."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+
+import asyncpg
+import pytest
+from conftest import Databases, counts
+from private_servers import Handfast
+
+import handfast
+
+pytestmark = pytest.mark.usefixtures("no_retry_delay")
+
+
+def test_a_resource_that_is_not_registered_counts_against_no_message(
+    hf: handfast.Handfast, queue: str, databases: Databases
+) -> None:
+    hf.send(queue, "order")
+    refused = pytest.raises(handfast.Refused, match="not registered")
+    with contextlib.closing(databases("postgres").connect()) as db, refused, hf.transaction() as tx:
+        tx.receive(queue)
+        tx.join("misspelled", db)
+    assert counts(hf, queue) == (0, 0)
+
+
+def test_a_failure_beside_a_running_statement_of_asyncpg_is_counted(
+    server: Handfast, hf: handfast.Handfast, queue: str, databases: Databases
+) -> None:
+    shop = databases("postgres")
+    hf.send(queue, "order")
+
+    async def main() -> None:
+        db = await asyncpg.connect(host="127.0.0.1", port=shop.port, user="handfast", database=shop.address)
+        async with handfast.AsyncHandfast(server.url) as client, client.transaction() as tx:
+            await tx.receive(queue)
+            await tx.join(shop.name, db)
+            await asyncio.gather(db.execute("select pg_sleep(1)"), db.execute("select 1"))
+
+    with pytest.raises(asyncpg.InterfaceError, match="another operation"):
+        asyncio.run(main())
+    assert counts(hf, queue) == (0, 1)
