@@ -6,9 +6,11 @@ import asyncio
 import contextlib
 import os
 import sys
+import threading
 import time
 from collections.abc import Awaitable, Coroutine
 from contextlib import AbstractAsyncContextManager
+from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, Callable, NamedTuple, Union
 
 from . import _wire as wire
@@ -40,6 +42,9 @@ LAST_SENDS_MAX = 1_000
 HAS_ENDED = "this transaction has ended; begin another one"
 
 Receive = Union[wire.Receive, wire.ReceiveMany]
+
+# The transaction of the worker's handler that is running, and the handler's thread unless it is a task.
+handled: ContextVar[tuple[Work, threading.Thread | None] | None] = ContextVar("handled", default=None)
 
 
 class Fault(NamedTuple):

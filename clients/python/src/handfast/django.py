@@ -9,14 +9,16 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import threading
 from collections.abc import Iterator
+from typing import Any
 
 from django.db import transaction
 
 from ._arguments import as_text
 from ._blocking import Handfast, Transaction, server_url
 from ._django import Enclosed, joined
-from ._work import TIMEOUT
+from ._work import TIMEOUT, handled
 from .errors import JoinError
 
 __all__ = ["atomic"]
@@ -27,6 +29,21 @@ def _shared_client(url: str) -> Handfast:
     return Handfast(url)
 
 
+def _join_handler(resource: str, connection: Any) -> None:
+    """A transaction of its own would commit again with each delivery of the handler's message."""
+    work, thread = handled.get() or (None, None)
+    if work is None or work.outcome is not None or joined(connection):
+        return
+    own = "pass client= for a transaction of its own"
+    if thread is not threading.current_thread():
+        text = "Django cannot join the transaction of an async handler, or from another thread"
+        raise JoinError(f"{text}; use a plain function as the handler, or {own}")
+    if connection.in_atomic_block:
+        text = f"Django's connection {connection.alias!r} cannot join the handler's transaction inside an atomic block"
+        raise JoinError(f"{text}; call tx.join({resource!r}, connection) before that block, or {own}")
+    Transaction(work).join(resource, connection)
+
+
 @contextlib.contextmanager
 def atomic(
     resource: str, *, using: str | None = None, timeout: float = TIMEOUT, client: Handfast | None = None
@@ -35,11 +52,13 @@ def atomic(
 
     Inside another atomic block, as under `ATOMIC_REQUESTS`, this is a savepoint, and the messages commit with the
     outermost block. Nested blocks of one database share a transaction, with the `timeout` and `client` of the first.
-    `client` defaults to a shared client for `HANDFAST_SERVER`.
+    Without `client`, a block in a worker's handler is a savepoint of the handler's transaction, and any other block
+    uses a shared client for `HANDFAST_SERVER`.
     """
     as_text("the name of the resource", resource)
     connection = transaction.get_connection(using)
     if client is None:
+        _join_handler(resource, connection)
         client = _shared_client(server_url(None))
     elif not isinstance(client, Handfast):
         raise TypeError(f"client must be a Handfast, not {type(client).__name__}")

@@ -13,14 +13,15 @@ from dataclasses import dataclass, field
 from typing import Any, Callable
 
 from .._asyncio import AsyncTransaction
-from .._blame import is_of
+from .._blame import causes, is_of
 from .._blocking import Transaction
 from .._io import run
 from .._session import Server
 from .._wire import Resource
-from .._work import Work
+from .._work import Work, handled
 from ..errors import HandfastError, NoMessage
 from ..messages import Received
+from . import _django
 from ._handler import Handler, Reject
 
 log = logging.getLogger("handfast.worker")
@@ -167,6 +168,7 @@ class Consumer(ABC):
             self.deadline = float("inf")
 
     async def _call(self, tx: Transaction | AsyncTransaction, received: Received | list[Received]) -> None:
+        token = handled.set((tx._work, None if self.handler.is_async else threading.current_thread()))
         try:
             await self._result(self.handler.function(tx, received, *map(self._connections.get, self.handler.join)))
             # The flush runs the application's statements and hooks, so the deadline has to cover it.
@@ -178,6 +180,8 @@ class Consumer(ABC):
                 raise
             # An exit or a panic would not count against the message, which could then end every worker in turn.
             raise RuntimeError(f"the handler raised {error!r}") from error
+        finally:
+            handled.reset(token)
 
     async def _connect(self) -> None:
         """Opens the connections before the receive, so that an unreachable database locks no message."""
@@ -207,16 +211,25 @@ class ThreadConsumer(Consumer):
         super().__init__(handler, server, shared)
         # A daemon, so that a handler that hangs does not keep the process from exiting.
         name = f"handfast-{handler.queue}"
-        self._thread = threading.Thread(target=lambda: run(self._consume()), name=name, daemon=True)
+        self._thread = threading.Thread(target=self._run, name=name, daemon=True)
         self._thread.start()
+
+    def _run(self) -> None:
+        try:
+            run(self._consume())
+        finally:
+            _django.close_all()
 
     @property
     def is_alive(self) -> bool:
         return self._thread.is_alive()
 
     async def _transact(self, work: Work) -> None:
-        with Transaction(work) as tx:
-            await self._process(tx)
+        try:
+            with Transaction(work) as tx:
+                await self._process(tx)
+        finally:
+            _django.close_broken_and_pooled()
 
     async def _result(self, returned: Any) -> Any:
         if inspect.iscoroutine(returned) or inspect.isgenerator(returned):
@@ -239,8 +252,13 @@ class TaskConsumer(Consumer):
         self._task.cancel()
 
     async def _transact(self, work: Work) -> None:
-        async with AsyncTransaction(work) as tx:
-            await self._process(tx)
+        try:
+            async with AsyncTransaction(work) as tx:
+                await self._process(tx)
+        except Exception as error:
+            if any(is_of(cause, ["django"], "Error") for cause in causes(error, None)):
+                await _django.close_broken_of_async_queries()
+            raise
 
     async def _result(self, returned: Any) -> Any:
         return await returned if inspect.isawaitable(returned) else returned

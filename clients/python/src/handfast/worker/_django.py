@@ -1,0 +1,49 @@
+"""Looks after the Django connections that handlers have opened, which Django itself does only between requests."""
+
+from __future__ import annotations
+
+import contextlib
+import sys
+from typing import Any
+
+
+def _open_connections() -> list[Any]:
+    """Those of the current thread. There are none unless the application uses Django."""
+    if "django.db" not in sys.modules or not sys.modules["django.conf"].settings.configured:
+        return []
+    connections = sys.modules["django.db"].connections
+    made = connections.all(initialized_only=True) if sys.modules["django"].VERSION >= (4, 1) else connections.all()
+    return [each for each in made if each.connection is not None]
+
+
+def _close(connection: Any) -> None:
+    with contextlib.suppress(sys.modules["django.db"].Error):
+        connection.close()
+
+
+def _is_broken(connection: Any) -> bool:
+    is_suspect, connection.errors_occurred = connection.errors_occurred, False
+    return bool(is_suspect) and not connection.is_usable()
+
+
+def close_all() -> None:
+    for connection in _open_connections():
+        _close(connection)
+
+
+def close_broken_and_pooled() -> None:
+    """A thread that kept its connection from a pool could starve the other threads."""
+    for connection in _open_connections():
+        if getattr(connection, "pool", None) or _is_broken(connection):
+            _close(connection)
+
+
+async def close_broken_of_async_queries() -> None:
+    """Django runs the queries of all tasks in one thread, so a sound connection may be in use."""
+    from asgiref.sync import sync_to_async
+
+    def close_broken() -> None:
+        for connection in filter(_is_broken, _open_connections()):
+            _close(connection)
+
+    await sync_to_async(close_broken)()
