@@ -54,6 +54,8 @@ pub(crate) struct Ending {
     pub counts_cuts: bool,
     /// A failure of the commit may count against the messages.
     pub counts_attempts: bool,
+    /// A send that can never succeed counts in `abandoned`, because the caller of a commit has no way to count it (P103).
+    pub counts_refusals: bool,
     /// The request to commit, if it has gone out already.
     pub request: Option<CommitRequest>,
     /// Wakes the caller when the last resource has committed.
@@ -217,20 +219,28 @@ impl Ending {
         if !self.counts_attempts {
             failure.blame = Blame::None;
         }
-        roll_back_branches(std::mem::take(&mut self.branches), failure.blame.clone().into()).await;
+        let blame = self.blame_of(&failure);
+        roll_back_branches(std::mem::take(&mut self.branches), blame).await;
         self.settle_request().await;
         if failure.blame != Blame::None
             && let Some(cause) = self.elsewhere().await
         {
             failure = BranchFailure::blameless(cause);
         }
-        match timeout(OUTCOME_ASKED_FOR, self.send_rollback(failure.blame.into())).await {
+        match timeout(OUTCOME_ASKED_FOR, self.send_rollback(self.blame_of(&failure))).await {
             Ok(Ok(())) => {}
             // The server rolls it back when it learns that this client is gone, or when its time is up.
             Ok(Err(error)) => tracing::debug!(id = %self.id, %error, "rollback not acknowledged"),
             Err(_) => tracing::debug!(id = %self.id, "rollback not acknowledged in time"),
         }
         CommitOutcome::RolledBack { why: failure.cause }
+    }
+
+    fn blame_of(&self, failure: &BranchFailure) -> v1::Blame {
+        match &failure.cause {
+            RollbackCause::Send { error } if self.counts_refusals => v1::Blame::unknown(error.clone()),
+            _ => failure.blame.clone().into(),
+        }
     }
 
     /// Commits at the last resource after `go`.

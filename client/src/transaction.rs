@@ -59,6 +59,7 @@ pub struct Transaction {
     commit_request: Option<CommitRequest>,
     counts_cuts: bool,
     counts_attempts: bool,
+    counts_refusals: bool,
     /// Commit or rollback has taken over.
     is_ended: bool,
 }
@@ -135,6 +136,7 @@ impl Transaction {
             commit_request,
             counts_cuts,
             counts_attempts,
+            counts_refusals: true,
             is_ended,
         })
     }
@@ -256,7 +258,8 @@ impl Transaction {
     }
 
     /// Sends a message as part of the commit request, saving the round trip of [`Self::send`]. If the server refuses
-    /// the message, the transaction rolls back and the commit returns the reason.
+    /// the message, the transaction rolls back and the commit returns the reason. Unless a retry can succeed, as with
+    /// a full queue, this counts against the received messages like [`Self::abandon`].
     pub fn send_with_commit(&mut self, queue: &str, message: Message) {
         self.last_sends.push(queue, message, None);
     }
@@ -481,6 +484,13 @@ impl Transaction {
         self.counts_attempts = false;
     }
 
+    /// Declares that a refusal of [`Self::send_with_commit`] counts against no received message. Used by triggers and
+    /// the HTTP API.
+    #[doc(hidden)]
+    pub fn count_no_refusals(&mut self) {
+        self.counts_refusals = false;
+    }
+
     fn end(mut self) -> (Ending, InDoubt) {
         let in_doubt = InDoubt::new(self.own.session.clone(), self.id);
         (self.ending(), in_doubt)
@@ -500,6 +510,7 @@ impl Transaction {
             failure,
             counts_cuts: self.counts_cuts,
             counts_attempts: self.counts_attempts,
+            counts_refusals: self.counts_refusals && self.counts_attempts,
             request: self.commit_request.take(),
             decided: None,
         }

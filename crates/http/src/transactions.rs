@@ -359,6 +359,7 @@ async fn commit_with(
     if let Some((queue, RequestMessages { messages, options, reservation })) = last {
         _reservation = Some(reservation);
         if options == SendOptions::new() {
+            transaction.count_no_refusals();
             messages.into_iter().for_each(|message| transaction.send_with_commit(queue.as_str(), message));
         } else if let Err(error) = transaction.send_batch_with(queue.as_str(), messages, options).await {
             transaction.rollback(Blame::None).await?;

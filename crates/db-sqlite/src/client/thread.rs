@@ -17,6 +17,7 @@ use rusqlite::{Connection, ErrorCode, InterruptHandle, OpenFlags, OptionalExtens
 use tokio::sync::{mpsc, oneshot};
 
 use super::fault;
+use crate::file_identity::FileIdentity;
 use crate::limits::{SQLITE_BUSY_TIMEOUT, SQLITE_COMMANDS_MAX, SQLITE_COMMIT_ATTEMPTS};
 use crate::recipe::RECIPE;
 
@@ -127,6 +128,17 @@ fn open_file(resource: &Resource) -> Result<Connection, JoinError> {
     open().map_err(database)
 }
 
+/// A copy of the file has the same id, but recovery would not find a marker row in it (P3).
+fn check_file(connection: &Connection, resource: &Resource) -> Result<(), JoinError> {
+    let (path, address) = (connection.path().unwrap_or_default(), &resource.address);
+    match (FileIdentity::at(path), FileIdentity::at(address)) {
+        (Some(given), Some(registered)) if given != registered => {
+            Err(JoinError::Withheld { reason: format!("{path} is a copy of the registered file; open {address}") })
+        }
+        _ => Ok(()),
+    }
+}
+
 /// Checks that the connection is to the registered database (P3), has no other database attached and is not in a
 /// transaction. Enables a flush at each commit (P13), and returns the `synchronous` value used.
 fn ready(connection: Connection, resource: &Resource) -> Result<(Connection, i64), JoinError> {
@@ -137,6 +149,7 @@ fn ready(connection: Connection, resource: &Resource) -> Result<(Connection, i64
         return Err(JoinError::Attached { schema });
     }
     check_id(&connection, resource)?;
+    check_file(&connection, resource)?;
     let (wanted, found) = make_durable(&connection).map_err(database)?;
     if wanted != found {
         return Err(JoinError::NotDurable { setting: "synchronous", found: found.to_string() });

@@ -64,6 +64,8 @@ impl Forwarding<'_> {
     ) -> Result<(), Failure> {
         let (id, Forwarding { queue, mut sends, moves }) = (transaction.id(), self);
         let with_commit = with_commit && fitting(&sends) == sends.len();
+        // After a refusal the trigger repeats the work with separate sends, which tell whose fault it is.
+        transaction.count_no_refusals();
         while let Some(queue) = queue.filter(|_| !sends.is_empty()) {
             let (messages, keys): (Vec<_>, Vec<_>) = sends.drain(..fitting(&sends)).unzip();
             let observed = if reporter.observer.is_some() { messages.clone() } else { Vec::new() };
