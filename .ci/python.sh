@@ -1,8 +1,10 @@
 #!/bin/sh
 # Checks the Python client: builds its wheel, installs it into a fresh virtual environment, and runs ruff, mypy and the tests
-# against a real server and temporary databases. Also lints the Python scripts in packaging/.
+# against a real server and temporary databases. Then runs the conformance suite for every client. Also lints that suite and the
+# Python scripts in packaging/. With arguments, which go to pytest, it skips the conformance suite.
 #
-# HANDFAST_PROGRAM names the server binary (default: the one that `cargo test --profile ci` has built).
+# HANDFAST_PROGRAM names the server binary (default: the one that `cargo test --profile ci` has built). The Rust client's driver
+# is taken from the same build.
 set -eu
 
 checkout=$(CDPATH='' cd -- "$(dirname -- "$0")/.." && pwd)
@@ -27,12 +29,23 @@ python3 -m pip wheel --quiet --no-deps --wheel-dir "$scratch" "$checkout/clients
 python3 -m pip --python "$scratch/venv/bin/python" install --quiet --no-compile \
     "$scratch"/handfast-*.whl -r "$checkout/clients/python/tests/requirements.txt"
 PATH=$scratch/venv/bin:$PATH
+# The tests start Python many times, so compiled modules are kept from here on.
+export PYTHONDONTWRITEBYTECODE='' PYTHONPYCACHEPREFIX="$scratch/compiled"
 
 cd "$checkout/clients/python"
-ruff check .
-ruff format --check .
-mypy --strict
-ruff check "$checkout/packaging" --config pyproject.toml
-ruff format --check "$checkout/packaging" --config pyproject.toml
-mypy --strict "$checkout"/packaging/licences.py "$checkout"/packaging/wheel/*.py
+ruff check . ../conformance ../../packaging --config pyproject.toml
+ruff format --check . ../conformance ../../packaging --config pyproject.toml
+# The tests use one processor, so mypy runs beside them.
+{ nice mypy --strict && nice mypy --strict ../../packaging/licences.py ../../packaging/wheel/*.py; } >"$scratch/mypy.log" 2>&1 &
+types=$!
+trap 'wait; rm -rf "$scratch"' EXIT
 python -m pytest -p no:cacheprovider "$@"
+[ $# -gt 0 ] || ../conformance/run \
+    --driver "'$(dirname -- "$HANDFAST_PROGRAM")/examples/rust-driver'" \
+    --driver 'python conformance' \
+    --driver 'python conformance --asyncio' \
+    --sabotaged 'python conformance/sabotaged.py'
+status=0
+wait "$types" || status=$?
+cat "$scratch/mypy.log"
+exit "$status"

@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import glob
+import hashlib
+import http.client
 import json
 import os
 import pwd
@@ -17,6 +20,10 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
+
+IS_NIGHTLY = bool(os.environ.get("HANDFAST_NIGHTLY"))
+
+MESSAGES = "application/vnd.handfast+json"
 
 
 def free_port() -> int:
@@ -41,7 +48,7 @@ def account() -> dict[str, Any]:
 
 @contextlib.contextmanager
 def directory() -> Iterator[Path]:
-    with tempfile.TemporaryDirectory(prefix="handfast-python-") as path:
+    with tempfile.TemporaryDirectory(prefix="handfast-clients-") as path:
         owner = account()
         if owner:
             os.chown(path, owner["user"], owner["group"])
@@ -105,18 +112,18 @@ def mariadb() -> Iterator[int]:
 class Handfast:
     """A server of the program in HANDFAST_PROGRAM."""
 
-    def __init__(self, path: Path, *, is_coordinator: bool = False) -> None:
+    def __init__(self, path: Path, *flags: str, is_coordinator: bool = False) -> None:
         self.program = os.environ["HANDFAST_PROGRAM"]
         self._serving = f"{self.program}-coordinator" if is_coordinator else self.program
+        self._flags = flags
+        self._headers: dict[str, str] = {}
         self.path = path
         self.port = free_port()
         self.url = f"http://127.0.0.1:{self.port}"
         self._process: subprocess.Popen[str] | None = None
 
-    def start(self, *, is_open: bool = False) -> None:
-        """`is_open`: it speaks TLS, as on a network."""
-        listen = ["0.0.0.0", "--advertise", "127.0.0.1"] if is_open else ["127.0.0.1"]
-        command = [self._serving, "serve", "--data", "data", "--listen", f"{listen[0]}:{self.port}", *listen[1:]]
+    def start(self) -> None:
+        command = [self._serving, "serve", "--data", "data", "--listen", f"127.0.0.1:{self.port}", *self._flags]
         with (self.path / "serve.log").open("a") as log:
             self._process = subprocess.Popen(command, cwd=self.path, stdout=subprocess.PIPE, stderr=log, text=True)
         assert self._process.stdout
@@ -128,6 +135,14 @@ class Handfast:
             self._process.kill()
             self._process.communicate()
             self._process = None
+
+    @contextlib.contextmanager
+    def running(self) -> Iterator[Handfast]:
+        try:
+            self.start()
+            yield self
+        finally:
+            self.kill()
 
     def add(self, name: str, *args: str) -> None:
         """Registers a resource, and waits until the server has reached it."""
@@ -141,11 +156,50 @@ class Handfast:
         found: list[dict[str, Any]] = json.loads(self.run("resource", "list", "--output", "json"))
         return found
 
+    def request(self, method: str, path: str, body: object = None) -> bytes:
+        """Calls the HTTP API, which is much cheaper than a command. `body` is settings or a list of messages."""
+        headers = {**self._headers, **({"Content-Type": MESSAGES} if isinstance(body, list) else {})}
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.port, timeout=60)) as web:
+            web.request(method, path, None if body is None else json.dumps(body), headers)
+            response = web.getresponse()
+            if response.status >= 300:
+                raise RuntimeError(f"{method} {path}: {response.read().decode()}")
+            return response.read()
+
     def run(self, *args: str) -> str:
         """Runs a command of the program. Returns its output."""
         environment = {**os.environ, "HANDFAST_SERVER": self.url}
-        ended = subprocess.run(
-            [self.program, *args], cwd=self.path, env=environment, capture_output=True, text=True, check=False
-        )
-        assert ended.returncode == 0, ended.stderr
-        return ended.stdout
+        command = [self.program, *args]
+        ended = subprocess.run(command, cwd=self.path, env=environment, capture_output=True)
+        if ended.returncode != 0:
+            raise RuntimeError(f"handfast {' '.join(args)}: {ended.stderr.decode()}")
+        return ended.stdout.decode()
+
+
+class SecureHandfast(Handfast):
+    """A server that requires keys, and speaks TLS with its built-in CA. On loopback, `--client-ca` turns TLS on."""
+
+    def __init__(self, path: Path) -> None:
+        super().__init__(path, "--client-ca", "clients.pem")
+        key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", str(path / "clients.key")]
+        _openssl(b"", "req", "-x509", "-subj", "/CN=clients", *key, "-out", str(path / "clients.pem"))
+
+    def start(self) -> None:
+        super().start()
+        self._headers = self._headers or {"Authorization": f"Bearer {self.add_user('admin', '--administrator')}"}
+
+    def add_user(self, name: str, *flags: str) -> str:
+        """Returns the user's key."""
+        return str(json.loads(self.run("user", "add", name, *flags, "--output", "json"))["key"])
+
+    @functools.cached_property
+    def fingerprint(self) -> str:
+        public_key = _openssl(self.request("GET", "/ca.pem"), "x509", "-pubkey", "-noout")
+        return "sha256:" + hashlib.sha256(_openssl(public_key, "pkey", "-pubin", "-outform", "der")).hexdigest()
+
+    def pinned_url(self, *ports: int) -> str:
+        return f"https://{','.join(f'127.0.0.1:{port}' for port in ports or [self.port])}#{self.fingerprint}"
+
+
+def _openssl(given: bytes, *args: str) -> bytes:
+    return subprocess.run(["openssl", *args], input=given, capture_output=True, check=True).stdout

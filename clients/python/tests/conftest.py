@@ -1,26 +1,19 @@
 from __future__ import annotations
 
 import asyncio
-import dataclasses
 import inspect
-import os
-import sqlite3
 import threading
-import time
 import uuid
 from collections.abc import Iterator
-from contextlib import ExitStack, closing
-from pathlib import Path
+from contextlib import ExitStack
 from typing import Any, Callable, Literal, cast, get_args
 
 import MySQLdb
-import private_servers
-import psycopg
 import psycopg2
-import pymysql
 import pytest
-from private_servers import Handfast
-from proxy import Proxy
+import stored
+from private_servers import IS_NIGHTLY, Handfast
+from server_fixtures import Registered
 
 import handfast
 
@@ -28,20 +21,10 @@ Kind = Literal[
     "postgres", "two-phase", "sqlite", "mariadb", "mariadb-multi", "psycopg2", "psycopg2-two-phase", "mysqlclient"
 ]
 
-IS_NIGHTLY = bool(os.environ.get("HANDFAST_NIGHTLY"))
-
 # These kinds use the database of another kind, through another driver.
 SHARED: dict[Kind, Kind] = {"psycopg2": "postgres", "psycopg2-two-phase": "two-phase", "mysqlclient": "mariadb"}
 
-KINDS: list[Kind] = [kind for kind in get_args(Kind) if IS_NIGHTLY or kind not in SHARED]
-
-
-@pytest.fixture(scope="session")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Handfast]:
-    server = Handfast(tmp_path_factory.mktemp("server"))
-    server.start()
-    yield server
-    server.kill()
+KINDS: list[Kind] = list(get_args(Kind)) if IS_NIGHTLY else ["postgres", "sqlite", "mariadb"]
 
 
 @pytest.fixture
@@ -102,25 +85,10 @@ def either(connect: Connect, server: Handfast) -> handfast.Handfast:
     return connect(server.url)
 
 
-@pytest.fixture
-def own_server(tmp_path: Path) -> Iterator[Handfast]:
-    server = Handfast(tmp_path)
-    server.start()
-    yield server
-    server.kill()
-
-
 def new_queue(hf: handfast.Handfast, **settings: Any) -> str:
     name = f"q-{uuid.uuid4()}"
     hf.create_queue(name, **settings)
     return name
-
-
-def eventually(condition: Callable[[], object]) -> None:
-    until = time.monotonic() + 60
-    while not condition():
-        assert time.monotonic() < until
-        time.sleep(0.01)
 
 
 @pytest.fixture
@@ -159,120 +127,37 @@ def dead_letters(server: Handfast, queue: str) -> str:
     return f"{queue}-dead"
 
 
-@pytest.fixture(scope="session")
-def postgres() -> Iterator[str]:
-    with private_servers.postgres() as url:
-        yield url
+class Database(stored.Database):
+    """Connects with the driver of its kind."""
 
-
-@pytest.fixture(scope="session")
-def mariadb() -> Iterator[int]:
-    with private_servers.mariadb() as port:
-        yield port
-
-
-@dataclasses.dataclass
-class Database:
-    """A registered database with a table `booking (body)`, which refuses the body "bad"."""
-
-    name: str
     kind: Kind
-    port: int
-    address: str
-    """The file of SQLite, or the name of the database on its server."""
 
     @property
     def insert(self) -> str:
         return f"insert into booking values ({'?' if self.kind == 'sqlite' else '%s'})"
 
     @property
-    def is_two_phase(self) -> bool:
-        return self.kind.endswith("two-phase")
-
-    @property
     def is_mariadb(self) -> bool:
         return SHARED.get(self.kind, self.kind).startswith("mariadb")
 
     def connect(self, port: int | None = None) -> Any:
-        if self.kind == "sqlite":
-            return sqlite3.connect(self.address)
-        if self.kind in ("postgres", "two-phase"):
-            return psycopg.connect(f"host=127.0.0.1 port={port or self.port} user=handfast dbname={self.address}")
         if self.kind.startswith("psycopg2"):
             return psycopg2.connect(host="127.0.0.1", port=port or self.port, user="handfast", dbname=self.address)
         if self.kind == "mysqlclient":
             return MySQLdb.connect(host="127.0.0.1", port=port or self.port, user="app", database=self.address)
-        flag = pymysql.constants.CLIENT.MULTI_STATEMENTS if self.kind == "mariadb-multi" else 0
-        port = port or self.port
-        return pymysql.connect(host="127.0.0.1", port=port, user="app", database=self.address, client_flag=flag)
-
-    def has(self, bodies: list[str]) -> bool:
-        """Whether the table has these rows. Those of a prepared transaction come a moment after its outcome."""
-        until = time.monotonic() + (20 if self.is_two_phase else 0)
-        while self.bodies() != bodies:
-            if time.monotonic() >= until:
-                return False
-            time.sleep(0.01)
-        return True
-
-    def bodies(self) -> list[str]:
-        with closing(self.connect()) as db:
-            cursor = db.cursor()
-            cursor.execute("select body from booking order by body")
-            return [row[0] for row in cursor.fetchall()]
+        return super().connect(port)
 
 
 Databases = Callable[..., Database]
-Proxies = Callable[[int], Proxy]
-
-
-@pytest.fixture(scope="session")
-def registered(request: pytest.FixtureRequest, server: Handfast, tmp_path_factory: pytest.TempPathFactory) -> Databases:
-    made: dict[tuple[Kind, int], Database] = {}
-
-    def register(kind: Kind, number: int) -> Database:
-        name = f"{kind}-{number}"
-        address = name.replace("-", "_")
-        if kind == "sqlite":
-            file = str(tmp_path_factory.mktemp(name) / "shop.db")
-            with closing(sqlite3.connect(file)) as new:
-                new.execute("create table made (number int)")
-            server.add(name, "--sqlite", file)
-            return Database(name, kind, 0, file)
-        if kind in ("postgres", "two-phase"):
-            url = request.getfixturevalue("postgres")
-            with psycopg.connect(url, autocommit=True) as db:
-                db.execute(f"create database {address}")
-                port = db.info.port
-            flags = ["--two-phase"] if kind == "two-phase" else []
-            server.add(name, "--postgres", url.replace("/postgres", f"/{address}"), *flags)
-            return Database(name, kind, port, address)
-        port = request.getfixturevalue("mariadb")
-        with pymysql.connect(host="127.0.0.1", port=port, user="app") as maria:
-            maria.cursor().execute(f"create database {address}")
-        server.add(name, "--database", f"mysql://app@127.0.0.1:{port}/{address}")
-        return Database(name, kind, port, address)
-
-    def get(kind: Kind, number: int = 1) -> Database:
-        if kind in SHARED:
-            return dataclasses.replace(get(SHARED[kind], number), kind=kind)
-        if (kind, number) not in made:
-            made[kind, number] = register(kind, number)
-        return made[kind, number]
-
-    return get
 
 
 @pytest.fixture
-def databases(registered: Databases) -> Databases:
+def databases(registered: Registered) -> Databases:
     """Gives a registered database with an empty table, by its kind and a number."""
 
     def empty(kind: Kind, number: int = 1) -> Database:
-        database = registered(kind, number)
-        with closing(database.connect()) as db:
-            db.cursor().execute("drop table if exists booking")
-            db.cursor().execute("create table booking (body varchar(99) check (body <> 'bad'))")
-            db.commit()
+        database = Database(**{**vars(registered(SHARED.get(kind, kind), number)), "kind": kind})
+        database.empty()
         return database
 
     return empty
@@ -281,16 +166,3 @@ def databases(registered: Databases) -> Databases:
 @pytest.fixture(params=KINDS)
 def database(request: pytest.FixtureRequest, databases: Databases) -> Database:
     return databases(request.param)
-
-
-@pytest.fixture
-def proxies() -> Iterator[Callable[[int], Proxy]]:
-    made: list[Proxy] = []
-
-    def proxy(port: int) -> Proxy:
-        made.append(Proxy(port))
-        return made[-1]
-
-    yield proxy
-    for each in made:
-        each.close()

@@ -75,9 +75,9 @@ class Member:
             while (request := client.recv(8 << 10)) and self._awake() == "welcomes":
                 request_id += 1
                 answer: wire.Answer = self._welcome
-                if SEND in request and self.refusals:
+                if SEND.is_in(request) and self.refusals:
                     answer = wire.Refusal(self.refusals.pop(0), "the epoch has ended")
-                elif SEND in request:
+                elif SEND.is_in(request):
                     answer = wire.Sent([wire.MessageIds(f"id-{self.port}", 1)])
                 frame = wire.ServerFrame(request_id, wire._within(answer.ANSWERS, answer.encode()))
                 message = wire.ServerFrames([frame]).encode()

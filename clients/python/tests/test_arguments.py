@@ -21,7 +21,6 @@ def test_a_wrong_argument_is_named_and_leaves_the_transaction_whole(hf: handfast
     with hf.transaction() as tx:
         loose: Any = tx
         for named, call in [
-            ("list of messages", lambda: loose.send_many(queue, "one text")),
             ("list of messages", lambda: loose.send_many(queue, b"bytes")),
             ("list of messages", lambda: loose.send_many(queue, {"id": 1})),
             ("list of messages", lambda: loose.send_many(queue, Message("one"))),
@@ -38,13 +37,9 @@ def test_a_wrong_argument_is_named_and_leaves_the_transaction_whole(hf: handfast
             ("key must be str, not int", lambda: loose.send(queue, "body", key=7)),
             ("key must be str, not bytes", lambda: loose.send(queue, Message("", key=wrong.to_bytes(1, "big")))),
             ("each message its own", lambda: loose.send_many(queue, ["a", "b"], key=["a", "b"])),
-            ("key must have 1 to 128 bytes, not 0", lambda: loose.send(queue, "body", key="")),
-            ("key must have 1 to 128 bytes, not 130", lambda: loose.send(queue, Message("", key="ö" * 65))),
             ("only one of them", lambda: loose.send(queue, Message("", key="a"), key="b")),
             ("key must be str or bytes", lambda: loose.receive(queue, key=0)),
             ("key must have", lambda: hf.receive(queue, key="")),
-            ("max must be from 1 to 1000", lambda: loose.receive_many(queue, 0)),
-            ("max must be from 1 to 1000", lambda: loose.receive_many(queue, 1_001)),
             ("max must be a whole number", lambda: loose.receive_many(queue, 0.5)),
             ("max must be a whole number", lambda: loose.receive_many(queue, None)),
             ("order must be", lambda: hf.create_queue("new", order=wrong)),
@@ -84,17 +79,8 @@ def test_a_large_batch_is_sent_or_refused_for_its_size(hf: handfast.Handfast, qu
     bodies = [f"{number:03}" * 60_000 for number in range(100)]
     hf.send_many(queue, bodies)
     assert left(hf, queue) == bodies
-    with hf.transaction() as tx:
-        for send, batch in (
-            (hf.send_many, [b""] * 1_001),
-            (hf.send_many, [bytes(1 << 20)] * 300),
-            (tx.send_many, [bytes(4_000)] * 5_000),
-        ):
-            with pytest.raises(handfast.Refused, match=r"too (large|many)") as raised:
-                send(queue, batch)
-            assert not raised.value.is_retryable
-        tx.send(queue, "kept")
-    assert left(hf, queue) == ["kept"]
+    with pytest.raises(handfast.Refused, match="too large"):
+        hf.send_many(queue, [bytes(1 << 20)] * 300)
 
 
 def test_a_full_queue_has_the_code_that_programs_know(server: Handfast, hf: handfast.Handfast, queue: str) -> None:

@@ -10,9 +10,8 @@ from typing import Callable
 
 import psycopg
 import pytest
-from conftest import Databases, Proxies, counts, left
+from conftest import Databases, counts, left
 from private_servers import Handfast
-from proxy import RECEIVE_MANY
 
 import handfast
 
@@ -23,20 +22,7 @@ def texts(batch: list[handfast.Received]) -> list[str]:
     return [message.text for message in batch]
 
 
-def test_a_batch_takes_what_is_there_up_to_its_limit(hf: handfast.Handfast, queue: str) -> None:
-    ids = hf.send_many(queue, ORDERS)
-    with hf.transaction() as tx:
-        assert [message.id for message in tx.receive_many(queue, 3)] == ids[:3]
-        tx.rollback()
-    with hf.transaction(timeout=600) as tx:
-        assert texts(tx.receive_many(queue, 3)) == ORDERS[:3]
-        assert texts(tx.receive_many(queue, 1_000)) == ORDERS[3:]
-        with pytest.raises(handfast.NoMessage):
-            tx.receive_many(queue, 3, wait=0)
-    assert left(hf, queue) == []
-
-
-def test_a_batch_waits_for_its_first_message(server: Handfast, queue: str) -> None:
+def test_a_cancelled_wait_for_a_batch_can_be_repeated(server: Handfast, queue: str) -> None:
     async def main() -> None:
         async with handfast.AsyncHandfast(server.url) as hf, hf.transaction() as tx:
             with pytest.raises(asyncio.TimeoutError):
@@ -49,26 +35,10 @@ def test_a_batch_waits_for_its_first_message(server: Handfast, queue: str) -> No
     asyncio.run(main())
 
 
-def test_large_bodies_end_a_batch_and_arrive_whole(hf: handfast.Handfast, queue: str) -> None:
-    bodies = [bytes([number]) * size for number, size in enumerate([9, 1 << 20, 0, 2 << 20, 4 << 20, 9])]
-    hf.send_many(queue, bodies)
-    found: list[bytes] = []
-    while len(found) < len(bodies):
-        with hf.transaction() as tx:
-            batch = tx.receive_many(queue, 100, wait=0)
-        assert len(batch) < len(bodies)
-        found += [message.body for message in batch]
-    assert found == bodies
-
-
-def by_exception(tx: handfast.Transaction) -> None:
-    raise ValueError("no")
-
-
 @pytest.mark.parametrize(
     "refuse",
-    [None, by_exception, lambda tx: tx.rollback("no"), lambda tx: tx.reject("no")],
-    ids=["database", "exception", "rollback", "reject"],
+    [None, lambda tx: tx.rollback("no"), lambda tx: tx.reject("no")],
+    ids=["database", "rollback", "reject"],
 )
 def test_a_bad_message_costs_the_others_no_attempt_and_not_their_order(
     server: Handfast,
@@ -84,7 +54,7 @@ def test_a_bad_message_costs_the_others_no_attempt_and_not_their_order(
     done: list[handfast.Received] = []
     with closing(database.connect()) as db:
         while len(done) < len(ORDERS):
-            with contextlib.suppress(ValueError, sqlite3.IntegrityError), hf.transaction() as tx:
+            with contextlib.suppress(sqlite3.IntegrityError), hf.transaction() as tx:
                 batch = tx.receive_many(queue, 100, wait=30)
                 tx.join(database.name, db)
                 if refuse and "bad" in texts(batch):
@@ -152,19 +122,6 @@ def test_batches_shrink_after_errors_that_count_nothing_and_grow_again(
             with contextlib.suppress(psycopg.Error), hf.transaction() as tx:
                 work(tx)
     assert sizes == [8, 4, 2, 4, 8]
-
-
-def test_a_batch_whose_answer_is_lost_stays_in_its_queue(
-    server: Handfast, hf: handfast.Handfast, queue: str, proxies: Proxies
-) -> None:
-    proxy = proxies(server.port)
-    proxy.lose_answer_to = RECEIVE_MANY
-    hf.send_many(queue, ORDERS)
-    far = handfast.Handfast(f"http://127.0.0.1:{proxy.port}")
-    with pytest.raises(handfast.Lost) as raised, far, far.transaction() as tx:
-        tx.receive_many(queue, 100)
-    assert raised.value.is_retryable
-    assert [hf.receive(queue, wait=30).text for _ in ORDERS] == ORDERS
 
 
 def test_an_older_server_hands_out_one_message(

@@ -22,8 +22,9 @@ import pymysql
 import pytest
 import sqlalchemy
 import sqlalchemy.orm
-from conftest import Database, Databases, Kind, Proxies, counts
+from conftest import Database, Databases, Kind, counts
 from private_servers import Handfast, free_port
+from server_fixtures import Proxies
 
 import handfast
 
@@ -47,21 +48,6 @@ def raising(error: BaseException) -> Callable[[object], None]:
         raise error
 
     return work
-
-
-def test_an_exception_dead_letters_its_message_in_the_end(
-    server: Handfast, hf: handfast.Handfast, queue: str, dead_letters: str
-) -> None:
-    server.run("queue", "set", queue, "--max-abandoned", "3", "--retry", "10ms")
-    hf.send(queue, "<html>")
-    for abandoned in range(3):
-        with pytest.raises(ValueError, match="Expecting value"), hf.transaction() as tx:
-            order = tx.receive(queue, wait=30)
-            assert (order.attempts, order.abandoned) == (0, abandoned)
-            order.json()
-    dead = hf.receive(dead_letters, wait=30).dead_letter
-    assert dead
-    assert "JSONDecodeError: Expecting value" in dead.error
 
 
 def test_a_second_message_that_never_comes_counts_against_the_first(hf: handfast.Handfast, queue: str) -> None:
@@ -88,12 +74,7 @@ def test_a_timeout_while_connecting_is_left_to_the_server(
     assert "without naming a cause" in dead.error
 
 
-def test_a_slow_handler_counts(server: Handfast, hf: handfast.Handfast, queue: str) -> None:
-    hf.send(queue, "order")
-    with pytest.raises(handfast.RolledBack, match="timeout"), hf.transaction(timeout=0.2) as tx:
-        tx.receive(queue)
-        assert counts(hf, queue) == (0, 1)
-
+def test_a_timeout_inside_the_block_counts(server: Handfast, hf: handfast.Handfast, queue: str) -> None:
     async def main() -> None:
         async with handfast.AsyncHandfast(server.url) as hf, hf.transaction() as tx:
             await hf.send(queue, "order")
@@ -188,8 +169,9 @@ def test_a_lost_database_counts_nothing_if_its_error_is_caught(
     assert counts(hf, queue) == (0, 0)
 
 
-@pytest.mark.parametrize("kind", ["postgres", "two-phase", "psycopg2", "psycopg2-two-phase"])
-@pytest.mark.parametrize("goes_on", [False, True])
+@pytest.mark.parametrize(
+    ("kind", "goes_on"), [("postgres", True), ("psycopg2", False), ("psycopg2-two-phase", False), ("psycopg2", True)]
+)
 def test_a_caught_error_of_postgres_counts(
     hf: handfast.Handfast, queue: str, databases: Databases, kind: Kind, goes_on: bool
 ) -> None:
@@ -205,20 +187,6 @@ def test_a_caught_error_of_postgres_counts(
     with closing(database.connect()) as db:
         assert not getattr(fail(hf, queue, work), "is_retryable", False)
     assert counts(hf, queue) == (0, 1)
-
-
-def test_a_value_that_psycopg_refuses_counts_an_attempt(
-    hf: handfast.Handfast, queue: str, databases: Databases
-) -> None:
-    database = databases("postgres")
-
-    def work(tx: handfast.Transaction) -> None:
-        tx.join(database.name, db)
-        db.execute(database.insert, ["Ann\0"])
-
-    with closing(database.connect()) as db:
-        fail(hf, queue, work)
-    assert counts(hf, queue) == (1, 0)
 
 
 def test_a_message_that_is_too_large_for_mariadb_counts(
@@ -308,7 +276,7 @@ def commit_implicitly(database: Database, db: Any) -> None:
         db.cursor().execute("create or replace table other (body text)" if database.is_mariadb else "commit")
 
 
-@pytest.mark.parametrize("then", ["end", "implicitly", "go on", "raise", "roll back", "close", "join again"])
+@pytest.mark.parametrize("then", ["implicitly", "roll back", "join again"])
 def test_a_commit_of_the_program_dead_letters_the_message(
     hf: handfast.Handfast, queue: str, dead_letters: str, database: Database, then: str
 ) -> None:
@@ -319,14 +287,8 @@ def test_a_commit_of_the_program_dead_letters_the_message(
         tx.send(queue, "never")
         db.cursor().execute(database.insert, ["once"])
         commit_implicitly(database, db) if then == "implicitly" else db.commit()
-        if then == "go on":
-            db.cursor().execute(database.insert, ["never"])
-        elif then == "raise":
-            tx.receive(queue, wait=0)
-        elif then == "roll back":
+        if then == "roll back":
             tx.rollback()
-        elif then == "close":
-            db.close()
         elif then == "join again":
             # A pool has lent the connection to another transaction, whose work must not be touched.
             other.join(database.name, db)
@@ -336,34 +298,30 @@ def test_a_commit_of_the_program_dead_letters_the_message(
     assert isinstance(error, handfast.EndedByProgram)
     assert isinstance(error, handfast.RolledBack)
     assert not error.is_retryable
-    if then != "close":
-        if then != "join again":
-            other.join(database.name, db)
-            db.cursor().execute(database.insert, ["other"])
-        assert database.has(["once"])
-        other.commit()
-        assert database.has(["once", "other"])
-        db.close()
+    if then != "join again":
+        other.join(database.name, db)
+        db.cursor().execute(database.insert, ["other"])
+    assert database.has(["once"])
+    other.commit()
+    assert database.has(["once", "other"])
+    db.close()
     dead = hf.receive(dead_letters, wait=30).dead_letter
     assert dead
     assert dead.error == str(error)
 
 
 def test_a_rollback_of_the_program_is_no_commit(hf: handfast.Handfast, queue: str, database: Database) -> None:
-    def work(tx: handfast.Transaction, error: BaseException | None) -> None:
+    def work(tx: handfast.Transaction) -> None:
         tx.join(database.name, db)
         db.cursor().execute(database.insert, ["never"])
         db.rollback()
-        if error:
-            raise error
+        raise KeyboardInterrupt
 
     with closing(database.connect()) as db:
         with hf.transaction() as tx:
             tx.join(database.name, db)
-        assert isinstance(fail(hf, queue, lambda tx: work(tx, KeyboardInterrupt())), KeyboardInterrupt)
+        assert isinstance(fail(hf, queue, work), KeyboardInterrupt)
         assert counts(hf, queue) == (0, 0)
-        assert isinstance(fail(hf, queue, lambda tx: work(tx, None)), handfast.EndedByProgram)
-        assert counts(hf, queue) == (1, 0)
     assert database.has([])
 
 

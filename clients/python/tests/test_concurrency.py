@@ -6,8 +6,6 @@ import asyncio
 import contextlib
 import gc
 import os
-import threading
-import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Callable
@@ -24,33 +22,14 @@ PARTS = [f"part {number}" for number in range(8)]
 forks = pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
 
 
-def test_tasks_share_a_transaction_from_its_first_call(server: Handfast, hf: handfast.Handfast, queue: str) -> None:
-    async def main() -> None:
-        async with handfast.AsyncHandfast(server.url) as hf:
-            async with hf.transaction() as tx:
-                await asyncio.gather(*(tx.send(queue, part) for part in PARTS))
-            async with hf.transaction() as tx:
-                orders = await asyncio.gather(*(tx.receive(queue) for _ in PARTS))
-                assert [order.text for order in orders] == PARTS
-                # The commit waits for a send that has been started.
-                late = asyncio.ensure_future(tx.send(queue, "late"))
-            await late
-
-    asyncio.run(main())
-    assert left(hf, queue) == ["late"]
-
-
-@pytest.mark.parametrize("is_branch", [False, True])
-def test_a_send_that_races_the_commit_arrives_or_raises(hf: handfast.Handfast, queue: str, is_branch: bool) -> None:
+def test_a_send_that_races_the_commit_of_a_branch_arrives_or_raises(hf: handfast.Handfast, queue: str) -> None:
     for number in range(10):
-        branch, tx = hf.branch(), hf.transaction()
-        if is_branch:
-            branch.tpc_begin(branch.xid(7, queue, str(number)))
-        send, commit = (branch.send, branch.tpc_commit) if is_branch else (tx.send, tx.commit)
+        branch = hf.branch()
+        branch.tpc_begin(branch.xid(7, queue, str(number)))
         with ThreadPoolExecutor(len(PARTS)) as threads:
-            sends = [threads.submit(send, queue, part) for part in PARTS]
+            sends = [threads.submit(branch.send, queue, part) for part in PARTS]
             sends[0].result()
-            commit()
+            branch.tpc_commit()
         assert all(isinstance(each.exception(), (type(None), handfast.HandfastError)) for each in sends)
         assert sorted(left(hf, queue)) == [part for part, each in zip(PARTS, sends) if not each.exception()]
 
@@ -70,17 +49,6 @@ def test_the_end_does_not_wait_for_a_receive_or_take_its_message(server: Handfas
             assert (await hf.receive(queue, wait=30)).text == "order"
 
     asyncio.run(main())
-
-
-def test_a_thread_rolls_back_while_another_waits(hf: handfast.Handfast, queue: str) -> None:
-    hf.send(queue, "order")
-    with ThreadPoolExecutor() as threads, hf.transaction(timeout=600) as tx:
-        tx.receive(queue)
-        waiting = threads.submit(tx.receive, queue)
-        time.sleep(0.1)
-        tx.rollback()
-        assert isinstance(waiting.exception(), handfast.HandfastError)
-    assert counts(hf, queue) == (0, 0)
 
 
 def test_a_client_works_in_several_event_loops(server: Handfast, hf: handfast.Handfast, queue: str) -> None:
@@ -124,53 +92,23 @@ def forked(work: Callable[[], object]) -> Iterator[None]:
 
 
 @forks
-def test_a_forked_process_has_connections_of_its_own(server: Handfast, hf: handfast.Handfast, queue: str) -> None:
-    def refused() -> None:
-        for _ in range(20):
-            with pytest.raises(handfast.Refused):
-                hf.send("no-such-queue", "never")
-        hf.close()
-
-    hf.send(queue, "first")
-    with forked(refused), forked(refused):
-        sent = [hf.send(queue, "parent") for _ in range(20)]
-    assert [hf.receive(queue).id for _ in range(21)][1:] == sent
-
-    async def main() -> None:
-        def child() -> None:
-            thread = threading.Thread(target=lambda: asyncio.run(shared.send(queue, "child")))
-            thread.start()
-            thread.join()
-            shared.close()
-
-        async with handfast.AsyncHandfast(server.url) as shared:
-            await shared.send(queue, "before")
-            with forked(child):
-                pass
-            await shared.send(queue, "after")
-
-    asyncio.run(main())
-    assert left(hf, queue) == ["before", "child", "after"]
-
-
-@forks
-def test_a_forked_process_cannot_touch_an_open_transaction(hf: handfast.Handfast, queue: str) -> None:
+def test_a_forked_process_cannot_touch_an_open_branch(hf: handfast.Handfast, queue: str) -> None:
     def child() -> None:
-        calls: list[Callable[[], object]] = [lambda: tx.send(queue, "never"), tx.commit, tx.rollback]
-        calls += [lambda: branch.send(queue, "never"), branch.tpc_commit, branch.tpc_rollback]
+        calls: list[Callable[[], object]] = [
+            lambda: branch.send(queue, "never"),
+            branch.tpc_commit,
+            branch.tpc_rollback,
+        ]
         for call in calls:
             with pytest.raises(handfast.HandfastError, match="forked"):
                 call()
-        tx.__exit__(SystemExit, SystemExit(), None)
 
     branch = hf.branch()
     branch.tpc_begin(branch.xid(7, queue, "queues"))
-    with hf.transaction() as tx:
-        tx.send(queue, "parent")
-        with forked(child):
-            branch.send(queue, "branch")
+    with forked(child):
+        branch.send(queue, "branch")
     branch.tpc_commit()
-    assert left(hf, queue) == ["parent", "branch"]
+    assert left(hf, queue) == ["branch"]
 
 
 @forks

@@ -10,11 +10,12 @@ from typing import Any, Callable
 
 import django
 import pytest
-from conftest import IS_NIGHTLY, Database, Databases, Kind, Proxies, counts, left
+from conftest import Database, Databases, Kind, counts, left
 from django import db, http, test, urls
 from django.conf import settings
 from django.db import transaction
-from private_servers import free_port
+from private_servers import IS_NIGHTLY, free_port
+from server_fixtures import Proxies
 
 import handfast
 import handfast.django

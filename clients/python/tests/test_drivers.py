@@ -14,8 +14,9 @@ import MySQLdb
 import MySQLdb.cursors
 import psycopg2.extras
 import pytest
-from conftest import Database, Databases, Kind, Proxies, counts, left
+from conftest import Database, Databases, Kind, counts, left
 from private_servers import Handfast
+from server_fixtures import Proxies
 
 import handfast
 from handfast._mysql import Run, judge

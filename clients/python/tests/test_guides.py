@@ -21,8 +21,8 @@ from urllib.parse import urlsplit
 import private_servers
 import psycopg
 import pytest
-from conftest import IS_NIGHTLY, left
-from private_servers import Handfast, free_port
+from conftest import left
+from private_servers import IS_NIGHTLY, Handfast, free_port
 
 import handfast
 
@@ -55,8 +55,6 @@ class Project:
             "PGUSER": str(url.username),
             "PATH": os.pathsep.join(map(str, programs)),
             "HOME": str(path),
-            # Without compiled modules, each start takes seconds.
-            "PYTHONDONTWRITEBYTECODE": "",
         }
 
     def follow(self, guide: str) -> str:

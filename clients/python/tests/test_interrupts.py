@@ -13,9 +13,10 @@ from collections.abc import Generator, Iterator
 from typing import Any, Callable
 
 import pytest
-from conftest import IS_NIGHTLY, Database, Databases, Kind, Proxies, counts, left
-from private_servers import Handfast
+from conftest import Database, Databases, Kind, counts, left
+from private_servers import IS_NIGHTLY, Handfast
 from proxy import Proxy
+from server_fixtures import Proxies
 
 import handfast
 
@@ -79,7 +80,7 @@ def check_all_or_nothing(
 
 
 @pytest.mark.parametrize(
-    "kind", ["postgres", "two-phase", "sqlite", "mariadb-multi", *(["psycopg2", "mysqlclient"] if IS_NIGHTLY else [])]
+    "kind", ["two-phase", "mariadb-multi", *(["postgres", "sqlite", "psycopg2", "mysqlclient"] if IS_NIGHTLY else [])]
 )
 @pytest.mark.parametrize("is_asyncio", [False, True])
 def test_an_interrupted_transaction_tells_its_outcome_and_counts_nothing(

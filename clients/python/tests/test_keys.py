@@ -32,18 +32,6 @@ def test_every_kind_of_send_keeps_its_key(hf: handfast.Handfast, queue: str) -> 
         assert [hf.receive(queue).key for _ in range(5)] == [longest, "all", "all", "own", None]
 
 
-def test_a_held_key_blocks_no_other(hf: handfast.Handfast, keyed: str) -> None:
-    hf.send_many(keyed, [Message(body, key=body[0]) for body in ("a1", "a2", "b1", "a3", "b2")])
-    with hf.transaction() as first:
-        assert first.receive(keyed).text == "a1"
-        with hf.transaction() as second:
-            assert [message.text for message in second.receive_many(keyed, 100)] == ["b1", "b2"]
-            with pytest.raises(handfast.NoMessage, match="with the key 'a'"):
-                second.receive(keyed, wait=0, key="a")
-        assert first.receive(keyed).text == "a2"
-    assert hf.receive(keyed).text == "a3"
-
-
 def test_a_receive_by_key_passes_over_other_keys(hf: handfast.Handfast, keyed: str) -> None:
     hf.send_many(keyed, [Message(body, key=body[0]) for body in ("a1", "b1", "c1", "b2", "b3", "d1")])
     assert hf.receive(keyed, key="b").text == "b1"
@@ -81,18 +69,6 @@ def test_a_correlation_id_can_be_the_key(hf: handfast.Handfast, queue: str) -> N
     hf.create_queue(replies, order="correlation")
     hf.send_many(replies, [Message("other", correlation_id="id"), Message("mine", correlation_id=b"\xff\x00")])
     assert hf.receive(replies, key=b"\xff\x00").text == "mine"
-
-
-def test_the_server_refuses_a_queue_that_exists_and_a_key_without_a_keyed_queue(hf: handfast.Handfast) -> None:
-    plain = f"plain-{uuid.uuid4()}"
-    hf.create_queue(plain)
-    hf.send(plain, "order", key="a")
-    with pytest.raises(handfast.Refused, match="exists"):
-        hf.create_queue(plain, order="key")
-    with pytest.raises(handfast.Refused, match="key") as raised:
-        hf.receive(plain, key="a")
-    assert not raised.value.is_retryable
-    assert left(hf, plain) == ["order"]
 
 
 def test_keys_are_refused_for_an_older_server(

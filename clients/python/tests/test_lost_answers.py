@@ -1,4 +1,4 @@
-"""Tests that the client learns the outcome of a commit whose response was lost."""
+"""Tests commits whose response is lost, with the database drivers that the conformance suite does not use."""
 
 from __future__ import annotations
 
@@ -6,9 +6,8 @@ import contextlib
 from typing import Callable
 
 import pytest
-from conftest import Database, Databases, Kind, Proxies, left
-from private_servers import Handfast
-from proxy import BRANCH_COMMIT, COMMIT, REPORT_OUTCOME, SEND
+from conftest import Database, Databases, Kind
+from server_fixtures import Proxies
 
 import handfast
 
@@ -21,35 +20,7 @@ def book(hf: handfast.Handfast, queue: str, database: Database, port: int, armed
         armed()
 
 
-@pytest.mark.parametrize(("request_", "is_committed"), [(REPORT_OUTCOME, True), (COMMIT, False)])
-def test_an_answer_of_the_server_is_lost(
-    server: Handfast,
-    hf: handfast.Handfast,
-    queue: str,
-    database: Database,
-    proxies: Proxies,
-    request_: bytes,
-    is_committed: bool,
-) -> None:
-    hf.send(queue, "order")
-    proxy = proxies(server.port)
-
-    def arm() -> None:
-        proxy.lose_answer_to = request_
-
-    with handfast.Handfast(f"http://127.0.0.1:{proxy.port}") as far:
-        if is_committed or database.is_two_phase:
-            # With a database that prepares, the server's answer is the outcome, and the client asks for it again.
-            book(far, queue, database, database.port, arm)
-            assert database.has(["order"])
-            return
-        with pytest.raises(handfast.RolledBack):
-            book(far, queue, database, database.port, arm)
-    assert database.has([])
-    assert hf.receive(queue, wait=5).text == "order"
-
-
-@pytest.mark.parametrize("kind", ["postgres", "psycopg2", "mariadb", "mysqlclient"])
+@pytest.mark.parametrize("kind", ["psycopg2", "mysqlclient"])
 @pytest.mark.parametrize("is_answer", [True, False])
 def test_the_database_is_lost_while_it_commits(
     hf: handfast.Handfast,
@@ -81,11 +52,10 @@ def test_the_database_is_lost_while_it_commits(
         assert (order.text, order.attempts) == ("order", 0)
 
 
-@pytest.mark.parametrize("kind", ["two-phase", "psycopg2-two-phase"])
 def test_a_prepared_transaction_whose_answer_is_lost_is_rolled_back(
-    hf: handfast.Handfast, queue: str, databases: Databases, proxies: Proxies, kind: Kind
+    hf: handfast.Handfast, queue: str, databases: Databases, proxies: Proxies
 ) -> None:
-    database = databases(kind)
+    database = databases("psycopg2-two-phase")
     hf.send(queue, "order")
     proxy = proxies(database.port)
 
@@ -95,32 +65,3 @@ def test_a_prepared_transaction_whose_answer_is_lost_is_rolled_back(
     with pytest.raises(handfast.RolledBack):
         book(hf, queue, database, proxy.port, arm)
     assert hf.receive(queue, wait=5).text == "order"
-
-
-def test_a_lost_send_is_retryable_only_inside_a_transaction(
-    server: Handfast, hf: handfast.Handfast, queue: str, proxies: Proxies
-) -> None:
-    proxy = proxies(server.port)
-    with handfast.Handfast(f"http://127.0.0.1:{proxy.port}") as far:
-        proxy.lose_answer_to = SEND
-        with pytest.raises(handfast.Lost) as inside, far.transaction() as tx:
-            tx.send(queue, "never")
-        proxy.lose_answer_to = SEND
-        with pytest.raises(handfast.Lost, match="may have taken effect") as outside:
-            far.send(queue, "once")
-        branch = far.branch()
-        branch.tpc_begin(branch.xid(7, queue, "queues"))
-        branch.send(queue, "branch")
-        proxy.lose_answer_to = BRANCH_COMMIT
-        with pytest.raises(handfast.Lost) as one_phase:
-            branch.tpc_commit()
-    assert [each.value.is_retryable for each in (inside, outside, one_phase)] == [True, False, False]
-    assert left(hf, queue) == ["once", "branch"]
-
-
-def test_an_outcome_that_is_not_known_yet_can_be_asked_for(queue: str, hf: handfast.Handfast) -> None:
-    with hf.transaction() as tx:
-        tx.send(queue, "order")
-    assert tx.id
-    error = handfast.Unknown(tx.id, lambda: hf.outcome(tx.id or ""))
-    assert error.ask_again().state == "committed"

@@ -9,8 +9,9 @@ from typing import Any, Callable
 
 import pytest
 import sqlalchemy
-from conftest import IS_NIGHTLY, Database, Databases, Kind, Proxies, counts, left
-from private_servers import Handfast
+from conftest import Database, Databases, Kind, counts, left
+from private_servers import IS_NIGHTLY, Handfast
+from server_fixtures import Proxies
 from sqlalchemy import event, exc, insert, text
 from sqlalchemy.ext.asyncio import AsyncEngine, AsyncSession, create_async_engine
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column, scoped_session, sessionmaker

@@ -1,4 +1,4 @@
-"""Tests transactions that span queues and each supported database, against real servers."""
+"""Tests what the conformance suite leaves out of transactions: `with` blocks, and the ways of each database driver."""
 
 from __future__ import annotations
 
@@ -6,18 +6,16 @@ import sqlite3
 import threading
 import warnings
 from contextlib import closing
-from pathlib import Path
-from typing import Any, cast, get_args
+from typing import Any
 
 import psycopg
 import pytest
-from conftest import Database, Databases, Kind, left
-from private_servers import Handfast
+from conftest import SHARED, Database, Databases, left
 
 import handfast
 
 
-@pytest.mark.parametrize("database", get_args(Kind), indirect=True)
+@pytest.mark.parametrize("database", SHARED, indirect=True)
 def test_all_of_it_happens_together(hf: handfast.Handfast, queue: str, database: Database) -> None:
     with closing(database.connect()) as db:
         for body in ("one", "two"):
@@ -36,25 +34,7 @@ def test_all_of_it_happens_together(hf: handfast.Handfast, queue: str, database:
     assert left(hf, queue) == []
 
 
-def test_an_exception_rolls_back_and_counts_no_attempt(hf: handfast.Handfast, queue: str, database: Database) -> None:
-    hf.send(queue, "order")
-    with closing(database.connect()) as db:
-
-        def work() -> None:
-            with hf.transaction() as tx:
-                tx.join(database.name, db)
-                db.cursor().execute(database.insert, [tx.receive(queue).text])
-                tx.send(queue, "never")
-                raise KeyError("a mistake of the program")
-
-        with pytest.raises(KeyError):
-            work()
-    assert database.has([])
-    order = hf.receive(queue, wait=5)
-    assert (order.text, order.attempts) == ("order", 0)
-    assert left(hf, queue) == []
-
-
+@pytest.mark.parametrize("database", SHARED, indirect=True)
 def test_a_message_that_the_database_refuses_counts_an_attempt(
     hf: handfast.Handfast, queue: str, database: Database
 ) -> None:
@@ -123,25 +103,31 @@ def test_join_warns_of_a_sqlite_that_can_lose_rows(
     assert [each.category for each in caught] == ([] if "fixed" in version else [handfast.UnsafeSqliteWarning])
 
 
-def test_nothing_is_done_in_another_database(
-    hf: handfast.Handfast, databases: Databases, postgres: str, tmp_path: Path
+def test_a_connection_to_no_registered_database_is_named(
+    hf: handfast.Handfast, databases: Databases, postgres: str
 ) -> None:
-    one, other, file = databases("postgres"), databases("two-phase"), databases("sqlite")
-    with (
-        closing(other.connect()) as db,
-        pytest.raises(handfast.JoinError, match="another database than"),
-    ):
-        join(hf, one, db)
+    ledger, file = databases("postgres"), databases("sqlite")
     with psycopg.connect(postgres) as db, pytest.raises(handfast.JoinError, match="its id is missing"):
-        join(hf, one, db)
-    copy = tmp_path / "copy.db"
-    copy.write_bytes(Path(file.address).read_bytes())
-    for path, error in ((":memory:", "its id is missing"), (str(copy), "a copy of it")):
-        with closing(sqlite3.connect(path)) as db, pytest.raises(handfast.JoinError, match=error):
-            join(hf, file, db)
+        join(hf, ledger, db)
     refusal = "sqlite3.Connection cannot join .* psycopg 3 or psycopg2 or asyncpg"
-    with closing(sqlite3.connect(copy)) as db, pytest.raises(handfast.JoinError, match=refusal):
-        join(hf, one, db)
+    for database, error in ((file, "its id is missing"), (ledger, refusal)):
+        with closing(sqlite3.connect(":memory:")) as memory, pytest.raises(handfast.JoinError, match=error):
+            join(hf, database, memory)
+
+
+def test_the_programs_rollback_at_one_database_rolls_back_all(hf: handfast.Handfast, databases: Databases) -> None:
+    first, last = databases("two-phase"), databases("sqlite")
+    with (
+        closing(first.connect()) as one,
+        closing(last.connect()) as two,
+        pytest.raises(handfast.RolledBack, match="ended"),
+        hf.transaction() as tx,
+    ):
+        for database, db in ((first, one), (last, two)):
+            tx.join(database.name, db)
+            db.execute(database.insert, ["never"])
+        two.rollback()
+    assert first.bodies() == last.bodies() == []
 
 
 def join(hf: handfast.Handfast, database: Database, db: Any) -> None:
@@ -152,7 +138,7 @@ def join(hf: handfast.Handfast, database: Database, db: Any) -> None:
 def test_deferred_work_that_fails_is_the_messages_fault(
     hf: handfast.Handfast, queue: str, databases: Databases
 ) -> None:
-    for kind in ("postgres", "two-phase", "psycopg2", "psycopg2-two-phase"):
+    for kind in ("psycopg2", "psycopg2-two-phase"):
         database = databases(kind)
         with closing(database.connect()) as db:
             db.cursor().execute("alter table booking add unique (body) deferrable initially deferred")
@@ -164,39 +150,6 @@ def test_deferred_work_that_fails_is_the_messages_fault(
                 db.cursor().execute("insert into booking values (%s), (%s)", [order, order])
             assert not raised.value.is_retryable
         assert hf.receive(queue, wait=5).attempts == 1
-
-
-def test_several_databases_commit_together(hf: handfast.Handfast, queue: str, databases: Databases) -> None:
-    first, second, last = databases("two-phase"), databases("two-phase", 2), databases("sqlite")
-    with closing(first.connect()) as one, closing(second.connect()) as two, closing(last.connect()) as three:
-        with hf.transaction() as tx:
-            for database, db in ((first, one), (second, two), (last, three)):
-                tx.join(database.name, db)
-                db.execute(database.insert, ["row"])
-            tx.send(queue, "sent")
-        assert hf.receive(queue).text == "sent"
-        with pytest.raises(handfast.RolledBack, match="ended"), hf.transaction() as tx:
-            for database, db in ((first, one), (second, two), (last, three)):
-                tx.join(database.name, db)
-                db.execute(database.insert, ["never"])
-            three.rollback()
-    assert all(database.has(["row"]) for database in (first, second, last))
-
-
-def test_a_message_keeps_its_properties_and_its_large_body(hf: handfast.Handfast, queue: str) -> None:
-    body = bytes(range(256)) * 4096 + b"end"
-    message = handfast.Message(body, "label", b"\x00id", queue, 7, 60.0, headers={"shop": b"north"})
-    # The large body goes over a connection that was used before.
-    first = hf.send(queue, "first")
-    assert hf.receive(queue).id == first
-    with hf.transaction() as tx:
-        ids = [tx.send(queue, message), *tx.send_many(queue, ["two", handfast.Message.json({"n": 3})])]
-    received = hf.receive(queue)
-    assert (received.body, received.label, received.correlation_id) == (body, "label", b"\x00id")
-    assert (received.response_queue, received.priority, received.headers) == (queue, 7, {"shop": b"north"})
-    rest = [hf.receive(queue), hf.receive(queue)]
-    assert rest[1].json() == {"n": 3}
-    assert sorted([received.id, *(each.id for each in rest)]) == sorted(ids)
 
 
 def test_the_end_can_come_before_the_end_of_the_block(hf: handfast.Handfast, queue: str) -> None:
@@ -220,22 +173,6 @@ def test_the_end_can_come_before_the_end_of_the_block(hf: handfast.Handfast, que
     assert outcome == ("committed", "")
 
 
-def test_refusals_and_waits(hf: handfast.Handfast, queue: str) -> None:
-    with hf.transaction() as tx:
-        with pytest.raises(handfast.NoMessage):
-            tx.receive(queue, wait=0.1)
-        with pytest.raises(handfast.Refused, match="no-such-queue"):
-            tx.send("no-such-queue", "lost")
-        tx.send(queue, "kept")
-    assert left(hf, queue) == ["kept"]
-    with pytest.raises(handfast.RolledBack, match="can only be rolled back"), hf.transaction() as tx:
-        with pytest.raises(handfast.Refused):
-            tx.receive("no-such-queue")
-        tx.send(queue, "never")
-    with pytest.raises(handfast.Refused, match="ledger"), hf.transaction() as tx:
-        tx.join("no-ledger", cast(sqlite3.Connection, None))
-
-
 def test_threads_share_a_client(hf: handfast.Handfast, queue: str, database: Database) -> None:
     hf.send_many(queue, [f"{number:02}" for number in range(40)])
 
@@ -256,27 +193,6 @@ def test_threads_share_a_client(hf: handfast.Handfast, queue: str, database: Dat
     for thread in threads:
         thread.join()
     assert database.has([f"{number:02}" for number in range(40)])
-
-
-def test_a_client_survives_a_restart_of_its_server(tmp_path: Path) -> None:
-    server = Handfast(tmp_path)
-    with handfast.Handfast(server.url) as hf:
-        with pytest.raises(handfast.Unreachable, match="is it running"):
-            hf.send("orders", "order")
-        server.start()
-        try:
-            server.run("queue", "create", "orders")
-            hf.send("orders", "order")
-            server.kill()
-            server.start()
-            assert hf.receive("orders").text == "order"
-            with pytest.raises(handfast.RolledBack), hf.transaction() as tx:
-                tx.send("orders", "never")
-                server.kill()
-                server.start()
-            assert left(hf, "orders") == []
-        finally:
-            server.kill()
 
 
 def test_other_addresses_are_refused() -> None:

@@ -17,9 +17,11 @@ from typing import Any
 
 import psycopg
 import pytest
-from conftest import Databases, Proxies, eventually, left, new_queue
+from conftest import Databases, left, new_queue
 from private_servers import Handfast
 from proxy import REPORT_OUTCOME
+from server_fixtures import Proxies
+from stored import eventually
 
 import handfast
 from handfast import AsyncTransaction, Received, Transaction

@@ -1,0 +1,151 @@
+from __future__ import annotations
+
+import re
+import shutil
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+from driver import Driver, Handle, fails
+from features import read_toml
+from private_servers import IS_NIGHTLY
+from proxy import REPORT_OUTCOME, Proxy
+from server_fixtures import Proxies
+from stored import Database, Queue
+from work import KINDS, Connection, Databases, Queues, Shop, on
+
+
+@on(*KINDS)
+def test_rows_and_messages_commit_together(hf: Handle, queue: Queue, database: Database, db: Connection) -> None:
+    queue.put("one", "two")
+    for _ in range(2):
+        tx = hf.begin()
+        order = tx.receive_text(queue)
+        db.book(tx, order)
+        tx.send(queue, f"{order} again")
+        tx.commit()
+    # The connection is as it was before it joined.
+    for sql in ("begin", "insert into booking values ('own')", "commit"):
+        db.handle.call("execute", sql=sql)
+    assert database.has(["one", "own", "two"])
+    assert queue.texts() == ["one again", "two again"]
+
+
+@on(*KINDS)
+def test_a_rollback_undoes_the_rows_and_a_refused_value_counts_an_attempt(
+    hf: Handle, queue: Queue, database: Database, db: Connection
+) -> None:
+    queue.put("order")
+    tx = hf.begin()
+    db.book(tx, tx.receive_text(queue))
+    tx.call("abandon", text="a bug")
+    assert queue.counts() == [(0, 1)]
+    tx = hf.begin()
+    db.book(tx, tx.receive_text(queue))
+    with fails("database", text="(?i)check|constraint") as raised:
+        db.insert(tx, "bad")
+    tx.abandon(raised.value)
+    assert (queue.counts(), database.bodies()) == ([(1, 1)], [])
+
+
+@on("postgres", "two-phase")
+def test_a_deferred_constraint_counts_an_attempt(hf: Handle, queue: Queue, database: Database, db: Connection) -> None:
+    database.run("alter table booking add unique (body) deferrable initially deferred")
+    queue.put("order")
+    tx = hf.begin()
+    db.book(tx, tx.receive_text(queue))
+    db.insert(tx, "order")
+    with fails("rolled-back", retryable=False, text="duplicate key"):
+        tx.commit()
+    assert (queue.counts(), database.bodies()) == ([(1, 0)], [])
+
+
+@pytest.mark.needs("postgres")
+@on("sqlite", nightly=("mariadb",))
+def test_several_databases_commit_together(
+    driver: Driver, hf: Handle, queue: Queue, databases: Databases, database: Database
+) -> None:
+    three = [databases("two-phase"), databases("two-phase", 2), database]
+    connections = [Connection(driver, each) for each in three]
+    for body, end in [("never", "rollback"), ("row", "commit")]:
+        tx = hf.begin()
+        for db in connections:
+            db.book(tx, body)
+        tx.send(queue, body)
+        tx.call(end)
+    assert all(each.has(["row"]) for each in three)
+    assert queue.texts() == ["row"]
+
+
+@on("postgres", "sqlite")
+def test_another_database_cannot_join(
+    driver: Driver, hf: Handle, databases: Databases, database: Database, tmp_path: Path
+) -> None:
+    if database.kind == "sqlite":
+        other = str(shutil.copy(database.address, tmp_path))
+    else:
+        other = databases("two-phase").address
+    tx = hf.begin()
+    with fails("join", retryable=False, text=database.name):
+        Connection(driver, replace(database, address=other)).join(tx)
+    with fails("rolled-back"):
+        tx.commit()
+    with fails("refused", text="no-ledger"):
+        Connection(driver, replace(database, name="no-ledger")).join(hf.begin())
+
+
+@on("postgres", "two-phase", "mariadb")
+def test_the_statements_are_those_of_the_vectors(
+    driver: Driver, hf: Handle, database: Database, proxies: Proxies
+) -> None:
+    proxy, tx = proxies(database.port), hf.begin()
+    Connection(driver, database, proxy.port).book(tx, "row")
+    tx.commit()
+    sent = b"".join(proxy.requests).decode("latin-1")
+
+    def pattern(sql: str) -> str:
+        """The names and IDs differ from the examples, and an ID may be a parameter."""
+        open_ = {"outcome": r"\S*handfast_outcome\S?", "gtrid": r"(E'\\\\x\w+'|\w+|\$1)", "name": "handfast:[^']+"}
+        sql = re.escape(sql)
+        for name in open_.keys() & vectors.keys():
+            sql = sql.replace(re.escape(vectors[name]), open_[name])
+        return sql
+
+    if database.kind == "mariadb":
+        vectors = read_toml("crates/db-mysql/vectors.toml")
+        expected = [*vectors["begin"].split("; ")[1:], *vectors["commit"].split("; ")]
+    else:
+        vectors = read_toml("crates/db-postgres/vectors.toml")
+        expected = [vectors["prepare"]] if database.is_two_phase else [vectors["mark"], "COMMIT"]
+    assert re.search(".*".join(map(pattern, expected)), sent, re.DOTALL), sent
+
+
+@pytest.mark.finds("no-marker")
+@pytest.mark.needs("postgres")
+def test_the_marker_row_decides_if_the_report_is_lost(
+    driver: Driver, far: Handle, proxy: Proxy, queue: Queue, databases: Databases
+) -> None:
+    database, tx = databases("postgres"), far.begin()
+    queue.put("order")
+    Connection(driver, database).book(tx, tx.receive_text(queue))
+    proxy.lose_request = REPORT_OUTCOME
+    error = tx.start("commit").error()
+    assert (database.bodies(), queue.texts(), error) == (["order"], [], None)
+    assert not proxy.is_armed
+
+
+@on(*KINDS)
+@pytest.mark.parametrize("lost", ["request", "answer"])
+def test_the_server_is_lost_at_each_step(
+    far: Handle, proxy: Proxy, queues: Queues, database: Database, lost: str
+) -> None:
+    Shop(queues, database).lose_each(far, proxy, lost, from_start=IS_NIGHTLY)
+
+
+@on("postgres", "two-phase", "mariadb")
+@pytest.mark.parametrize("lost", ["request", "answer"])
+def test_the_database_is_lost_at_each_step(
+    hf: Handle, proxies: Proxies, queues: Queues, database: Database, lost: str
+) -> None:
+    proxy = proxies(database.port)
+    Shop(queues, database, proxy.port).lose_each(hf, proxy, lost, from_start=IS_NIGHTLY)

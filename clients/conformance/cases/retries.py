@@ -1,0 +1,41 @@
+"""`Shop.lose_each` checks the advice of every error after a lost connection in a transaction."""
+
+from __future__ import annotations
+
+import pytest
+from driver import Driver, Handle, fails
+from private_servers import free_port
+from proxy import SEND, Proxy
+from stored import Database, Queue
+from work import Connection, Queues, on
+
+
+def test_a_lost_send_is_retryable_only_inside_a_transaction(far: Handle, proxy: Proxy, queue: Queue) -> None:
+    tx, proxy.lose_answer_to = far.begin(), SEND
+    with fails("lost", retryable=True):
+        tx.send(queue, "never")
+    with fails("rolled-back", retryable=True):
+        tx.commit()
+    proxy.lose_answer_to = SEND
+    with fails("lost", retryable=False, text="may have"):
+        far.send(queue, "once")
+    assert queue.texts() == ["once"]
+
+
+def test_an_unreachable_server_is_retryable(driver: Driver) -> None:
+    with fails("unreachable", retryable=True):
+        driver.connect(f"http://127.0.0.1:{free_port()}").send("orders", "never")
+
+
+@on("sqlite", nightly=("postgres", "two-phase", "mariadb"))
+@pytest.mark.parametrize("is_full", [False, True])
+def test_a_commit_with_a_refused_message_is_retryable_only_if_the_refusal_is(
+    hf: Handle, queues: Queues, database: Database, db: Connection, is_full: bool
+) -> None:
+    orders, tx = queues(quota_messages=1), hf.begin()
+    orders.put("order")
+    db.book(tx, tx.receive_text(orders))
+    tx.send(orders if is_full else "no-such-queue", "one", "two", with_commit=True)
+    with fails("rolled-back", retryable=is_full):
+        tx.commit()
+    assert (database.bodies(), orders.counts()) == ([], [(0, 0 if is_full else 1)])

@@ -1,0 +1,87 @@
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import closing
+from typing import NamedTuple
+
+import pytest
+from driver import Driver, fails
+from private_servers import Handfast
+from proxy import BRANCH_END, COMMIT, Proxy
+from server_fixtures import Proxies
+from stored import Database, Queue
+from work import Connection, Queues
+
+
+class World(NamedTuple):
+    """The server of the other cases is registered as `north`."""
+
+    coordinator: Handfast
+    south: Handfast
+    south_proxy: Proxy
+    ledger: Database
+
+
+@pytest.fixture(scope="module")
+def world(server: Handfast, tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]:
+    with (
+        Handfast(tmp_path_factory.mktemp("south")).running() as south,
+        closing(Proxy(south.port)) as proxy,
+        Handfast(tmp_path_factory.mktemp("coordinator"), is_coordinator=True).running() as coordinator,
+    ):
+        ledger = Database("ledger", "sqlite", 0, str(coordinator.path / "shop.db"))
+        ledger.empty()
+        coordinator.add("ledger", "--database", ledger.url())
+        coordinator.add("north", "--service", server.url)
+        coordinator.add("south", "--service", proxy.url)
+        yield World(coordinator, south, proxy, ledger)
+
+
+@pytest.mark.needs("sqlite")
+def test_two_servers_and_a_database_commit_or_count_together(driver: Driver, world: World, queues: Queues) -> None:
+    orders, by_hand, shipments = queues(), queues(), Queue(world.south)
+    orders.put("order", "odd", "bad")
+    world.ledger.empty()
+    hf, db = driver.connect(world.coordinator.url), Connection(driver, world.ledger)
+    tx = hf.begin()
+    db.book(tx, tx.receive_text(orders, server="north"))
+    tx.call("move", server="north", message=tx.receive(orders, server="north")["id"], queue=by_hand)
+    tx.send(shipments, "ship it", server="south")
+    tx.commit()
+    tx = hf.begin()
+    tx.send(shipments, "never", server="south")
+    with fails("database") as raised:
+        db.book(tx, tx.receive_text(orders, server="north"))
+    tx.abandon(raised.value)
+    assert (orders.counts(), by_hand.texts(), shipments.texts()) == ([(1, 0)], ["odd"], ["ship it"])
+    assert world.ledger.bodies() == ["order"]
+
+
+@pytest.mark.parametrize("lost", ["the end of a branch", "the commit", "the answer to the commit"])
+def test_a_lost_connection_leaves_both_or_neither(
+    driver: Driver, world: World, queue: Queue, proxies: Proxies, lost: str
+) -> None:
+    shipments, proxy = Queue(world.south), proxies(world.coordinator.port)
+    queue.put("order")
+    tx = driver.connect(proxy.url).begin()
+    tx.send(shipments, tx.receive_text(queue, server="north"), server="south")
+    if lost == "the answer to the commit":
+        proxy.lose_answer_to = COMMIT
+        tx.commit()
+        assert (queue.texts(), shipments.texts()) == ([], ["order"])
+        return
+    if lost == "the commit":
+        proxy.lose_request = COMMIT
+    else:
+        world.south_proxy.lose_answer_to = BRANCH_END
+    with fails("rolled-back", retryable=True):
+        tx.commit()
+    assert (queue.counts(), shipments.texts()) == ([(0, 0)], [])
+
+
+def test_only_a_registered_queue_manager_joins(driver: Driver, world: World) -> None:
+    tx = driver.connect(world.coordinator.url).begin()
+    with fails("refused", text="west"):
+        tx.send("orders", "never", server="west")
+    with fails("join", retryable=False, text="ledger"):
+        tx.send("orders", "never", server="ledger")

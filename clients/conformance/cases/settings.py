@@ -1,0 +1,40 @@
+from __future__ import annotations
+
+from pathlib import Path
+
+from driver import Driver, fails
+from private_servers import SecureHandfast, free_port
+from proxy import ANY, Proxy
+from stored import Queue
+
+
+def test_asking_for_an_outcome_keeps_the_fingerprint_the_key_and_the_list(
+    driver: Driver, secure: SecureHandfast, gate: Proxy, key: str, granted: Queue
+) -> None:
+    with Driver(driver.command, HANDFAST_KEY=key) as shop:
+        tx = shop.connect(secure.pinned_url(free_port(), gate.port)).begin()
+        tx.send(granted, "order")
+        gate.lose_answer_to = ANY
+        error = tx.start("commit").error()
+        # Under TLS the proxy may have taken a heartbeat for the commit.
+        assert (error and error.kind, granted.texts()) in [(None, ["order"]), ("rolled-back", [])]
+
+
+def test_a_reconnect_does_not_trust_another_server(
+    driver: Driver, secure: SecureHandfast, gate: Proxy, key: str, granted: Queue, tmp_path: Path
+) -> None:
+    with SecureHandfast(tmp_path).running() as other, Driver(driver.command, HANDFAST_KEY=key) as shop:
+        other.run("queue", "create", granted.name)
+        hf = shop.connect(secure.pinned_url(gate.port))
+        tx = hf.begin()
+        tx.send(granted, "order")
+        gate.to, gate.lose_answer_to = other.port, ANY
+        with fails("unknown", "rolled-back") as raised:
+            tx.commit()
+        with fails("refused", "unreachable", text="certificate|sha256"):
+            hf.send(granted, "never")
+        if raised.value.kind == "unknown":
+            with fails("refused", "unreachable", text="certificate|sha256"):
+                tx.call("ask_again")
+            gate.to = secure.port
+            assert tx.call("ask_again")["state"] == ("committed" if granted.texts() else "rolled-back")

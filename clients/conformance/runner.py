@@ -1,0 +1,116 @@
+"""Runs the conformance suite against the drivers of clients. Other options, such as -k and -x, go to pytest."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import os
+import shlex
+import sys
+from collections import defaultdict
+from collections.abc import Iterator
+from pathlib import Path
+
+import features
+import pytest
+from driver import Driver, DriverError
+from features import CAPABILITIES, CLIENTS, FEATURES
+from private_servers import IS_NIGHTLY
+
+
+class Suite:
+    """The pytest plugin that runs each case for each driver that has its feature, and prints the results."""
+
+    def __init__(self, drivers: dict[str, Driver], sabotaged: str | None) -> None:
+        self._drivers = drivers
+        self._sabotaged = sabotaged
+        # The driver's name and the feature, by the ID of a case.
+        self._groups: dict[str, tuple[str, str]] = {}
+        self._reports: dict[tuple[str, str], list[pytest.TestReport]] = defaultdict(list)
+
+    @pytest.fixture
+    def driver(self, request: pytest.FixtureRequest) -> Iterator[Driver]:
+        if request.param not in self._drivers:
+            with Driver(f"{self._sabotaged} {shlex.quote(request.param)}") as driver:
+                yield driver
+            return
+        yield self._drivers[request.param]
+        self._drivers[request.param].reset()
+
+    def pytest_generate_tests(self, metafunc: pytest.Metafunc) -> None:
+        # Only a wrong result counts as finding a bug, and not a driver that fails to run.
+        must_fail = pytest.mark.xfail(raises=AssertionError, strict=True)
+        bugs = [pytest.param(mark.args[0], marks=must_fail) for mark in metafunc.definition.iter_markers("finds")]
+        metafunc.parametrize("driver", [*self._drivers, *(bugs if self._sabotaged else [])], indirect=True)
+
+    def pytest_collection_modifyitems(self, items: list[pytest.Function]) -> None:
+        def applies(item: pytest.Function) -> bool:
+            name, feature = self._groups[item.nodeid] = str(item.callspec.params["driver"]), item.path.stem
+            rows = [FEATURES[feature], *(CAPABILITIES[mark.args[0]] for mark in item.iter_markers("needs"))]
+            is_listed = name not in self._drivers or all(name in row.clients for row in rows)
+            return is_listed and (IS_NIGHTLY or not item.get_closest_marker("nightly"))
+
+        items[:] = filter(applies, items)
+
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        self._reports[self._groups[report.nodeid]].append(report)
+
+    def summary(self) -> bool:
+        """Prints a line for each driver and feature. Returns whether no case has failed or was skipped."""
+        has_passed = True
+        for name in dict.fromkeys([*self._drivers, *(name for name, _ in self._reports)]):
+            for feature, row in FEATURES.items():
+                reports = self._reports.get((name, feature), [])
+                cases = {report.nodeid for report in reports}
+                bad = {report.nodeid for report in reports if not report.passed and not hasattr(report, "wasxfail")}
+                has_passed &= not bad
+                verdict = f"FAILED {len(bad)} of" if bad else "ok," if name in self._drivers else "bug found by"
+                if cases:
+                    seconds = sum(report.duration for report in reports)
+                    print(f"{name:<16}{feature:<16}{verdict} {len(cases)} cases, {seconds:.1f} s")
+                elif name in row.gaps:
+                    print(f"{name:<16}{feature:<16}gap: {row.gaps[name]}")
+        return has_passed
+
+
+def client_of(driver: Driver) -> str:
+    hello = driver.call("hello")
+    client: str = hello["client"]
+    if client not in CLIENTS:
+        raise DriverError(f"clients/features.toml does not list the client {client}; add it")
+    listed = sorted(name for name, row in CAPABILITIES.items() if client in row.clients)
+    if sorted(hello["capabilities"]) != listed:
+        raise DriverError(f"{client} declares the capabilities {hello['capabilities']}, but features.toml has {listed}")
+    return client
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="clients/conformance/run", description=__doc__, allow_abbrev=False)
+    parser.add_argument("--driver", metavar="COMMAND", action="append", default=[], help="can be repeated")
+    parser.add_argument("--sabotaged", metavar="COMMAND", help="a driver with the bug that its last argument names")
+    arguments, others = parser.parse_known_args()
+    if problems := features.problems():
+        sys.exit("\n".join(problems))
+    if not arguments.driver:
+        return 0 if os.environ.get("UPDATE") else parser.error("name a driver with --driver")
+    if not os.access(os.environ.get("HANDFAST_PROGRAM", ""), os.X_OK):
+        parser.error("set HANDFAST_PROGRAM to the path of the handfast program")
+    os.environ["HANDFAST_PROGRAM"] = os.path.abspath(os.environ["HANDFAST_PROGRAM"])
+    for name in ("HANDFAST_SERVER", "HANDFAST_KEY"):
+        os.environ.pop(name, None)
+    with contextlib.ExitStack() as stack:
+        try:
+            started = [stack.enter_context(Driver(command)) for command in arguments.driver]
+            drivers = {client_of(driver): driver for driver in started}
+        except DriverError as error:
+            sys.exit(str(error))
+        if len(drivers) < len(started):
+            parser.error("two drivers are for the same client")
+        pytest.register_assert_rewrite("work")
+        suite = Suite(drivers, arguments.sabotaged)
+        status = pytest.main([str(Path(__file__).parent), "-p", "server_fixtures", *others], plugins=[suite])
+    return 0 if suite.summary() and status == pytest.ExitCode.OK else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,87 @@
+"""The pytest fixtures for servers, databases and proxies. The tests of the Python client use them too."""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Iterator
+from contextlib import closing
+from functools import cache
+from pathlib import Path
+from typing import Callable
+
+import private_servers
+import psycopg
+import pymysql
+import pytest
+from private_servers import Handfast
+from proxy import Proxy
+from stored import Database
+
+Proxies = Callable[[int], Proxy]
+Registered = Callable[[str, int], Database]
+
+
+@pytest.fixture(scope="session")
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Handfast]:
+    with Handfast(tmp_path_factory.mktemp("server")).running() as server:
+        yield server
+
+
+@pytest.fixture
+def own_server(tmp_path: Path) -> Iterator[Handfast]:
+    with Handfast(tmp_path).running() as server:
+        yield server
+
+
+@pytest.fixture(scope="session")
+def postgres() -> Iterator[str]:
+    with private_servers.postgres() as url:
+        yield url
+
+
+@pytest.fixture(scope="session")
+def mariadb() -> Iterator[int]:
+    with private_servers.mariadb() as port:
+        yield port
+
+
+@pytest.fixture(scope="session")
+def registered(
+    request: pytest.FixtureRequest, server: Handfast, tmp_path_factory: pytest.TempPathFactory
+) -> Registered:
+    """Gives a database by its kind and a number, and registers it on first use."""
+
+    @cache
+    def register(kind: str, number: int) -> Database:
+        name = f"{kind}-{number}"
+        address, port = name.replace("-", "_"), 0
+        if kind == "sqlite":
+            address = str(tmp_path_factory.mktemp(name) / "shop.db")
+            with closing(sqlite3.connect(address)) as new:
+                new.execute("create table made (number int)")
+        elif kind.startswith("mariadb"):
+            port = request.getfixturevalue("mariadb")
+            with pymysql.connect(host="127.0.0.1", port=port, user="app") as maria:
+                maria.cursor().execute(f"create database {address}")
+        else:
+            with psycopg.connect(request.getfixturevalue("postgres"), autocommit=True) as db:
+                db.execute(f"create database {address}")
+                port = db.info.port
+        database = Database(name, kind, port, address)
+        server.add(name, "--database", database.url(), *(["--two-phase"] if database.is_two_phase else []))
+        return database
+
+    return register
+
+
+@pytest.fixture
+def proxies() -> Iterator[Proxies]:
+    made: list[Proxy] = []
+
+    def proxy(port: int) -> Proxy:
+        made.append(Proxy(port))
+        return made[-1]
+
+    yield proxy
+    for each in made:
+        each.close()

@@ -1,0 +1,71 @@
+//! The commands on a client, outside of any transaction.
+
+use handfast_client::{Fate, Handfast, KnownOutcome, MessageId, PeekOptions, QueueSettings};
+use serde_json::{Value, json};
+
+use crate::command::{Command, describe, parse};
+use crate::failure::Answer;
+
+pub async fn call(client: &Handfast, command: &Command) -> Answer {
+    let queue = &command.queue;
+    match command.op.as_str() {
+        "send" => {
+            let result = client.send_all(queue, command.messages()?, command.send_options()).await?;
+            return Ok(sent(&result.ids, result.repeated));
+        }
+        "receive" => {
+            let received = client.receive(queue, command.wait()).await?;
+            return Ok(json!({ "messages": received.iter().map(describe).collect::<Vec<_>>() }));
+        }
+        "peek" => return peek(client, command).await,
+        "outcome" => return Ok(outcome(&client.outcome(parse(&command.transaction)?).await?)),
+        "show_queue" => {
+            let shown = client.queue(queue).await?;
+            return Ok(json!({ "messages": shown.messages, "max_attempts": shown.max_attempts }));
+        }
+        "create_queue" => {
+            let settings = QueueSettings { max_attempts: command.max_attempts, ..QueueSettings::default() };
+            client.create_queue(queue, settings).await?;
+        }
+        "delete_queue" => client.delete_queue(queue, Fate::DeadLetter).await?,
+        "cancel" => client.cancel(queue, parse(&command.message)?).await?,
+        _ => return Err(command.unsupported()),
+    }
+    Ok(json!({}))
+}
+
+async fn peek(client: &Handfast, command: &Command) -> Answer {
+    let mut options = PeekOptions::new().held(command.held).body_bytes(u32::MAX);
+    if let Some(max) = command.max {
+        options = options.limit(max as u32);
+    }
+    if let Some(place) = &command.after {
+        options = options.after(parse(place)?);
+    }
+    if let Some(place) = &command.before {
+        options = options.before(parse(place)?);
+    }
+    let mut messages = Vec::new();
+    for mut peeked in client.peek_with(&command.queue, options).await? {
+        peeked.message.message.body = client.peeked_body(&peeked).await?;
+        let mut message = describe(&peeked.message);
+        message["held"] = peeked.held_by.is_some().into();
+        messages.push(message);
+    }
+    Ok(json!({ "messages": messages }))
+}
+
+pub fn sent(ids: &[MessageId], repeated: bool) -> Value {
+    json!({ "ids": ids.iter().map(MessageId::to_string).collect::<Vec<_>>(), "repeated": repeated })
+}
+
+pub fn outcome(outcome: &KnownOutcome) -> Value {
+    let state = match outcome {
+        KnownOutcome::Committed => "committed",
+        KnownOutcome::RolledBack { .. } => "rolled-back",
+        KnownOutcome::Heuristic(_) => "heuristic",
+        KnownOutcome::Undecided { .. } => "undecided",
+        KnownOutcome::Forgotten => "forgotten",
+    };
+    json!({ "state": state })
+}

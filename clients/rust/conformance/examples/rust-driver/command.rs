@@ -1,0 +1,145 @@
+//! Commands, and the JSON form of messages.
+
+use std::fmt::Display;
+use std::str::FromStr;
+use std::time::Duration;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use handfast_client::{Message, Priority, QueueName, Received, SendOptions, Timestamp, WhenFull};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::failure::Failure;
+
+/// The fields of all commands.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Command {
+    pub id: u64,
+    pub op: String,
+    pub on: String,
+    pub name: String,
+    pub elsewhere: bool,
+    pub command: u64,
+    pub url: Option<String>,
+    pub queue: String,
+    pub server: Option<String>,
+    messages: Vec<NewMessage>,
+    pub message: String,
+    after_ms: Option<u64>,
+    at_ms: Option<u64>,
+    wait_ms: u64,
+    once: Option<String>,
+    pub with_commit: bool,
+    pub max: Option<usize>,
+    pub key: Option<String>,
+    pub place: Option<String>,
+    pub after: Option<String>,
+    pub before: Option<String>,
+    pub held: bool,
+    pub timeout_ms: Option<u64>,
+    pub transaction: String,
+    pub blame: Option<String>,
+    pub text: String,
+    pub producer: String,
+    pub take_over: bool,
+    pub max_attempts: Option<u32>,
+    pub resource: String,
+    pub connection: String,
+    pub sql: String,
+    pub value: Option<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct NewMessage {
+    body: String,
+    label: String,
+    correlation_id: String,
+    response_queue: Option<String>,
+    priority: Option<u8>,
+    time_to_be_received_ms: Option<u64>,
+    drop_expired: bool,
+    headers: Vec<(String, String)>,
+    key: Option<String>,
+}
+
+impl Command {
+    pub fn wait(&self) -> Duration {
+        Duration::from_millis(self.wait_ms)
+    }
+
+    pub fn messages(&self) -> Result<Vec<Message>, Failure> {
+        self.messages.iter().map(NewMessage::message).collect()
+    }
+
+    pub fn keys(&self) -> Vec<Option<String>> {
+        self.messages.iter().map(|message| message.key.clone()).collect()
+    }
+
+    pub fn send_options(&self) -> SendOptions {
+        let mut options = SendOptions::new().each_key(self.keys());
+        if let Some(span) = self.after_ms {
+            options = options.after(Duration::from_millis(span));
+        }
+        if let Some(time) = self.at_ms {
+            options = options.at(Timestamp(time));
+        }
+        if let Some(id) = &self.once {
+            options = options.once(id);
+        }
+        if self.wait_ms > 0 { options.when_full(WhenFull::Wait(self.wait())) } else { options }
+    }
+
+    pub fn unsupported(&self) -> Failure {
+        Failure::driver(format!("{} is not supported on {}", self.op, self.on))
+    }
+}
+
+impl NewMessage {
+    fn message(&self) -> Result<Message, Failure> {
+        let bytes = |text| BASE64_STANDARD.decode(text).map_err(Failure::driver);
+        let mut message = Message::bytes(bytes(&self.body)?).label(&self.label);
+        message = message.correlation_id(bytes(&self.correlation_id)?);
+        if let Some(queue) = &self.response_queue {
+            message = message.response_queue(QueueName::new(queue).map_err(Failure::invalid)?);
+        }
+        if let Some(priority) = self.priority {
+            message = message.priority(Priority::new(priority).ok_or_else(|| Failure::invalid("no such priority"))?);
+        }
+        if let Some(span) = self.time_to_be_received_ms {
+            message = message.time_to_be_received(Duration::from_millis(span));
+        }
+        for (name, value) in &self.headers {
+            message = message.header(name, bytes(value)?);
+        }
+        Ok(if self.drop_expired { message.drop_expired() } else { message })
+    }
+}
+
+pub fn parse<T: FromStr<Err: Display>>(text: &str) -> Result<T, Failure> {
+    text.parse().map_err(Failure::invalid)
+}
+
+pub fn describe(received: &Received) -> Value {
+    let properties = &received.properties;
+    let headers = properties.extension.iter().map(|(name, value)| (name, BASE64_STANDARD.encode(value)));
+    let dead_letter = received.dead_letter.as_ref().map(
+        |letter| json!({ "queue": letter.queue.as_str(), "reason": letter.reason.to_string(), "error": letter.error }),
+    );
+    json!({
+        "id": received.id.to_string(),
+        "body": BASE64_STANDARD.encode(&received.body),
+        "label": properties.label,
+        "correlation_id": BASE64_STANDARD.encode(&properties.correlation_id),
+        "response_queue": properties.response_queue.as_ref().map(QueueName::as_str),
+        "priority": properties.priority.get(),
+        "headers": headers.collect::<Vec<_>>(),
+        "key": received.order_key,
+        "attempts": received.attempts,
+        "abandoned": received.abandoned,
+        "place": received.place.to_string(),
+        "deliver_at_ms": received.deliver_at.map(|time| time.0),
+        "dead_letter": dead_letter,
+    })
+}

@@ -1,0 +1,118 @@
+//! Maps the client's errors to the error kinds of the driver protocol.
+
+use std::fmt::Display;
+
+use handfast_client::{
+    ConnectError, EnlistError, NotCommitted, ProducerError, ReceiveError, RequestError, RollbackCause, SendError,
+};
+use serde::Serialize;
+use serde_json::Value;
+
+pub type Answer = Result<Value, Failure>;
+
+#[derive(Serialize)]
+pub struct Failure {
+    error: &'static str,
+    text: String,
+    retryable: bool,
+    code: Option<i32>,
+    transaction: Option<String>,
+}
+
+impl Failure {
+    pub fn new(error: &'static str, text: impl Display, retryable: bool) -> Failure {
+        Failure { error, text: text.to_string(), retryable, code: None, transaction: None }
+    }
+
+    pub fn driver(text: impl Display) -> Failure {
+        Failure::new("driver", text, false)
+    }
+
+    pub fn invalid(text: impl Display) -> Failure {
+        Failure::new("invalid", text, false)
+    }
+
+    pub fn database(text: impl Display) -> Failure {
+        Failure::new("database", text, false)
+    }
+
+    /// Keeps the text and the retry advice of the error that wraps `request`.
+    fn of_request(request: &RequestError, text: impl Display, retryable: bool) -> Failure {
+        let error = match request {
+            RequestError::Unreachable { .. } => "unreachable",
+            RequestError::Refused(_) => "refused",
+            _ => "lost",
+        };
+        Failure { code: request.code().map(i32::from), ..Failure::new(error, text, retryable) }
+    }
+}
+
+impl From<RequestError> for Failure {
+    fn from(error: RequestError) -> Failure {
+        Failure::of_request(&error, &error, error.is_retryable())
+    }
+}
+
+impl From<RollbackCause> for Failure {
+    fn from(cause: RollbackCause) -> Failure {
+        Failure::new("rolled-back", &cause, cause.is_retryable())
+    }
+}
+
+impl From<ConnectError> for Failure {
+    fn from(error: ConnectError) -> Failure {
+        match error {
+            ConnectError::Request(request) => request.into(),
+            error => Failure::invalid(error),
+        }
+    }
+}
+
+impl From<ProducerError> for Failure {
+    fn from(error: ProducerError) -> Failure {
+        match error {
+            ProducerError::Request(request) => request.into(),
+            error => Failure::invalid(error),
+        }
+    }
+}
+
+impl From<SendError> for Failure {
+    fn from(error: SendError) -> Failure {
+        match &error {
+            SendError::Request(request) => Failure::of_request(request, &error, error.is_retryable()),
+            SendError::RollbackOnly(_) => Failure::new("rolled-back", &error, error.is_retryable()),
+            _ => Failure::new("invalid", &error, error.is_retryable()),
+        }
+    }
+}
+
+impl From<ReceiveError> for Failure {
+    fn from(error: ReceiveError) -> Failure {
+        match &error {
+            ReceiveError::Request(request) => Failure::of_request(request, &error, error.is_retryable()),
+            _ => Failure::new("rolled-back", &error, error.is_retryable()),
+        }
+    }
+}
+
+impl From<EnlistError> for Failure {
+    fn from(error: EnlistError) -> Failure {
+        match &error {
+            EnlistError::Request(request) => Failure::of_request(request, &error, error.is_retryable()),
+            EnlistError::RollbackOnly(_) => Failure::new("rolled-back", &error, error.is_retryable()),
+            _ => Failure::new("join", &error, error.is_retryable()),
+        }
+    }
+}
+
+impl From<&NotCommitted> for Failure {
+    fn from(error: &NotCommitted) -> Failure {
+        let (kind, id) = match error {
+            NotCommitted::RolledBack { why } => return why.clone().into(),
+            NotCommitted::Heuristic { id, .. } => ("heuristic", *id),
+            NotCommitted::Unknown { transaction } => ("unknown", transaction.id()),
+        };
+        Failure { transaction: Some(id.to_string()), ..Failure::new(kind, error, false) }
+    }
+}

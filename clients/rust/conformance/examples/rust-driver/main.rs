@@ -1,0 +1,153 @@
+//! The driver through which the conformance suite calls the Rust client. `clients/conformance/README.md` has its
+//! protocol.
+
+mod client;
+mod command;
+mod database;
+mod failure;
+mod transaction;
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use handfast_client::{ExclusiveReader, Handfast, Producer};
+use serde_json::{Value, json};
+use tokio::runtime::{Builder, Runtime};
+use tokio::sync::{Mutex as AsyncMutex, Notify};
+
+use crate::command::Command;
+use crate::database::Connection;
+use crate::failure::{Answer, Failure};
+use crate::transaction::Work;
+
+/// Something that a command has created and named.
+#[derive(Clone)]
+enum Object {
+    Client(Handfast),
+    Reader(Handfast, Arc<ExclusiveReader>),
+    Producer(Arc<AsyncMutex<Producer>>),
+    Transaction(Arc<AsyncMutex<Work>>),
+    Connection(Arc<AsyncMutex<Connection>>),
+}
+
+#[derive(Default)]
+struct Driver {
+    objects: Mutex<HashMap<String, Object>>,
+    /// Cancels each running command, by its id.
+    running: Mutex<HashMap<u64, Arc<Notify>>>,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Driver {
+    fn object(&self, name: &str) -> Result<Object, Failure> {
+        lock(&self.objects).get(name).cloned().ok_or_else(|| Failure::driver(format!("{name:?} names nothing")))
+    }
+
+    fn keep(&self, command: &Command, object: Object) -> Value {
+        lock(&self.objects).insert(command.name.clone(), object);
+        json!({})
+    }
+
+    fn connection(&self, command: &Command) -> Result<Arc<AsyncMutex<Connection>>, Failure> {
+        match self.object(&command.connection)? {
+            Object::Connection(connection) => Ok(connection),
+            _ => Err(Failure::driver(format!("{} is no connection", command.connection))),
+        }
+    }
+
+    async fn run(&self, command: &Command) -> Answer {
+        match command.op.as_str() {
+            "hello" => {
+                let capabilities = ["postgres", "mysql", "sqlite", "cancellation", "threads"];
+                return Ok(json!({ "client": "rust", "capabilities": capabilities }));
+            }
+            "connect" => {
+                let url = command.url.clone().or_else(|| std::env::var("HANDFAST_SERVER").ok()).unwrap_or_default();
+                return Ok(self.keep(command, Object::Client(Handfast::connect(&url).await?)));
+            }
+            "open" => {
+                let connection = Connection::open(command.url.as_deref().unwrap_or_default()).await?;
+                return Ok(self.keep(command, Object::Connection(Arc::new(connection.into()))));
+            }
+            "abort" => lock(&self.running).get(&command.command).map_or((), |running| running.notify_one()),
+            "close" | "forget" => drop(lock(&self.objects).remove(&command.on)),
+            "reset" => lock(&self.objects).clear(),
+            _ => return self.call(command).await,
+        }
+        Ok(json!({}))
+    }
+
+    async fn call(&self, command: &Command) -> Answer {
+        match (self.object(&command.on)?, command.op.as_str()) {
+            (Object::Client(client) | Object::Reader(client, _), "begin") => {
+                Ok(self.keep(command, Object::Transaction(Arc::new(Work::new(client, command).into()))))
+            }
+            (Object::Client(client), "exclusive") => {
+                let reader = client.open_exclusive(&command.queue, command.wait()).await?;
+                Ok(self.keep(command, Object::Reader(client, Arc::new(reader))))
+            }
+            (Object::Client(client), "producer") => {
+                let producer = client.producer(&command.producer).await?;
+                let producer = if command.take_over { producer.take_over() } else { producer };
+                let answer = json!({ "epoch": producer.epoch(), "next": producer.next() });
+                self.keep(command, Object::Producer(Arc::new(producer.into())));
+                Ok(answer)
+            }
+            (Object::Client(client), _) => client::call(&client, command).await,
+            (Object::Reader(_, reader), "is_held") => Ok(json!({ "held": reader.is_held() })),
+            (Object::Producer(producer), "send") => {
+                let sent = producer.lock().await.send_batch(&command.queue, command.messages()?).await?;
+                Ok(client::sent(&sent.ids, sent.repeated))
+            }
+            (Object::Transaction(work), "join") => {
+                let connection = self.connection(command)?;
+                connection.lock().await.join(work.lock().await.begun().await?, &command.resource).await
+            }
+            (Object::Transaction(work), "execute") => {
+                let connection = self.connection(command)?;
+                connection.lock().await.execute_in(work.lock().await.begun().await?, command).await
+            }
+            (Object::Transaction(work), _) => work.lock().await.call(command).await,
+            (Object::Connection(connection), "execute") => connection.lock().await.execute(command).await,
+            _ => Err(command.unsupported()),
+        }
+    }
+
+    /// Cancels the command as Rust does, by dropping its future.
+    async fn answer(&self, command: &Command, abort: &Notify) {
+        let answer = tokio::select! {
+            answer = self.run(command) => answer,
+            () = abort.notified() => Err(Failure::new("cancelled", "the future was dropped", false)),
+        };
+        lock(&self.running).remove(&command.id);
+        let mut line = match answer {
+            Ok(result) => json!({ "ok": result }),
+            Err(failure) => json!(failure),
+        };
+        line["id"] = command.id.into();
+        println!("{line}");
+    }
+}
+
+fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let (runtime, driver) = (Runtime::new()?, Arc::new(Driver::default()));
+    for line in std::io::stdin().lines() {
+        let command: Command = serde_json::from_str(&line?)?;
+        let (driver, abort, is_elsewhere) = (Arc::clone(&driver), Arc::new(Notify::new()), command.elsewhere);
+        lock(&driver.running).insert(command.id, Arc::clone(&abort));
+        let task = async move { driver.answer(&command, &abort).await };
+        if is_elsewhere {
+            let other = Builder::new_current_thread().enable_all().build()?;
+            std::thread::spawn(move || other.block_on(task));
+        } else {
+            runtime.spawn(task);
+        }
+    }
+    // Dropping a connection needs the runtime.
+    runtime.block_on(async { lock(&driver.objects).clear() });
+    runtime.shutdown_background();
+    Ok(())
+}

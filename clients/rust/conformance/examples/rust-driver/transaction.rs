@@ -1,0 +1,161 @@
+//! The commands on a transaction.
+
+use std::time::Duration;
+
+use handfast_client::{Blame, Handfast, InDoubt, NotCommitted, ReceiveOptions, Received, Transaction};
+use serde_json::json;
+
+use crate::client::{outcome, sent};
+use crate::command::{Command, describe, parse};
+use crate::failure::{Answer, Failure};
+
+/// Calls a method that a transaction and its branch at another server both have.
+macro_rules! at_server {
+    ($transaction:expr, $command:expr, $($call:tt)*) => {
+        match &$command.server {
+            Some(server) => $transaction.queues(server).await?.$($call)*.await?,
+            None => $transaction.$($call)*.await?,
+        }
+    };
+}
+
+/// A transaction that begins with its first call, so that a first receive uses `begin_receive_with` as workers do.
+pub struct Work {
+    /// Present until the transaction has begun or ended.
+    client: Option<Handfast>,
+    timeout: Duration,
+    transaction: Option<Transaction>,
+    received: Vec<Received>,
+    in_doubt: Option<InDoubt>,
+}
+
+impl Work {
+    pub fn new(client: Handfast, command: &Command) -> Work {
+        let timeout = Duration::from_millis(command.timeout_ms.unwrap_or(60_000));
+        Work { client: Some(client), timeout, transaction: None, received: Vec::new(), in_doubt: None }
+    }
+
+    pub async fn begun(&mut self) -> Result<&mut Transaction, Failure> {
+        if let Some(client) = &self.client {
+            self.transaction = Some(client.begin_within(self.timeout).await?);
+            self.client = None;
+        }
+        self.transaction.as_mut().ok_or_else(has_ended)
+    }
+
+    /// Returns `None` for a transaction that never began.
+    fn end(&mut self) -> Result<Option<Transaction>, Failure> {
+        match self.client.take() {
+            Some(_) => Ok(None),
+            None => self.transaction.take().map(Some).ok_or_else(has_ended),
+        }
+    }
+
+    pub async fn call(&mut self, command: &Command) -> Answer {
+        let (queue, text) = (&command.queue, &command.text);
+        match command.op.as_str() {
+            "send" => return self.send(command).await,
+            "receive" => {
+                let received = self.receive(command).await?;
+                let answer = json!({ "messages": received.iter().map(describe).collect::<Vec<_>>() });
+                self.received.extend(received);
+                return Ok(answer);
+            }
+            "commit" => return self.commit().await,
+            "ask_again" => {
+                let in_doubt = self.in_doubt.as_ref().ok_or_else(|| command.unsupported())?;
+                return Ok(outcome(&in_doubt.ask_again().await?));
+            }
+            "cancel" => at_server!(self.begun().await?, command, cancel(queue, parse(&command.message)?)),
+            "move" => {
+                let message = self.message(command)?;
+                at_server!(self.begun().await?, command, move_to(&message, queue));
+            }
+            "reject" => {
+                let message = self.message(command)?;
+                at_server!(self.begun().await?, command, reject(&message, text));
+            }
+            "rollback" => {
+                let blame = match command.blame.as_deref() {
+                    Some("message") => Blame::Message { error: text.clone() },
+                    Some("reject") => Blame::Reject { error: text.clone() },
+                    _ => Blame::None,
+                };
+                if let Some(transaction) = self.end()? {
+                    transaction.rollback(blame).await?;
+                }
+            }
+            "abandon" => {
+                if let Some(transaction) = self.end()? {
+                    transaction.abandon(text).await?;
+                }
+            }
+            _ => return Err(command.unsupported()),
+        }
+        Ok(json!({}))
+    }
+
+    fn message(&self, command: &Command) -> Result<Received, Failure> {
+        let found = self.received.iter().find(|message| message.id.to_string() == command.message);
+        found.cloned().ok_or_else(|| Failure::driver("the transaction has not received this message"))
+    }
+
+    async fn send(&mut self, command: &Command) -> Answer {
+        let (queue, mut messages, options) = (&command.queue, command.messages()?, command.send_options());
+        let transaction = self.begun().await?;
+        let mut ids = Vec::new();
+        if command.with_commit {
+            for (message, key) in messages.into_iter().zip(command.keys()) {
+                match key {
+                    Some(key) => transaction.send_keyed_with_commit(queue, message, key),
+                    None => transaction.send_with_commit(queue, message),
+                }
+            }
+        } else if messages.len() == 1 {
+            ids.push(at_server!(transaction, command, send_with(queue, messages.remove(0), options)));
+        } else if let Some(server) = &command.server {
+            ids = transaction.queues(server).await?.send_batch(queue, messages).await?;
+        } else {
+            ids = transaction.send_batch_with(queue, messages, options).await?;
+        }
+        Ok(sent(&ids, false))
+    }
+
+    async fn receive(&mut self, command: &Command) -> Result<Vec<Received>, Failure> {
+        let queue = &command.queue;
+        if let Some(place) = &command.place {
+            return Ok(vec![at_server!(self.begun().await?, command, receive_at(queue, parse(place)?))]);
+        }
+        let mut options = ReceiveOptions::new().max(command.max.unwrap_or(1)).wait(command.wait());
+        if let Some(key) = &command.key {
+            options = options.key(key);
+        }
+        if let (Some(client), None) = (&self.client, &command.server) {
+            let begun = client.begin_receive_with(queue, options.timeout(self.timeout)).await?;
+            let Some((transaction, received)) = begun else { return Ok(Vec::new()) };
+            (self.client, self.transaction) = (None, Some(transaction));
+            return Ok(received);
+        }
+        let transaction = self.begun().await?;
+        if command.max.is_none() && command.key.is_none() {
+            return Ok(Vec::from_iter(at_server!(transaction, command, receive_within(queue, command.wait()))));
+        }
+        Ok(at_server!(transaction, command, receive_with(queue, options)))
+    }
+
+    async fn commit(&mut self) -> Answer {
+        let Some(transaction) = self.end()? else { return Ok(json!({ "transaction": null })) };
+        let id = transaction.id().to_string();
+        let Err(error) = transaction.commit().await.into_result() else { return Ok(json!({ "transaction": id })) };
+        let failure = Failure::from(&error);
+        if let NotCommitted::Unknown { transaction } = error {
+            self.in_doubt = Some(transaction);
+        }
+        Err(failure)
+    }
+}
+
+/// The compiler rejects such a call, because ending a transaction consumes it.
+fn has_ended() -> Failure {
+    Failure::invalid("the transaction has ended")
+}
