@@ -7,10 +7,11 @@ import threading
 
 import pytest
 from asgiref.sync import sync_to_async
-from conftest import Databases, Proxies, left, new_queue
+from conftest import Databases, left, new_queue
 from django import db
 from django.db import transaction
 from private_servers import Handfast
+from server_fixtures import Proxies
 from test_django import book, configured
 
 import handfast

@@ -9,12 +9,13 @@ from contextlib import closing
 from typing import Any
 
 import pytest
-from conftest import IS_NIGHTLY, Databases, Kind, eventually, new_queue
-from private_servers import Handfast
+from conftest import Databases, Kind, new_queue
+from private_servers import IS_NIGHTLY, Handfast
 from sqlalchemy import create_engine, event, text
 from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
 from sqlalchemy.orm import Session, sessionmaker
 from sqlalchemy.pool import NullPool
+from stored import eventually
 from test_sqlalchemy import Booking, url
 from test_worker import errors, running
 
