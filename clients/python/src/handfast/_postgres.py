@@ -12,6 +12,7 @@ commits the prepared transaction.
 from __future__ import annotations
 
 import re
+import time
 from abc import abstractmethod
 from collections.abc import Sequence
 from typing import NamedTuple
@@ -59,7 +60,7 @@ class Error(NamedTuple):
     table: str = ""
     schema: str = ""
     may_recur: bool = False
-    """The driver refused the statement, perhaps because of something that the program does every time."""
+    """The driver refused or gave up the statement, perhaps because of something that the program does every time."""
 
     @classmethod
     def of_server(cls, severity: str, code: str, message: str, detail: str, table: str, schema: str) -> Error:
@@ -192,7 +193,7 @@ class PostgresBranch(Branch):
         self._is_proved = True  # An interrupt may hide the PREPARE, which keeps the witness as a commit does.
         name = f"handfast:{self.joining.gtrid}:{self.name}"
         prepare = RECIPE.text("transaction", "prepare", name=name)
-        run = await self._run([DEFERRED], [*self._own_user, self._mark()], [prepare, *self._reopen])
+        run = await self._run_after_deferred([*self._own_user, self._mark()], [prepare, *self._reopen])
         self._is_proved = run.error is None
         if run.error and run.error.code == NOT_NULL and run.rows:
             raise self._ended()
@@ -208,7 +209,7 @@ class PostgresBranch(Branch):
         """Checks whether the final query would fail, because of a constraint or because another transaction is open."""
         table = self.joining.table(OUTCOME_TABLE)
         look = f"SELECT {CONDITIONS['is_begun']}, pg_catalog.to_regclass({_literal(table)}) IS NOT NULL"
-        run = await self._run([DEFERRED], [*self._own_user, look])
+        run = await self._run_after_deferred([*self._own_user, look])
         if run.error:
             raise run.error.failure(is_of_work=not run.rows)
         if run.row[:1] != ["t"]:
@@ -216,6 +217,14 @@ class PostgresBranch(Branch):
         self._is_proved = True
         if run.row[1:] != ["t"]:
             raise Failure(f"there is no table {table}")
+
+    async def _run_after_deferred(self, *steps: Step) -> Run:
+        """Runs the deferred constraints and triggers first. One message can make them too slow every time."""
+        until = time.monotonic() + self.patience
+        run = await self._run([DEFERRED], *steps)
+        if run.error and not run.error.code and time.monotonic() >= until:
+            return run._replace(error=run.error._replace(may_recur=True))
+        return run
 
     def _ended(self) -> Failure:
         self.was_rolled_back = True  # Unless the witness tells of a commit.
