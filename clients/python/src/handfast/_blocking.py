@@ -152,11 +152,8 @@ class Handfast(Administration):
 
     def _send_back(self, queue: str, messages: list[Received]) -> None:
         for old in messages:
-            new = Message(
-                old.body, old.label, old.correlation_id, old.response_queue, old.priority, headers=old.headers
-            )
             try:
-                self.send(queue, new, key=old.key)
+                self.send(queue, old.to_message())
             except HandfastError as error:
                 self._kept.setdefault((os.getpid(), queue), []).append(old)
                 log.error("%r was received and cannot be sent back: %s", old, error)

@@ -86,6 +86,11 @@ class Received:
         """Parses the body as JSON."""
         return json.loads(self.body)
 
+    def to_message(self) -> Message:
+        """A message to send, with the same body, properties and key. It has no time to be received."""
+        properties = self.label, self.correlation_id, self.response_queue, self.priority
+        return Message(self.body, *properties, headers=self.headers, key=self.key)
+
 
 @dataclass(frozen=True)
 class PeekedMessage(Received):
@@ -95,6 +100,11 @@ class PeekedMessage(Received):
     """The length of the whole body."""
     held_by: str | None = None
     """The transaction that has locked the message."""
+
+    def to_message(self) -> Message:
+        if len(self.body) < self.body_length:
+            raise ValueError("the body of this message is truncated; peek without body_bytes")
+        return super().to_message()
 
 
 class Sent(NamedTuple):
@@ -119,7 +129,8 @@ def outgoing(queue: str, messages: Iterable[str | bytes | Message], key: str | N
 
 
 def _body(body: object) -> bytes:
-    return as_bytes("the body of a message", body, "; Message.json(value) sends a value as JSON")
+    remedy = "; send its to_message()" if isinstance(body, Received) else "; Message.json(value) sends a value as JSON"
+    return as_bytes("the body of a message", body, remedy)
 
 
 def _new(queue: str, message: Message, key: str) -> wire.NewMessage:
