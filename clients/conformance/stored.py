@@ -82,16 +82,20 @@ class Database:
     def is_two_phase(self) -> bool:
         return self.kind.endswith("two-phase")
 
+    @property
+    def is_mariadb(self) -> bool:
+        return self.kind.startswith(("mariadb", "mysql"))
+
     def url(self, port: int | None = None) -> str:
         if self.kind == "sqlite":
             return f"sqlite:{self.address}"
-        start = "mysql://app" if self.kind.startswith("mariadb") else "postgres://handfast"
+        start = "mysql://app" if self.is_mariadb else "postgres://handfast"
         return f"{start}@127.0.0.1:{port or self.port}/{self.address}"
 
     def connect(self, port: int | None = None) -> Any:
         if self.kind == "sqlite":
             return sqlite3.connect(self.address)
-        if not self.kind.startswith("mariadb"):
+        if not self.is_mariadb:
             return psycopg.connect(self.url(port))
         # Preparing for TLS would take longer than everything else.
         place: dict[str, Any] = {"host": "127.0.0.1", "port": port or self.port, "ssl_disabled": True}
@@ -105,7 +109,13 @@ class Database:
             db.commit()
 
     def empty(self) -> None:
-        self.run("drop table if exists booking", "create table booking (body varchar(99) check (body <> 'bad'))")
+        # A lock that a client has left behind must not block the suite. SQLite has a timeout by default.
+        timeout = "set lock_wait_timeout = 60" if self.is_mariadb else "set lock_timeout = '60s'"
+        self.run(
+            *([] if self.kind == "sqlite" else [timeout]),
+            "drop table if exists booking",
+            "create table booking (body varchar(99) check (body <> 'bad'))",
+        )
 
     def bodies(self) -> list[str]:
         with closing(self.connect()) as db:

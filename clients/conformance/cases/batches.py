@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import pytest
 from driver import PATIENCE_MS, Handle, Json, encode, fails, message, texts
 from proxy import RECEIVE_MANY, Proxy
 from stored import Queue, eventually
@@ -74,17 +75,21 @@ def test_large_bodies_end_a_batch_and_arrive_whole(hf: Handle, queue: Queue) -> 
     assert found == bodies
 
 
-def test_a_bad_message_costs_the_others_no_attempt_and_not_their_order(hf: Handle, queues: Queues) -> None:
+@pytest.mark.parametrize("end", ["abandon", "rollback"])
+def test_a_bad_message_costs_the_others_no_attempt_and_not_their_order(hf: Handle, queues: Queues, end: str) -> None:
     done: list[Json] = []
     dead = queues()
     queue = queues(max_attempts=1, max_abandoned=2, dead_letter=dead)
     queue.put(*ORDERS[:3], "bad", *ORDERS[3:])
-    while len(done) < len(ORDERS):
+    # The bad message fails twice, and each good one may come alone.
+    for _ in range(len(ORDERS) + 2):
+        if len(done) == len(ORDERS):
+            break
         tx = hf.begin()
         batch = tx.poll(queue, max=100, wait_ms=PATIENCE_MS)
-        assert batch
+        assert batch, f"only {texts(done)} have arrived"
         if "bad" in texts(batch):
-            tx.call("abandon", text="a bad message")
+            tx.call(end, text="a bad message", **({"blame": "message"} if end == "rollback" else {}))
         else:
             tx.commit()
             done += batch

@@ -28,11 +28,12 @@ def test_a_statement_that_ends_the_transaction_neither_loses_nor_repeats_the_wor
     orders.put("order")
     db.book(tx, tx.receive_text(orders))
     db.start_execute(tx, sql).error()
-    if tx.start("commit").error() is None:
+    error = tx.start("commit").error()
+    if error is None:
         assert database.has(["order"])
         assert orders.texts() == []
     elif database.bodies():
-        assert (orders.texts(), dead.texts()) == ([], ["order"])
+        assert (orders.texts(), dead.texts(), error.is_retryable) == ([], ["order"], False)
     else:
         assert orders.texts() == ["order"]
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from driver import Driver, Handle, fails
 from features import read_toml
-from private_servers import IS_NIGHTLY
+from private_servers import IS_NIGHTLY, Handfast
 from proxy import REPORT_OUTCOME, Proxy
 from server_fixtures import Proxies
 from stored import Database, Queue
@@ -116,7 +116,7 @@ def test_the_statements_are_those_of_the_vectors(
         expected = [*vectors["begin"].split("; ")[1:], *vectors["commit"].split("; ")]
     else:
         vectors = read_toml("crates/db-postgres/vectors.toml")
-        expected = [vectors["prepare"]] if database.is_two_phase else [vectors["mark"], "COMMIT"]
+        expected = [vectors["mark"], vectors["prepare"] if database.is_two_phase else "COMMIT"]
     assert re.search(".*".join(map(pattern, expected)), sent, re.DOTALL), sent
 
 
@@ -132,6 +132,62 @@ def test_the_marker_row_decides_if_the_report_is_lost(
     error = tx.start("commit").error()
     assert (database.bodies(), queue.texts(), error) == (["order"], [], None)
     assert not proxy.is_armed
+
+
+@on("postgres", "mariadb")
+def test_a_commit_that_recovery_has_overtaken_is_rolled_back(
+    driver: Driver, far: Handle, proxy: Proxy, proxies: Proxies, queue: Queue, database: Database
+) -> None:
+    to_database, tx = proxies(database.port), far.begin()
+    queue.put("order")
+    Connection(driver, database, to_database.port).book(tx, tx.receive_text(queue))
+    seen: list[list[str]] = []
+
+    def let_recovery_decide() -> None:
+        """The server loses the client, writes a rollback marker (P12), and releases the order."""
+        if not seen and b"handfast_outcome" in to_database.requests[-1]:
+            proxy.cut()
+            seen.append(queue.texts())
+
+    to_database.before_request = let_recovery_decide
+    with fails("rolled-back", retryable=True):
+        tx.commit()
+    assert (seen, queue.texts(), database.bodies()) == ([["order"]], ["order"], [])
+
+
+@on("sqlite")
+def test_sqlite_syncs_its_commit_whatever_the_connection_had_set(
+    hf: Handle, database: Database, db: Connection
+) -> None:
+    db.handle.call("execute", sql="pragma synchronous = off")
+    tx = hf.begin()
+    db.join(tx)
+    db.start_execute(tx, "insert into booking select synchronous from pragma_synchronous").result()
+    tx.commit()
+    # FULL or EXTRA, depending on the journal mode (P13).
+    assert database.bodies() in (["2"], ["3"])
+
+
+@on("sqlite")
+def test_a_name_that_is_registered_anew_means_the_new_database(
+    driver: Driver, server: Handfast, hf: Handle, queue: Queue, database: Database, tmp_path: Path
+) -> None:
+    old, new = (replace(database, name=queue.name, address=str(tmp_path / file)) for file in ("old.db", "new.db"))
+    for each in (old, new):
+        each.empty()
+        server.add(each.name, "--database", each.url())
+        if each is new:
+            tx = hf.begin()
+            with fails("join", "rolled-back"):
+                Connection(driver, old).book(tx, "never")
+                tx.send(queue, "never")
+                tx.commit()
+            tx.start("rollback").error()
+        tx = hf.begin()
+        Connection(driver, each).book(tx, "row")
+        tx.commit()
+        server.run("resource", "remove", each.name)
+    assert (old.bodies(), new.bodies(), queue.texts()) == (["row"], ["row"], [])
 
 
 @on(*KINDS)

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import pytest
-from driver import Driver, Handle, fails
+from driver import Driver, Handle, fails, texts
 from private_servers import free_port
-from proxy import SEND, Proxy
+from proxy import ANY, SEND, Proxy
 from stored import Database, Queue
-from work import Connection, Queues, on
+from work import Connection, Queues, at_each_request, on
 
 
 def test_a_lost_send_is_retryable_only_inside_a_transaction(far: Handle, proxy: Proxy, queue: Queue) -> None:
@@ -20,6 +20,19 @@ def test_a_lost_send_is_retryable_only_inside_a_transaction(far: Handle, proxy: 
     with fails("lost", retryable=False, text="may have"):
         far.send(queue, "once")
     assert queue.texts() == ["once"]
+
+
+def test_a_receive_outside_of_a_transaction_returns_only_a_consumed_message(
+    driver: Driver, proxy: Proxy, queues: Queues
+) -> None:
+    for fault in at_each_request([proxy], lambda: setattr(proxy, "lose_request", ANY)):
+        queue, hf = queues(), driver.connect(proxy.url)
+        hf.send(queue, "order")
+        fault.arm()
+        receive = hf.start("receive", queue=queue)
+        error = receive.error()
+        assert (texts([] if error else receive.result()["messages"]) + queue.texts()) == ["order"]
+        assert error is None or error.is_retryable, error
 
 
 def test_an_unreachable_server_is_retryable(driver: Driver) -> None:

@@ -2,11 +2,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import closing
+from pathlib import Path
 from typing import NamedTuple
 
 import pytest
 from driver import Driver, fails
-from private_servers import Handfast
+from private_servers import Handfast, SecureHandfast
 from proxy import BRANCH_END, COMMIT, Proxy
 from server_fixtures import Proxies
 from stored import Database, Queue
@@ -85,3 +86,33 @@ def test_only_a_registered_queue_manager_joins(driver: Driver, world: World) -> 
         tx.send("orders", "never", server="west")
     with fails("join", retryable=False, text="ledger"):
         tx.send("orders", "never", server="ledger")
+
+
+def test_another_server_at_the_registered_address_cannot_join(
+    driver: Driver, server: Handfast, world: World, queue: Queue
+) -> None:
+    tx = driver.connect(world.coordinator.url).begin()
+    # The coordinator keeps the connection that it has.
+    world.south_proxy.to = server.port
+    try:
+        with fails("join", retryable=False, text="south"):
+            tx.send(queue, "never", server="south")
+    finally:
+        world.south_proxy.to = world.south.port
+    assert tx.start("commit").error()
+    assert queue.texts() == []
+
+
+def test_the_key_for_the_coordinator_goes_to_no_other_server(
+    driver: Driver, proxy: Proxy, queue: Queue, tmp_path: Path
+) -> None:
+    coordinator = SecureHandfast(tmp_path)
+    with coordinator.running():
+        key = coordinator.add_user("shop", "--administrator")
+        coordinator.add("north", "--service", proxy.url)
+        with Driver(driver.command, HANDFAST_KEY=key) as shop:
+            tx = shop.connect(coordinator.pinned_url()).begin()
+            tx.send(queue, "order", server="north")
+            tx.commit()
+    assert queue.texts() == ["order"]
+    assert key.encode() not in b"".join(proxy.requests)

@@ -16,6 +16,7 @@ def test_asking_for_an_outcome_keeps_the_fingerprint_the_key_and_the_list(
         tx.send(granted, "order")
         gate.lose_answer_to = ANY
         error = tx.start("commit").error()
+        assert not gate.is_armed
         # Under TLS the proxy may have taken a heartbeat for the commit.
         assert (error and error.kind, granted.texts()) in [(None, ["order"]), ("rolled-back", [])]
 

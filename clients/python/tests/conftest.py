@@ -136,10 +136,6 @@ class Database(stored.Database):
     def insert(self) -> str:
         return f"insert into booking values ({'?' if self.kind == 'sqlite' else '%s'})"
 
-    @property
-    def is_mariadb(self) -> bool:
-        return SHARED.get(self.kind, self.kind).startswith("mariadb")
-
     def connect(self, port: int | None = None) -> Any:
         if self.kind.startswith("psycopg2"):
             return psycopg2.connect(host="127.0.0.1", port=port or self.port, user="handfast", dbname=self.address)
