@@ -212,3 +212,14 @@ async fn a_producers_send_after_a_batch_is_not_taken_for_a_repetition() {
     assert_eq!(client.peek("orders", None, 10, 10).await.unwrap().len(), 4);
     assert_eq!([producer.next(), client.producer("shop").await.unwrap().next()], [4, 4]);
 }
+
+#[tokio::test]
+async fn a_peek_reports_the_whole_length_of_a_body_that_it_truncates() {
+    let directory = tempfile::tempdir().unwrap();
+    let server = start(directory.path()).await;
+    let client = server.client().await.unwrap();
+    client.create_queue("orders", QueueSettings::default()).await.unwrap();
+    client.send("orders", Message::text("urgent")).await.unwrap();
+    let peeked = client.peek("orders", None, 1, 2).await.unwrap().remove(0);
+    assert_eq!((peeked.message.text().unwrap(), peeked.body_length), ("ur", 6));
+}

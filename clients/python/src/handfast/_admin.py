@@ -155,7 +155,7 @@ async def peek(
     else:
         ask = wire.PeekBack(before=as_place("before", before))
     ask.queue, ask.limit = as_text("queue", queue), as_batch_size(limit, "limit")
-    # The server does not report the length of a body that it has truncated.
+    # Older servers do not report the length of a body that they have truncated.
     ask.body_bytes, ask.held = BODY_BYTES_MAX, bool(held)
     session = await server.session()
     try:

@@ -325,6 +325,7 @@ pub(super) fn received(queue: &QueueName, key: MessageKey, reading: Reading) -> 
         Body::Inline(bytes) => (bytes, None),
         Body::Apart { body, length } => (Bytes::new(), Some((body, length))),
     };
+    let body_length = apart.map_or(body.len() as u64, |(_, length)| length);
     let message = Message {
         id: message.id,
         lookup_id: key.sequence,
@@ -336,5 +337,5 @@ pub(super) fn received(queue: &QueueName, key: MessageKey, reading: Reading) -> 
         arrived_at: message.arrived_at,
         dead_letter: message.dead_letter,
     };
-    Received { key, queue: queue.clone(), message, apart, held_by: None, deliver_at, journaled, order_key }
+    Received { key, queue: queue.clone(), message, apart, body_length, held_by: None, deliver_at, journaled, order_key }
 }

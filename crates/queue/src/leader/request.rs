@@ -350,6 +350,8 @@ pub struct Received {
     /// The body is empty if it is stored out of line. Read it with [`Request::ReadBody`].
     pub message: Message,
     pub apart: Option<(BodyId, u64)>,
+    /// The length of the whole body, also if it is stored out of line or a peek has truncated it.
+    pub body_length: u64,
     /// In a peek, the transaction that holds the message.
     pub held_by: Option<Xid>,
     /// The time at which the message becomes or became receivable.

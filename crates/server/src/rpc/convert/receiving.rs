@@ -114,10 +114,9 @@ fn message_key(wire: v1::MessageKey) -> MessageKey {
 }
 
 pub fn encode_received(received: Received) -> v1::Received {
-    let Received { key, queue, message, apart, held_by, deliver_at, journaled, order_key } = received;
+    let Received { key, queue, message, apart, body_length, held_by, deliver_at, journaled, order_key } = received;
     let (received_at_ms, transaction) =
         journaled.map(|(at, transaction)| (Some(at.0), transaction)).unwrap_or_default();
-    let length = apart.map_or(message.body.len() as u64, |(_, length)| length);
     v1::Received {
         // Name the whole queue even for a message in one of its parts, because released clients do not know parts.
         queue: queue.whole().as_str().to_owned(),
@@ -126,7 +125,7 @@ pub fn encode_received(received: Received) -> v1::Received {
         properties: Some(message.properties.into()),
         body: message.body,
         apart_body: apart.map_or(0, |(body, _)| body.0),
-        body_length: length,
+        body_length,
         attempts: message.attempts,
         abandoned: message.abandoned,
         sent_at_ms: message.sent_at.0,
