@@ -257,6 +257,7 @@ impl Runtime {
         }
         self.core.send(Input::Stop).await.ok();
         let core_ended = tokio::time::timeout(STOP_GRACE, &mut self.core_ended).await;
+        self.stats().cluster.break_relays().await;
         self.tasks.shutdown().await;
         match core_ended {
             Ok(Ok(Err(fatal))) => Err(fatal.into()),

@@ -36,6 +36,10 @@ pub enum Event {
     Disconnected {
         connection: ConnectionId,
     },
+    /// Like `Disconnected`, but through no fault of the client, so nothing counts against its messages (P22).
+    Interrupted {
+        connection: ConnectionId,
+    },
     /// Everything that was committed to the log before [`Action::Barrier`] is applied (P8).
     BarrierPassed {
         barrier: u64,

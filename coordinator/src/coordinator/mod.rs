@@ -165,8 +165,8 @@ impl Coordinator {
                 self.probed(now, &resource, failure);
                 Ok(())
             }
-            Event::Disconnected { connection } => {
-                self.disconnected(&mut cx, connection);
+            Event::Disconnected { connection } | Event::Interrupted { connection } => {
+                self.disconnected(&mut cx, connection, matches!(event, Event::Disconnected { .. }));
                 Ok(())
             }
             Event::BarrierPassed { barrier } => self.barrier_passed(&mut cx, barrier),

@@ -73,10 +73,10 @@ impl Coordinator {
 
     /// Handles a client's disconnect. The client can no longer commit at its last resource, unless it received `go`
     /// (P21). If it has prepared everything and requested the commit, the transaction continues without it.
-    pub(super) fn disconnected(&mut self, cx: &mut Context<'_>, connection: ConnectionId) {
+    pub(super) fn disconnected(&mut self, cx: &mut Context<'_>, connection: ConnectionId, has_vanished: bool) {
         for id in self.led.remove(&connection).unwrap_or_default() {
             let transaction = self.transactions.get_mut(&id).expect("who leaves is taken out of the led ones");
-            (transaction.connection, transaction.has_vanished) = (None, true);
+            (transaction.connection, transaction.has_vanished) = (None, has_vanished);
             match transaction.phase {
                 Phase::Active => self.rollback(cx, id, RollbackReason::Disconnected),
                 Phase::Preparing if transaction.last.is_some() => self.rollback(cx, id, RollbackReason::Disconnected),

@@ -269,6 +269,9 @@ pub const RELAY_RETRY_AFTER: Duration = Duration::from_millis(20);
 /// How long a relay stays open after the leader has changed.
 pub const RELAY_GRACE: Duration = Duration::from_millis(100);
 
+/// How long a member that stops waits for its relays to end.
+pub const RELAYS_BROKEN_WITHIN: Duration = Duration::from_secs(2);
+
 /// The interval of a cluster's heartbeats to its clients, who give up after three (P75).
 pub const CLUSTER_HEARTBEAT: Duration = Duration::from_millis(500);
 

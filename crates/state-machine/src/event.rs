@@ -32,6 +32,10 @@ pub enum Event {
     Disconnected {
         connection: ConnectionId,
     },
+    /// Like `Disconnected`, but through no fault of the client, so nothing counts against its messages (P22).
+    Interrupted {
+        connection: ConnectionId,
+    },
     /// A driver has completed an [`Action::Call`].
     Called {
         call: coordinator::CallId,

@@ -259,21 +259,27 @@ impl Leader {
         self.step_coordinator(context, coordinator::Event::Request { caller, request: req }, out)
     }
 
-    /// Rolls back the transactions of a lost connection. Their received messages count as abandoned (P22).
+    /// Rolls back the transactions of a lost connection. If its client `has_vanished`, their received messages count as
+    /// abandoned (P22).
     pub fn disconnected(
         &mut self,
         context: StepContext<'_>,
         connection: ConnectionId,
+        has_vanished: bool,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
-        self.blame = Some(queue::Blame::Vanished);
-        let event = coordinator::Event::Disconnected { connection };
-        let result = self.step_coordinator(context, event, out);
+        let (for_coordinator, for_queues) = if has_vanished {
+            (coordinator::Event::Disconnected { connection }, leader::Event::Disconnected { connection })
+        } else {
+            (coordinator::Event::Interrupted { connection }, leader::Event::Interrupted { connection })
+        };
+        self.blame = has_vanished.then_some(queue::Blame::Vanished);
+        let result = self.step_coordinator(context, for_coordinator, out);
         self.blame = None;
         result?;
         self.shown.disconnected(connection);
         self.sources.retain(|_, heard| *heard != connection);
-        self.step_manager(context, leader::Event::Disconnected { connection }, out)
+        self.step_manager(context, for_queues, out)
     }
 
     pub fn keep_alive(

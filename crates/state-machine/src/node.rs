@@ -193,7 +193,8 @@ impl<S: Store> Node<S> {
         let context = StepContext { state: &self.state, store: &self.store, now };
         match event {
             Event::KeepAlive { connection } => leader.keep_alive(context, connection, out)?,
-            Event::Disconnected { connection } => leader.disconnected(context, connection, out)?,
+            Event::Disconnected { connection } => leader.disconnected(context, connection, true, out)?,
+            Event::Interrupted { connection } => leader.disconnected(context, connection, false, out)?,
             Event::Called { call, result } => {
                 leader.step_coordinator(context, coordinator::Event::Called { call, result }, out)?;
             }

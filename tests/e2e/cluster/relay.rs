@@ -2,11 +2,14 @@
 
 use std::process::Command;
 
-use handfast_wire::v1;
 use handfast_wire::v1::handfast_client::HandfastClient;
+use handfast_wire::v1::{self, reply::Answer, request::Ask};
+use rustix::process::Signal;
+use tokio::runtime::Runtime;
 
 use super::Cluster;
 use crate::cli::tls::TlsFixture;
+use crate::harness::session::Session;
 use crate::harness::{Run, Server, handfast};
 
 /// Returns the status and the body.
@@ -42,6 +45,48 @@ async fn http_1_http_2_and_grpc_work_at_a_follower() {
         ("", 0),
         "a relayed client is not on the leader's host"
     );
+}
+
+/// The queues of a session over gRPC, and of one over an upgraded connection.
+const QUEUES: [&str; 2] = ["grpc", "upgraded"];
+
+/// Receives from both queues through this member. Returns the sessions, and how often each message had been abandoned.
+async fn hold_both(member: &Server) -> (Vec<Session>, Vec<u32>) {
+    let mut sessions = vec![Session::open(member.url()).await, Session::upgraded(member.address()).await];
+    let mut abandoned = Vec::new();
+    for (session, queue) in sessions.iter_mut().zip(QUEUES) {
+        let begin = Some(v1::Begin { timeout_ms: 300_000 });
+        let receive = v1::Receive { transaction: None, queue: queue.to_owned(), wait_ms: 60_000, begin };
+        match session.request(Ask::Receive(receive)).await {
+            Answer::Received(received) => abandoned.push(received.abandoned),
+            answer => panic!("{queue}: {answer:?}"),
+        }
+    }
+    (sessions, abandoned)
+}
+
+#[test]
+fn p22_a_relayed_consumer_abandons_its_message_only_if_it_vanishes_itself() {
+    let mut cluster = Cluster::start();
+    for queue in QUEUES {
+        cluster.run(&["queue", "create", queue]).done();
+        cluster.run(&["send", queue, "held"]).done();
+    }
+    let leader = cluster.leader();
+    let (stopped, killed) = ((leader + 1) % 3, (leader + 2) % 3);
+    // The end of the runtime closes the sockets, as the end of a process does.
+    Runtime::new().unwrap().block_on(hold_both(&cluster[stopped]));
+
+    let runtime = Runtime::new().unwrap();
+    let (_sessions, abandoned) = runtime.block_on(hold_both(&cluster[stopped]));
+    assert_eq!(abandoned, [1, 1], "after the consumers have vanished");
+    assert!(cluster[stopped].stop(Signal::TERM).0.success());
+    cluster[stopped].start_again();
+    cluster.wait_until_one_may_fail();
+    let (_sessions, abandoned) = runtime.block_on(hold_both(&cluster[killed]));
+    assert_eq!(abandoned, [1, 1], "after the follower has stopped");
+    cluster[killed].kill();
+    assert_eq!(runtime.block_on(hold_both(&cluster[leader])).1, [1, 1], "after the follower was killed");
 }
 
 #[test]

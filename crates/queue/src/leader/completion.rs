@@ -128,9 +128,9 @@ impl Manager {
         self.roll_back(cx, id, RollbackReason::TimedOut, blame, RespondTo::Nobody);
     }
 
-    /// Rolls back the branch of a disconnected consumer, and counts its messages as abandoned (P22).
-    pub(super) fn abandon(&mut self, cx: &mut StepContext<'_>, id: BranchId) {
-        self.roll_back(cx, id, RollbackReason::Disconnected, Some(Blame::Vanished), RespondTo::Nobody);
+    /// Rolls back the branch of a disconnected consumer, and counts `blame` against its messages (P22).
+    pub(super) fn abandon(&mut self, cx: &mut StepContext<'_>, id: BranchId, blame: Option<&Blame>) {
+        self.roll_back(cx, id, RollbackReason::Disconnected, blame.cloned(), RespondTo::Nobody);
     }
 
     /// Cleans up after a lost connection: its waits, unreferenced bodies, exclusive locks and the active branches that
@@ -139,6 +139,7 @@ impl Manager {
         &mut self,
         cx: &mut StepContext<'_>,
         id: ConnectionId,
+        blame: Option<&Blame>,
     ) -> Result<(), handfast_store::StoreError> {
         let connection = self.connections.remove(id);
         for wait in connection.waits {
@@ -158,11 +159,11 @@ impl Manager {
         self.drop_bodies(cx, &bodies);
         for branch in connection.branches {
             if self.branches.get(branch).is_some_and(|branch| branch.phase == Phase::Active) {
-                self.abandon(cx, branch);
+                self.abandon(cx, branch, blame);
             }
         }
         for queue in self.exclusive.queues_of(id) {
-            self.abandon_read(cx, queue, id);
+            self.abandon_read(cx, queue, id, blame);
             self.release_exclusive(cx, queue);
         }
         self.exclusive.forget_lost(id, None);

@@ -20,6 +20,10 @@ pub enum Event {
     Disconnected {
         connection: ConnectionId,
     },
+    /// Like `Disconnected`, but through no fault of the client, so nothing counts against its messages (P22).
+    Interrupted {
+        connection: ConnectionId,
+    },
     /// A heartbeat, which renews the connection's leases (P23).
     KeepAlive {
         connection: ConnectionId,

@@ -12,7 +12,7 @@ use super::queues::{named, receivable};
 use super::timers::Timer;
 use super::waiting::WaitId;
 use super::{Manager, RequestRefused, Response};
-use crate::QueueId;
+use crate::{Blame, QueueId};
 
 impl Manager {
     pub(super) fn open_exclusive(
@@ -116,12 +116,18 @@ impl Manager {
     /// Rolls back the active branches that last received from the queue through this connection, even if another
     /// connection started them, because they relied on exclusive access that is now lost. Ended branches no longer
     /// depend on their reader and are unaffected.
-    pub(super) fn abandon_read(&mut self, cx: &mut StepContext<'_>, queue: QueueId, connection: ConnectionId) {
+    pub(super) fn abandon_read(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        queue: QueueId,
+        connection: ConnectionId,
+        blame: Option<&Blame>,
+    ) {
         for id in self.undecided_on(queue) {
             let read =
                 |branch: &LiveBranch| branch.phase == Phase::Active && branch.readers.get(&queue) == Some(&connection);
             if self.branches.get(id).is_some_and(read) {
-                self.abandon(cx, id);
+                self.abandon(cx, id, blame);
             }
         }
     }
@@ -135,7 +141,7 @@ impl Manager {
     }
 
     pub(super) fn revoke_exclusive(&mut self, cx: &mut StepContext<'_>, queue: QueueId, connection: ConnectionId) {
-        self.abandon_read(cx, queue, connection);
+        self.abandon_read(cx, queue, connection, Some(&Blame::Vanished));
         self.exclusive.note_lost(connection, queue);
         let refused = sharing_violation(cx, queue);
         self.end_waits(cx, queue, |waiter| waiter.connection == connection, &refused);

@@ -11,6 +11,7 @@ use super::queues::PageSize;
 use super::timers::Timer;
 use super::window::WindowEntry;
 use super::{Action, Event, Manager, Request, Space};
+use crate::Blame;
 use crate::state::{Promoted, State};
 
 impl Manager {
@@ -28,7 +29,8 @@ impl Manager {
         match event {
             Event::Request { caller, request: req } => self.request(&mut cx, &caller, req)?,
             Event::Applied { proposal, result } => self.applied(&mut cx, proposal, result)?,
-            Event::Disconnected { connection } => self.disconnected(&mut cx, connection)?,
+            Event::Disconnected { connection } => self.disconnected(&mut cx, connection, Some(&Blame::Vanished))?,
+            Event::Interrupted { connection } => self.disconnected(&mut cx, connection, None)?,
             Event::KeepAlive { connection } => self.keep_alive(now, connection),
             Event::Tick => self.tick(&mut cx)?,
         }

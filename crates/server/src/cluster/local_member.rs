@@ -91,6 +91,8 @@ pub struct LocalMember {
     pub(super) checksums: Arc<Checksums>,
     /// Another member that leads and is reachable.
     pub(super) leader: watch::Sender<Option<u64>>,
+    /// Each relay to the leader holds a receiver.
+    pub(super) is_stopping: watch::Sender<bool>,
     /// Held during a change of the membership.
     pub(super) changing: tokio::sync::Mutex<()>,
     local: Mutex<Local>,
@@ -133,6 +135,7 @@ impl LocalMember {
             snapshots,
             checksums,
             leader: watch::Sender::new(None),
+            is_stopping: watch::Sender::new(false),
             changing: tokio::sync::Mutex::new(()),
             local: Mutex::default(),
             thread: Handle::current(),

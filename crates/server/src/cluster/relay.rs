@@ -3,6 +3,9 @@
 //! Each client connection gets a connection of its own to the leader, which begins with the client's [`Arrival`] and
 //! then carries the client's HTTP unchanged. The leader authenticates every request itself. A request is relayed at
 //! most once, and never repeated.
+//!
+//! A follower closes that connection in an orderly way, with TLS's `close_notify`, only if the client has gone. So the
+//! leader can tell a consumer that has vanished from a follower that has stopped or failed (P22).
 
 use std::io;
 use std::pin::Pin;
@@ -14,26 +17,27 @@ use axum::http::{HeaderName, StatusCode, Version, header};
 use axum::response::Response;
 use hyper::body::Incoming;
 use hyper::client::conn::{http1, http2};
-use hyper::upgrade::OnUpgrade;
+use hyper::upgrade::{OnUpgrade, Upgraded};
 use hyper_util::rt::{TokioExecutor, TokioIo};
+use tokio::io::{AsyncWriteExt, copy, copy_bidirectional, sink};
 use tokio::sync::{Mutex, watch};
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::Cluster;
 use super::local_member::LocalMember;
 use super::messages::{Arrival, Purpose};
 use crate::auth::authenticator::ListenerKind;
-use crate::limits::{HTTP2_WINDOW_BYTES, LEADER_AWAITED_FOR, RELAY_GRACE, RELAY_RETRY_AFTER};
+use crate::limits::{HTTP2_WINDOW_BYTES, LEADER_AWAITED_FOR, RELAY_GRACE, RELAY_RETRY_AFTER, RELAYS_BROKEN_WITHIN};
 use crate::net::descriptors::can_keep;
 use crate::net::refusals::TOO_MANY_CONNECTIONS;
-use crate::net::until::Until;
+use crate::net::until::{StreamHealth, Until};
 
 /// The leader adds this header to its response if the relayed request was authenticated. The follower removes it.
 pub const AUTHENTICATED: HeaderName = HeaderName::from_static("handfast-authenticated");
 
 /// An extension of the requests that a follower has relayed to this member.
-#[derive(Debug, Clone, Copy)]
-pub struct Relayed;
+#[derive(Debug, Clone)]
+pub struct Relayed(pub(crate) StreamHealth);
 
 /// An extension of the requests of one client connection, with its connection to the leader once there is one.
 #[derive(Debug)]
@@ -98,6 +102,16 @@ impl Cluster {
             return respond(responding, upgrade).await;
         }
     }
+
+    /// Breaks the relays to the leader. A member that stops does this before it closes its clients' connections, which
+    /// the relays would report as the clients' own disconnects.
+    pub async fn break_relays(&self) {
+        if let Some(member) = &self.member {
+            member.is_stopping.send_replace(true);
+            // A relay notices it when it next reads from the leader, which it does not while its client is blocked.
+            timeout(RELAYS_BROKEN_WITHIN, member.is_stopping.closed()).await.ok();
+        }
+    }
 }
 
 /// Resolves shortly after another member than `leader`, or none, has become the leader. The delay lets the last
@@ -129,7 +143,13 @@ impl Upstream {
         if !can_keep(stream.get_ref().0, ListenerKind::Network) {
             return Err(io::Error::other(TOO_MANY_CONNECTIONS));
         }
-        let stream = TokioIo::new(Until::new(stream, deposed(member.leader.subscribe(), leader)));
+        let (leaders, mut is_stopping) = (member.leader.subscribe(), member.is_stopping.subscribe());
+        let stream = TokioIo::new(Until::new(stream, async move {
+            tokio::select! {
+                () = deposed(leaders, leader) => {}
+                _ = is_stopping.wait_for(|is_stopping| *is_stopping) => {}
+            }
+        }));
         let mut sender = if version == Version::HTTP_2 {
             let mut builder = http2::Builder::new(TokioExecutor::new());
             builder.initial_stream_window_size(HTTP2_WINDOW_BYTES).initial_connection_window_size(HTTP2_WINDOW_BYTES);
@@ -175,9 +195,19 @@ async fn respond(responding: Responding, upgrade: Option<OnUpgrade>) -> Placed {
         let leader = hyper::upgrade::on(&mut response);
         tokio::spawn(async move {
             if let Ok((client, leader)) = tokio::try_join!(client, leader) {
-                tokio::io::copy_bidirectional(&mut TokioIo::new(client), &mut TokioIo::new(leader)).await.ok();
+                relay_session(TokioIo::new(client), TokioIo::new(leader)).await.ok();
             }
         });
     }
     Placed::Relayed(response.map(Body::new))
+}
+
+async fn relay_session(mut client: TokioIo<Upgraded>, mut leader: TokioIo<Upgraded>) -> io::Result<()> {
+    if copy_bidirectional(&mut client, &mut leader).await.is_err() {
+        drop(client);
+        leader.shutdown().await?;
+        // Closing a socket with unread data would reset the connection.
+        copy(&mut leader, &mut sink()).await?;
+    }
+    Ok(())
 }

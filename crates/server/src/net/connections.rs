@@ -28,6 +28,7 @@ use super::log_throttle::LogThrottle;
 use super::refusals::too_many_connections;
 use super::unauthenticated::{UnauthenticatedConnection, UnauthenticatedConnections};
 use super::unread_body::drained;
+use super::until::Until;
 use crate::auth::authenticator::{ConnectionInfo, ListenerKind};
 use crate::cluster::messages::{Arrival, Listener};
 use crate::cluster::relay::{Relayed, Upstream};
@@ -171,7 +172,7 @@ struct Admission {
 enum Route {
     /// With the certificate chain that the client has presented.
     Direct(Vec<Bytes>),
-    Relayed,
+    Relayed(Relayed),
 }
 
 impl Admission {
@@ -354,7 +355,13 @@ impl Connections {
 
     /// Serves a client that a follower relays. It gets no right that it would not have at this server's own port,
     /// except that the follower's local administrator stays one (P77).
-    fn serve_relayed(&self, stream: impl Duplex, arrival: &Arrival, port: ListenerKind, tls: Option<&Handshakes>) {
+    fn serve_relayed(
+        &self,
+        stream: Until<impl Duplex>,
+        arrival: &Arrival,
+        port: ListenerKind,
+        tls: Option<&Handshakes>,
+    ) {
         let listener_kind = match arrival.listener() {
             Listener::Own => ListenerKind::Own,
             Listener::Loopback => port,
@@ -368,27 +375,25 @@ impl Connections {
             certificate: tls.and_then(|tls| tls.verify(&arrival.certificates)),
             unauthenticated: Some(Arc::clone(&unauthenticated)),
         };
-        self.answer(
-            stream,
-            Admission { connection_info, unauthenticated, refusal: None, route: Route::Relayed },
-            &self.pages.served,
-        );
+        let route = Route::Relayed(Relayed(stream.health()));
+        self.answer(stream, Admission { connection_info, unauthenticated, refusal: None, route }, &self.pages.served);
     }
 
     fn answer(&self, stream: impl Duplex, admission: Admission, routes: &Router) {
         let routes = if admission.refusal.is_some() { &self.full } else { routes }.clone();
         let connection_info = admission.connection_info.clone();
-        let is_relayed = matches!(admission.route, Route::Relayed);
-        let upstream = match &admission.route {
-            Route::Direct(chain) if self.is_member => Some(Arc::new(Upstream::new(arrival(&connection_info, chain)))),
-            Route::Direct(_) | Route::Relayed => None,
+        let (upstream, relayed) = match &admission.route {
+            Route::Direct(chain) => {
+                (self.is_member.then(|| Arc::new(Upstream::new(arrival(&connection_info, chain)))), None)
+            }
+            Route::Relayed(relayed) => (None, Some(relayed.clone())),
         };
         let service = service_fn(move |mut request| {
             request.extensions_mut().insert(connection_info.clone());
             if let Some(upstream) = &upstream {
                 request.extensions_mut().insert(Arc::clone(upstream));
-            } else if is_relayed {
-                request.extensions_mut().insert(Relayed);
+            } else if let Some(relayed) = &relayed {
+                request.extensions_mut().insert(relayed.clone());
             }
             routes.clone().call(drained(request))
         });

@@ -2,6 +2,8 @@
 
 use std::io;
 use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 
 use futures_util::future::BoxFuture;
@@ -9,36 +11,59 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 pub(crate) struct Until<S> {
     stream: S,
-    /// `None` after the event. Only reads wait for it.
+    /// `None` after the event. Only reads wait for it, and writes fail once a read has seen it.
     event: Option<BoxFuture<'static, ()>>,
+    health: StreamHealth,
 }
 
-impl<S> Until<S> {
+/// Tells whether a stream has failed, as opposed to being open or closed in an orderly way.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct StreamHealth(Arc<AtomicBool>);
+
+impl StreamHealth {
+    pub fn has_failed(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
+impl<S: Unpin> Until<S> {
     pub fn new(stream: S, event: impl Future<Output = ()> + Send + 'static) -> Until<S> {
-        Until { stream, event: Some(Box::pin(event)) }
+        Until { stream, event: Some(Box::pin(event)), health: StreamHealth::default() }
+    }
+
+    pub fn health(&self) -> StreamHealth {
+        self.health.clone()
+    }
+
+    fn poll<T>(&mut self, poll: impl FnOnce(Pin<&mut S>) -> Poll<io::Result<T>>) -> Poll<io::Result<T>> {
+        let polled = match self.event {
+            Some(_) => poll(Pin::new(&mut self.stream)),
+            None => Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into())),
+        };
+        if matches!(polled, Poll::Ready(Err(_))) {
+            self.health.0.store(true, Ordering::Relaxed);
+        }
+        polled
     }
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for Until<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         self.event.take_if(|event| event.as_mut().poll(cx).is_ready());
-        if self.event.is_none() {
-            return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
-        }
-        Pin::new(&mut self.stream).poll_read(cx, buffer)
+        self.poll(|stream| stream.poll_read(cx, buffer))
     }
 }
 
 impl<S: AsyncWrite + Unpin> AsyncWrite for Until<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(cx, bytes)
+        self.poll(|stream| stream.poll_write(cx, bytes))
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
+        self.poll(|stream| stream.poll_flush(cx))
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(cx)
+        self.poll(|stream| stream.poll_shutdown(cx))
     }
 }

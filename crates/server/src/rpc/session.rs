@@ -21,6 +21,7 @@ use super::responses::{ResponseBody, ResponseStream, SessionResponse};
 use super::unary::AdminService;
 use super::upgrade::cluster_heartbeat;
 use crate::auth::authenticator::Principal;
+use crate::cluster::relay::Relayed;
 use crate::limits::{
     BATCHES_OPEN_MAX, BODY_PARTS_OPEN_MAX, KEEP_ALIVE, LISTS_OPEN_MAX, RECEIVES_OPEN_MAX, SESSION_UNITS_MAX,
     STAGING_WINDOW,
@@ -42,11 +43,11 @@ pub struct Sessions {
 }
 
 /// How a session reaches this server.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub enum SessionKind {
     Direct,
     /// A follower relays it.
-    Relayed,
+    Relayed(Relayed),
     /// It addresses this member itself, and outlasts epochs (P76).
     Member,
 }
@@ -130,7 +131,7 @@ impl Reader {
         loop {
             let message = tokio::select! {
                 message = frames.next() => message,
-                _ = epochs.changed(), if self.kind != SessionKind::Member => break,
+                _ = epochs.changed(), if !matches!(self.kind, SessionKind::Member) => break,
                 () = &mut revoked => break,
             };
             let Some(Ok(message)) = message else { break };
@@ -145,15 +146,20 @@ impl Reader {
     }
 
     async fn lost(&self) {
+        let connection = self.connection;
+        let event = match &self.kind {
+            SessionKind::Relayed(Relayed(relay)) if relay.has_failed() => Event::Interrupted { connection },
+            _ => Event::Disconnected { connection },
+        };
         // If the core thread has ended, there is nothing to clean up.
-        self.core.event(Event::Disconnected { connection: self.connection }).await.ok();
+        self.core.event(event).await.ok();
     }
 
     /// Handles one frame. Returns `false` if the core thread has ended or the client has disconnected.
     async fn take(&self, frame: v1::ClientFrame) -> bool {
         let id = frame.id;
         match self.resources.decode(frame.request.unwrap_or_default()) {
-            Ok(asked) if self.kind == SessionKind::Member && !asked.is_for_member() => {
+            Ok(asked) if matches!(self.kind, SessionKind::Member) && !asked.is_for_member() => {
                 let text = "a session with one member serves only the list of members and backups";
                 self.reply(id, convert::refused(v1::refusal::Code::NotHere, text)).await;
                 true
@@ -195,7 +201,7 @@ impl Reader {
                 if let Some(heartbeat) = cluster_heartbeat(self.resources.stats.cluster.is_member(), version) {
                     let (members, own) = self.resources.stats.cluster.urls();
                     welcome.members = members;
-                    welcome.leader = if self.kind == SessionKind::Relayed { own } else { String::new() };
+                    welcome.leader = if matches!(self.kind, SessionKind::Relayed(_)) { own } else { String::new() };
                     welcome.heartbeat_ms = u32::try_from(heartbeat.as_millis()).unwrap_or(u32::MAX);
                 }
                 self.reply(id, v1::Reply { answer: Some(v1::reply::Answer::Welcome(welcome)) }).await;

@@ -325,7 +325,7 @@ impl v1::handfast_server::Handfast for Service {
         request: tonic::Request<Streaming<v1::ClientFrames>>,
     ) -> Result<tonic::Response<Self::SessionStream>, Status> {
         let principal = principal(&request)?;
-        let kind = request.extensions().get::<Relayed>().map_or(SessionKind::Direct, |_| SessionKind::Relayed);
+        let kind = request.extensions().get::<Relayed>().cloned().map_or(SessionKind::Direct, SessionKind::Relayed);
         Ok(tonic::Response::new(self.sessions.open_as(kind, request.into_inner(), principal)))
     }
 

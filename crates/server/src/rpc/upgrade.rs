@@ -39,7 +39,7 @@ pub async fn upgrade(
             .into_response();
     }
     let kind = match request.extensions().get::<Relayed>() {
-        Some(Relayed) => SessionKind::Relayed,
+        Some(relayed) => SessionKind::Relayed(relayed.clone()),
         None if is_member_session(request.uri()) => SessionKind::Member,
         None => SessionKind::Direct,
     };

@@ -165,7 +165,7 @@ struct Inputs {
 impl Core {
     pub async fn send(&self, input: Input) -> Result<(), Stopped> {
         let channel = match &input {
-            Input::Request { .. } | Input::Event(Event::Disconnected { .. }) => &self.asked,
+            Input::Request { .. } | Input::Event(Event::Disconnected { .. } | Event::Interrupted { .. }) => &self.asked,
             _ => &self.events,
         };
         channel.send(input).await.map_err(|_| Stopped)
