@@ -81,8 +81,8 @@ pub(crate) const FRAME_BYTES_MAX: usize = PAYLOAD_BYTES_MAX + READ_BYTES_MAX;
 /// if that is longer.
 pub(crate) const REPLY_WITHIN: Duration = Duration::from_secs(2);
 
-/// A leader that has applied nothing for this long while entries wait gives up its leadership (P60). With a longer
-/// election timeout it waits for two of those.
+/// A leader gives up its leadership if it has applied nothing for this long while entries wait, or if its syncs have been
+/// late for this long in a row (P60). With a longer election timeout it waits for two of those.
 pub(crate) const STALLED_AFTER: Duration = Duration::from_secs(3);
 
 /// A transfer has failed if the old leader is not deposed within this many election timeouts. That leaves time for an

@@ -29,6 +29,10 @@ impl CatchingUp {
     /// Whether this entry should be purged. openraft purges nothing while it replicates such entries, so a member that
     /// is too slow would make the log grow for ever.
     pub(super) fn is_given_up(&self, entry: &LogId) -> bool {
+        #[cfg(test)]
+        if super::members_test::Mutant::WaitsForSlowMember.is_on() {
+            return false;
+        }
         log_index(entry.index) <= self.purge.load(Ordering::Relaxed)
     }
 }

@@ -1,6 +1,6 @@
 //! Decides when a member that leads Raft may serve (P60). A *tenure* begins when a quorum has answered the leader. It
-//! ends when no quorum has answered for an election timeout, when Raft refuses a proposal (P61), when nothing is
-//! applied any more, or when the leadership is transferred.
+//! ends when no quorum has answered for an election timeout, when Raft refuses a proposal (P61), when its disk or
+//! store holds up the cluster, or when the leadership is transferred.
 //!
 //! openraft's leader never steps down by itself. If only the replies to it are lost, its heartbeats would keep the
 //! followers from electing another. So a leader without a quorum stays silent until a quorum answers a new connection.
@@ -128,6 +128,9 @@ struct Observed {
     since_quorum: Option<Duration>,
     /// The last applied entry, if the log has later ones.
     waits_behind: Option<Option<LogId>>,
+    /// The last entry that the leader's own log has synced.
+    synced: Option<LogId>,
+    committed: Option<LogId>,
 }
 
 impl From<&RaftMetrics<TypeConfig>> for Observed {
@@ -142,6 +145,8 @@ impl From<&RaftMetrics<TypeConfig>> for Observed {
             leader: metrics.current_leader.filter(|&leader| leader != metrics.id),
             since_quorum: if is_alone { Some(Duration::ZERO) } else { since_quorum },
             waits_behind: is_waiting.then_some(metrics.last_applied),
+            synced: metrics.replication.as_ref().and_then(|matched| *matched.get(&metrics.id)?),
+            committed: metrics.local_committed,
         }
     }
 }
@@ -158,6 +163,29 @@ impl<T: PartialEq> Unchanged<T> {
     }
 }
 
+/// The time that a leader has waited for its own log to sync entries that the followers had committed already.
+#[derive(Default)]
+struct LateSyncs {
+    synced: Option<LogId>,
+    waits_since: Option<Instant>,
+    /// The sum of the waits since the last sync that was in time.
+    waited: Duration,
+}
+
+impl LateSyncs {
+    /// A sync is late if it takes `late_after` longer than the followers'. Returns zero unless the leader waits now.
+    fn update(&mut self, seen: &Observed, late_after: Duration) -> Duration {
+        if std::mem::replace(&mut self.synced, seen.synced) != seen.synced {
+            let late = self.waits_since.take().map(|since| since.elapsed()).filter(|&waited| waited > late_after);
+            self.waited = late.map_or(Duration::ZERO, |late| self.waited + late);
+        }
+        if seen.committed <= seen.synced {
+            return Duration::ZERO;
+        }
+        self.waited + self.waits_since.get_or_insert_with(Instant::now).elapsed()
+    }
+}
+
 impl Member {
     /// Publishes this member's leadership until the node stops.
     pub(super) async fn supervise(self) {
@@ -165,12 +193,13 @@ impl Member {
         let (mut metrics, mut server) = (raft.metrics(), raft.server_metrics());
         let timeout = tenures.election_timeout;
         let (mut term, mut waiting) = (Unchanged(None, Instant::now()), Unchanged(None, Instant::now()));
-        let mut transferring = Unchanged(false, Instant::now());
+        let (mut transferring, mut late_syncs) = (Unchanged(false, Instant::now()), LateSyncs::default());
         for next_tenure in 1.. {
             raft.runtime_config().elect(!tenures.is_new() && tenures.may_campaign());
             let seen = Observed::from(&*metrics.borrow_watched());
             let since_election = term.update(seen.leads);
             let stalled_for = waiting.update(seen.waits_behind.filter(|_| tenures.is_leading()));
+            let stalled_for = waiting.0.map_or(Duration::ZERO, |_| stalled_for);
             match seen.leads {
                 None => tenures.follow(seen.leader),
                 Some(led) if seen.since_quorum.is_some_and(|since| since < timeout) => tenures.lead(led, next_tenure),
@@ -181,9 +210,11 @@ impl Member {
                     term.1 = Instant::now();
                 }
             }
-            if waiting.0.is_some() && stalled_for > STALLED_AFTER.max(2 * timeout) {
+            if !tenures.is_leading() {
+                late_syncs = LateSyncs::default();
+            } else if stalled_for.max(late_syncs.update(&seen, timeout / 2)) > STALLED_AFTER.max(2 * timeout) {
                 self.give_up_stalled_leadership().await;
-                waiting.1 = Instant::now();
+                (waiting.1, late_syncs) = (Instant::now(), LateSyncs::default());
             }
             let has_resigned = seen.leads == Some(tenures.resigned.load(Ordering::Relaxed));
             if transferring.update(has_resigned) > TRANSFER_TIMEOUTS * timeout && has_resigned {
@@ -245,7 +276,7 @@ impl Member {
         let progress = self.progress();
         let others = progress.matched.iter().filter(|&(&id, _)| id != self.id && progress.membership.is_voter(id));
         if let Some((&to, _)) = others.filter(|&(_, &has)| has > progress.applied).max_by_key(|&(_, has)| has) {
-            tracing::warn!("this member's disk or store has stalled: it transfers the leadership");
+            tracing::warn!("this member's disk or store is too slow: it transfers the leadership");
             self.transfer_leadership(to).await;
         }
     }

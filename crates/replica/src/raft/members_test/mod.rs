@@ -188,6 +188,11 @@ fn p60_a_leader_whose_disk_hangs_is_replaced() {
 }
 
 #[test]
+fn p60_a_leader_whose_disk_is_slow_is_replaced() {
+    check(scenarios::leader_disk_slow, &[]);
+}
+
+#[test]
 fn p60_a_restarted_follower_does_not_help_to_depose_the_leader() {
     check(scenarios::follower_restarted, &[(Mutant::VotesAtOnce, "the leader was deposed")]);
 }
@@ -210,6 +215,11 @@ fn p66_p67_one_snapshot_brings_back_a_member_that_was_away() {
         (Mutant::InstallsHalf, "the log was lost or replaced"),
     ];
     check(scenarios::follower_away, &mutants);
+}
+
+#[test]
+fn p66_a_slow_member_does_not_make_the_log_grow() {
+    check(scenarios::follower_slow, &[(Mutant::WaitsForSlowMember, "bytes of log below its flush mark")]);
 }
 
 #[test]

@@ -35,6 +35,8 @@ pub(crate) enum Mutant {
     KeepsAllLog,
     /// No more log than usual is kept for a member that gets a snapshot (P66).
     PurgesUnderSnapshot,
+    /// The leader goes on sending entries that are to be purged (P66).
+    WaitsForSlowMember,
 }
 
 thread_local! {

@@ -1,5 +1,7 @@
 //! The courses of a run. Each is followed by [`World::finish`], and all but the first begin without any fault.
 
+use std::ops::Range;
+
 use handfast_wal::disk::{Crash, Survival};
 
 use super::super::TIMEOUT;
@@ -31,6 +33,14 @@ impl World {
     fn until_served(&mut self, ticks: u64) -> Result<(), Violation> {
         let enough = self.operations() + 8;
         self.until(ticks, "clients are served", |world| world.operations() >= enough)
+    }
+
+    fn check_retained(&mut self, leader: u64, bytes: Range<u64>) -> Result<(), Violation> {
+        let unflushed = self.host(leader).member().expect("it runs").replica().unflushed_bytes();
+        match self.process(leader).expect("it runs").writer.bytes_since(0) - unflushed {
+            kept if bytes.contains(&kept) => Ok(()),
+            kept => Err(Violation(format!("the leader keeps {kept} bytes of log below its flush mark"))),
+        }
     }
 }
 
@@ -95,6 +105,17 @@ pub fn leader_disk_hung(world: &mut World) -> Result<(), Violation> {
     world.until_served(5 * TIMEOUT)
 }
 
+/// Each sync of the leader takes an election timeout, so it never stalls for long.
+pub fn leader_disk_slow(world: &mut World) -> Result<(), Violation> {
+    let [leader, ..] = world.form()?;
+    world.plan.fillers = Some(8);
+    for _ in 0..7 {
+        world.hang_disk(leader, TIMEOUT);
+        world.pass(TIMEOUT)?;
+    }
+    world.until_replaced(leader, 0)
+}
+
 /// One follower does not hear the leader and campaigns. The other one restarts, and so forgets that it has heard it.
 pub fn follower_restarted(world: &mut World) -> Result<(), Violation> {
     let [leader, restarting, campaigning] = world.form()?;
@@ -147,13 +168,23 @@ pub fn follower_away(world: &mut World) -> Result<(), Violation> {
     (world.plan.fillers, world.plan.snapshot_ticks) = (Some(4), 2 * TIMEOUT);
     world.crash_for(away, Crash::ProcessKill, 3 * TIMEOUT);
     world.pass(3 * TIMEOUT)?;
-    let unflushed = world.host(leader).member().expect("it runs").replica().unflushed_bytes();
-    let kept = world.process(leader).expect("it runs").writer.bytes_since(0) - unflushed;
-    if !(RETAINED / 2..RETAINED * 3 / 2).contains(&kept) {
-        return Err(Violation(format!("the leader keeps {kept} bytes of log below its flush mark")));
-    }
+    world.check_retained(leader, RETAINED / 2..RETAINED * 3 / 2)?;
     let has_caught_up = |world: &World| world.hosts[&away].acknowledged + 5 >= world.checker.committed();
     world.until(4 * TIMEOUT, "the member catches up, and never needs a second snapshot", has_caught_up)
+}
+
+/// A follower answers every append in time, but is always further behind than the log that is kept. The log grows by
+/// about 33 kB during each of its syncs, and the leader gives it up within two of them.
+pub fn follower_slow(world: &mut World) -> Result<(), Violation> {
+    (world.plan.flushes, world.plan.retained_bytes) = (Some(8), 2_000);
+    let [leader, slow, _] = world.form()?;
+    world.plan.fillers = Some(2);
+    for _ in 0..5 {
+        world.hang_disk(slow, 2 * TIMEOUT);
+        world.pass(2 * TIMEOUT)?;
+        world.check_retained(leader, 0..120_000)?;
+    }
+    Ok(())
 }
 
 pub fn leader_killed_within_change(world: &mut World) -> Result<(), Violation> {
