@@ -3,6 +3,7 @@
 mod clients;
 mod commands;
 mod damage;
+mod disks;
 mod failover;
 mod guide;
 mod hosts;
@@ -14,6 +15,7 @@ mod standby;
 use std::ops::{Index, IndexMut};
 
 use serde_json::Value;
+use tempfile::TempDir;
 
 use crate::harness::{Launcher, Program, Run, Server, free_port, handfast, try_http_get, until};
 
@@ -56,9 +58,13 @@ impl Cluster {
     }
 
     pub fn single_with(launcher: Launcher, election_timeout: &'static str) -> Cluster {
-        let mut cluster = Cluster { members: Vec::new(), launcher, election_timeout, key: None };
+        let mut cluster = Cluster::empty(launcher, election_timeout);
         cluster.add(&[]);
         cluster
+    }
+
+    fn empty(launcher: Launcher, election_timeout: &'static str) -> Cluster {
+        Cluster { members: Vec::new(), launcher, election_timeout, key: None }
     }
 
     /// Adds members until there are three, and waits until one may fail.
@@ -81,8 +87,12 @@ impl Cluster {
 
     /// Starts the next member, and returns its position when it has been admitted.
     pub fn add(&mut self, flags: &[&str]) -> usize {
+        self.add_in(tempfile::tempdir().unwrap(), flags)
+    }
+
+    fn add_in(&mut self, directory: TempDir, flags: &[&str]) -> usize {
         let program = self.program(&name(self.members.len()), flags);
-        self.members.push(Server::launch(program, tempfile::tempdir().unwrap(), &free_address(), None));
+        self.members.push(Server::launch(program, directory, &free_address(), None));
         self.members.len() - 1
     }
 

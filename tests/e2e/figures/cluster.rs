@@ -3,7 +3,7 @@
 //! `HANDFAST_FIGURES_PERCENT` (default 100) scales durations and counts. `HANDFAST_RABBITMQ` names a conda environment
 //! with `rabbitmq-server`, whose quorum queue is then measured beside the cluster.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -91,6 +91,18 @@ fn bench(url: &str, workload: &str, clients: &str, figure: &str) -> f64 {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "takes minutes and 10 GB"]
 async fn nightly_two_servers_join_a_loaded_one() {
+    join_a_loaded_server(&[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes minutes and 10 GB"]
+async fn nightly_two_servers_are_killed_while_they_join_a_loaded_one() {
+    let during_transfer = [(1, "store.coming", 25), (2, "store.coming", 50), (1, "store.coming", 75)];
+    join_a_loaded_server(&[&during_transfer[..], &[(2, "store", 75)]].concat()).await;
+}
+
+/// Each of `kills` names a new member, and a directory of it that has this percentage of the messages by then.
+async fn join_a_loaded_server(kills: &[(usize, &str, u64)]) {
     let mut cluster = first_member();
     let client = with_queue(&cluster).await;
     let batches = scaled(1_000_000).div_ceil(BATCH);
@@ -103,6 +115,21 @@ async fn nightly_two_servers_join_a_loaded_one() {
     let began = Instant::now();
     cluster.add(&[]);
     cluster.add(&[]);
+    let mut peaks = [0; 3];
+    for &(member, directory, percent) in kills {
+        let enough = (batches * BATCH * 1024) as u64 * percent / 100;
+        let has_enough = |directory| bytes_in(&cluster[member].data().join(directory)) >= enough;
+        // A small store may arrive between two checks.
+        while !has_enough(directory) && !has_enough("store") {
+            assert!(began.elapsed() < STALLED_AFTER, "{:?}", client.members().await);
+            sleep(Duration::from_millis(20)).await;
+        }
+        peaks[member] = peaks[member].max(memory(&cluster[member]).1 / MIB);
+        cluster[member].kill();
+        let received = bytes_in(&cluster[member].data().join("store.coming")) / MIB;
+        println!("member {member} is killed after {:.1?}, with {received} MiB of a transfer", began.elapsed());
+        cluster[member].start_again();
+    }
     while !client.members().await.is_ok_and(|view| view.may_fail == 1) {
         assert!(began.elapsed() < STALLED_AFTER, "{:?}", client.members().await);
         sleep(Duration::from_millis(100)).await;
@@ -111,11 +138,19 @@ async fn nightly_two_servers_join_a_loaded_one() {
     let (gap, sent) = load.longest_gap().await;
     drop(load);
     println!("both vote after {took:.1} s; {sent} sends meanwhile, with a longest gap of {gap:.2} s");
-    let peaks: Vec<u64> = cluster.members.iter().map(|member| memory(member).1 / MIB).collect();
+    for (peak, member) in peaks.iter_mut().zip(&cluster.members) {
+        *peak = (*peak).max(memory(member).1 / MIB);
+    }
     println!("peak memory of each member: {peaks:?} MiB");
     let began = Instant::now();
     cluster.compare();
     println!("the stores are equal; the comparison took {:.1} s", began.elapsed().as_secs_f64());
+}
+
+/// The size of the files in a directory, which may not exist.
+fn bytes_in(directory: &Path) -> u64 {
+    let files = std::fs::read_dir(directory).into_iter().flatten().flatten();
+    files.filter_map(|file| file.metadata().ok()).map(|metadata| metadata.len()).sum()
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -9,7 +9,7 @@ mod strace;
 mod unavailable;
 mod writer;
 
-pub use loop_disk::{FileSystem, LoopDisk};
+pub use loop_disk::{FileSystem, Frozen, LoopDisk};
 pub use strace::{Fault, Strace, Traced};
 pub use unavailable::Unavailable;
 pub use writer::{Ending, Writer};

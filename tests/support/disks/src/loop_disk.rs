@@ -34,6 +34,18 @@ pub struct LoopDisk {
     scratch: TempDir,
 }
 
+/// Dropping it thaws the file system.
+#[derive(Debug)]
+pub struct Frozen<'a>(&'a LoopDisk);
+
+impl Drop for Frozen<'_> {
+    fn drop(&mut self) {
+        if let Err(unavailable) = output(Command::new("fsfreeze").arg("--unfreeze").arg(self.0.mount_point())) {
+            crate::say(&format!("left frozen: {unavailable}"));
+        }
+    }
+}
+
 impl FileSystem {
     /// The file systems whose power can be cut: an ioctl shuts them down without writing their log out.
     pub const ALL: [FileSystem; 2] = [FileSystem::Ext4, FileSystem::Xfs];
@@ -117,6 +129,14 @@ impl LoopDisk {
     pub fn cut(&self) {
         output(Command::new("xfs_io").args(["-x", "-c", "shutdown"]).arg(self.mount_point()))
             .expect("a file system that is mounted can be shut down");
+    }
+
+    /// Simulates a disk that hangs: every write blocks until the returned value is dropped. A process that is blocked
+    /// in a write cannot be killed meanwhile.
+    pub fn freeze(&self) -> Frozen<'_> {
+        output(Command::new("fsfreeze").arg("--freeze").arg(self.mount_point()))
+            .expect("a file system that is mounted can be frozen");
+        Frozen(self)
     }
 
     /// Restores power. No file may be open.
