@@ -210,7 +210,8 @@ fn build_with_client_of_609fac4() -> PathBuf {
     std::fs::copy("tests/compatibility/609fac4/mover.rs", checkout.join("client/src/bin/mover.rs")).unwrap();
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args(["build", "--locked", "--package", "handfast-client", "--bin", "mover", "--target-dir", "target"]);
-    Run::of(cargo.env("CARGO_PROFILE_DEV_OPT_LEVEL", "0").current_dir(&checkout)).done();
+    // On a busy host the build takes longer than the harness allows a command.
+    assert!(cargo.env("CARGO_PROFILE_DEV_OPT_LEVEL", "0").current_dir(&checkout).status().unwrap().success());
     checkout.join("target/debug/mover")
 }
 
