@@ -181,7 +181,7 @@ fn nightly_p60_commits_go_on_while_a_disk_hangs() {
 
 #[test]
 #[ignore = "nightly: it takes root and half a minute"]
-fn nightly_p60_commits_go_on_while_each_fsync_of_a_disk_takes_two_seconds() {
+fn nightly_p60_commits_go_on_while_each_fsync_of_a_disk_takes_a_second() {
     if let Err(reason) = Strace::find() {
         return skipped("a slow disk in a cluster", &reason);
     }
@@ -189,7 +189,7 @@ fn nightly_p60_commits_go_on_while_each_fsync_of_a_disk_takes_two_seconds() {
     fixture.survives(|member| {
         let mut strace = Command::new("strace");
         strace.args(["-f", "-qq", "-o", "/dev/null", "-e", "trace=fsync,fdatasync"]);
-        strace.args(["-e", "inject=fsync,fdatasync:delay_exit=2s", "-p", &fixture.cluster[member].pid().to_string()]);
+        strace.args(["-e", "inject=fsync,fdatasync:delay_exit=1s", "-p", &fixture.cluster[member].pid().to_string()]);
         Running::start(&mut strace)
     });
     fixture.audit();

@@ -86,7 +86,7 @@ fn p22_a_relayed_consumer_abandons_its_message_only_if_it_vanishes_itself() {
     let (_sessions, abandoned) = runtime.block_on(hold_both(&cluster[killed]));
     assert_eq!(abandoned, [1, 1], "after the follower has stopped");
     cluster[killed].kill();
-    assert_eq!(runtime.block_on(hold_both(&cluster[leader])).1, [1, 1], "after the follower was killed");
+    assert_eq!(runtime.block_on(hold_both(&cluster[cluster.leader()])).1, [1, 1], "after the follower was killed");
 }
 
 #[test]

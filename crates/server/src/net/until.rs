@@ -2,9 +2,8 @@
 
 use std::io;
 use std::pin::Pin;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::{Context, Poll};
+use std::sync::{Arc, OnceLock};
+use std::task::{Context, Poll, ready};
 
 use futures_util::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -16,13 +15,17 @@ pub(crate) struct Until<S> {
     health: StreamHealth,
 }
 
-/// Tells whether a stream has failed, as opposed to being open or closed in an orderly way.
+/// Tells whether a stream has failed. Errors after its orderly end do not count.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct StreamHealth(Arc<AtomicBool>);
+pub(crate) struct StreamHealth(Arc<OnceLock<bool>>);
 
 impl StreamHealth {
     pub fn has_failed(&self) -> bool {
-        self.0.load(Ordering::Relaxed)
+        self.0.get() == Some(&true)
+    }
+
+    fn end(&self, has_failed: bool) {
+        self.0.get_or_init(|| has_failed);
     }
 }
 
@@ -41,7 +44,7 @@ impl<S: Unpin> Until<S> {
             None => Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into())),
         };
         if matches!(polled, Poll::Ready(Err(_))) {
-            self.health.0.store(true, Ordering::Relaxed);
+            self.health.end(true);
         }
         polled
     }
@@ -50,7 +53,12 @@ impl<S: Unpin> Until<S> {
 impl<S: AsyncRead + Unpin> AsyncRead for Until<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         self.event.take_if(|event| event.as_mut().poll(cx).is_ready());
-        self.poll(|stream| stream.poll_read(cx, buffer))
+        let space = buffer.remaining();
+        ready!(self.poll(|stream| stream.poll_read(cx, buffer)))?;
+        if space > 0 && buffer.remaining() == space {
+            self.health.end(false);
+        }
+        Poll::Ready(Ok(()))
     }
 }
 
