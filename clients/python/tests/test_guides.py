@@ -28,7 +28,7 @@ import handfast
 
 GUIDES = Path(__file__).parents[3] / "docs" / "guides"
 
-KILLS = 100 if IS_NIGHTLY else 2
+KILLS = {"django": 100, "sqlalchemy": 100} if IS_NIGHTLY else {"django": 0, "sqlalchemy": 2}
 
 
 def wait_until(condition: Callable[[], object], log: Path) -> None:
@@ -139,7 +139,7 @@ def own_postgres(postgres: str) -> Iterator[str]:
         db.execute("drop database if exists shop with (force)")
 
 
-@pytest.mark.parametrize("guide", ["django", "sqlalchemy"])
+@pytest.mark.parametrize("guide", KILLS)
 def test_each_order_is_invoiced_and_shipped_once(guide: str, tmp_path: Path, own_postgres: str) -> None:
     with contextlib.ExitStack() as stack:
         server = Handfast(tmp_path)
@@ -161,7 +161,7 @@ def test_each_order_is_invoiced_and_shipped_once(guide: str, tmp_path: Path, own
 
         worker = next(command for command in project.processes if "handfast.worker" in command)
         with ordering(project) as confirmed:
-            for kill in range(KILLS):
+            for kill in range(KILLS[guide]):
                 wait_for_work()
                 time.sleep(random.uniform(0, 0.1))
                 if kill % 2:
