@@ -1,5 +1,7 @@
 //! Peeking: reading messages without removing or locking them.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use handfast_wire::v1;
 
@@ -22,11 +24,12 @@ pub struct PeekOptions {
     limit: u32,
     body_bytes: u32,
     held: bool,
+    wait: Duration,
 }
 
 impl Default for PeekOptions {
     fn default() -> PeekOptions {
-        PeekOptions { after: None, before: None, limit: PAGE, body_bytes: 0, held: false }
+        PeekOptions { after: None, before: None, limit: PAGE, body_bytes: 0, held: false, wait: Duration::ZERO }
     }
 }
 
@@ -41,10 +44,10 @@ impl PeekOptions {
         PeekOptions { after: Some(after), before: None, ..self }
     }
 
-    /// Ends the page just before this position.
+    /// Ends the page just before this position. Replaces [`Self::after`] and [`Self::wait`].
     #[must_use]
     pub fn before(self, before: QueuePosition) -> PeekOptions {
-        PeekOptions { before: Some(before), after: None, ..self }
+        PeekOptions { before: Some(before), after: None, wait: Duration::ZERO, ..self }
     }
 
     #[must_use]
@@ -63,21 +66,40 @@ impl PeekOptions {
     pub fn held(self, held: bool) -> PeekOptions {
         PeekOptions { held, ..self }
     }
+
+    /// Waits this long if there is no message to show, and then returns the first one that arrives. The peek sees that
+    /// message even if a waiting receive takes it at once. Replaces [`Self::before`].
+    #[must_use]
+    pub fn wait(self, wait: Duration) -> PeekOptions {
+        PeekOptions { wait, before: None, ..self }
+    }
 }
 
 impl Handfast {
     /// Returns one page of a queue's messages, in delivery order.
     pub async fn peek_with(&self, queue: &str, options: PeekOptions) -> Result<Vec<PeekedMessage>, RequestError> {
-        let PeekOptions { after, before, limit, body_bytes, held } = options;
-        let (queue, after) = (queue.to_owned(), after.map(|place| place.0));
-        let answer = match before {
-            None => self.session.send_request(Ask::Peek(v1::Peek { queue, after, limit, body_bytes, held })).await?,
+        let PeekOptions { after, before, limit, body_bytes, held, wait } = options;
+        let (queue, after) = (|| queue.to_owned(), after.map(|place| place.0));
+        let ask = match before {
+            None => Ask::Peek(v1::Peek { queue: queue(), after, limit, body_bytes, held }),
             Some(before) => {
-                let ask = v1::PeekBack { queue, before: Some(before.0), limit, body_bytes, held };
-                let older = "this server is too old to peek backwards; upgrade the server";
-                self.session.send_request(Ask::PeekBack(ask)).await.map_err(|error| or_older(error, older))?
+                Ask::PeekBack(v1::PeekBack { queue: queue(), before: Some(before.0), limit, body_bytes, held })
             }
         };
+        let page = self.peeked(ask, "this server is too old to peek backwards; upgrade the server").await?;
+        if !page.is_empty() || wait.is_zero() || limit == 0 {
+            return Ok(page);
+        }
+        let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
+        let ask = Ask::PeekNext(v1::PeekNext { queue: queue(), after, held, wait_ms });
+        let mut page = self.peeked(ask, "this server is too old for a peek that waits; upgrade the server").await?;
+        page.iter_mut().for_each(|peeked| peeked.message.message.body.truncate(body_bytes as usize));
+        Ok(page)
+    }
+
+    /// `older`: the error text for a server that does not know the request.
+    async fn peeked(&self, ask: Ask, older: &str) -> Result<Vec<PeekedMessage>, RequestError> {
+        let answer = self.session.send_request(ask).await.map_err(|error| or_older(error, older))?;
         let peeked = expect_response!(self.session, answer, Peeked, "peek")?;
         let messages = peeked.messages.into_iter().map(PeekedMessage::try_from).collect::<Result<Vec<_>, _>>();
         messages.map_err(|malformed| self.session.unreadable(malformed))

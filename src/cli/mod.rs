@@ -69,7 +69,7 @@ Examples:
   handfast send orders --csv --producer orders-2026 < orders.csv
   handfast receive orders --wait 5s
 
-Exit codes: 0 success, 1 failure, 2 usage error, 3 no message (receive).";
+Exit codes: 0 success, 1 failure, 2 usage error, 3 no message (receive, peek --wait).";
 
 /// A transactional message queue and two-phase-commit coordinator
 #[derive(Debug, Parser)]

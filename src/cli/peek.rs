@@ -1,8 +1,10 @@
 //! `handfast peek`: prints messages without removing them.
 
+use std::time::Duration;
+
 use handfast_client::{Handfast, PeekOptions, PeekedMessage, QueuePosition, Received, RefusalCode};
-use handfast_protocol::QueueName;
 use handfast_protocol::limits::CHUNK_BYTES_MAX;
+use handfast_protocol::{QueueName, parse_duration};
 
 use super::messages::MessagePrinter;
 use super::queue::queue_to_read;
@@ -14,13 +16,13 @@ const PAGE: u32 = 100;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Prints the messages that are available to receive, in delivery order. Messages locked by a transaction are omitted \
-unless you pass --held.
+unless you pass --held. With --wait, the exit code is 3 if no message arrives.
 
 Examples:
   handfast peek orders --count 5
   handfast peek orders --places --after 3.17
   handfast peek orders --before 3.17 --count 5
-  handfast peek orders --output json")]
+  handfast peek orders --wait 5s --output json")]
 pub struct Args {
     /// Name of the queue
     #[arg(value_parser = queue_to_read)]
@@ -40,6 +42,9 @@ pub struct Args {
     /// Include messages locked by a transaction, and show that transaction
     #[arg(long)]
     held: bool,
+    /// How long to wait if there is no message, such as 5s
+    #[arg(long, value_name = "TIME", conflicts_with = "before", value_parser = parse_duration)]
+    wait: Option<Duration>,
 }
 
 impl Args {
@@ -50,9 +55,12 @@ impl Args {
             Some(before) => start_position(&handfast, self.queue.as_str(), before, left, self.held).await?,
             None => self.after,
         };
-        let mut pages = Pages { after, held: self.held, ..Pages::new(&handfast, self.queue.as_str(), Bodies::Shown) };
+        let wait = self.wait.unwrap_or_default();
+        let mut pages =
+            Pages { after, held: self.held, wait, ..Pages::new(&handfast, self.queue.as_str(), Bodies::Shown) };
         // The first page is read before anything is printed, so that an unknown queue prints nothing.
         let mut page = pages.next(left).await?;
+        let ended = if page.is_empty() && self.wait.is_some() { Ended::NoMessage } else { Ended::Done };
         let mut printer = MessagePrinter::begin(options.output)?.with_places(self.places);
         while !page.is_empty() {
             left -= page.len() as u64;
@@ -70,7 +78,7 @@ impl Args {
             page = pages.next(left).await?;
         }
         printer.end()?;
-        Ok(Ended::Done)
+        Ok(ended)
     }
 }
 
@@ -108,11 +116,13 @@ pub struct Pages<'a> {
     bodies: Bodies,
     after: Option<QueuePosition>,
     held: bool,
+    /// Only the first page waits.
+    wait: Duration,
 }
 
 impl<'a> Pages<'a> {
     pub fn new(handfast: &'a Handfast, queue: &'a str, bodies: Bodies) -> Pages<'a> {
-        Pages { handfast, queue, bodies, after: None, held: false }
+        Pages { handfast, queue, bodies, after: None, held: false, wait: Duration::ZERO }
     }
 
     pub fn with(self, bodies: Bodies) -> Pages<'a> {
@@ -130,7 +140,8 @@ impl<'a> Pages<'a> {
             Bodies::Shown => u32::try_from(CHUNK_BYTES_MAX).expect("a chunk is far below 4 GiB"),
             Bodies::Left => 0,
         };
-        let options = PeekOptions::new().limit(limit).body_bytes(body_bytes).held(self.held);
+        let options =
+            PeekOptions::new().limit(limit).body_bytes(body_bytes).held(self.held).wait(std::mem::take(&mut self.wait));
         let options = match self.after {
             Some(after) => options.after(after),
             None => options,

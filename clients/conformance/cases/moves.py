@@ -9,6 +9,13 @@ from work import Queues
 LARGE = "0123456789" * 50_000
 
 
+def test_a_peek_waits_for_a_message_and_leaves_it(hf: Handle, queue: Queue) -> None:
+    assert hf.call("peek", queue=queue, wait_ms=10)["messages"] == []
+    hf.send(queue, LARGE, after_ms=200)
+    assert texts(hf.call("peek", queue=queue, wait_ms=20_000)["messages"]) == [LARGE]
+    assert queue.texts() == [LARGE]
+
+
 def test_a_peek_pages_through_a_queue_and_locks_nothing(hf: Handle, queue: Queue) -> None:
     def peek(**options: Any) -> list[Json]:
         return list(hf.call("peek", queue=queue, **options)["messages"])

@@ -136,6 +136,7 @@ class Commands:
 
     async def peek(self, client: Any, command: Json) -> Json:
         options = {name: command[name] for name in ("after", "before", "held") if name in command}
+        options["wait"] = command.get("wait_ms", 0) / 1000
         found = await self._call(client.peek, command["queue"], command.get("max", 100), **options)
         return {"messages": [{**values.describe(each), "held": each.held_by is not None} for each in found]}
 

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use std::time::Duration;
+
 use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
@@ -59,7 +61,7 @@ pub async fn list(caller: Caller, Parameters(wanted): Parameters<DeadLetterQuery
         (from, _) => from.is_none(),
     };
     let client = caller.client().await?;
-    let seen = peek_page(&client, &letters, &pagination, came_from).await?;
+    let seen = peek_page(&client, &letters, &pagination, Duration::ZERO, came_from).await?;
     let next = seen.next.map(|next| {
         let mut parameters = pagination.next(next.to_string());
         parameters.extend(queue.map(|queue| ("queue", queue)));

@@ -1,11 +1,15 @@
 //! The routes that send and peek at messages.
 
+use std::time::Duration;
+
 use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderName, StatusCode};
 use axum::response::{IntoResponse, Response};
-use handfast_client::{Bytes, Handfast, Message, MessageId, PeekedMessage, QueuePosition, RefusalCode, SendOptions};
+use handfast_client::{
+    Bytes, Handfast, Message, MessageId, PeekOptions, PeekedMessage, QueuePosition, RefusalCode, SendOptions,
+};
 use handfast_import::{Edition, Messages};
 use handfast_json::{MessageRecord, MessageSent};
 use handfast_protocol::limits::CHUNK_BYTES_MAX;
@@ -15,10 +19,10 @@ use utoipa::IntoParams;
 
 use super::body::{BodyReader, Content, ReservedBody, has_content_type};
 use super::caller::Caller;
-use super::limits::{PAGE_BYTES_AIM, RECORDS_MAX, SCANNED_MAX};
+use super::limits::{PAGE_BYTES_AIM, RECORDS_MAX, SCANNED_MAX, WAIT_MAX};
 use super::openapi::{ErrorResponses, MessageHeaders, MessageToSend, RawBody, TransactionHeaders};
 use super::pages::{Pagination, page};
-use super::parameters::{Parameters, QueueInPath, QueueToRead};
+use super::parameters::{Parameters, QueueInPath, QueueToRead, duration};
 use super::properties::{header_text, order_key, properties, refuse_properties};
 use super::transactions::send_in;
 use super::{Gateway, Problem};
@@ -171,10 +175,23 @@ pub async fn send(
     Ok(sent(&queue, count, &done.ids))
 }
 
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields)]
+pub struct PeekQuery {
+    /// Pagination cursor, taken from the `Link` header of the previous page.
+    after: Option<String>,
+    /// Maximum number of items per page.
+    #[param(value_type = Option<u32>, minimum = 1, maximum = 1000)]
+    limit: Option<String>,
+    /// How long to wait if there is no message, such as 20s; at most 60s.
+    wait: Option<String>,
+}
+
 /// Lists messages without removing them.
 #[utoipa::path(
     get, path = "/queues/{queue}/messages", tag = "messages", operation_id = "peek",
-    params(QueueToRead, Pagination),
+    params(QueueToRead, PeekQuery),
     responses(
         (status = OK, description = "Unlocked messages, in delivery order",
             body = Vec<MessageRecord>,
@@ -183,11 +200,16 @@ pub async fn send(
     ),
 )]
 pub async fn peek(
+    State(gateway): State<Gateway>,
     caller: Caller,
     QueueToRead(queue): QueueToRead,
-    Parameters(pagination): Parameters<Pagination>,
+    Parameters(PeekQuery { after, limit, wait }): Parameters<PeekQuery>,
 ) -> Result<Response, Problem> {
-    let seen = peek_page(&caller.client().await?, &queue, &pagination, |_| true).await?;
+    let (pagination, wait) = (Pagination { after, limit }, duration("wait", wait.as_deref(), WAIT_MAX)?);
+    // A waiting peek keeps a session open, as a transaction does.
+    let _permit = wait.map(|_| gateway.transactions.permit(caller.user())).transpose()?;
+    let seen = peek_page(&caller.client().await?, &queue, &pagination, wait.unwrap_or_default(), |_| true).await;
+    let seen = seen.map_err(|problem| caller.or_unauthenticated(problem))?;
     Ok(page(&seen.records, seen.next.map(|next| pagination.next(next.to_string()))))
 }
 
@@ -204,6 +226,7 @@ pub async fn peek_page(
     client: &Handfast,
     queue: &QueueName,
     pagination: &Pagination,
+    mut wait: Duration,
     is_wanted: impl Fn(&PeekedMessage) -> bool,
 ) -> Result<MessagePage, Problem> {
     let limit = pagination.limit()?;
@@ -214,7 +237,8 @@ pub async fn peek_page(
     let body_bytes = u32::try_from(CHUNK_BYTES_MAX).expect("a chunk is far below 4 GiB");
     let (mut records, mut bytes, mut passed) = (Vec::new(), 0, 0);
     loop {
-        let found = client.peek(queue.as_str(), next, limit, body_bytes).await?;
+        let options = PeekOptions::new().limit(limit).body_bytes(body_bytes).wait(std::mem::take(&mut wait));
+        let found = client.peek_with(queue.as_str(), next.into_iter().fold(options, PeekOptions::after)).await?;
         if found.is_empty() {
             return Ok(MessagePage { records, next: None });
         }

@@ -202,12 +202,15 @@ fn queue_permissions(request: &leader::Request) -> Requirements<'_> {
         Request::Cancel { xid, queue, id } => {
             Requirements { permission: Permission::Cancel { queue, id: *id }, ownership: Ownership::Branch(xid) }
         }
-        Request::PeekBack { queue: name, .. } if *name == QueueName::dead_letter() => {
+        Request::PeekBack { queue: name, .. } | Request::PeekNext { queue: name, .. }
+            if *name == QueueName::dead_letter() =>
+        {
             on_manager(Rights::PEEK_DEAD_LETTER, "see all dead letters")
         }
         // Keys are part of the messages' content.
         Request::Peek { queue: name, .. }
         | Request::PeekBack { queue: name, .. }
+        | Request::PeekNext { queue: name, .. }
         | Request::ListKeys { queue: name, .. } => queue(name, Rights::PEEK_MESSAGE, "peek into"),
         // Only the leader itself makes this request, after authorizing the delivery.
         Request::TakeIn { .. } => ANY_USER,
@@ -294,6 +297,7 @@ pub(crate) fn holds_memory(request: &Request) -> bool {
             | leader::Request::ReceiveAt { .. }
             | leader::Request::Cancel { .. }
             | leader::Request::MoveReceived { .. }
+            | leader::Request::PeekNext { .. }
             | leader::Request::Start { .. }
             | leader::Request::StageBody { .. } => true,
             leader::Request::Send { xid, .. } => xid.is_some(),
@@ -437,6 +441,7 @@ fn queue_effect(request: &leader::Request) -> Effect {
         | Request::ShowProducer { .. }
         | Request::Peek { .. }
         | Request::PeekBack { .. }
+        | Request::PeekNext { .. }
         | Request::PeekDeadLettersOf { .. }
         | Request::ListKeys { .. }
         | Request::ListGroups
@@ -469,7 +474,7 @@ fn queue_effect(request: &leader::Request) -> Effect {
 pub enum ResponseSize {
     /// The class of all other requests, which are limited only by the size of the window.
     Small,
-    /// A receive or a capacity reservation. Both can wait, and a receive returns a message with its inline body.
+    /// A request that can wait, and returns at most one message with its inline body.
     Message,
     /// A receive of many messages. It can wait too, so a session that has many open gets smaller batches instead of
     /// backpressure; see [`shrink_batch`].
@@ -498,7 +503,9 @@ pub fn shrink_batch(request: &mut Request) {
 pub fn response_size(request: &Request) -> ResponseSize {
     match request {
         Request::Queue(request) => match request {
-            leader::Request::Receive { .. } | leader::Request::ReserveCapacity { .. } => ResponseSize::Message,
+            leader::Request::Receive { .. }
+            | leader::Request::PeekNext { .. }
+            | leader::Request::ReserveCapacity { .. } => ResponseSize::Message,
             leader::Request::ReceiveMany { batch, .. } => batch_size(batch),
             leader::Request::ReadBody { .. } => ResponseSize::BodyPart,
             leader::Request::Peek { .. }
@@ -615,6 +622,7 @@ pub fn requires_session(request: &Request) -> bool {
             | leader::Request::ReceiveAt { .. }
             | leader::Request::Cancel { .. }
             | leader::Request::Peek { .. }
+            | leader::Request::PeekNext { .. }
             | leader::Request::PeekBack { .. }
             | leader::Request::TakeIn { .. }
             | leader::Request::ListKeys { .. }

@@ -5,7 +5,7 @@ use std::process::Command;
 use handfast_client::Handfast;
 use serde_json::json;
 
-use crate::harness::{Run, Running, Server, handfast, plain, until};
+use crate::harness::{Run, Running, Server, handfast, http_get, plain, until};
 
 fn with_queue() -> Server {
     let server = Server::start();
@@ -101,6 +101,20 @@ fn receive_waits_for_what_is_sent_meanwhile() {
     until("somebody waits", || server.queue("orders")["waiting_receives"] == 1);
     server.run(&["send", "orders", "at last"]).ok();
     assert_eq!(waiting.finish().ok(), "at last\n");
+}
+
+#[test]
+fn a_waiting_peek_sees_a_message_that_a_waiting_receive_takes() {
+    let server = with_queue();
+    assert_eq!(server.run(&["peek", "orders", "--wait", "10ms"]).code, Some(3));
+    assert_eq!(server.run(&["peek", "orders", "--wait", "1s", "--before", "3.1", "--count", "1"]).code, Some(2));
+    let waiting =
+        ["receive", "peek"].map(|verb| Running::start(&mut server.command(&[verb, "orders", "--wait", "1m"])));
+    until("both wait", || http_get(server.address(), "/metrics").contains("\nhandfast_waiting_receives 2\n"));
+    server.run(&["send", "orders", "at last"]).ok();
+    for running in waiting {
+        assert_eq!(running.finish().ok(), "at last\n");
+    }
 }
 
 /// More than one transaction's worth.

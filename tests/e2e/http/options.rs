@@ -35,6 +35,16 @@ fn begin(server: &Server) -> (String, String) {
 }
 
 #[test]
+fn a_peek_waits_for_a_message() {
+    let server = with_queue();
+    let peek = |wait: &str| request(&server, &format!("GET /v1/queues/orders/messages?wait={wait}"), "");
+    assert_eq!((peek("10ms").json(), peek("61s").status), (json!([]), 400));
+    request(&server, &format!("{SEND}?after=200ms"), "1");
+    assert_eq!(peek("60s").json()[0]["body"], "1");
+    assert_eq!(server.bodies("orders"), ["1"]);
+}
+
+#[test]
 fn a_message_is_scheduled_and_cancelled() {
     let server = with_queue();
     let id = first_id(&request(&server, &format!("{SEND}?after=1h"), "1"));

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterable, Mapping
 from datetime import timedelta
 from typing import Literal, TypeVar, Union, get_args
@@ -144,10 +145,20 @@ def _key_view(found: wire.Key) -> KeyView:
 
 
 async def peek(
-    server: Server, queue: str, limit: int, after: str | None, before: str | None, body_bytes: int | None, held: bool
+    server: Server,
+    queue: str,
+    limit: int,
+    after: str | None,
+    before: str | None,
+    body_bytes: int | None,
+    held: bool,
+    wait: float,
 ) -> list[PeekedMessage]:
     if after is not None and before is not None:
         raise ValueError("give either after or before, not both")
+    deadline = time.monotonic() + as_seconds("wait", wait)
+    if wait and before is not None:
+        raise ValueError("give either wait or before, not both")
     most = BODY_BYTES_MAX if body_bytes is None else as_count("body_bytes", body_bytes, "bytes", 0, BODY_BYTES_MAX)
     ask: wire.Peek | wire.PeekBack
     if before is None:
@@ -162,6 +173,9 @@ async def peek(
         # If all messages of a page are gone, an empty page would signal the end of the queue.
         for _ in range(PEEKS_MAX):
             page = (await session.ask(ask, wire.Peeked)).messages
+            if not page and isinstance(ask, wire.Peek) and (left := deadline - time.monotonic()) > 0:
+                waiting = wire.PeekNext(queue=ask.queue, after=ask.after, held=ask.held, wait_ms=round(left * 1000))
+                page = (await session.ask(waiting, wire.Peeked)).messages
             found = [peeked(each) for each in page if await _read_body(session, each, most)]
             if found or not page:
                 return found

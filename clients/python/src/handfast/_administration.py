@@ -61,13 +61,14 @@ class Administration:
         before: str | None = None,
         body_bytes: int | None = None,
         held: bool = False,
+        wait: float = 0,
     ) -> list[PeekedMessage]:
         """Returns up to `limit` messages in delivery order, without locking them. Only an empty page is the last one.
 
         `after` or `before` is the `place` of a message next to the page. `body_bytes` truncates the bodies. `held`
-        includes the messages that transactions have locked.
+        includes the messages that transactions have locked. If there is none, waits up to `wait` seconds for one.
         """
-        return run(admin.peek(self._server, queue, limit, after, before, body_bytes, held))
+        return run(admin.peek(self._server, queue, limit, after, before, body_bytes, held, wait))
 
     def dead_letter(self, id: str) -> Received:  # noqa: A002
         """Returns the dead letter with this message ID, and leaves it in its queue."""
@@ -132,13 +133,14 @@ class AsyncAdministration:
         before: str | None = None,
         body_bytes: int | None = None,
         held: bool = False,
+        wait: float = 0,
     ) -> list[PeekedMessage]:
         """Returns up to `limit` messages in delivery order, without locking them. Only an empty page is the last one.
 
         `after` or `before` is the `place` of a message next to the page. `body_bytes` truncates the bodies. `held`
-        includes the messages that transactions have locked.
+        includes the messages that transactions have locked. If there is none, waits up to `wait` seconds for one.
         """
-        return await admin.peek(self._server, queue, limit, after, before, body_bytes, held)
+        return await admin.peek(self._server, queue, limit, after, before, body_bytes, held, wait)
 
     async def dead_letter(self, id: str) -> Received:  # noqa: A002
         """Returns the dead letter with this message ID, and leaves it in its queue."""

@@ -447,6 +447,15 @@ class PeekBack(Ask):
 
 
 @dataclasses.dataclass
+class PeekNext(Ask):
+    ASKS = 113
+    queue: str = _text(1)
+    after: MessageKey | None = _optional(2, MessageKey)
+    held: bool = _flag(3)
+    wait_ms: int = _number(4)
+
+
+@dataclasses.dataclass
 class ListKeys(Ask):
     ASKS = 112
     queue: str = _text(1)

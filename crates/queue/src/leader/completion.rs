@@ -148,6 +148,9 @@ impl Manager {
                 self.end_wait(cx, wait, Ok(Response::NoMessage));
             }
         }
+        for wait in connection.peeks {
+            self.end_peek(cx, wait, Ok(None));
+        }
         for (queue, wait) in connection.openers {
             self.time_out_opener(cx, queue, wait);
         }

@@ -17,6 +17,7 @@ pub(super) struct Connection {
     pub branches: BTreeSet<BranchId>,
     /// The connection's pending receives.
     pub waits: BTreeSet<WaitId>,
+    pub peeks: BTreeSet<WaitId>,
     /// The connection's pending requests to become an exclusive reader.
     pub openers: BTreeSet<(QueueId, WaitId)>,
     /// The connection's staged bodies that no send references yet.
@@ -63,9 +64,9 @@ impl Connections {
 
 impl Connection {
     fn is_idle(&self) -> bool {
-        let Connection { branches, waits, openers, bodies, senders, refused_pipelines } = self;
+        let Connection { branches, waits, peeks, openers, bodies, senders, refused_pipelines } = self;
         let is_quiet = branches.is_empty() && waits.is_empty() && openers.is_empty() && bodies.is_empty();
-        is_quiet && senders.is_empty() && refused_pipelines.is_empty()
+        is_quiet && peeks.is_empty() && senders.is_empty() && refused_pipelines.is_empty()
     }
 
     /// The refusal of an earlier send in this pipeline.

@@ -321,6 +321,7 @@ impl Manager {
         if self.is_free(cx, &key) {
             self.ready.insert(key, entry);
             self.waiting.note_available(key);
+            self.peeks.note_available(key);
         }
         self.dirty_queues.insert(key.queue);
     }

@@ -17,7 +17,7 @@ impl Manager {
             Gauge::new("staged_bodies", "Staged bodies that no send references yet", bodies.len())
                 .of(staged.limit() / STAGED_RECORD_BYTES),
             Gauge::new("locked_messages", "Messages locked by active branches", locks.len()),
-            Gauge::new("waiting_receives", "Receives waiting for a message", waiting.len()).of(WAITING_MAX),
+            Gauge::new("waiting_receives", "Receives and peeks waiting for a message", self.waits()).of(WAITING_MAX),
             Gauge::new("waiting_senders", "Senders waiting for capacity in a full queue", capacity.waiting())
                 .of(WAITING_MAX),
             Gauge::new("full_refused_total", "Sends that were refused because their queue was full", capacity.refused),

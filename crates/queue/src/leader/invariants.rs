@@ -49,7 +49,7 @@ impl Manager {
         }
         let branches: usize = self.branches.iter().map(|(_, branch)| branch.charge).sum();
         let tails: usize = self.bodies.iter().map(|(_, body)| body.tail.len()).sum();
-        let held = branches + tails + self.waiting.len() * RECEIVE_BYTES + self.in_flight.active_charge();
+        let held = branches + tails + self.waits() * RECEIVE_BYTES + self.in_flight.active_charge();
         if held != self.active.used() {
             return Err(Leak::Active { used: self.active.used(), held });
         }
@@ -82,6 +82,7 @@ impl Manager {
             ("a branch", self.branches.is_empty()),
             ("a lock", self.locks.is_empty()),
             ("a waiting receive", self.waiting.is_empty()),
+            ("a waiting peek", self.peeks.len() == 0),
             ("a connection", self.connections.is_empty()),
             ("a staged body", self.bodies.is_empty()),
             ("a capacity reservation", self.capacity.is_empty()),

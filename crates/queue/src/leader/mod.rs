@@ -9,7 +9,7 @@
 //! Event -> step -> request: queues, sends, staging, receives, readers, xa, purge, moves, dead_letters
 //!               -> applied: results of proposed commands
 //!               -> tick: timeouts, leases, expiry
-//!          then -> dispatch: serve the waiting receives of every queue that changed
+//!          then -> dispatch: serve the waiting peeks and receives of every queue that changed
 //! ```
 
 #![allow(
@@ -44,6 +44,7 @@ pub mod limits;
 mod locks;
 mod moves;
 mod ordinals;
+mod peeks;
 mod permissions;
 mod purge;
 mod queues;
@@ -93,6 +94,7 @@ use in_flight::InFlight;
 use journals::JournalChecks;
 use locks::Locks;
 use ordinals::Ordinals;
+use peeks::WaitingPeeks;
 use ready::Ready;
 use removals::Removals;
 use timers::Timers;
@@ -107,6 +109,7 @@ pub struct Manager {
     locks: Locks,
     ready: Ready,
     waiting: Waiting,
+    peeks: WaitingPeeks,
     exclusive: ExclusiveReaders,
     /// Prepared branches whose commit has been proposed, though perhaps not yet applied (P23).
     committing: Vec<Xid>,
@@ -149,6 +152,7 @@ impl Manager {
             locks: Locks::default(),
             ready: Ready::new(sizes),
             waiting: Waiting::default(),
+            peeks: WaitingPeeks::default(),
             exclusive: ExclusiveReaders::default(),
             committing: Vec::new(),
             prepared_batches: BTreeSet::new(),

@@ -18,7 +18,10 @@ impl Manager {
     pub fn beyond_share(&self, user: UserId) -> Option<RequestRefused> {
         let branches = || self.branches.iter().map(|(_, branch)| branch).filter(|branch| branch.user == user);
         let bodies = || self.bodies.iter().map(|(_, body)| body).filter(|body| body.user == user);
-        let waits = || self.waiting.iter().filter(|waiter| waiter.user == user).count();
+        let waits = || {
+            let peeks = self.peeks.iter().map(|(_, peek)| peek.caller.user);
+            self.waiting.iter().map(|waiter| waiter.user).chain(peeks).filter(|other| *other == user).count()
+        };
         let (active, staged) = (self.active.limit() / 2, self.staged.limit() / 2);
         if self.active.used() > active {
             let held: usize = branches().map(|branch| branch.charge).chain(bodies().map(|body| body.tail.len())).sum();
@@ -32,7 +35,7 @@ impl Manager {
                 return Some(RequestRefused::TooMuchStaged { limit: staged });
             }
         }
-        (self.waiting.len() > WAITING_MAX / 2 && waits() > WAITING_MAX / 2)
+        (self.waits() > WAITING_MAX / 2 && waits() > WAITING_MAX / 2)
             .then_some(RequestRefused::TooManyWaits { limit: WAITING_MAX / 2 })
     }
 
@@ -53,14 +56,14 @@ impl Manager {
         self.finish_step(&mut cx)
     }
 
-    /// Applies changed permissions. `may_receive` is checked for every waiting receive and exclusive reader. A revoked
-    /// receive completes as if no message had arrived.
+    /// Applies changed permissions. `may_receive` is checked for every waiting receive and exclusive reader, and
+    /// `may_peek` for every waiting peek. A revoked request completes as if no message had arrived.
     pub fn withdraw(
         &mut self,
         state: &State,
         store: &dyn Store,
         now: Timestamp,
-        may_receive: &dyn Fn(UserId, QueueId) -> bool,
+        [may_receive, may_peek]: [&dyn Fn(UserId, QueueId) -> bool; 2],
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         let mut cx = StepContext { state, store, now, out };
@@ -74,6 +77,10 @@ impl Manager {
         let barred = self.waiting.iter().filter(|waiter| !may_receive(waiter.user, waiter.queue));
         for wait in barred.map(|waiter| waiter.id).collect::<Vec<WaitId>>() {
             self.end_wait(&mut cx, wait, Ok(Response::NoMessage));
+        }
+        let barred = self.peeks.iter().filter(|(_, peek)| !may_peek(peek.caller.user, peek.queue));
+        for wait in barred.map(|(id, _)| id).collect::<Vec<WaitId>>() {
+            self.end_peek(&mut cx, wait, Ok(None));
         }
         self.finish_step(&mut cx)
     }

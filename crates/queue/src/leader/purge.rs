@@ -120,6 +120,7 @@ impl Manager {
         let refused = RequestRefused::QueueNotFound { name: name.clone() };
         self.end_exclusive(cx, queue, &refused);
         self.end_waits(cx, queue, |_| true, &refused);
+        self.end_peeks(cx, queue, &refused);
         self.end_senders(cx, queue, &refused);
         // These branches hold messages of the queue and cannot commit any more (P17). A branch whose command is in
         // flight fails with the command's result.
@@ -242,6 +243,7 @@ impl Manager {
         let done = self.removals.pop(queue);
         self.dirty_queues.insert(queue);
         self.waiting.recheck_keys(queue);
+        self.peeks.recheck(queue);
         if done.kind == Kind::Move || done.left == 0 {
             // Searches skipped the messages that the sweep has now left in place.
             self.ready.drop_window(queue);
@@ -270,29 +272,30 @@ impl Manager {
     pub(super) fn arrived_by(&mut self, state: &State, fate: RemovalFate) {
         match fate {
             RemovalFate::Discard | RemovalFate::DiscardGroup(_) => {}
-            RemovalFate::MoveTo(queue) | RemovalFate::ReturnGroup { to: Some(queue), .. } => {
-                self.ready.drop_window(queue);
-                self.dirty_queues.insert(queue);
-            }
+            RemovalFate::MoveTo(queue) | RemovalFate::ReturnGroup { to: Some(queue), .. } => self.search_anew(queue),
             // The messages may be in any queue. Every queue with a waiting receive has a window.
             RemovalFate::ReturnGroup { to: None, .. } => {
-                for queue in self.ready.windows().map(|(queue, _)| queue).collect::<Vec<_>>() {
-                    self.ready.drop_window(queue);
-                    self.dirty_queues.insert(queue);
-                }
+                let watched = self.ready.windows().map(|(queue, _)| queue).chain(self.peeks.queues());
+                watched.collect::<Vec<_>>().into_iter().for_each(|queue| self.search_anew(queue));
                 self.dirty_queues.extend(state.outgoing_queues().map(|(queue, _)| queue));
             }
             // New dead letters sort after all older ones, in a single priority level.
             RemovalFate::DeadLetter(_) => {
                 self.ready.touch(QueueId::DEAD_LETTER, Window::reopen);
+                self.peeks.recheck(QueueId::DEAD_LETTER);
                 self.dirty_queues.insert(QueueId::DEAD_LETTER);
                 // Another queue may have messages of any priority.
                 for queue in state.dead_letter_queues() {
-                    self.ready.drop_window(queue);
-                    self.dirty_queues.insert(queue);
+                    self.search_anew(queue);
                 }
             }
         }
+    }
+
+    fn search_anew(&mut self, queue: QueueId) {
+        self.ready.drop_window(queue);
+        self.peeks.recheck(queue);
+        self.dirty_queues.insert(queue);
     }
 }
 

@@ -147,6 +147,23 @@ impl Manager {
             Err(RequestRefused::PartUnused { .. }) => return Ok(Some(Response::Peeked(Vec::new()))),
             found => found?.id,
         };
+        let (page, others) = self.page(cx, (queue, name), origins, after, size)?;
+        // An empty page would wrongly signal the end of the list.
+        if page.is_empty() && others >= OTHERS_MAX {
+            return Err(RequestRefused::BehindOthers { others }.into());
+        }
+        Ok(Some(Response::Peeked(page)))
+    }
+
+    /// Also returns the number of dead letters that were skipped for their origin.
+    pub(super) fn page(
+        &self,
+        cx: &StepContext<'_>,
+        (queue, name): (QueueId, &QueueName),
+        origins: Option<&BTreeMap<QueueName, Timestamp>>,
+        after: Option<MessageKey>,
+        size: PageSize,
+    ) -> Result<(Vec<Received>, usize), StoreError> {
         let size = PageSize { limit: size.limit.min(PEEK_MESSAGES_MAX), ..size };
         let mut page: Vec<Received> = Vec::new();
         let (mut bytes, mut from, mut others) = (0, after, 0);
@@ -162,11 +179,7 @@ impl Manager {
             others += looked_at - found.len();
             self.show(cx, name, found, size, &mut page, &mut bytes)?;
         }
-        // An empty page would wrongly signal the end of the list.
-        if page.is_empty() && others >= OTHERS_MAX {
-            return Err(RequestRefused::BehindOthers { others }.into());
-        }
-        Ok(Some(Response::Peeked(page)))
+        Ok((page, others))
     }
 
     /// The page that ends right before `before`.

@@ -6,7 +6,7 @@ use handfast_protocol::{Caller, QueueName, Xid};
 
 use super::batches::Batch;
 use super::context::{Reply, StepContext};
-use super::limits::{OVERDUE_RETRY, RECEIVE_BYTES, TRANSACTION_BYTES_MAX};
+use super::limits::{OVERDUE_RETRY, RECEIVE_BYTES, TRANSACTION_BYTES_MAX, WAITING_MAX, WAITING_PER_QUEUE_MAX};
 use super::queues::receivable;
 use super::timers::Timer;
 use super::waiting::{WaitId, Waiter};
@@ -43,10 +43,7 @@ impl Manager {
         if key.is_some() && !cx.state.order_of(queue).is_keyed() {
             return Err(RequestRefused::NotKeyed { name: name.clone() }.into());
         }
-        if let Some(limit) = self.waiting.limit_reached(queue) {
-            return Err(RequestRefused::TooManyWaiting { name: name.clone(), limit }.into());
-        }
-        self.charge(RECEIVE_BYTES, 0)?;
+        self.admit_wait(queue, name)?;
 
         let id = self.waiting.next_id();
         let Caller { request, connection, user } = *caller;
@@ -63,6 +60,22 @@ impl Manager {
             }
         }
         Ok(None)
+    }
+
+    /// Checks the limits that waiting receives and peeks share, and charges the memory of one more.
+    pub(super) fn admit_wait(&mut self, queue: QueueId, name: &QueueName) -> Result<(), RequestRefused> {
+        let of_queue = self.waiting.count(queue) + self.peeks.count(queue);
+        for (count, limit) in [(of_queue, WAITING_PER_QUEUE_MAX), (self.waits(), WAITING_MAX)] {
+            if count >= limit {
+                return Err(RequestRefused::TooManyWaiting { name: name.clone(), limit });
+            }
+        }
+        self.charge(RECEIVE_BYTES, 0)
+    }
+
+    /// The number of waiting receives and peeks.
+    pub(super) fn waits(&self) -> usize {
+        self.waiting.len() + self.peeks.len()
     }
 
     pub(super) fn enqueue_waiter(&mut self, waiter: Waiter) {

@@ -156,6 +156,13 @@ pub enum Request {
         body_bytes: usize,
         held: bool,
     },
+    /// Like `Peek` for one message, but waits if there is none. The page is empty when the wait ends without one.
+    PeekNext {
+        queue: QueueName,
+        after: Option<MessageKey>,
+        held: bool,
+        wait: Duration,
+    },
     /// Like `Peek`, for the dead letters that came from these queues (S12). -> [`Response::Peeked`]
     PeekDeadLettersOf {
         /// The source queues, each with its creation time.

@@ -57,9 +57,10 @@ impl Manager {
         let in_flight: Vec<_> = self.in_flight.drain().filter_map(|continuation| continuation.request()).collect();
         let removals = self.removals.drain().filter_map(|removal| removal.request);
         let waiting = self.waiting.drain().map(|waiter| waiter.request);
+        let peeks = self.peeks.drain().map(|peek| peek.caller.request);
         let openers = self.exclusive.drain_openers().map(|opener| opener.request);
         let senders = self.capacity.drain().map(|sender| sender.request);
-        let open = in_flight.into_iter().chain(removals).chain(waiting).chain(openers).chain(senders);
+        let open = in_flight.into_iter().chain(removals).chain(waiting).chain(peeks).chain(openers).chain(senders);
         let unknown = |request| Action::Response { request, response: Err(super::RequestRefused::Unknown) };
         out.extend(open.map(unknown));
     }
@@ -98,6 +99,7 @@ impl Manager {
             Request::Peek { queue, after, limit, body_bytes, held } => {
                 self.peek(cx, &queue, None, after, PageSize { limit, body_bytes, held })
             }
+            Request::PeekNext { queue, after, held, wait } => self.peek_next(cx, caller, queue, (after, held), wait),
             Request::PeekDeadLettersOf { origins, after, limit, body_bytes } => {
                 let size = PageSize { limit, body_bytes, held: false };
                 self.peek(cx, &QueueName::dead_letter(), Some(&origins), after, size)
@@ -138,6 +140,7 @@ impl Manager {
             match timer {
                 Timer::Branch(branch) => self.time_out_branch(cx, branch),
                 Timer::Receive(wait) => self.time_out_receive(cx, wait),
+                Timer::Peek(wait) => self.end_peek(cx, wait, Ok(None)),
                 Timer::Opener(queue, wait) => self.time_out_opener(cx, queue, wait),
                 Timer::Lease(connection) => self.lose_lease(cx, connection),
                 Timer::Body(body) => self.forget_body(cx, body),
@@ -180,7 +183,7 @@ impl Manager {
         self.finish_step(&mut cx)
     }
 
-    /// Ends every step by serving the waiting receives and senders of the queues that changed.
+    /// Ends every step by serving the waiting peeks, receives and senders of the queues that changed.
     pub(super) fn finish_step(&mut self, cx: &mut StepContext<'_>) -> Result<(), StoreError> {
         if self.is_behind {
             return Ok(());
@@ -189,6 +192,7 @@ impl Manager {
             if queue.is_outgoing() {
                 self.departures.insert(queue);
             }
+            self.serve_peeks(cx, queue)?;
             self.serve(cx, queue)?;
             self.serve_senders(cx, queue);
             if queue.part() == Some(QueuePart::Journal) {

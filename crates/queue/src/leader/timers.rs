@@ -15,6 +15,8 @@ pub(super) enum Timer {
     Branch(BranchId),
     /// A waiting receive times out.
     Receive(WaitId),
+    /// A waiting peek times out.
+    Peek(WaitId),
     /// A request to become the exclusive reader times out.
     Opener(QueueId, WaitId),
     /// A connection's lease expires (P23).

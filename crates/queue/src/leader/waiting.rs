@@ -7,7 +7,6 @@ use handfast_protocol::{ConnectionId, RequestId, Timestamp, UserId};
 
 use super::batches::BatchLimits;
 use super::branch::BranchId;
-use super::limits::{WAITING_MAX, WAITING_PER_QUEUE_MAX};
 use crate::{KeyHash, MessageKey, QueueId};
 
 /// Identifies a wait. Ids increase, so they also give the order of the wait list.
@@ -66,14 +65,6 @@ impl Waiting {
     pub fn next_id(&mut self) -> WaitId {
         self.next += 1;
         WaitId(self.next)
-    }
-
-    /// Returns the limit that another wait on `queue` would exceed.
-    pub fn limit_reached(&self, queue: QueueId) -> Option<usize> {
-        if self.count(queue) >= WAITING_PER_QUEUE_MAX {
-            return Some(WAITING_PER_QUEUE_MAX);
-        }
-        (self.waiters.len() >= WAITING_MAX).then_some(WAITING_MAX)
     }
 
     /// Inserts a waiter by its id: a new waiter goes last, and one that returns without a message regains its position.

@@ -185,6 +185,7 @@ impl Leader {
                 | leader::Request::ReceiveAt { .. }
                 | leader::Request::Peek { .. }
                 | leader::Request::PeekBack { .. }
+                | leader::Request::PeekNext { .. }
                 | leader::Request::ShowDeadLetter { .. },
             ) => self.shown.expect(caller),
             _ => {}

@@ -84,18 +84,18 @@ impl Leader {
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         if result.is_ok() {
-            let may_receive = |user, queue: QueueId| match queue {
-                QueueId::DEAD_LETTER => {
-                    context.state.access.rights(user, On::MANAGER).include(Rights::RECEIVE_DEAD_LETTER)
-                }
+            let may = |user, queue: QueueId, on_queue, on_dead_letters| match queue {
+                QueueId::DEAD_LETTER => context.state.access.rights(user, On::MANAGER).include(on_dead_letters),
                 queue => {
-                    let rights = rights_on_part(queue.part(), Rights::RECEIVE_MESSAGE);
+                    let rights = rights_on_part(queue.part(), on_queue);
                     context.state.access.rights(user, On(queue.whole().0)).include(rights)
                 }
             };
+            let may_receive = |user, queue| may(user, queue, Rights::RECEIVE_MESSAGE, Rights::RECEIVE_DEAD_LETTER);
+            let may_peek = |user, queue| may(user, queue, Rights::PEEK_MESSAGE, Rights::PEEK_DEAD_LETTER);
             let mut actions = Vec::new();
             let queues = &context.state.queue;
-            self.manager.withdraw(queues, context.store, context.now, &may_receive, &mut actions)?;
+            self.manager.withdraw(queues, context.store, context.now, [&may_receive, &may_peek], &mut actions)?;
             self.carry_manager(context, actions, out)?;
         }
         if let Some(request) = request {

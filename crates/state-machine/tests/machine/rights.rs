@@ -133,6 +133,13 @@ fn of_queues(things: &Things) -> Vec<Row> {
             Q_ONLY,
         ),
         ("peek", Given::Queue(Rights::PEEK_MESSAGE), peek(orders()), Q_ONLY),
+        ("peek-next", Given::Queue(Rights::PEEK_MESSAGE), peek_next(orders()), Q_ONLY),
+        (
+            "peek-next at dead letters",
+            Given::Manager(Rights::PEEK_DEAD_LETTER),
+            peek_next(QueueName::dead_letter()),
+            GIVEN,
+        ),
         ("peek at dead letters", Given::Nothing, peek(QueueName::dead_letter()), ALL),
         ("read-body", Given::Nothing, Q::ReadBody { body: BodyId(1), part: 0 }, ["hidden"; 3]),
         (
@@ -175,6 +182,10 @@ const ADMINISTRATORS: [&str; 3] = ["no", "no", "no"];
 
 fn peek(queue: QueueName) -> leader::Request {
     leader::Request::Peek { queue, after: None, limit: 10, body_bytes: 10, held: false }
+}
+
+fn peek_next(queue: QueueName) -> leader::Request {
+    leader::Request::PeekNext { queue, after: None, held: false, wait: WAIT }
 }
 
 fn of_coordinator(things: &Things) -> Vec<Row> {

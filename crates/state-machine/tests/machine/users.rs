@@ -56,6 +56,23 @@ fn s6_revoking_a_permission_ends_waiting_receives() {
 }
 
 #[test]
+fn s6_revoking_a_permission_ends_only_that_users_waiting_peeks() {
+    let mut world = World::new();
+    world.create("orders");
+    let waiting = ["ann", "bob"].map(|name| {
+        let user = add(&mut world, name);
+        grant(&mut world, Some("orders"), name, Rights::PEEK_MESSAGE, Rights::NONE);
+        let wait = Duration::from_secs(60);
+        let peek = leader::Request::PeekNext { queue: queue("orders"), after: None, held: false, wait };
+        world.ask_as(user, ConnectionId(9), Request::Queue(peek))
+    });
+    grant(&mut world, Some("orders"), "ann", Rights::WRITE_MESSAGE, Rights::PEEK_MESSAGE);
+    world.send(None, "orders", "late");
+    assert_eq!(waiting.map(|request| bodies(world.response(request).unwrap())), [vec![], vec!["late".to_owned()]]);
+    world.check();
+}
+
+#[test]
 fn s7_a_queue_without_any_permission_appears_not_to_exist() {
     let mut world = World::new();
     world.create("orders");

@@ -183,6 +183,7 @@ fn asks_about_places() -> Vec<(&'static str, Ask)> {
             "end_group",
             Ask::EndDeadLetterGroup(v1::EndDeadLetterGroup { group: "7c1e0a92b3".to_owned(), to: None, discard: true }),
         ),
+        ("peek_next", Ask::PeekNext(v1::PeekNext { queue: queue.clone(), after: Some(key()), held: true, wait_ms: 9 })),
         (
             "peek_back",
             Ask::PeekBack(v1::PeekBack {

@@ -35,7 +35,7 @@ pub async fn call(client: &Handfast, command: &Command) -> Answer {
 }
 
 async fn peek(client: &Handfast, command: &Command) -> Answer {
-    let mut options = PeekOptions::new().held(command.held).body_bytes(u32::MAX);
+    let mut options = PeekOptions::new().held(command.held).body_bytes(u32::MAX).wait(command.wait());
     if let Some(max) = command.max {
         options = options.limit(max as u32);
     }

@@ -244,6 +244,15 @@ fn parse(words: &[&str]) -> Request {
         "producer" => Request::ShowProducer { producer: ProducerName::new(words[1]).unwrap() },
         "receive" => Request::Receive { xid: option("in").map(xid), queue: name(1), wait },
         "peek" => Request::Peek { queue: name(1), after: None, limit: 10, body_bytes: 8, held: flag("held") },
+        "peek-next" => {
+            let after =
+                option("after").map(|place| place.split_once('.').unwrap()).map(|(level, sequence)| MessageKey {
+                    queue: QueueId(0),
+                    priority_level: level.parse().unwrap(),
+                    sequence: sequence.parse().unwrap(),
+                });
+            Request::PeekNext { queue: name(1), after, held: flag("held"), wait }
+        }
         "read" => {
             let body = BodyId(1 << 40 | words[1].parse::<u64>().unwrap());
             Request::ReadBody { body, part: words[2].parse().unwrap() }

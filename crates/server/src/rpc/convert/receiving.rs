@@ -71,6 +71,12 @@ pub fn peek(wire: v1::Peek) -> Result<leader::Request, Malformed> {
     })
 }
 
+pub fn peek_next(wire: v1::PeekNext) -> Result<leader::Request, Malformed> {
+    let v1::PeekNext { queue, after, held, wait_ms } = wire;
+    let (queue, wait) = (QueueName::to_read(queue)?, Duration::from_millis(wait_ms));
+    Ok(leader::Request::PeekNext { queue, after: after.map(message_key), held, wait })
+}
+
 pub fn peek_back(wire: v1::PeekBack) -> Result<leader::Request, Malformed> {
     let MessageKey { priority_level, sequence, .. } = message_key(wire.before.ok_or(Malformed::Missing("before"))?);
     Ok(leader::Request::PeekBack {

@@ -91,6 +91,7 @@ pub fn request(wire: v1::Request) -> Result<Decoded, Malformed> {
         Ask::ListKeys(wire) => Request::Queue(receiving::list_keys(wire)?),
         Ask::ReceiveAt(wire) => Request::Queue(receiving::receive_at(wire)?),
         Ask::Peek(wire) => Request::Queue(receiving::peek(wire)?),
+        Ask::PeekNext(wire) => Request::Queue(receiving::peek_next(wire)?),
         Ask::PeekBack(wire) => Request::Queue(receiving::peek_back(wire)?),
         Ask::ReadBody(wire) => Request::Queue(receiving::read_body(wire)),
         Ask::OpenExclusive(wire) => Request::Queue(receiving::open_exclusive(wire)?),
