@@ -161,7 +161,6 @@ fn nightly_a26_nothing_is_lost_when_all_members_lose_power() {
         let members = &mut fixture.cluster.members;
         // An fsync that is cut off may report success, which no member must live to see.
         members.iter().for_each(|member| member.signal(Signal::STOP));
-        members.iter().for_each(|member| member.wait_for_stop());
         fixture.disks.iter().for_each(LoopDisk::cut);
         members.iter_mut().for_each(|member| member.kill());
         fixture.disks.iter_mut().for_each(LoopDisk::restart);

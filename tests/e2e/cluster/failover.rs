@@ -8,7 +8,7 @@ use handfast_client::Handfast;
 use rustix::process::Signal;
 
 use super::Cluster;
-use crate::harness::{http_get, wait_for_stop};
+use crate::harness::http_get;
 
 fn with_queue() -> Cluster {
     let cluster = Cluster::start();
@@ -50,7 +50,6 @@ fn p73_a_deposed_leader_answers_no_read_from_its_old_state() {
     let cluster = with_queue();
     let old = &cluster[cluster.leader()];
     old.signal(Signal::STOP);
-    wait_for_stop(old.pid());
     cluster[cluster.leader()].run(&["queue", "create", "later"]).done();
 
     // The request waits in the socket, so the old leader reads it before it can learn of its successor.

@@ -165,9 +165,11 @@ fn a_server_that_does_not_start_again_is_found() {
                   printf damage | dd of=\"$segment\" bs=1 seek=100 conv=notrunc status=none; done";
     let (code, report) = crash_test(dir.path(), &["--kills", "20", "--seed", "5", "--crash-database", damage]);
     assert_eq!(code, Some(1));
-    let broken: Vec<&str> = wrong(&report).iter().map(|verdict| verdict["id"].as_str().unwrap()).collect();
-    assert_eq!(broken, ["A14", "A17"], "{:#?}", wrong(&report));
-    let output = wrong(&report)[1]["wrong"][0].as_str().unwrap();
+    // On a busy host the damage may come before the first commit, so that the run has no substance either.
+    let verdicts: Vec<_> = wrong(&report).into_iter().filter(|verdict| verdict["id"] != "S").collect();
+    let broken: Vec<&str> = verdicts.iter().map(|verdict| verdict["id"].as_str().unwrap()).collect();
+    assert_eq!(broken, ["A14", "A17"], "{verdicts:#?}");
+    let output = verdicts[1]["wrong"][0].as_str().unwrap();
     assert!(output.contains("the server does not start: error: the log cannot be opened"), "{output}");
     let page = std::fs::read_to_string(dir.path().join("report/report.html")).unwrap();
     assert!(page.contains("the server does not start"));

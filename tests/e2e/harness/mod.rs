@@ -261,8 +261,12 @@ impl Server {
         wait_for_stop(self.pid());
     }
 
+    /// After SIGSTOP, waits until the server has stopped. Its threads run on until one of them takes the signal.
     pub fn signal(&self, signal: Signal) {
         kill_process(Pid::from_child(&self.process), signal).expect("it is our child");
+        if signal == Signal::STOP {
+            self.wait_for_stop();
+        }
     }
 
     /// Stops it cleanly. Returns its exit status, and its standard output after the first line.
