@@ -108,9 +108,10 @@ def test_until_empty_follows_messages_from_handler_to_handler(server: Handfast, 
         seen.append([each.text for each in messages])
 
     hf.send(first, "go")
+    before = signal.getsignal(signal.SIGINT)
     worker.run(until_empty=True)
     assert seen == [["a", "b", "c"]]
-    assert signal.getsignal(signal.SIGINT) is signal.default_int_handler
+    assert signal.getsignal(signal.SIGINT) is before
 
 
 def test_a_handler_that_hangs_blocks_no_other_message(server: Handfast, hf: handfast.Handfast) -> None:
