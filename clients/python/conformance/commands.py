@@ -136,8 +136,8 @@ class Commands:
 
     async def peek(self, client: Any, command: Json) -> Json:
         options = {name: command[name] for name in ("after", "before", "held") if name in command}
-        options["wait"] = command.get("wait_ms", 0) / 1000
-        found = await self._call(client.peek, command["queue"], command.get("max", 100), **options)
+        wait = command.get("wait_ms", 0) / 1000
+        found = await self._call(client.peek, command["queue"], command.get("max", 100), wait=wait, **options)
         return {"messages": [{**values.describe(each), "held": each.held_by is not None} for each in found]}
 
     async def cancel(self, target: Any, command: Json) -> None:
