@@ -7,7 +7,7 @@ use std::fs;
 use handfast_simulation::plan::Mutant;
 
 /// The rule, the fault that it prevents, and the mutants that cause this fault, or tests as `FILE::FUNCTION`.
-const RULES: [(&str, &str, &[&str]); 61] = [
+const RULES: [(&str, &str, &[&str]); 62] = [
     ("P1", "a delayed message about an old transaction ends a new transaction", &["reuses-transaction-ids"]),
     (
         "P2",
@@ -263,6 +263,14 @@ const RULES: [(&str, &str, &[&str]); 61] = [
         "P74",
         "the leader takes its clients for vanished (P22), and good messages become dead letters",
         &["sessions-end-first"],
+    ),
+    (
+        "P78",
+        "a clock that is an hour ahead expires an hour's messages at once",
+        &[
+            "crates/server/src/cluster/report.rs::p78_a_clock_is_wrong_only_against_a_quorum_that_agrees",
+            "crates/server/src/cluster/plan.rs::p78_p82_an_unfit_leader_transfers_only_to_a_fit_voter",
+        ],
     ),
     (
         "P80",
