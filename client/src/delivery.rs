@@ -9,6 +9,7 @@ use handfast_wire::v1;
 use handfast_wire::v1::source_attached::Result as AttachResult;
 use uuid::Uuid;
 
+use crate::admin::is_unknown_request;
 use crate::body;
 use crate::error::{ConnectError, RequestError};
 use crate::session::{Ask, Connection, EntryKey, Route, Session, expect_response};
@@ -31,6 +32,24 @@ impl DeliverySession {
     /// Returns the id of the destination queue manager.
     pub fn manager_id(&self) -> Uuid {
         Uuid::from_slice(&self.connection.manager_id).unwrap_or_default()
+    }
+
+    /// Returns the protocol version of the session.
+    pub fn version(&self) -> u32 {
+        self.connection.version
+    }
+
+    /// Returns the number of members in the destination's cluster, or 0 for a single server.
+    pub fn members(&self) -> usize {
+        self.connection.members
+    }
+
+    /// Asks what an attach and a delivery would result in. Returns `None` if the destination is too old to tell.
+    pub async fn probe(&self, probe: v1::ProbeDelivery) -> Result<Option<v1::DeliveryProbed>, RequestError> {
+        match self.session.start_ask(Ask::ProbeDelivery(probe), Some(self.connection.generation)).await?.await {
+            Err(RequestError::Refused(refused)) if is_unknown_request(&refused) => Ok(None),
+            answer => expect_response!(self.session, answer?, DeliveryProbed, "probe delivery").map(Some),
+        }
     }
 
     pub async fn attach(&self, attach: v1::AttachSource) -> Result<AttachResult, RequestError> {

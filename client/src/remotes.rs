@@ -9,6 +9,7 @@ use crate::admin::{Fate, or_older};
 use crate::error::RequestError;
 use crate::handfast::Handfast;
 use crate::session::{Ask, expect_response};
+use crate::view::Finding;
 
 const OLDER: &str = "this server is too old for remotes; upgrade the server";
 
@@ -106,6 +107,17 @@ impl Handfast {
         let answer = answer.map_err(|error| or_older(error, OLDER))?;
         let found = expect_response!(self.session, answer, Remotes, "list remotes")?;
         Ok(found.remotes.into_iter().map(view).collect())
+    }
+
+    /// Makes the server check whether it can deliver to a remote, and to `queue` there if one is given. The test
+    /// changes nothing on either side, and also works while the remote is paused.
+    pub async fn test_remote(&self, name: &str, queue: Option<&str>) -> Result<Vec<Finding>, RequestError> {
+        let ask = v1::TestRemote { name: name.to_owned(), queue: queue.map(str::to_owned) };
+        let answer = self.session.send_request(Ask::TestRemote(ask)).await;
+        let answer =
+            answer.map_err(|error| or_older(error, "this server is too old to test remotes; upgrade the server"))?;
+        let found = expect_response!(self.session, answer, Findings, "test remote")?;
+        Ok(found.findings.into_iter().map(Finding::from).collect())
     }
 
     /// Like [`Self::purge_queue`], but also reports how many messages are in flight to a remote.

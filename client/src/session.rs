@@ -56,6 +56,8 @@ pub struct Connection {
     pub manager_id: Bytes,
     /// The version of the protocol that both ends speak.
     pub version: u32,
+    /// The number of members in the server's cluster; 0 for a single server.
+    pub members: usize,
     /// One permit for each part of a body that may be unanswered (D11).
     pub staging: Semaphore,
     /// It has no permits, and is closed when the connection is lost.

@@ -2,9 +2,11 @@
 
 use handfast_client::{Fate, Handfast, RemoteChange, RemoteView};
 use handfast_json::{RemoteChanged, RemoteRecord};
-use handfast_protocol::{RemoteName, RemoteNameError};
+use handfast_protocol::{QueueName, RemoteName, RemoteNameError};
 
 use super::output::{print_done, print_list, print_one};
+use super::queue::queue_name;
+use super::resource::print_findings;
 use super::{CommandError, Ended, Options};
 use handfast_server::{check_remote_address, wall_clock};
 
@@ -19,6 +21,7 @@ needs the same key for each of them.
 
 Examples:
   handfast remote add berlin http://127.0.0.1:1811
+  handfast remote test berlin --queue shipments
   handfast send shipments@berlin 'ship it'
   handfast remote show berlin")]
 pub struct Args {
@@ -44,6 +47,15 @@ enum Action {
         /// Name of the remote
         #[arg(value_parser = remote_name)]
         name: RemoteName,
+    },
+    /// Check whether this server can deliver to a remote, without changing anything; exits with 1 if a check fails
+    Test {
+        /// Name of the remote
+        #[arg(value_parser = remote_name)]
+        name: RemoteName,
+        /// Also check that this queue would accept a message; give its name on the remote, without @NAME
+        #[arg(long, value_parser = queue_name)]
+        queue: Option<QueueName>,
     },
     /// Pause forwarding to a remote; messages for it are still accepted
     Pause {
@@ -129,6 +141,10 @@ impl Args {
             }
             Action::Show { name } => {
                 print_one(output, &RemoteRecord::new(view(&handfast, &name).await?, wall_clock()))?;
+            }
+            Action::Test { name, queue } => {
+                let findings = handfast.test_remote(name.as_str(), queue.as_ref().map(QueueName::as_str)).await?;
+                return print_findings(options, findings);
             }
             Action::Pause { name } => change(&name, RemoteChange::Pause, "paused").await?,
             Action::Resume { name } => change(&name, RemoteChange::Resume, "resumed").await?,

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use handfast_client::{Handfast, NewResource};
+use handfast_client::{Finding, Handfast, NewResource};
 use handfast_json::{FindingRecord, ResourceChanged, ResourceRecord};
 use handfast_protocol::{ResourceKind, ResourceName, ResourceNameError};
 
@@ -142,9 +142,12 @@ fn confirm_add(name: &ResourceName, question: &str) -> Result<(), CommandError> 
     }
 }
 
-/// Prints the findings. The exit code is 1 if something is missing.
 async fn test(handfast: &Handfast, options: &Options, name: &ResourceName) -> Result<Ended, CommandError> {
-    let findings = handfast.test_resource(name.as_str()).await?;
+    print_findings(options, handfast.test_resource(name.as_str()).await?)
+}
+
+/// The exit code is 1 if a check has failed.
+pub fn print_findings(options: &Options, findings: Vec<Finding>) -> Result<Ended, CommandError> {
     let records: Vec<FindingRecord> = findings.into_iter().map(FindingRecord::from).collect();
     print_list(options.output, &records, &["ok", "what", "remedy"])?;
     Ok(if records.iter().all(|finding| finding.ok) { Ended::Done } else { Ended::Unsound })

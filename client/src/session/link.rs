@@ -87,7 +87,8 @@ impl Link {
         let mut keep_alive = tokio::time::interval(every);
         keep_alive.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let (manager_id, version, staging) = (welcome.manager_id.clone(), welcome.version, Semaphore::new(window));
-        let connection = Arc::new(Connection { generation, manager_id, version, staging, alive: Semaphore::new(0) });
+        let (members, alive) = (welcome.members.len(), Semaphore::new(0));
+        let connection = Arc::new(Connection { generation, manager_id, version, members, staging, alive });
         Ok(Link {
             outbound,
             inbound,

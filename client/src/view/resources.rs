@@ -3,7 +3,8 @@
 use handfast_protocol::Resource;
 use handfast_wire::{Malformed, v1};
 
-/// The result of one check by [`Handfast::test_resource`](crate::Handfast::test_resource).
+/// The result of one check by [`Handfast::test_resource`](crate::Handfast::test_resource) or
+/// [`Handfast::test_remote`](crate::Handfast::test_remote).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
     /// Whether the check passed.

@@ -188,7 +188,8 @@ fn remote(view: &RemoteView) -> Option<Alert> {
         )
     };
     let text = format!("{} {backlog}", sentence(&cause));
-    Some(Alert { urgency, title, text, remedy: Remedy::Command(format!("handfast remote show {name}")) })
+    let action = if view.problem.is_empty() { "show" } else { "test" };
+    Some(Alert { urgency, title, text, remedy: Remedy::Command(format!("handfast remote {action} {name}")) })
 }
 
 fn disk(gauges: &[GaugeView]) -> Option<Alert> {

@@ -154,11 +154,12 @@ pub(crate) fn required_permissions(request: &Request) -> Requirements<'_> {
 /// Permission to send is checked during the delivery, because a refusal is part of the delivery's result (P37).
 fn remote_permissions(request: &RemoteRequest) -> Requirements<'_> {
     match request {
-        RemoteRequest::Attach { coordinator_identity, .. } => {
+        RemoteRequest::Attach { coordinator_identity, .. } | RemoteRequest::Probe { coordinator_identity, .. } => {
             own(Ownership::Coordinator(coordinator_identity.coordinator))
         }
         RemoteRequest::TakeIn(_) => ANY_USER,
         RemoteRequest::List => on_manager(Rights::GET_PROPERTIES, "see remotes"),
+        RemoteRequest::CheckDestination { .. } => on_manager(Rights::SET_PROPERTIES, "test remotes"),
         RemoteRequest::Add { .. }
         | RemoteRequest::Remove { .. }
         | RemoteRequest::Pause { .. }
@@ -406,7 +407,11 @@ pub(crate) fn effect(request: &Request) -> Effect {
             | access::Request::SetOwner { .. } => Effect::Durable,
         },
         Request::Remote(request) => match request {
-            RemoteRequest::List | RemoteRequest::Attach { .. } | RemoteRequest::Retry { .. } => Effect::None,
+            RemoteRequest::List
+            | RemoteRequest::Attach { .. }
+            | RemoteRequest::Retry { .. }
+            | RemoteRequest::CheckDestination { .. }
+            | RemoteRequest::Probe { .. } => Effect::None,
             RemoteRequest::TakeIn(_)
             | RemoteRequest::Add { .. }
             | RemoteRequest::Remove { .. }
@@ -581,7 +586,9 @@ pub fn response_size(request: &Request) -> ResponseSize {
             | RemoteRequest::Pause { .. }
             | RemoteRequest::Retry { .. }
             | RemoteRequest::Adopt { .. }
-            | RemoteRequest::TakeBack { .. } => ResponseSize::Small,
+            | RemoteRequest::TakeBack { .. }
+            | RemoteRequest::CheckDestination { .. }
+            | RemoteRequest::Probe { .. } => ResponseSize::Small,
         },
         Request::BeginReceive { .. } => ResponseSize::Message,
         Request::BeginReceiveMany { batch, .. } => batch_size(batch),
@@ -664,7 +671,9 @@ pub fn requires_session(request: &Request) -> bool {
             | RemoteRequest::Pause { .. }
             | RemoteRequest::Retry { .. }
             | RemoteRequest::Adopt { .. }
-            | RemoteRequest::TakeBack { .. } => false,
+            | RemoteRequest::TakeBack { .. }
+            | RemoteRequest::CheckDestination { .. }
+            | RemoteRequest::Probe { .. } => false,
         },
         Request::BeginReceive { .. } | Request::BeginReceiveMany { .. } => true,
         Request::Participant(_)

@@ -2,10 +2,11 @@
 //! managers.
 
 use handfast_forwarder::{LinkView, Phase};
-use handfast_protocol::{DeliveryPlace, MessageId, Properties, QueueName, RemoteName};
+use handfast_protocol::{DeliveryPlace, MessageId, Properties, QueueName, RemoteName, UserName};
 use handfast_queue::Body;
-use handfast_queue::leader::Incoming;
+use handfast_queue::leader::{Incoming, Obstacle};
 use handfast_queue::remote::{BundleRefused, Gap};
+use std::fmt;
 use std::time::Duration;
 use uuid::Uuid;
 
@@ -47,12 +48,68 @@ pub enum RemoteRequest {
     },
     /// Accepts messages from the attached queue manager. -> [`handfast_queue::leader::Response::Taken`]
     TakeIn(Box<Incoming>),
+    /// Asks how the forwarder would attach if it found `manager` at the remote's address.
+    /// -> [`RemoteResponse::Destination`]
+    CheckDestination {
+        name: RemoteName,
+        manager: Uuid,
+    },
+    /// Another queue manager asks what an attach, and a delivery to `queue`, would result in.
+    /// -> [`RemoteResponse::Probed`]
+    Probe {
+        coordinator_identity: coordinator::Identity,
+        approach: Approach,
+        queue: Option<QueueName>,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RemoteResponse {
     Done,
     Remotes(Vec<RemoteView>),
+    Destination(Result<(coordinator::Identity, Approach), StopCause>),
+    Probed(Box<Probed>),
+}
+
+/// What a source's attach and delivery would result in.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Probed {
+    pub attached: Attached,
+    /// `None` for the local administrator.
+    pub user: Option<UserName>,
+    /// A source that could not attach learns nothing about the queue.
+    pub obstacle: Option<Obstacle>,
+}
+
+/// Why delivery to a remote cannot start without an operator.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StopCause {
+    pub what: String,
+    pub remedy: String,
+}
+
+impl StopCause {
+    /// `None` if the attach has succeeded.
+    pub fn of_attach(remote: &RemoteName, attached: Attached) -> Option<StopCause> {
+        let adopt = || format!("to resume delivery: handfast remote adopt {remote}");
+        let (what, remedy) = match attached {
+            Attached::Recorded => return None,
+            Attached::Ahead(_) => {
+                ("knows a later state of this server, so this server is a copy or was restored", adopt())
+            }
+            Attached::Unknown => ("no longer knows this server, so it was restored or reset", adopt()),
+            Attached::TooMany => {
+                ("has reached its limit of attached queue managers", "forward to another server".to_owned())
+            }
+        };
+        Some(StopCause { what: format!("{remote} {what}"), remedy })
+    }
+}
+
+impl fmt::Display for StopCause {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}; {}", self.what, self.remedy)
+    }
 }
 
 /// A remote as an operator sees it.

@@ -16,6 +16,7 @@ mod origin_checks;
 mod outgoing;
 mod queue;
 mod remote;
+pub mod remote_examination;
 mod resource;
 mod resource_at_terminal;
 mod scheduled;

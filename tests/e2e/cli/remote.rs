@@ -154,7 +154,11 @@ fn operators_see_what_was_delivered_and_why_the_rest_waits() {
     berlin.kill();
     wait_until(&plant, |remote| remote["queues"][0]["reason"] == "the remote is not connected");
     assert_series(&[("connected", 0), ("stopped", 0)]);
-    assert!(http_get(plant.address(), "/").contains("The remote berlin is unreachable"));
+    let page = http_get(plant.address(), "/");
+    assert!(
+        page.contains("The remote berlin is unreachable") && page.contains("handfast remote test berlin"),
+        "{page}"
+    );
 
     // Another queue manager answers at the address.
     let _other = Server::start_at(berlin.address());

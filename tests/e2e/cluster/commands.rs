@@ -4,6 +4,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::{Cluster, name};
+use crate::cli::remote_examination::findings;
 use crate::harness::{Run, Server, handfast};
 
 fn column<'a>(rows: &'a Value, field: &str) -> Vec<&'a str> {
@@ -95,4 +96,32 @@ fn the_last_member_lists_the_others_and_is_recovered() {
     survivor.program.flags.clear();
     survivor.start_again();
     assert_eq!(survivor.bodies("orders"), ["kept"]);
+}
+
+#[test]
+fn remote_test_works_from_and_to_a_cluster() {
+    let (mut cluster, single) = (Cluster::start(), Server::start());
+    let passes = |server: &Server| server.run(&["remote", "test", "berlin", "--queue", "orders"]).code == Some(0);
+    single.run(&["queue", "create", "orders"]).ok();
+    cluster.run(&["queue", "create", "orders"]).ok();
+    cluster.run(&["remote", "add", "berlin", &single.url()]).ok();
+    // An election may interrupt any test, so each is repeated until its result is the expected one.
+    cluster.until("the cluster tests its remote", || passes(&cluster[cluster.follower()]));
+
+    let reports = |cluster: &Cluster, parts: &[&str]| {
+        cluster.until(&format!("the test reports {parts:?}"), || {
+            let found = findings(&single, &["--queue", "orders"]).join("\n");
+            parts.iter().all(|part| found.contains(part))
+        });
+    };
+    let (follower, accepts) = (cluster.follower(), "ok orders would accept a message now");
+    single.run(&["remote", "add", "berlin", &cluster[follower].url()]).ok();
+    reports(&cluster, &["ok berlin is a cluster of 3 members, and its list of addresses has 1 | list all", accepts]);
+    single.run(&["remote", "add", "berlin", &format!("{},{}", cluster.url(), single.address())]).ok();
+    reports(&cluster, &[&format!("bad {} and ", single.url()), "are different queue managers", accepts]);
+    single.run(&["remote", "add", "berlin", &cluster.url()]).ok();
+    cluster.until("every address answers", || passes(&single));
+    let follower = cluster.follower();
+    cluster[follower].kill();
+    reports(&cluster, &[&format!("bad berlin does not answer at {}", cluster[follower].url()), accepts]);
 }

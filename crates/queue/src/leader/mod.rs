@@ -77,7 +77,7 @@ pub use event::{Action, Event, Proposal, Resolved, Space};
 pub use invariants::Leak;
 pub use key_list::{Blocked, KeyView};
 pub use moves::MoveTarget;
-pub use remotes::{Incoming, IncomingBundle, IncomingMessage, Taken};
+pub use remotes::{Incoming, IncomingBundle, IncomingMessage, Obstacle, Taken};
 pub use request::{Deliver, NewBody, NewMessage, QueueLimit, QueueView, Received, Request, RequestRefused, Response};
 pub use search::{QueueOrder, QueueSearch};
 pub use sizes::Sizes;

@@ -3,10 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use bytes::Bytes;
 use handfast_protocol::{
-    Caller, ConnectionId, DeadLetterReason, DeliveryPlace, Properties, QueueName, RequestId, Timestamp, UserId,
-    check_order_key,
+    Caller, ConnectionId, DeadLetterReason, DeliveryPlace, MessageId, Priority, Properties, QueueName, RequestId,
+    Timestamp, UserId, check_order_key,
 };
+use handfast_store::Store;
 use uuid::Uuid;
 
 use super::branch::envelope_bytes;
@@ -18,7 +20,7 @@ use super::{Manager, NewBody, RequestRefused, Response, Space};
 use crate::limits::{INLINE_BODY_BYTES_MAX, REFUSALS_RETAINED, STREAMS_MAX};
 use crate::remote::{Arrived, Bundle, Delivery, Refusal, RemoteCommand};
 use crate::state::State;
-use crate::{Body, BodyId, Command, Done, Load, Loads, More, OutgoingMessage, QueueId, Refused};
+use crate::{Body, BodyId, Command, Done, Load, Loads, MessageKey, More, OutgoingMessage, QueueId, Refused};
 
 /// A delivery as received from its source.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,7 +43,7 @@ pub struct IncomingBundle {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IncomingMessage {
-    pub id: handfast_protocol::MessageId,
+    pub id: MessageId,
     pub properties: Properties,
     pub body: NewBody,
     /// The time since the message was sent, so that the source's clock does not matter (P44).
@@ -73,6 +75,13 @@ pub struct Taken {
     pub arrived: Arrived,
     /// Why the rest of the delivery was deferred (P38).
     pub waits: Option<String>,
+}
+
+/// Why a queue would not accept a delivered message (P38).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Obstacle {
+    Permanent(String),
+    Temporary(String),
 }
 
 /// The part of a delivery that is accepted now.
@@ -142,6 +151,45 @@ impl Manager {
         let continuation = Continuation::Arrive { request: caller.request, capacity, waits, bodies };
         self.in_flight.propose(cx.out, command, continuation);
         Ok(None)
+    }
+
+    /// Validates a delivery of one small message, and discards it. The source therefore learns exactly what a real
+    /// delivery would tell it (S7).
+    pub fn probe_delivery(
+        &mut self,
+        (state, store, now): (&State, &dyn Store, Timestamp),
+        connection: ConnectionId,
+        (source, queue): (Uuid, QueueName),
+        denied: Option<&Refusal>,
+    ) -> Option<Obstacle> {
+        let message = IncomingMessage {
+            id: MessageId { manager: source, ordinal: 0 },
+            properties: Properties::default(),
+            body: NewBody::Inline(Bytes::from_static(b"x")),
+            age: Duration::ZERO,
+            deliver_in: None,
+            order_key: None,
+            too_large: 0,
+        };
+        let delivery = Delivery {
+            source,
+            queue,
+            priority_level: MessageKey::priority_level_of(Priority::default()),
+            leadership: Uuid::nil(),
+            follows: None,
+            written: None,
+            bundles: Vec::new(),
+        };
+        let bundles = vec![IncomingBundle { first: 0, last: 0, messages: vec![message] }];
+        // Without a staged body, validation changes nothing and produces no action.
+        let mut cx = StepContext { state, store, now, out: &mut Vec::new() };
+        let mut validated = self.validate_incoming(&mut cx, connection, &delivery, bundles, denied);
+        match validated.bundles.pop() {
+            Some(bundle) => {
+                state.refusal_at(&delivery.queue, bundle.refused).map(|refusal| Obstacle::Permanent(refusal.text))
+            }
+            None => validated.waits.map(Obstacle::Temporary),
+        }
     }
 
     /// Checks that large bodies were staged on the same connection.

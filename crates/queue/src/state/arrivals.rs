@@ -156,11 +156,7 @@ impl State {
                 }
                 continue;
             }
-            let validated = match refused {
-                Some(refusal) if target.is_ok() || self.hides_target(&refusal) => Err(refusal),
-                _ => target.clone(),
-            };
-            match validated {
+            match self.unless_refused(&target, refused) {
                 Ok(queue) => {
                     let sends = messages.into_iter().map(|message| OutgoingMessage { queue, ..message });
                     arrived.places.extend(self.place_sends(overlay, now, sends)?);
@@ -178,6 +174,18 @@ impl State {
             records::put(overlay, &Key::Stream(key.clone()), codec::encode_stream(&stream.reached));
         }
         Ok(Ok(arrived))
+    }
+
+    /// Returns the permanent refusal that a new bundle would get, given the leader's own refusal, if any.
+    pub(crate) fn refusal_at(&self, queue: &QueueName, refused: Option<Refusal>) -> Option<Refusal> {
+        self.unless_refused(&self.target_of(queue), refused).err()
+    }
+
+    fn unless_refused(&self, target: &Result<QueueId, Refusal>, refused: Option<Refusal>) -> Result<QueueId, Refusal> {
+        match refused {
+            Some(refusal) if target.is_ok() || self.hides_target(&refusal) => Err(refusal),
+            _ => target.clone(),
+        }
     }
 
     /// Whether the leader's refusal applies even if the queue is missing. Its text does not reveal whether the queue

@@ -24,6 +24,7 @@ use crate::auth::keys::{self, KeyOwner, KeyRequest};
 use crate::cluster::relay::Relayed;
 use crate::metrics::stats::ServerStats;
 use crate::runtime::core_thread::Core;
+use crate::runtime::remote_examination::{NotExamined, examine_remote};
 use crate::runtime::role::Role;
 use crate::storage::backup::back_up;
 
@@ -31,7 +32,7 @@ const LIST_MEMBERS: (Rights, &str) = (Rights::GET_PROPERTIES, "list the members"
 const BACK_UP: (Rights, &str) = (Rights::NONE, "back up the server");
 
 /// Handles the requests that need I/O or randomness and so cannot run in the state machine: registering and testing
-/// resources, generating keys, console logins, backups and the server's status.
+/// resources, testing remotes, generating keys, console logins, backups and the server's status.
 #[derive(Debug)]
 pub struct AdminService {
     core: Core,
@@ -60,6 +61,7 @@ impl AdminService {
             | Decoded::ShowStatus
             | Decoded::AddResource { .. }
             | Decoded::TestResource { .. }
+            | Decoded::TestRemote { .. }
             | Decoded::BackUp { .. }
             | Decoded::OpenConsole
             | Decoded::Cluster(_)
@@ -74,6 +76,7 @@ impl AdminService {
             Decoded::AddResource { .. } | Decoded::TestResource { .. } => {
                 (Rights::SET_PROPERTIES, "change or test resources")
             }
+            Decoded::TestRemote { .. } => (Rights::SET_PROPERTIES, "test remotes"),
             Decoded::ShowStatus => (Rights::GET_PROPERTIES, "see the status"),
             Decoded::BackUp { directory } => return self.back_up(directory.clone(), principal).await,
             Decoded::Cluster(ClusterRequest::List) => match self.authorize_here(principal, LIST_MEMBERS) {
@@ -97,6 +100,11 @@ impl AdminService {
                 self.add(name, kind, &address, foreign_keys).await
             }
             Decoded::TestResource { name } => self.test(&name).await,
+            Decoded::TestRemote { name, queue } => match examine_remote(&self.core, &name, queue.as_ref()).await {
+                Ok(findings) => reply_with(findings),
+                Err(NotExamined::Refused(refusal)) => convert::refusal(&refusal),
+                Err(NotExamined::Stopped) => convert::stopping(),
+            },
             Decoded::Cluster(request) => self.stats.cluster.answer(request).await,
             _ => self.status().await,
         }
@@ -271,13 +279,7 @@ impl AdminService {
         if let Some(problem) = view.problem {
             findings.push(Finding { ok: false, what: problem, remedy: None });
         }
-        let finding = |finding: Finding| v1::Finding {
-            ok: finding.ok,
-            what: finding.what,
-            remedy: finding.remedy.unwrap_or_default(),
-        };
-        let findings = findings.into_iter().map(finding).collect();
-        v1::Reply { answer: Some(v1::reply::Answer::Findings(v1::Findings { findings })) }
+        reply_with(findings)
     }
 
     async fn view(&self, name: &ResourceName) -> Result<Option<ResourceView>, v1::Reply> {
@@ -300,6 +302,12 @@ impl AdminService {
             Err(_) => convert::stopping(),
         }
     }
+}
+
+fn reply_with(findings: Vec<Finding>) -> v1::Reply {
+    let finding = |Finding { ok, what, remedy }| v1::Finding { ok, what, remedy: remedy.unwrap_or_default() };
+    let findings = findings.into_iter().map(finding).collect();
+    v1::Reply { answer: Some(v1::reply::Answer::Findings(v1::Findings { findings })) }
 }
 
 /// Combines the members' URLs into one list, with the scheme and the fingerprint of this server's own URL.

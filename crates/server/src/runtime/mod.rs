@@ -7,6 +7,7 @@ mod command_names;
 pub mod core_thread;
 pub mod health_checks;
 pub mod proposer;
+pub mod remote_examination;
 pub mod remote_links;
 pub mod resource_calls;
 pub mod role;

@@ -10,7 +10,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesOrdered;
 use handfast_client::{ConnectError, DeliverySession, RefusalCode, RequestError};
 use handfast_drivers::{Secrets, service_key};
-use handfast_protocol::{DeliveryPlace, Incarnation, Properties, QueueName, RemoteName, ResourceName};
+use handfast_protocol::{DeliveryPlace, Identity, Incarnation, Properties, QueueName, RemoteName, ResourceName};
 use handfast_queue::remote::{BundleRefused, Gap, Refusal};
 use handfast_queue::{Body, BodyId, leader};
 use handfast_state_machine::{
@@ -96,17 +96,7 @@ impl Link {
                 }
                 order = orders.recv() => match order {
                     Some(LinkAction::Attach { coordinator_identity, approach }) => {
-                        let approach = match approach {
-                            Approach::First => v1::attach_source::Approach::First,
-                            Approach::Again => v1::attach_source::Approach::Again,
-                            Approach::Adopt => v1::attach_source::Approach::Adopt,
-                        };
-                        let attach = v1::AttachSource {
-                            manager_id: coordinator_identity.coordinator.0.into_bytes().to_vec().into(),
-                            incarnation: coordinator_identity.incarnation.0,
-                            epoch: coordinator_identity.epoch,
-                            approach: approach.into(),
-                        };
+                        let attach = attach_request(coordinator_identity, approach);
                         let attached = attached(in_time(session.attach(attach)).await?.map_err(text)?)?;
                         self.say(LinkEvent::Attached(attached)).await;
                     }
@@ -193,25 +183,45 @@ impl Link {
     }
 }
 
-/// Connects to a remote. Its key is looked up in the same places as database passwords (S14).
-pub(super) async fn connect(remote: &RemoteName, address: &str, secrets: &Secrets) -> Result<DeliverySession, String> {
+/// Looks up a remote's key, in the same places as database passwords (S14).
+pub(super) async fn key_of(remote: &RemoteName, address: &str, secrets: &Secrets) -> Result<Option<String>, String> {
     let name = ResourceName::new(remote.as_str()).map_err(text)?;
     let key = service_key(secrets, &name, address).await.map_err(text)?;
-    let key = key.as_ref().and_then(|key| std::str::from_utf8(key.as_bytes()).ok());
-    match in_time(DeliverySession::connect(address, key)).await? {
+    Ok(key.and_then(|key| String::from_utf8(key.as_bytes().to_vec()).ok()))
+}
+
+pub(super) fn malformed_key(remote: &RemoteName) -> String {
+    let variable = ResourceName::new(remote.as_str()).map(|name| Secrets::variable_of(&name)).unwrap_or_default();
+    format!("the key for {remote} in {variable} or the password file is not hfk_ and 64 hexadecimal digits")
+}
+
+pub(super) async fn connect(remote: &RemoteName, address: &str, secrets: &Secrets) -> Result<DeliverySession, String> {
+    let key = key_of(remote, address, secrets).await?;
+    match in_time(DeliverySession::connect(address, key.as_deref())).await? {
         Err(ConnectError::Request(error)) if key.is_none() && error.code() == Some(RefusalCode::AccessDenied) => {
             let remedy = secrets.missing_key_text(address).await;
-            Err(format!("{error}. This server has no key for {name}: {remedy}"))
+            Err(format!("{error}. This server has no key for {remote}: {remedy}"))
         }
-        Err(ConnectError::Key) => {
-            let variable = Secrets::variable_of(&name);
-            Err(format!("the key for {name} in {variable} or the password file is not hfk_ and 64 hexadecimal digits"))
-        }
+        Err(ConnectError::Key) => Err(malformed_key(remote)),
         result => result.map_err(text),
     }
 }
 
-async fn in_time<T>(request: impl Future<Output = T>) -> Result<T, String> {
+pub(super) fn attach_request(identity: Identity, approach: Approach) -> v1::AttachSource {
+    let approach = match approach {
+        Approach::First => v1::attach_source::Approach::First,
+        Approach::Again => v1::attach_source::Approach::Again,
+        Approach::Adopt => v1::attach_source::Approach::Adopt,
+    };
+    v1::AttachSource {
+        manager_id: identity.coordinator.0.into_bytes().to_vec().into(),
+        incarnation: identity.incarnation.0,
+        epoch: identity.epoch,
+        approach: approach.into(),
+    }
+}
+
+pub(super) async fn in_time<T>(request: impl Future<Output = T>) -> Result<T, String> {
     tokio::time::timeout(REMOTE_CONNECT_WITHIN, request).await.map_err(|_| "no answer in time".to_owned())
 }
 
@@ -223,7 +233,7 @@ fn place(place: DeliveryPlace) -> v1::DeliveryPlace {
     v1::DeliveryPlace { leadership: place.leadership.into_bytes().to_vec().into(), sequence: place.sequence }
 }
 
-fn attached(result: AttachResult) -> Result<Attached, String> {
+pub(super) fn attached(result: AttachResult) -> Result<Attached, String> {
     match result {
         AttachResult::Recorded => Ok(Attached::Recorded),
         AttachResult::Ahead => Ok(Attached::Ahead(Attachment { incarnation: Incarnation(0), epoch: 0 })),

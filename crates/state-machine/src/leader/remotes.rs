@@ -6,7 +6,7 @@ use handfast_forwarder::{DeliveryResponse, NextDelivery, SentDelivery};
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::limits::ERROR_TEXT_BYTES_MAX;
 use handfast_protocol::{
-    Caller, DeadLetterReason, DeliveryPlace, QueueName, RemoteName, Rights, SENDER_HEADER, UserId,
+    Caller, DeadLetterReason, DeliveryPlace, QueueName, RemoteName, Rights, SENDER_HEADER, UserId, UserName,
 };
 use handfast_queue as queue;
 use handfast_queue::QueueId;
@@ -22,7 +22,9 @@ use super::continuation::{Continuation, RemoteContinuation};
 use crate::attachment::{Approach, Attached};
 use crate::command::Command;
 use crate::event::Action;
-use crate::remotes::{LinkAction, LinkEvent, Outbound, OutboundBundle, OutboundMessage, RemoteRequest, RemoteResponse};
+use crate::remotes::{
+    LinkAction, LinkEvent, Outbound, OutboundBundle, OutboundMessage, Probed, RemoteRequest, RemoteResponse, StopCause,
+};
 use crate::request::{Refusal, Response};
 use crate::step_context::StepContext;
 
@@ -41,6 +43,16 @@ impl Leader {
                 return Ok(());
             }
             RemoteRequest::TakeIn(incoming) => return self.take_in(context, caller, *incoming, out),
+            RemoteRequest::Probe { coordinator_identity, approach, queue } => {
+                let probed = Box::new(self.probe(context, caller, coordinator_identity, approach, queue));
+                out.push(Action::Response { request, response: Ok(Response::Remote(RemoteResponse::Probed(probed))) });
+                return Ok(());
+            }
+            RemoteRequest::CheckDestination { name, manager } => {
+                let checked = RemoteResponse::Destination(self.check_destination(context, &name, manager));
+                out.push(Action::Response { request, response: Ok(Response::Remote(checked)) });
+                return Ok(());
+            }
             RemoteRequest::List => {
                 let views = context.state.queue.remotes().map(|(name, _)| self.view_remote(context, name));
                 let response = Ok(Response::Remote(RemoteResponse::Remotes(views.collect::<Result<_, _>>()?)));
@@ -268,7 +280,7 @@ impl Leader {
                         order: LinkAction::Attach { coordinator_identity, approach },
                     });
                 }
-                Err(problem) => self.stop_remote(context, &remote, link, problem, out),
+                Err(cause) => self.stop_remote(context, &remote, link, cause.to_string(), out),
             },
             LinkEvent::Attached(attached) => self.attached_at(context, &remote, link, attached, out),
             LinkEvent::Answered { through, refused, gap, waits } => {
@@ -308,15 +320,17 @@ impl Leader {
         context: StepContext<'_>,
         remote: &RemoteName,
         manager: Uuid,
-    ) -> Result<(coordinator::Identity, Approach), String> {
+    ) -> Result<(coordinator::Identity, Approach), StopCause> {
         let queues = &context.state.queue;
         if Some(manager) == context.state.manager_id() {
-            return Err(format!("{remote} is this server itself; send to its queues by their names"));
+            let remedy = "send to its queues by their names".to_owned();
+            return Err(StopCause { what: format!("{remote} is this server itself"), remedy });
         }
         if let Some((other, _)) =
             queues.remotes().find(|(name, other)| *name != remote && other.manager == Some(manager))
         {
-            return Err(format!("the queue manager there is known as {other}"));
+            let remedy = format!("send to QUEUE@{other}, or correct the address: handfast remote add {remote} URL");
+            return Err(StopCause { what: format!("the queue manager there is known as {other}"), remedy });
         }
         let known = queues.remote(remote).cloned().unwrap_or_default();
         let approach = match known.manager {
@@ -324,9 +338,10 @@ impl Leader {
             None => Approach::First,
             Some(known) if known == manager => Approach::Again,
             Some(_) => {
-                return Err(format!(
-                    "the address now belongs to a different queue manager; to deliver to it: handfast remote adopt {remote}"
-                ));
+                return Err(StopCause {
+                    what: "the address now belongs to a different queue manager".to_owned(),
+                    remedy: format!("to deliver to it: handfast remote adopt {remote}"),
+                });
             }
         };
         let identity = context.state.identity.expect("it leads, so it has an identity");
@@ -341,31 +356,20 @@ impl Leader {
         attached: Attached,
         out: &mut Vec<Action>,
     ) {
-        let adopt = format!("to resume delivery: handfast remote adopt {remote}");
-        let problem = match attached {
-            Attached::Recorded => {
-                self.forwarder.attached(context.now, remote);
-                let known = context.state.queue.remote(remote);
-                if let Some(manager) = self.meeting.remove(&link)
-                    && known.is_some_and(|known| known.adopt || known.manager != Some(manager))
-                {
-                    let command = RemoteCommand::Change { name: remote.clone(), change: RemoteChange::Met(manager) };
-                    self.command(context, command, RemoteContinuation::Met, out);
-                }
-                for id in outgoing_of(context, remote) {
-                    self.schedule_queue(context, id, out);
-                }
-                return;
-            }
-            Attached::Ahead(_) => {
-                format!(
-                    "{remote} knows a later state of this server, so this server is a copy or was restored; {adopt}"
-                )
-            }
-            Attached::Unknown => format!("{remote} no longer knows this server, so it was restored or reset; {adopt}"),
-            Attached::TooMany => format!("{remote} has reached its limit of attached queue managers"),
-        };
-        self.stop_remote(context, remote, link, problem, out);
+        if let Some(cause) = StopCause::of_attach(remote, attached) {
+            return self.stop_remote(context, remote, link, cause.to_string(), out);
+        }
+        self.forwarder.attached(context.now, remote);
+        let known = context.state.queue.remote(remote);
+        if let Some(manager) = self.meeting.remove(&link)
+            && known.is_some_and(|known| known.adopt || known.manager != Some(manager))
+        {
+            let command = RemoteCommand::Change { name: remote.clone(), change: RemoteChange::Met(manager) };
+            self.command(context, command, RemoteContinuation::Met, out);
+        }
+        for id in outgoing_of(context, remote) {
+            self.schedule_queue(context, id, out);
+        }
     }
 
     fn stop_remote(
@@ -422,10 +426,8 @@ impl Leader {
             out.push(Action::Response { request: caller.request, response: Err(Refusal::NotAttached) });
             return Ok(());
         }
-        let is_administrator =
-            caller.user == UserId::ADMINISTRATOR || context.state.access.is_administrator(caller.user);
-        let denied = if is_administrator { None } else { authorize_delivery(context, caller.user, &incoming.queue) };
-        let name = (caller.user != UserId::ADMINISTRATOR).then(|| context.state.access.name_of(caller.user));
+        let denied = authorize_delivery(context, caller.user, &incoming.queue);
+        let name = sender_name(context, caller.user);
         for message in incoming.bundles.iter_mut().flat_map(|bundle| &mut bundle.messages) {
             let headers = &mut message.properties.extension;
             headers.retain(|(header, _)| header != SENDER_HEADER);
@@ -435,11 +437,37 @@ impl Leader {
         let req = leader::Request::TakeIn { incoming: Box::new(incoming), denied };
         self.submit_to_queues(context, caller, req, out)
     }
+
+    /// Makes the checks of an attach and of a delivery. The source's own connection stays attached.
+    fn probe(
+        &mut self,
+        context: StepContext<'_>,
+        caller: Caller,
+        source: coordinator::Identity,
+        approach: Approach,
+        queue: Option<QueueName>,
+    ) -> Probed {
+        let attached = context.state.attachments.check(source, approach);
+        let obstacle = queue.filter(|_| attached == Attached::Recorded).and_then(|queue| {
+            let denied = authorize_delivery(context, caller.user, &queue);
+            let step = (&context.state.queue, context.store, context.now);
+            self.manager.probe_delivery(step, caller.connection, (source.coordinator.0, queue), denied.as_ref())
+        });
+        Probed { attached, user: sender_name(context, caller.user), obstacle }
+    }
+}
+
+/// `None` for the local administrator.
+fn sender_name(context: StepContext<'_>, user: UserId) -> Option<UserName> {
+    (user != UserId::ADMINISTRATOR).then(|| context.state.access.name_of(user))
 }
 
 /// Returns a refusal if the user may not send to the queue. A missing queue and a queue on which the user has no
 /// permission get the same text (S7), so the text names both causes.
 fn authorize_delivery(context: StepContext<'_>, user: UserId, queue: &QueueName) -> Option<DeliveryRefusal> {
+    if user == UserId::ADMINISTRATOR || context.state.access.is_administrator(user) {
+        return None;
+    }
     let exists = context.state.queue.queue_named(&queue.whole()).is_some();
     let (reason, text) = match exists.then(|| authorize_queue(context, user, queue, Rights::WRITE_MESSAGE, "send to")) {
         Some(Ok(())) => return None,

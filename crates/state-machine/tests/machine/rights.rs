@@ -7,12 +7,12 @@ use std::time::Duration;
 use handfast_access::{self as access, Kind};
 use handfast_coordinator::{self as coordinator, Identity, Votes};
 use handfast_protocol::{
-    Bqual, CoordinatorId, GlobalId, Gtrid, Incarnation, MessageId, Outcome, ProducerName, QueueName, ResourceKind,
-    ResourceName, Rights, Settings, UserId, UserName, Xid,
+    Bqual, CoordinatorId, GlobalId, Gtrid, Incarnation, MessageId, Outcome, ProducerName, QueueName, RemoteName,
+    ResourceKind, ResourceName, Rights, Settings, UserId, UserName, Xid,
 };
 use handfast_queue::leader::{self, QueueSearch, RequestRefused};
 use handfast_queue::{Blame, BodyId, Load};
-use handfast_state_machine::{Approach, Refusal, Request, Response, local_branch};
+use handfast_state_machine::{Approach, Refusal, RemoteRequest, Request, Response, local_branch};
 use uuid::Uuid;
 
 use crate::world::{World, message, queue, resource};
@@ -255,6 +255,21 @@ fn of_machine(things: &Things) -> Vec<Row> {
             "attach",
             Given::Manager(Rights::COORDINATE),
             Request::Attach { coordinator_identity, approach: Approach::First },
+            GIVEN,
+        ),
+        (
+            "probe-delivery",
+            Given::Nothing,
+            Request::Remote(RemoteRequest::Probe { coordinator_identity, approach: Approach::First, queue: None }),
+            ALL,
+        ),
+        (
+            "check-destination",
+            Given::Manager(Rights::SET_PROPERTIES),
+            Request::Remote(RemoteRequest::CheckDestination {
+                name: RemoteName::new("berlin").unwrap(),
+                manager: coordinator.0,
+            }),
             GIVEN,
         ),
         ("recover", Given::Manager(Rights::COORDINATE), Request::Recover { coordinator, after: None, limit: 1 }, GIVEN),

@@ -164,6 +164,7 @@ fn asks() -> Vec<(&'static str, Ask)> {
     asks.extend(asks_about_places());
     asks.extend(asks_about_users());
     asks.extend(asks_about_members());
+    asks.extend(asks_about_remotes());
     asks
 }
 
@@ -247,6 +248,15 @@ fn member() -> v1::MemberDescription {
         replaces: "gamma".to_owned(),
         leaving: false,
     }
+}
+
+fn asks_about_remotes() -> Vec<(&'static str, Ask)> {
+    let queue = Some("Orders".to_owned());
+    let source = v1::AttachSource { manager_id: Bytes::from_static(&[7; 16]), incarnation: 2, epoch: 3, approach: 1 };
+    vec![
+        ("test_remote", Ask::TestRemote(v1::TestRemote { name: "berlin".to_owned(), queue: queue.clone() })),
+        ("probe", Ask::ProbeDelivery(v1::ProbeDelivery { source: Some(source), queue })),
+    ]
 }
 
 fn asks_about_members() -> Vec<(&'static str, Ask)> {

@@ -4,26 +4,40 @@ use std::time::Duration;
 
 use handfast_coordinator::Identity;
 use handfast_protocol::{CoordinatorId, DeliveryPlace, Incarnation, MessageId, QueueName, RemoteName};
-use handfast_queue::leader::{Incoming, IncomingBundle, IncomingMessage, Taken};
-use handfast_state_machine::{Approach, Attached, RemoteRequest, RemoteResponse, RemoteView};
+use handfast_queue::leader::{Incoming, IncomingBundle, IncomingMessage, Obstacle, Taken};
+use handfast_state_machine::{Approach, Attached, Probed, RemoteRequest, RemoteResponse, RemoteView};
 use handfast_wire::v1::change_remote::Change;
 use handfast_wire::v1::reply::Answer as Wire;
-use handfast_wire::v1::{attach_source, source_attached};
+use handfast_wire::v1::{attach_source, delivery_probed, source_attached};
 use handfast_wire::{Malformed, v1};
 use uuid::Uuid;
 
+use super::Decoded;
 use super::sending::{content_of, take_order_key};
-use crate::check_remote_address;
+use crate::{check_remote_address, wall_clock};
 
 pub fn attach(wire: &v1::AttachSource) -> Result<RemoteRequest, Malformed> {
+    let (coordinator_identity, approach) = source(wire)?;
+    Ok(RemoteRequest::Attach { coordinator_identity, approach })
+}
+
+pub fn probe(wire: v1::ProbeDelivery) -> Result<RemoteRequest, Malformed> {
+    let (coordinator_identity, approach) = source(&wire.source.ok_or(Malformed::Missing("source"))?)?;
+    Ok(RemoteRequest::Probe { coordinator_identity, approach, queue: wire.queue.map(QueueName::new).transpose()? })
+}
+
+pub fn test(wire: v1::TestRemote) -> Result<Decoded, Malformed> {
+    Ok(Decoded::TestRemote { name: RemoteName::new(wire.name)?, queue: wire.queue.map(QueueName::new).transpose()? })
+}
+
+fn source(wire: &v1::AttachSource) -> Result<(Identity, Approach), Malformed> {
     let approach = match wire.approach() {
         attach_source::Approach::First => Approach::First,
         attach_source::Approach::Again => Approach::Again,
         attach_source::Approach::Adopt => Approach::Adopt,
     };
     let coordinator = CoordinatorId(uuid(&wire.manager_id)?);
-    let coordinator_identity = Identity { coordinator, incarnation: Incarnation(wire.incarnation), epoch: wire.epoch };
-    Ok(RemoteRequest::Attach { coordinator_identity, approach })
+    Ok((Identity { coordinator, incarnation: Incarnation(wire.incarnation), epoch: wire.epoch }, approach))
 }
 
 pub fn deliver(wire: v1::Deliver) -> Result<RemoteRequest, Malformed> {
@@ -98,14 +112,29 @@ fn incoming(wire: v1::Deliver) -> Result<Incoming, Malformed> {
 
 /// Encodes the response to a queue manager that attaches as a source. Coordinators attach through `ResourceManager`.
 pub fn encode_attached(attached: Attached) -> Wire {
+    Wire::SourceAttached(v1::SourceAttached { result: attach_result(attached).into() })
+}
+
+fn attach_result(attached: Attached) -> source_attached::Result {
     use source_attached::Result;
-    let result = match attached {
+    match attached {
         Attached::Recorded => Result::Recorded,
         Attached::Ahead(_) => Result::Ahead,
         Attached::Unknown => Result::Unknown,
         Attached::TooMany => Result::TooMany,
-    };
-    Wire::SourceAttached(v1::SourceAttached { result: result.into() })
+    }
+}
+
+fn encode_probed(Probed { attached, user, obstacle }: Probed) -> Wire {
+    Wire::DeliveryProbed(v1::DeliveryProbed {
+        attach: attach_result(attached).into(),
+        user: user.map(|user| user.to_string()).unwrap_or_default(),
+        clock_ms: wall_clock().0,
+        obstacle: obstacle.map(|obstacle| match obstacle {
+            Obstacle::Permanent(text) => delivery_probed::Obstacle::Refused(text),
+            Obstacle::Temporary(text) => delivery_probed::Obstacle::Waits(text),
+        }),
+    })
 }
 
 pub fn encode_delivered(Taken { arrived, waits }: Taken) -> Wire {
@@ -125,7 +154,9 @@ pub fn encode_delivered(Taken { arrived, waits }: Taken) -> Wire {
 
 pub fn encode_response(response: RemoteResponse) -> Wire {
     match response {
-        RemoteResponse::Done => Wire::Done(v1::Done::default()),
+        // No client can ask for the check of a destination.
+        RemoteResponse::Done | RemoteResponse::Destination(_) => Wire::Done(v1::Done::default()),
+        RemoteResponse::Probed(probed) => encode_probed(*probed),
         RemoteResponse::Remotes(views) => {
             Wire::Remotes(v1::Remotes { remotes: views.into_iter().map(state).collect() })
         }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use handfast_coordinator as coordinator;
-use handfast_protocol::{ResourceKind, ResourceName};
+use handfast_protocol::{QueueName, RemoteName, ResourceKind, ResourceName};
 use handfast_queue::leader;
 use handfast_state_machine::{RemoteRequest, Request};
 use handfast_wire::v1::request::Ask;
@@ -29,6 +29,10 @@ pub enum Decoded {
     },
     TestResource {
         name: ResourceName,
+    },
+    TestRemote {
+        name: RemoteName,
+        queue: Option<QueueName>,
     },
     OpenConsole,
     BackUp {
@@ -135,6 +139,8 @@ pub fn request(wire: v1::Request) -> Result<Decoded, Malformed> {
         Ask::ChangeRemote(wire) => Request::Remote(remotes::change(wire)?),
         Ask::RemoveRemote(wire) => Request::Remote(remotes::remove(wire)?),
         Ask::ListRemotes(_) => Request::Remote(RemoteRequest::List),
+        Ask::TestRemote(wire) => return remotes::test(wire),
+        Ask::ProbeDelivery(wire) => Request::Remote(remotes::probe(wire)?),
 
         Ask::ListMembers(_) => return Ok(Decoded::Cluster(ClusterRequest::List)),
         Ask::RemoveMember(wire) => return Ok(Decoded::Cluster(ClusterRequest::Remove { name: wire.name })),
