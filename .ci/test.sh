@@ -26,7 +26,7 @@ print(*sorted({target["name"] for target in targets if target["kind"] == ["test"
         RUST_TEST_THREADS=$(($(nproc) * 2)) $test --workspace --lib --bins $(printf -- '--test %s ' $others)
         ;;
     mutants)
-        $test -p handfast-simulation --features mutants --test simulation -- mutants:: delivery:: times:: impostors::
+        $test -p handfast-simulation --features mutants --test simulation -- mutants:: delivery:: express:: times:: impostors::
         ;;
     *)
         echo "usage: $0 cpu-bound|io-bound|mutants" >&2

@@ -74,6 +74,9 @@ pub enum Cause {
     Unavailable(Arc<str>),
     /// The server is not a member of the cluster to which the client was connected before.
     OtherCluster,
+    /// The connection that carried the client's [express](crate::SendOptions::express) sends was lost, for the inner
+    /// cause. The last of their messages may be lost too.
+    Express(Arc<Cause>),
 }
 
 impl fmt::Display for Cause {
@@ -91,6 +94,10 @@ impl fmt::Display for Cause {
                 f.write_str("the tokio runtime in which this client connected has shut down; connect again")
             }
             Cause::Unconfirmed(cause) => write!(f, "{cause}; the messages may have been sent"),
+            Cause::Express(cause) if matches!(**cause, Cause::Replaced) => {
+                f.write_str("the last express messages before this send may be lost, so it was not made")
+            }
+            Cause::Express(cause) => write!(f, "{cause}; the last express messages before this send may be lost"),
             Cause::Unavailable(reason) => f.write_str(reason),
             Cause::OtherCluster => f.write_str(
                 "the server that answers does not belong to the cluster to which this client was connected; \
@@ -126,11 +133,13 @@ impl RequestError {
     /// Returns whether retrying the work from the start may succeed later.
     ///
     /// This is true if the server is unreachable, restarting or temporarily out of capacity. It is false if a retry
-    /// could send a message twice.
+    /// could send a message twice, or hide the loss of express messages.
     pub fn is_retryable(&self) -> bool {
         match self {
             RequestError::Unreachable { cause: Cause::RuntimeEnded, .. }
-            | RequestError::Lost { cause: Cause::RuntimeEnded | Cause::Unconfirmed(_), .. } => false,
+            | RequestError::Lost { cause: Cause::RuntimeEnded | Cause::Unconfirmed(_) | Cause::Express(_), .. } => {
+                false
+            }
             RequestError::Unreachable { .. } | RequestError::Lost { .. } => true,
             RequestError::Refused(refused) => refused.is_retryable(),
             RequestError::Unreadable { .. } => false,
@@ -153,6 +162,7 @@ impl RequestError {
     /// Returns whether the request may have taken effect despite the error.
     pub fn may_have_happened(&self) -> bool {
         match self {
+            RequestError::Lost { cause: Cause::Express(cause), .. } => !matches!(**cause, Cause::Replaced),
             RequestError::Lost { .. } | RequestError::Unreadable { .. } => true,
             RequestError::Refused(refused) => refused.code == RefusalCode::Unknown,
             RequestError::Unreachable { .. } => false,

@@ -51,6 +51,7 @@ mod dropped;
 mod enlist;
 mod error;
 mod exclusive;
+mod express;
 mod handfast;
 pub mod limits;
 mod message;

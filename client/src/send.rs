@@ -82,6 +82,7 @@ pub struct Envelope {
     pub line: u64,
     /// The idempotency key, or an empty string.
     pub once: String,
+    pub express: bool,
 }
 
 /// The delivery times of the messages of one send.
@@ -222,9 +223,9 @@ pub async fn start(
         sequence: sequence.sequence,
         mark: sequence.mark,
     });
-    let Envelope { transaction, line, once, .. } = envelope;
+    let Envelope { transaction, line, once, express, .. } = envelope;
     let is_unprotected = transaction.is_none() && producer.is_none() && once.is_empty();
-    let ask = Ask::Send(v1::Send { transaction, producer, messages: wire, line, once });
+    let ask = Ask::Send(v1::Send { transaction, producer, messages: wire, line, once, express });
     Ok(Started { answer: session.start_ask(ask, on.or(staged)).await?, count, is_unprotected })
 }
 

@@ -1,13 +1,15 @@
-//! Send options: keys, scheduling, idempotency and backpressure. The content of a send is a [`Message`](crate::Message).
+//! Send options: keys, scheduling, idempotency, express delivery and backpressure. The content of a send is a
+//! [`Message`](crate::Message).
 
 use std::time::Duration;
 
 use handfast_protocol::{MessageId, Timestamp};
-use handfast_wire::v1;
 use handfast_wire::v1::new_message::Deliver;
+use handfast_wire::{Malformed, v1};
 use tokio::time::{Instant, sleep};
 
 use crate::error::{RefusalCode, Refused, RequestError};
+use crate::express;
 use crate::handfast::Handfast;
 use crate::limits::{OUTCOME_ASKED_FOR, PRODUCER_PAUSE_MIN};
 use crate::message::Message;
@@ -25,6 +27,7 @@ pub struct SendOptions {
     keys: Keys,
     /// The idempotency key, or an empty string.
     once: String,
+    express: bool,
 }
 
 /// What a send does when the queue is full.
@@ -104,6 +107,19 @@ impl SendOptions {
     pub fn once(self, id: impl Into<String>) -> SendOptions {
         SendOptions { once: id.into(), ..self }
     }
+
+    /// Returns as soon as the server has accepted the messages, before they are durable.
+    ///
+    /// A crash of the server or a change of leader may lose the last express messages of a connection, but none from
+    /// the middle. A later durable send on the connection makes the earlier messages durable too. After the connection
+    /// is lost, the next express send of this client and its clones fails once with [`RequestError::Lost`].
+    ///
+    /// Not allowed in a transaction, for a producer, or with [`Self::once`]. A server that is too old for express
+    /// delivery sends the messages durably.
+    #[must_use]
+    pub fn express(self) -> SendOptions {
+        SendOptions { express: true, ..self }
+    }
 }
 
 impl Handfast {
@@ -130,9 +146,15 @@ impl Handfast {
 
     /// Like [`Handfast::send_batch_with`], but also reports whether the send was deduplicated.
     pub async fn send_all(&self, queue: &str, messages: Vec<Message>, options: SendOptions) -> Result<Sent, SendError> {
+        if !options.once.is_empty() {
+            options.refuse_express(&Malformed::ExpressCombined)?;
+        }
         let send = || async {
             options.validate(&self.session).await?;
             let copies = Outgoing::of(messages.iter().map(|message| (queue, message.clone())))?;
+            if options.express {
+                return express::send(&self.session, options.apply(copies)?).await;
+            }
             let envelope = Envelope { once: options.once.clone(), ..Envelope::default() };
             send::send(&self.session, envelope, options.apply(copies)?).await
         };
@@ -216,8 +238,18 @@ impl SendOptions {
         messages.deliver(&self.deliver).keys(&self.keys)
     }
 
-    /// Like [`Self::validate`], but also fails if an idempotency key is set, since `who` already sends exactly once.
+    /// Refuses express delivery as the server would. An older server would ignore the option instead.
+    fn refuse_express(&self, reason: &Malformed) -> Result<(), RequestError> {
+        if !self.express {
+            return Ok(());
+        }
+        Err(RequestError::Refused(Refused { code: RefusalCode::Invalid, text: reason.to_string(), expected: 0 }))
+    }
+
+    /// Like [`Self::validate`], but also refuses an idempotency key and express delivery, since `who` sends exactly
+    /// once.
     pub(crate) async fn without_id(&self, who: &str, session: &Session) -> Result<(), RequestError> {
+        self.refuse_express(&Malformed::ExpressCombined)?;
         self.validate(session).await?;
         if self.once.is_empty() {
             return Ok(());
@@ -233,6 +265,7 @@ impl SendOptions {
         queue: &str,
         messages: Vec<Message>,
     ) -> Result<Outgoing, SendError> {
+        self.refuse_express(&Malformed::ExpressInTransaction)?;
         self.without_id("a transaction", &work.session).await?;
         if let WhenFull::Wait(wait) = self.when_full {
             wait_for_room(&work.session, queue, &messages, wait.min(work.patience())).await?;

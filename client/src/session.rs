@@ -24,6 +24,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use crate::error::{Cause, ConnectError, RequestError, Unreadable};
+use crate::express::ExpressConnection;
 use crate::limits::REQUESTS_QUEUED_MAX;
 use crate::session::servers::Servers;
 
@@ -76,6 +77,7 @@ struct Shared {
     lines: AtomicU64,
     /// Whether the URL is a list, or a server has said that it is a member of a cluster.
     is_cluster: AtomicBool,
+    express: ExpressConnection,
 }
 
 impl Shared {
@@ -86,6 +88,7 @@ impl Shared {
             exclusive_readers: AtomicUsize::new(0),
             lines: AtomicU64::new(0),
             is_cluster: AtomicBool::new(false),
+            express: ExpressConnection::default(),
         }
     }
 
@@ -182,6 +185,10 @@ impl Session {
     /// sends (Q5).
     pub fn begin_line(&self) -> u64 {
         self.shared.lines.fetch_add(1, Ordering::Relaxed) + 1
+    }
+
+    pub fn express_connection(&self) -> &ExpressConnection {
+        &self.shared.express
     }
 
     pub fn exclusive_reader_opened(&self) {

@@ -53,6 +53,9 @@ enum Action {
         #[arg(long, value_name = "N", default_value_t = 1)]
         #[arg(value_parser = clap::value_parser!(u16).range(1..=i64::from(WINDOW_MAX)))]
         window: u16,
+        /// Use express delivery, which does not wait until a message is durable
+        #[arg(long, conflicts_with = "window")]
+        express: bool,
         #[command(flatten)]
         run: Run,
     },
@@ -142,6 +145,7 @@ struct LoadReport<'a> {
     keys: Option<NonZeroU64>,
     /// Whether a client starts its next transaction as soon as the database has committed.
     phase_one: bool,
+    express: bool,
     size: usize,
     /// The measured duration, excluding the warm-up.
     seconds: f64,
@@ -163,7 +167,9 @@ impl Args {
             Action::Compare(compare) => {
                 return options.block_on_one_thread(async move { compare.run(&own).await });
             }
-            Action::Send { run, window } => (Kind::Send, Load { window: usize::from(window), ..run.load() }, run),
+            Action::Send { run, window, express } => {
+                (Kind::Send, Load { window: usize::from(window), express, ..run.load() }, run)
+            }
             Action::Receive { run, journal } => (Kind::Receive { journal }, run.load(), run),
             Action::Deliver { run, remote } => (Kind::Deliver { remote }, run.load(), run),
             Action::Transfer { run, .. } => (Kind::Transfer, run.load(), run),
@@ -203,6 +209,7 @@ impl Run {
             window: load.window,
             keys,
             phase_one: load.goes_on,
+            express: load.express,
             size: load.size,
             seconds: measured.span.as_secs_f64(),
             count: measured.count,
@@ -230,6 +237,7 @@ impl Run {
             concurrency: usize::from(self.concurrency),
             window: 1,
             goes_on: false,
+            express: false,
             size: usize::try_from(self.size).unwrap_or(usize::MAX),
             span: Duration::from_secs(u64::from(self.seconds)),
         }
@@ -326,9 +334,10 @@ impl LoadReport<'_> {
         let LoadReport { benchmark, concurrency, window, phase_one, size, seconds, .. } = self;
         let window = if *window > 1 { format!(" with {window} in flight each") } else { String::new() };
         let phase_one = if *phase_one { " after phase one" } else { "" };
+        let express = if self.express { "express " } else { "" };
         let keys = self.keys.map(|keys| format!(", {keys} keys")).unwrap_or_default();
         let mut text = format!(
-            "{benchmark}{phase_one}, concurrency {concurrency}{window}{keys}, {size} bytes, {seconds:.1} s\n\n"
+            "{express}{benchmark}{phase_one}, concurrency {concurrency}{window}{keys}, {size} bytes, {seconds:.1} s\n\n"
         );
         text.push_str("              per second     p50 us     p99 us\n");
         text.push_str(&line("handfast", &self.figures));

@@ -32,11 +32,15 @@ delimiters, and empty rows.
 With --producer, each line or row is sent exactly once, however often you run the command with the same input. The \
 command resumes after the last stored message and continues across a server restart.
 
+With --express, the server responds before a message is on disk. If it crashes or its cluster changes the leader, the \
+last messages may be lost, but none from the middle. Each line or row is an express send of its own.
+
 Examples:
   handfast send orders '{\"id\": 1}' --label new
   handfast send reminders '{\"order\": 17}' --after 15m
   handfast send orders '{\"id\": 1}' --once order-1
   handfast send orders '{\"id\": 1}' --key customer-7
+  handfast send readings 21.5 --express
   handfast send orders --lines --wait 1h < orders.jsonl
   handfast send orders --csv --producer orders-2026 < orders.csv
   handfast send orders --csv --key-from customer < orders.csv
@@ -64,6 +68,9 @@ pub struct Args {
     /// Idempotency key for a single message; repeating the command sends nothing and prints the original message ID
     #[arg(long, value_name = "ID", group = "repeatable", conflicts_with_all = ["lines", "csv", "messages"])]
     once: Option<String>,
+    /// Do not wait until messages are durable; a crash of the server may lose the last ones
+    #[arg(long, conflicts_with_all = ["producer", "once", "batch", "retry_for"])]
+    express: bool,
     /// With --producer or --once, how long to retry while the server is unavailable
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration, requires = "repeatable")]
     retry_for: Duration,
@@ -215,6 +222,7 @@ impl Args {
         let options = self.when().when_full(WhenFull::Wait(self.wait));
         match &self.once {
             Some(id) => options.once(id),
+            None if self.express => options.express(),
             None => options,
         }
     }
@@ -235,7 +243,8 @@ impl Args {
         let import = send_many::Import {
             queue: &self.queue,
             template: self.properties.message(),
-            batch: usize::try_from(self.batch).expect("at most a thousand"),
+            batch: if self.express { 1 } else { usize::try_from(self.batch).expect("at most a thousand") },
+            express: self.express,
             producer: self.producer.as_deref(),
             retry_for: self.retry_for,
             wait: self.wait,

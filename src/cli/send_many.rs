@@ -38,6 +38,7 @@ pub struct Import<'a> {
     pub template: Message,
     /// Messages of one transaction.
     pub batch: usize,
+    pub express: bool,
     pub producer: Option<&'a str>,
     /// How long to retry while the server is unavailable.
     pub retry_for: Duration,
@@ -236,7 +237,8 @@ impl Import<'_> {
 
     /// The send options for a part of a batch that waits for queue capacity.
     fn waiting_options(&self, batch: &Batch, part: Range<usize>) -> SendOptions {
-        self.options(batch, part).when_full(WhenFull::Wait(self.wait))
+        let options = self.options(batch, part).when_full(WhenFull::Wait(self.wait));
+        if self.express { options.express() } else { options }
     }
 
     fn messages(&self, batch: &Batch, part: Range<usize>) -> Vec<Message> {

@@ -21,7 +21,8 @@ use handfast_server::auth::authenticator::Authenticator;
 use handfast_server::auth::keys;
 use handfast_server::cluster::{Checksums, Cluster, LocalMember, MemberPort, Profile, RaftThread, snapshot};
 use handfast_server::limits::{
-    CORE_ENDED_WITHIN, EPOCH_LOOK, REQUESTED_KIB_MAX, RESOURCE_STARTUP_TIMEOUT, SHARED_CORE_PROCESSORS_MAX, STOP_GRACE,
+    CORE_ENDED_WITHIN, EPOCH_LOOK, EXPRESS_DRAINED_WITHIN, REQUESTED_KIB_MAX, RESOURCE_STARTUP_TIMEOUT,
+    SHARED_CORE_PROCESSORS_MAX, STOP_GRACE,
 };
 use handfast_server::metrics::histogram::Times;
 use handfast_server::metrics::stats::ServerStats;
@@ -221,8 +222,23 @@ impl Runtime {
     /// Stops for good. A leader first hands its leadership to another member.
     pub async fn shut_down(self) -> Result<(), ServeError> {
         tracing::info!("stopping");
+        self.drain_express().await;
         self.stats().cluster.hand_over().await;
         self.close().await
+    }
+
+    /// Waits until the acknowledged express messages are durable, and acknowledges no further ones early (Q21).
+    async fn drain_express(&self) {
+        let drained = async {
+            while let Ok(false) = self.core.drain_express().await {
+                tokio::time::sleep(EPOCH_LOOK).await;
+            }
+        };
+        if tokio::time::timeout(EXPRESS_DRAINED_WITHIN, drained).await.is_err() {
+            tracing::warn!(
+                "the last express messages are not durable after {EXPRESS_DRAINED_WITHIN:?}, and may be lost"
+            );
+        }
     }
 
     /// Stops and closes the store, whose threads must not run while the process exits.
@@ -236,7 +252,10 @@ impl Runtime {
     /// Stops, and waits until nothing uses the store any more, such as a running backup.
     pub async fn stop_for(self, restart: Restart) -> Result<(), ServeError> {
         match restart {
-            Restart::FirstJoin => tracing::info!("another server joins: restarting as the first member of a cluster"),
+            Restart::FirstJoin => {
+                tracing::info!("another server joins: restarting as the first member of a cluster");
+                self.drain_express().await;
+            }
             Restart::Replica(reason) => tracing::info!("restarting: {reason}"),
         }
         closed(self.stop().await?).await;

@@ -9,12 +9,13 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 /// The fields that every benchmark prints, in their order.
-const FIELDS: [&str; 16] = [
+const FIELDS: [&str; 17] = [
     "benchmark",
     "concurrency",
     "window",
     "keys",
     "phase_one",
+    "express",
     "size",
     "seconds",
     "count",
@@ -82,6 +83,13 @@ fn queues_are_measured_beside_the_disk_of_the_server() {
         assert!(found["memory_peak"].as_u64().unwrap() > 1 << 20, "{found}");
         assert_clean(&server);
     }
+}
+
+#[test]
+fn sends_can_be_express() {
+    let server = Server::start();
+    assert_eq!(bench(&server, &["send", "--express"])["express"], true);
+    assert_clean(&server);
 }
 
 #[test]

@@ -5,12 +5,12 @@
 
 use std::process::Command;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use crate::harness::Server;
 use crate::harness::session::Session;
+use crate::harness::{Server, until};
 use futures_util::future::join_all;
-use handfast_client::{CommitOutcome, GaugeView, Handfast, Message, QueueSettings, Transaction};
+use handfast_client::{CommitOutcome, GaugeView, Handfast, Message, QueueSettings, SendOptions, Transaction};
 use handfast_test_disks::{Strace, skipped};
 use handfast_wire::v1;
 use handfast_wire::v1::request::Ask;
@@ -110,6 +110,65 @@ async fn transactions_that_are_faster_than_the_disk_are_slowed() {
     assert_eq!(handfast.queue("orders").await.unwrap().messages, 8 * SENDS as u64);
     let peak = peak_memory(&server);
     assert!(peak < 300 << 20, "{} MiB", peak >> 20);
+}
+
+/// Sends express messages over eight sessions until the server stops, which it does after `count` of them. Every
+/// acknowledged message must survive.
+async fn stop_under_express_load(count: u64, size: usize) {
+    let (mut server, observer) = slow_server().await;
+    let (body, acknowledged) = (bytes::Bytes::from(vec![b'x'; size]), AtomicU64::new(0));
+    let senders = join_all((0..8).map(|_| async { Handfast::connect(&server.url()).await.unwrap() })).await;
+    let sending = join_all(senders.iter().cycle().take(64).map(|sender| async {
+        while sender.send_with("orders", Message::bytes(body.clone()), SendOptions::new().express()).await.is_ok() {
+            acknowledged.fetch_add(1, Ordering::Relaxed);
+        }
+    }));
+    let stopping = async {
+        let mut most = 0;
+        while acknowledged.load(Ordering::Relaxed) < count || most == 0 {
+            let held = gauge(&observer, "express_bytes").await;
+            assert!(held.limit.is_some_and(|limit| held.value <= limit), "{held:?}");
+            most = most.max(held.value);
+        }
+        let peak = peak_memory(&server);
+        assert!(peak < 300 << 20, "{} MiB", peak >> 20);
+        server.signal(Signal::TERM);
+    };
+    tokio::time::timeout(Duration::from_secs(600), async { tokio::join!(sending, stopping) }).await.unwrap();
+    until("the server ends", || server.has_ended());
+    server.start_again();
+    let (stored, acknowledged) = (server.queue("orders")["messages"].as_u64().unwrap(), acknowledged.into_inner());
+    assert!(stored >= acknowledged, "{stored} of {acknowledged}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_clean_stop_on_a_slow_disk_loses_no_express_message() {
+    let _alone = ALONE.lock().await;
+    if let Err(reason) = Strace::find() {
+        return skipped("a_clean_stop_on_a_slow_disk_loses_no_express_message", &reason);
+    }
+    stop_under_express_load(300, 60 << 10).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "nightly: it measures a time, and sends 470 MiB"]
+async fn nightly_express_senders_on_a_slow_disk_are_fast_and_bounded() {
+    let _alone = ALONE.lock().await;
+    if let Err(reason) = Strace::find() {
+        return skipped("nightly_express_senders_on_a_slow_disk_are_fast_and_bounded", &reason);
+    }
+    let (_server, handfast) = slow_server().await;
+    let mut best = Duration::MAX;
+    for _ in 0..5 {
+        let began = Instant::now();
+        for _ in 0..200 {
+            handfast.send_with("orders", Message::text("21.5"), SendOptions::new().express()).await.unwrap();
+        }
+        best = best.min(began.elapsed());
+    }
+    assert!(best < Duration::from_secs(1), "200 sends took {best:?}");
+    stop_under_express_load(8_000, 60 << 10).await;
+    stop_under_express_load(200_000, 1).await;
 }
 
 /// A server whose data is on tmpfs. Disk speed varies too much for throughput comparisons.

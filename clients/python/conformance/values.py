@@ -60,6 +60,8 @@ def message(given: Json) -> handfast.Message:
 
 def send_options(command: Json) -> Json:
     options = {name: command[f"{name}_ms"] / 1000 for name in ("after", "wait") if f"{name}_ms" in command}
+    if command.get("express"):
+        options["express"] = True
     if "at_ms" in command:
         options["at"] = datetime.fromtimestamp(command["at_ms"] / 1000, timezone.utc)
     return options

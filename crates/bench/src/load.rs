@@ -27,6 +27,8 @@ pub struct Load {
     /// Each client starts its next transaction as soon as the previous outcome is decided, before the queues have
     /// applied it.
     pub goes_on: bool,
+    /// Sends use express delivery.
+    pub express: bool,
     /// Bytes of a body.
     pub size: usize,
     /// The measured duration, after the warm-up.
@@ -191,7 +193,14 @@ mod tests {
     #[tokio::test]
     async fn clients_are_polled_only_when_they_can_progress() {
         let contenders = Contenders { permits: Semaphore::new(1), turns: AtomicU32::new(0), polls: AtomicU32::new(0) };
-        let load = Load { concurrency: 4_000, window: 1, goes_on: false, size: 1, span: Duration::from_secs(3600) };
+        let load = Load {
+            concurrency: 4_000,
+            window: 1,
+            goes_on: false,
+            express: false,
+            size: 1,
+            span: Duration::from_secs(3600),
+        };
         let clients = vec![&contenders; load.concurrency];
         // This fails if all turns end within the warm-up, which does not matter here.
         run_load(clients, &load, &Display::start(), std::future::pending()).await.ok();
@@ -209,7 +218,14 @@ mod tests {
             (4096, 64 << 20, 10, 4096),
         ];
         for (concurrency, size, seconds, expected) in table {
-            let load = Load { concurrency, window: 1, goes_on: false, size, span: Duration::from_secs(seconds) };
+            let load = Load {
+                concurrency,
+                window: 1,
+                goes_on: false,
+                express: false,
+                size,
+                span: Duration::from_secs(seconds),
+            };
             assert_eq!(load.messages(RECEIVED_PER_SECOND), expected, "{load:?}");
         }
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use handfast_client::{Handfast, Message, PhaseTwo, Sender, Transaction};
+use handfast_client::{Handfast, Message, PhaseTwo, SendOptions, Sender, Transaction};
 
 use crate::error::BenchError;
 use crate::ledger::{Database, Ledger, Order};
@@ -60,7 +60,8 @@ impl Work {
     /// Returns the logical clients, which share one session as in a single application. A pipelining producer counts as
     /// one client per message in its window.
     pub fn clients<'w>(&'w self, handfast: &'w Handfast, load: &Load) -> Vec<ServerClient<'w>> {
-        let client = |sender| ServerClient { work: self, handfast, sender, goes_on: load.goes_on, before: None };
+        let Load { goes_on, express, .. } = *load;
+        let client = |sender| ServerClient { work: self, handfast, sender, goes_on, express, before: None };
         match self {
             Work::Send { to, .. } if load.window > 1 => {
                 let producers = std::iter::repeat_with(|| handfast.sender(to)).take(load.concurrency);
@@ -80,6 +81,7 @@ pub struct ServerClient<'w> {
     sender: Option<Sender>,
     /// See [`Load::goes_on`].
     goes_on: bool,
+    express: bool,
     /// Phase two of the previous transaction, if the client did not wait for it.
     before: Option<PhaseTwo>,
 }
@@ -108,6 +110,10 @@ impl LoadClient for ServerClient<'_> {
                 let message = Message::bytes(noise.piece(*size));
                 match &self.sender {
                     Some(sender) => sender.send(message).await?.await?,
+                    // Boxed, so that the futures of the other workloads stay small.
+                    None if self.express => {
+                        Box::pin(handfast.send_with(to, message, SendOptions::new().express())).await?
+                    }
                     None => handfast.send(to, message).await?,
                 };
                 return Ok(Iteration::Done);

@@ -109,7 +109,7 @@ fn names(event: &Event) -> Vec<Name<'_>> {
             | Fact::SkippedPhaseTwo { transaction }
             | Fact::ReportedHeuristic { transaction }
             | Fact::TimedOut { transaction } => vec![Name::Transaction(transaction)],
-            Fact::ExpectedDeadLetter { message, .. } => vec![Name::Message(message)],
+            Fact::ExpectedDeadLetter { message, .. } | Fact::Express { message } => vec![Name::Message(message)],
             _ => Vec::new(),
         },
         EventKind::Audit(finding) => match finding {

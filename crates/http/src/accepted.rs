@@ -17,7 +17,7 @@ use url::form_urlencoded;
 use super::body::Content;
 use super::caller::Caller;
 use super::messages::IDEMPOTENCY_KEY;
-use super::properties::{HEADER, ORDER_KEY, OWN};
+use super::properties::{EXPRESS, HEADER, ORDER_KEY, OWN};
 use super::{Gateway, Problem, ROOT};
 
 /// The parameters of the routes that send.
@@ -112,6 +112,9 @@ impl Accepted {
     fn unknown_header(&self, name: &HeaderName) -> Problem {
         if *name == IDEMPOTENCY_KEY {
             return Problem::idempotency_key_without_effect();
+        }
+        if *name == EXPRESS {
+            return Problem::express_without_effect();
         }
         let option = if *name == ORDER_KEY { Some("key") } else { name.as_str().strip_prefix(OWN) };
         let as_parameter = self.parameters.iter().find(|known| option == Some(known.as_str()));

@@ -23,7 +23,7 @@ use super::limits::{PAGE_BYTES_AIM, RECORDS_MAX, SCANNED_MAX, WAIT_MAX};
 use super::openapi::{ErrorResponses, MessageHeaders, MessageToSend, RawBody, TransactionHeaders};
 use super::pages::{Pagination, page};
 use super::parameters::{Parameters, QueueInPath, QueueToRead, duration};
-use super::properties::{header_text, order_key, properties, refuse_properties};
+use super::properties::{header_text, is_express, order_key, properties, refuse_properties};
 use super::transactions::send_in;
 use super::{Gateway, Problem};
 
@@ -139,6 +139,7 @@ fn idempotency_key(headers: &HeaderMap) -> Result<Option<String>, Problem> {
     params(
         QueueInPath, Scheduling, MessageHeaders, TransactionHeaders,
         ("Idempotency-Key" = Option<String>, Header, description = "Deduplicates retries of this request. Not allowed in a transaction"),
+        ("Handfast-Express" = Option<bool>, Header, description = "If `true`, the server responds before the messages are durable, so a crash may lose them. Not allowed in a transaction or with Idempotency-Key"),
     ),
     request_body(content(
         (RawBody = "application/octet-stream"),
@@ -161,6 +162,10 @@ pub async fn send(
     if transaction.is_some() && key.is_some() {
         return Err(Problem::idempotency_key_without_effect());
     }
+    let is_express = is_express(&headers)?;
+    if transaction.is_some() && is_express {
+        return Err(Problem::express_without_effect());
+    }
     let incoming = read_messages(&gateway.bodies, caller.user(), &scheduling, &headers, body).await?;
     if let Some(id) = transaction {
         return send_in(&gateway.transactions, id, caller.user(), &queue, incoming).await;
@@ -171,6 +176,7 @@ pub async fn send(
         Some(key) => incoming.options.once(key),
         None => incoming.options,
     };
+    let options = if is_express { options.express() } else { options };
     let done = caller.client().await?.send_all(queue.as_str(), incoming.messages, options).await?;
     Ok(sent(&queue, count, &done.ids))
 }

@@ -65,6 +65,13 @@ impl Problem {
         )
     }
 
+    pub fn express_without_effect() -> Problem {
+        Problem::malformed(
+            "Handfast-Express applies only to a send outside a transaction, because messages of a transaction are \
+             always durable; omit the header",
+        )
+    }
+
     /// The status that the page `docs/guides/http.md` names for a refusal.
     fn refused(code: RefusalCode, detail: impl Into<String>) -> Problem {
         Problem::new(status(code), code, detail)

@@ -15,6 +15,9 @@ pub const DEADLINE: HeaderName = HeaderName::from_static("handfast-deadline");
 /// The order key of a sent or received message.
 pub const ORDER_KEY: HeaderName = HeaderName::from_static("handfast-order-key");
 
+/// Asks for express delivery, of one message or of a batch.
+pub const EXPRESS: HeaderName = HeaderName::from_static("handfast-express");
+
 /// The only header of ours that may be repeated.
 pub const HEADER: HeaderName = HeaderName::from_static("handfast-header");
 
@@ -26,7 +29,7 @@ const AS_JSON: &str = "send it as JSON with the content type application/vnd.han
 
 /// The headers that give a message a property, each with the name of the property.
 fn property_headers(headers: &HeaderMap) -> impl Iterator<Item = (&HeaderName, &str, &HeaderValue)> {
-    let others = headers.iter().filter(|(name, _)| **name != TRANSACTION && **name != DEADLINE);
+    let others = headers.iter().filter(|(name, _)| ![TRANSACTION, DEADLINE, EXPRESS].contains(name));
     others.filter_map(|(name, value)| Some((name, name.as_str().strip_prefix(OWN)?, value)))
 }
 
@@ -44,6 +47,15 @@ pub fn order_key(headers: &HeaderMap) -> Result<Option<String>, Problem> {
     let checked = |key: String| check_order_key(&key).map_err(|error| error.to_string()).map(|()| key);
     let key = headers.get(ORDER_KEY).map(|value| header_text(value).and_then(checked));
     key.transpose().map_err(|reason| Problem::malformed(format!("{ORDER_KEY}: {reason}")))
+}
+
+pub fn is_express(headers: &HeaderMap) -> Result<bool, Problem> {
+    headers.get(EXPRESS).map_or(Ok(false), flag).map_err(|reason| Problem::malformed(format!("{EXPRESS}: {reason}")))
+}
+
+fn flag(value: &HeaderValue) -> Result<bool, String> {
+    let text = header_text(value)?;
+    text.parse().map_err(|_| format!("{text:?} is not true or false"))
 }
 
 /// The key as a header value in UTF-8, or `None` if a client would not read the same key from it.
@@ -116,13 +128,7 @@ fn take(properties: &mut Properties, property: &str, value: &HeaderValue) -> Res
         "ttbr" => {
             properties.time_to_be_received = Some(parse_duration(&text()?).map_err(|error| error.to_string())?);
         }
-        "drop-expired" => {
-            properties.drop_expired = match text()?.as_str() {
-                "true" => true,
-                "false" => false,
-                other => return Err(format!("{other:?} is not true or false")),
-            };
-        }
+        "drop-expired" => properties.drop_expired = flag(value)?,
         "header" => {
             for (name, value) in pairs(&text()?)? {
                 properties.extension.push((name.to_owned(), Bytes::copy_from_slice(value.as_bytes())));

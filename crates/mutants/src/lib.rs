@@ -165,6 +165,12 @@ mutants! {
     ReordersNonEmpty = "reorders-non-empty",
     /// The next message of a key is handed out before the databases of the previous transaction have committed (Q27).
     ReleasesKeyEarly = "releases-key-early",
+    /// An express send is acknowledged although its queue is about to be deleted (Q21).
+    ExpressIgnoresDelete = "express-ignores-delete",
+    /// An express send is acknowledged although its remote is about to be removed (Q21).
+    ExpressIgnoresRemoval = "express-ignores-removal",
+    /// A server that is stopping still acknowledges express sends before they are durable (Q21).
+    ExpressWhileStopping = "express-while-stopping",
 
     // Delivery to other queue managers.
     /// A message may expire or be purged while it is in flight (P32).

@@ -194,6 +194,10 @@ pub const FLUSH_SPACE_BYTES: u64 = 64 << 20;
 /// How long a clean shutdown waits for open requests before it closes their connections.
 pub const STOP_GRACE: Duration = Duration::from_secs(5);
 
+/// How long a clean shutdown waits until the acknowledged express messages are durable. Only a disk that has failed or
+/// hangs needs longer.
+pub const EXPRESS_DRAINED_WITHIN: Duration = Duration::from_secs(60);
+
 /// The lowest feature level of a cluster. Earlier versions cannot be members.
 pub const CLUSTER_LEVEL: u16 = 10;
 

@@ -34,6 +34,7 @@ mod authorization;
 mod combined;
 mod continuation;
 mod entries;
+mod express;
 mod local_branches;
 mod remote_views;
 mod remotes;
@@ -53,8 +54,12 @@ pub(crate) struct Leader {
     user: UserId,
     /// The client of the current request does not wait for the response, so its commands may linger for batching.
     lingers: bool,
-    /// The keyed queues in which the lingering commands release keys. A waiting receive there ends the lingering.
-    lingering_keys: BTreeSet<QueueId>,
+    /// The queues in which the lingering commands release keys or add messages. A waiting receive there ends the
+    /// lingering.
+    lingering_queues: BTreeSet<QueueId>,
+    /// The number of the last entry that removes a remote, or 0. Sends that follow it may be refused during apply.
+    remote_removal: u64,
+    is_stopping: bool,
     /// Transactions that wait for their first message, each with the timeout that starts then. No client knows their
     /// ids yet.
     beginning: BTreeMap<RequestId, (GlobalId, Duration)>,
@@ -89,7 +94,9 @@ impl Leader {
             blame: None,
             user: UserId::ADMINISTRATOR,
             lingers: false,
-            lingering_keys: BTreeSet::new(),
+            lingering_queues: BTreeSet::new(),
+            remote_removal: 0,
+            is_stopping: false,
             beginning: BTreeMap::new(),
             shown: ReadableBodies::default(),
             spare: Vec::new(),
@@ -151,6 +158,9 @@ impl Leader {
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         match req {
+            Request::Queue(leader::Request::SendExpress { messages }) => {
+                self.send_express(context, caller, messages, out)
+            }
             Request::Queue(req) => self.handle_queue(context, caller, req, Via::Session, out),
             Request::Participant(req) => self.handle_queue(context, caller, req, Via::ResourceManager, out),
             Request::Coordinator(req) => self.handle_coordinator(context, caller, req, out),
@@ -533,14 +543,14 @@ impl Leader {
     /// If the limit of in-flight entries is reached, commands keep accumulating until an entry is applied (adaptive
     /// batching). Only commands that no client waits for are delayed by a timer.
     pub fn flush(&mut self, now: Timestamp, out: &mut Vec<Action>) {
-        let is_awaited = || self.lingering_keys.iter().any(|queue| self.manager.has_waiting_receives(*queue));
+        let is_awaited = || self.lingering_queues.iter().any(|queue| self.manager.has_waiting_receives(*queue));
         if (self.entries.is_due(now) || is_awaited()) && self.has_capacity() {
             self.seal(now, out);
         }
     }
 
     fn seal(&mut self, now: Timestamp, out: &mut Vec<Action>) {
-        self.lingering_keys.clear();
+        self.lingering_queues.clear();
         out.push(Action::Propose(self.entries.seal(self.epoch, now)));
     }
 

@@ -19,7 +19,7 @@ pub const ENTRY_CAPACITY_MAX: usize = BATCH_BYTES + (64 << 10);
 pub const ENTRIES_IN_FLIGHT_MAX: usize = 8;
 
 /// How long a command that no client waits for may be delayed to share an fsync with other commands. This covers the
-/// client's next transaction, and adds little latency for a waiting receiver.
+/// client's next transaction or several express sends, and adds little latency for a waiting receiver.
 pub const LINGER: Duration = Duration::from_millis(2);
 
 /// The transaction ids of an epoch start at a random number up to this value (P1). Two epochs are very unlikely to

@@ -31,9 +31,10 @@ pub struct Node<S: Store> {
     leader: Option<Leader>,
     /// The number of entries applied while this node was not the leader.
     replayed: u64,
-    /// Disk space and sizes belong to the process, and carry over to each new leadership.
+    /// Disk space, sizes and a stop belong to the process, and carry over to each new leadership.
     space: Space,
     sizes: Sizes,
+    is_stopping: bool,
     /// `None` on a single server.
     held: Option<Held>,
 }
@@ -41,10 +42,11 @@ pub struct Node<S: Store> {
 /// Omits the store and the state, which mirrors the store.
 impl<S: Store> fmt::Debug for Node<S> {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Node { store: _, state: _, awaited, leader, replayed, space, sizes, held } = self;
+        let Node { store: _, state: _, awaited, leader, replayed, space, sizes, is_stopping, held } = self;
         let mut node = formatter.debug_struct("Node");
         node.field("awaited", awaited).field("leader", leader).field("replayed", replayed);
-        node.field("space", space).field("sizes", sizes).field("held", held).finish_non_exhaustive()
+        node.field("space", space).field("sizes", sizes).field("is_stopping", is_stopping);
+        node.field("held", held).finish_non_exhaustive()
     }
 }
 
@@ -53,7 +55,17 @@ impl<S: Store> Node<S> {
     pub fn open(store: S) -> Result<Node<S>, Fatal> {
         let state = State::open(&store)?;
         let (space, sizes) = (Space::default(), Sizes::default());
-        Ok(Node { store, state, awaited: None, leader: None, replayed: 0, space, sizes, held: None })
+        Ok(Node {
+            store,
+            state,
+            awaited: None,
+            leader: None,
+            replayed: 0,
+            space,
+            sizes,
+            is_stopping: false,
+            held: None,
+        })
     }
 
     /// Sets the sizes for the next leadership.
@@ -118,6 +130,16 @@ impl<S: Store> Node<S> {
     /// The number of log entries that were proposed and are not applied yet.
     pub fn entries_in_flight(&self) -> usize {
         self.leader.as_ref().map_or(0, Leader::entries_in_flight)
+    }
+
+    /// Prepares a clean stop: from now on, express sends wait until they are durable. Returns whether all earlier ones
+    /// are applied or have ended with their epoch. Call it again until they have (Q21).
+    pub fn drain_express(&mut self) -> bool {
+        self.is_stopping = true;
+        self.leader.as_mut().is_none_or(|leader| {
+            leader.begin_stop();
+            !leader.manager().has_pending_express()
+        })
     }
 
     /// Returns the sizes of in-memory structures with their limits (G7), and the number of prepared branches.
@@ -279,6 +301,9 @@ impl<S: Store> Node<S> {
             };
             let mut leader = Leader::new(context, leadership, self.sizes, recovery, out)?;
             leader.set_space(self.space);
+            if self.is_stopping {
+                leader.begin_stop();
+            }
             self.leader = Some(leader);
         }
         Ok(())

@@ -185,7 +185,9 @@ fn queue_permissions(request: &leader::Request) -> Requirements<'_> {
         // The list is filtered to the queues that the user may see.
         Request::ListQueues | Request::FindQueues(_) => ANY_USER,
         Request::ShowQueue { name } => queue(name, Rights::GET_QUEUE_PROPERTIES, "look at"),
-        Request::SendPipelined { messages, .. } | Request::SendOnce { messages, .. } => {
+        Request::SendPipelined { messages, .. }
+        | Request::SendOnce { messages, .. }
+        | Request::SendExpress { messages } => {
             Requirements { permission: Permission::Send(messages), ownership: Ownership::Nothing }
         }
         Request::ReserveCapacity { queue: name, .. } => queue(name, Rights::WRITE_MESSAGE, "send to"),
@@ -312,6 +314,7 @@ pub(crate) fn holds_memory(request: &Request) -> bool {
             | leader::Request::ShowQueue { .. }
             | leader::Request::SendPipelined { .. }
             | leader::Request::SendOnce { .. }
+            | leader::Request::SendExpress { .. }
             | leader::Request::ReserveCapacity { .. }
             | leader::Request::ShowProducer { .. }
             | leader::Request::Peek { .. }
@@ -370,6 +373,8 @@ pub(crate) enum Effect {
     None,
     /// It is work in an active transaction, which counts only once its commit has passed through the log.
     InTransaction,
+    /// It is an express send, whose acknowledgment promises nothing beyond the epoch (Q21).
+    Express,
     /// It may change the replicated state, or end a transaction.
     Durable,
 }
@@ -438,6 +443,7 @@ fn queue_effect(request: &leader::Request) -> Effect {
         | Request::MoveReceived { .. }
         // A body never changes, and reading it continues a receive or a peek.
         | Request::ReadBody { .. } => Effect::InTransaction,
+        Request::SendExpress { .. } => Effect::Express,
         Request::ListQueues
         | Request::FindQueues(_)
         | Request::ShowQueue { .. }
@@ -530,6 +536,7 @@ pub fn response_size(request: &Request) -> ResponseSize {
             | leader::Request::ShowQueue { .. }
             | leader::Request::SendPipelined { .. }
             | leader::Request::SendOnce { .. }
+            | leader::Request::SendExpress { .. }
             | leader::Request::Send { .. }
             | leader::Request::StageBody { .. }
             | leader::Request::ShowProducer { .. }
@@ -622,6 +629,7 @@ pub fn requires_session(request: &Request) -> bool {
             | leader::Request::FindQueues(_)
             | leader::Request::ShowQueue { .. }
             | leader::Request::SendOnce { .. }
+            | leader::Request::SendExpress { .. }
             | leader::Request::Send { .. }
             | leader::Request::ShowProducer { .. }
             | leader::Request::Receive { .. }

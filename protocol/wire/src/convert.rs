@@ -38,6 +38,10 @@ pub enum Malformed {
     Once(String),
     #[error("a send in a transaction happens once by itself; send without --once")]
     OnceInTransaction,
+    #[error("messages of a transaction are always durable; send without express")]
+    ExpressInTransaction,
+    #[error("an express send cannot have a producer, an idempotency key or a pipeline; send without express")]
+    ExpressCombined,
     #[error("a resource id has 16 bytes, not {0}")]
     ResourceId(usize),
     #[error("{0:?} is no group of dead letters; see: handfast dead-letter groups")]

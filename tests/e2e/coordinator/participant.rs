@@ -68,8 +68,7 @@ async fn work(session: &mut Session, xid: &v1::Xid) {
         deliver: None,
         order_key: String::new(),
     };
-    let send =
-        v1::Send { transaction: transaction(), producer: None, messages: vec![message], line: 0, once: String::new() };
+    let send = v1::Send { transaction: transaction(), messages: vec![message], ..v1::Send::default() };
     assert!(matches!(session.request(Ask::Send(send)).await, Answer::Sent(_)));
 }
 

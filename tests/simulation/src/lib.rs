@@ -8,6 +8,7 @@
 //! - [`exhaustive`]: every single fault in a scenario. [`swarm`]: random plans generated from seeds.
 //! - [`delivery`]: forwarding between two queue managers.
 //! - [`times`]: scheduled messages, cancellation and idempotent sends.
+//! - [`express`]: express sends, with power failures and clean stops.
 //! - [`throughput`]: simulated crash recoveries per second.
 //! - [`fixture`]: the data directories that upgrade tests keep.
 //! - [`reduce`]: shrinks a failing plan.
@@ -23,6 +24,7 @@ mod client;
 mod database;
 pub mod delivery;
 pub mod exhaustive;
+pub mod express;
 pub mod fixture;
 pub mod limits;
 mod member;

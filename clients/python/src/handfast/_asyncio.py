@@ -53,13 +53,18 @@ class AsyncHandfast(AsyncAdministration):
         at: datetime | None = None,
         wait: float = 0,
         once: str | None = None,
+        express: bool = False,
     ) -> str:
         """Sends a message in its own transaction, and returns its ID once the message is durable.
 
         `key` is the order key. `after` (seconds) or `at` schedules the delivery. If the queue is full, the send waits
         up to `wait` seconds for capacity, and then raises `QueueFull`. `once` is the ID of an idempotent send.
+
+        With `express`, the call returns before the message is durable, so a crash of the server may lose the last
+        messages. After a lost connection, the next express send raises `Lost` once.
         """
-        return (await self.send_many(queue, [message], key=key, after=after, at=at, wait=wait, once=once))[0]
+        ids = await self.send_many(queue, [message], key=key, after=after, at=at, wait=wait, once=once, express=express)
+        return ids[0]
 
     async def send_many(
         self,
@@ -71,11 +76,13 @@ class AsyncHandfast(AsyncAdministration):
         at: datetime | None = None,
         wait: float = 0,
         once: str | None = None,
+        express: bool = False,
     ) -> list[str]:
         """Sends up to 1,000 messages atomically, and returns their IDs. The options of `send` apply to all."""
         # A cancellation that the call before has postponed is raised here, before anything is sent.
         await asyncio.sleep(0)
-        return (await single.send(self._server, Outgoing(queue, messages, key, after, at, wait), once)).ids
+        outgoing = Outgoing(queue, messages, key, after, at, wait)
+        return (await single.send(self._server, outgoing, once, express=express)).ids
 
     async def send_once(
         self,

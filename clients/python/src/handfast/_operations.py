@@ -58,7 +58,8 @@ class QueueOperations(ABC):
     ) -> str:
         """Sends a message and returns its ID. The message becomes visible when the transaction commits.
 
-        The options are those of `Handfast.send`. After `QueueFull`, the transaction remains usable.
+        The options are those of `Handfast.send`, except `once` and `express`. After `QueueFull`, the transaction
+        remains usable.
         """
         return (self.send_many(queue, [message], key=key, after=after, at=at, wait=wait))[0]
 
@@ -147,7 +148,8 @@ class AsyncQueueOperations(ABC):
     ) -> str:
         """Sends a message and returns its ID. The message becomes visible when the transaction commits.
 
-        The options are those of `Handfast.send`. After `QueueFull`, the transaction remains usable.
+        The options are those of `Handfast.send`, except `once` and `express`. After `QueueFull`, the transaction
+        remains usable.
         """
         return (await self.send_many(queue, [message], key=key, after=after, at=at, wait=wait))[0]
 

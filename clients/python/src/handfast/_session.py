@@ -88,6 +88,8 @@ class Pool:
 
     def __init__(self) -> None:
         self.idle: deque[Session] = deque()
+        # These carry only express sends. A broken one stays here until its loss has been reported (Q21).
+        self.express: deque[Session] = deque()
         self.exit_hook: object = None
 
     def taken(self) -> Iterator[Session]:
@@ -96,7 +98,13 @@ class Pool:
             while True:
                 yield self.idle.pop()
 
+    def close_express(self) -> None:
+        with contextlib.suppress(IndexError):
+            while True:
+                self.express.pop().close()
+
     def close(self) -> None:
+        self.close_express()
         for session in self.taken():
             session.close()
 
@@ -143,6 +151,32 @@ class Server:
             session.close()
             self.members.note_loss()
         return await self.connect()
+
+    async def express_session(self) -> Session:
+        """Raises `Lost` if a connection that has carried express sends is gone."""
+        pool = await self._pool()
+        with contextlib.suppress(IndexError):
+            # The sessions take turns, so that the loss of any of them is noticed.
+            session = pool.express.popleft()
+            if session.is_fit():
+                return session
+            session.close()
+            self.members.note_loss()
+            lost = Lost(f"the connection to {self.url} was lost, so this send was not made")
+            lost.may_have_happened = False
+            raise lost
+        return await self.connect()
+
+    def keep_express(self, session: Session) -> None:
+        pool, is_fit = self._pools.get(session.owner), session.is_fit()
+        is_surplus = pool is None or (is_fit and len(pool.express) >= IDLE_MAX)
+        if is_surplus or not is_fit:
+            session.close()
+        if pool and not is_surplus:
+            pool.express.append(session)
+
+    def close_express(self) -> None:
+        self._pools.get(self.io.owner(), Pool()).close_express()
 
     async def _pool(self) -> Pool:
         owner = self.io.owner()

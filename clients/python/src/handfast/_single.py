@@ -37,7 +37,11 @@ def not_retryable_if_done(error: RequestError, effect: str) -> None:
         error.args = (f"{error}; {effect}",)
 
 
-async def send(server: Server, outgoing: Outgoing, once: str | None) -> Sent:
+async def send(server: Server, outgoing: Outgoing, once: str | None, *, express: bool = False) -> Sent:
+    if express and once is not None:
+        raise ValueError("an idempotent send is always durable; give either once or express, not both")
+    if express:
+        return await _send_express(server, outgoing)
     if once is None:
         return await _send(server, outgoing, wire.Send())
     if not as_text("the ID of an idempotent send", once):
@@ -45,6 +49,17 @@ async def send(server: Server, outgoing: Outgoing, once: str | None) -> Sent:
     return await send_idempotent(
         server, outgoing, wire.Send(once=once), lambda: ASKED_FOR if server.members.is_cluster else 0
     )
+
+
+async def _send_express(server: Server, outgoing: Outgoing) -> Sent:
+    """An older server ignores the flag, and sends the messages durably."""
+    try:
+        return await _send(server, outgoing, wire.Send(express=True))
+    except Lost as error:
+        server.close_express()
+        error.is_retryable = False
+        error.args = (f"{error}; the last express messages before it may be lost",)
+        raise
 
 
 async def send_idempotent(server: Server, outgoing: Outgoing, ask: wire.Send, patience: Callable[[], float]) -> Sent:
@@ -75,7 +90,7 @@ async def _send(server: Server, outgoing: Outgoing, ask: wire.Send) -> Sent:
         remedy = "send fewer at a time, or inside a transaction"
         raise Refused(f"{count} messages are too many for one send, at most {MESSAGES_MAX}; {remedy}", TOO_LARGE)
     is_idempotent = bool(ask.once or ask.producer)
-    session = await server.session()
+    session = await (server.express_session() if ask.express else server.session())
     try:
         return await outgoing.send(session, ask)
     except BaseException as error:
@@ -100,7 +115,7 @@ async def _send(server: Server, outgoing: Outgoing, ask: wire.Send) -> Sent:
             raise lost from error
         return sent
     finally:
-        server.keep(session)
+        (server.keep_express if ask.express else server.keep)(session)
 
 
 async def cancel(server: Server, queue: str, id: str) -> None:  # noqa: A002

@@ -350,6 +350,7 @@ class Send(Ask):
     messages: list[NewMessage] = _repeated(3, NewMessage)
     producer: ProducerSequence | None = _optional(2, ProducerSequence)
     once: str = _text(5)
+    express: bool = _flag(6)
 
 
 @dataclasses.dataclass

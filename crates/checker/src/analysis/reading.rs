@@ -139,6 +139,8 @@ impl<'h> Analysis<'h> {
             | Fact::Recovered { .. }
             | Fact::Applied { .. }
             | Fact::SessionLost
+            | Fact::Express { .. }
+            | Fact::StoppedCleanly
             | Fact::Corrupted
             | Fact::Repaired
             | Fact::Leads { .. }

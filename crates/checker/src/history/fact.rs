@@ -45,6 +45,11 @@ pub enum Fact {
     SkippedPhaseTwo { transaction: String },
     /// The client lost its session with a server, and the requests that were in flight.
     SessionLost,
+    /// The client's express send of this message was acknowledged. Unless the message is known to be durable, the
+    /// result of that send is recorded as unknown.
+    Express { message: String },
+    /// The client's connection has ended with a clean stop of its server.
+    StoppedCleanly,
     /// The coordinator gave the transaction up because of its timeout.
     TimedOut { transaction: String },
     /// A member of the cluster has begun this epoch, and serves.

@@ -1,5 +1,5 @@
 //! Handles the results of proposed commands. The response to a durable change is sent only from here, after its command
-//! was applied (D3).
+//! was applied (D3). Express sends are the exception.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use handfast_store::StoreError;
 use super::branch::BranchId;
 use super::completion::RespondTo;
 use super::context::StepContext;
-use super::in_flight::Continuation;
+use super::in_flight::{Continuation, SendReply};
 use super::limits::RECEIVE_BYTES;
 use super::waiting::Waiter;
 use super::window::WindowEntry;
@@ -37,13 +37,16 @@ impl Manager {
                 self.end_waits_by_key(cx, queue);
                 cx.respond(request, result.map(|_| Response::Done).map_err(RequestRefused::Refused));
             }
-            Continuation::Send { request, ids, bodies, staged_charge, expires, capacity, name: _ } => {
+            Continuation::Send { reply, ids, bodies, staged_charge, expires, capacity, name: _ } => {
                 self.release_capacity(&capacity);
                 let sent = self.sent(cx, result, ids, &bodies, staged_charge);
                 if expires.is_some() {
                     self.expiry.mark_stale();
                 }
-                cx.respond(request, sent);
+                match reply {
+                    SendReply::Pending(request) => cx.respond(request, sent),
+                    SendReply::Acknowledged { charge } => self.express.release(charge),
+                }
             }
             Continuation::StageBody { reply } => {
                 if let Some((request, body)) = reply {

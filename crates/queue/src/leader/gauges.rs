@@ -6,8 +6,8 @@ use super::Manager;
 use super::limits::{BRANCH_BYTES, STAGED_RECORD_BYTES, WAITING_MAX, WINDOWS_MAX};
 
 impl Manager {
-    pub fn gauges(&self) -> [Gauge; 10] {
-        let Manager { active, staged, ready, waiting, locks, branches, bodies, capacity, sizes, .. } = self;
+    pub fn gauges(&self) -> [Gauge; 11] {
+        let Manager { active, staged, express, ready, waiting, locks, branches, bodies, capacity, sizes, .. } = self;
         [
             Gauge::new("branches_active", "Transaction branches that are active or completing", branches.len())
                 .of(active.limit() / BRANCH_BYTES),
@@ -16,6 +16,8 @@ impl Manager {
                 .of(staged.limit()),
             Gauge::new("staged_bodies", "Staged bodies that no send references yet", bodies.len())
                 .of(staged.limit() / STAGED_RECORD_BYTES),
+            Gauge::new("express_bytes", "Express messages that are acknowledged and not yet durable", express.used())
+                .of(express.limit()),
             Gauge::new("locked_messages", "Messages locked by active branches", locks.len()),
             Gauge::new("waiting_receives", "Receives and peeks waiting for a message", self.waits()).of(WAITING_MAX),
             Gauge::new("waiting_senders", "Senders waiting for capacity in a full queue", capacity.waiting())

@@ -22,7 +22,7 @@ pub(super) enum Continuation {
         queue: QueueId,
     },
     Send {
-        request: RequestId,
+        reply: SendReply,
         ids: Vec<MessageId>,
         bodies: Vec<BodyId>,
         staged_charge: usize,
@@ -111,6 +111,16 @@ pub(super) enum Continuation {
     },
 }
 
+/// Whether the client of a send outside a transaction still waits for its response.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum SendReply {
+    Pending(RequestId),
+    /// An express send was acknowledged, and holds `charge` of the express budget.
+    Acknowledged {
+        charge: usize,
+    },
+}
+
 /// The deduplication identity of a send outside a transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum SendName {
@@ -124,7 +134,7 @@ impl Continuation {
         match self {
             Continuation::Create { request }
             | Continuation::SetQueue { request, .. }
-            | Continuation::Send { request, .. }
+            | Continuation::Send { reply: SendReply::Pending(request), .. }
             | Continuation::CommitBranch { request, .. }
             | Continuation::PrepareBranch { request, .. }
             | Continuation::CommitPrepared { request, .. }
@@ -136,6 +146,7 @@ impl Continuation {
             Continuation::StageBody { reply } => reply.map(|(request, _)| request),
             // `Removals` tracks the requests of purges and deletes.
             Continuation::StageWork { .. }
+            | Continuation::Send { reply: SendReply::Acknowledged { .. }, .. }
             | Continuation::Unstage { .. }
             | Continuation::DeleteQueue { .. }
             | Continuation::Sweep { .. }
@@ -160,6 +171,15 @@ impl InFlight {
         self.next += 1;
         self.queue.push_back((proposal, continuation));
         out.push(Action::Propose { proposal, command });
+    }
+
+    /// Records that the send which was just proposed needs no further response, and returns the ids of its messages.
+    pub fn acknowledge_last_send(&mut self, charge: usize) -> Vec<MessageId> {
+        let Some((_, Continuation::Send { reply, ids, .. })) = self.queue.back_mut() else {
+            unreachable!("a send is the last command of its request")
+        };
+        *reply = SendReply::Acknowledged { charge };
+        std::mem::take(ids)
     }
 
     /// Takes the continuation of the oldest command, which has been applied.

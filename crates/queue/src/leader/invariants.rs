@@ -90,6 +90,7 @@ impl Manager {
             ("a command in flight", self.in_flight.is_empty()),
             ("charged memory", self.active.used() == 0),
             ("charged staged bytes", self.staged.used() == 0),
+            ("charged express bytes", self.express.used() == 0),
             ("a timer", self.timers.next().is_none()),
         ];
         match idle.into_iter().find(|(_, idle)| !idle) {

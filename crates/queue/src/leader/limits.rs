@@ -23,6 +23,10 @@ pub fn space_margin(reserve: u64) -> u64 {
 /// The memory limit for all active branches together: unstaged sends, locks and waits (P26, G7).
 pub const ACTIVE_BYTES_MAX: usize = 64 << 20;
 
+/// The total size of the express messages that are acknowledged and not yet applied. It bounds their memory, and what a
+/// crash can lose. It is half of the entries that may be in flight, so that express senders block no other request.
+pub const EXPRESS_BYTES_MAX: usize = 8 << 20;
+
 /// The charge for an empty branch: its entry, two keys and a timer.
 pub const BRANCH_BYTES: usize = 512;
 

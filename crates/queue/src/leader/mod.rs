@@ -2,8 +2,9 @@
 //! waiting receives.
 //!
 //! The leader validates requests against the durable state and proposes commands. It responds to a durable change only
-//! after the command was applied (D3). Each leadership starts with empty memory, which rolls back all active branches;
-//! prepared branches survive in the state. The caller supplies the time, the network and the coordinator.
+//! after the command was applied (D3), except to an express send. Each leadership starts with empty memory, which rolls
+//! back all active branches; prepared branches survive in the state. The caller supplies the time, the network and the
+//! coordinator.
 //!
 //! ```text
 //! Event -> step -> request: queues, sends, staging, receives, readers, xa, purge, moves, dead_letters
@@ -34,6 +35,7 @@ mod event;
 mod exclusive;
 mod expire;
 mod expiry;
+mod express;
 mod gauges;
 mod in_flight;
 mod invariants;
@@ -126,6 +128,8 @@ pub struct Manager {
     active: Budget,
     /// The data staged by all active branches and unreferenced bodies (P26).
     staged: Budget,
+    /// The messages of express sends that were acknowledged and are not applied yet (Q21).
+    express: Budget,
     space: Space,
     sizes: Sizes,
     /// Queues that changed in this step. Their waiting receives and senders are served when the step ends.
@@ -165,6 +169,7 @@ impl Manager {
             timers: Timers::default(),
             active: Budget::new(limits::ACTIVE_BYTES_MAX),
             staged: Budget::new(limits::STAGED_BYTES_MAX),
+            express: Budget::new(limits::EXPRESS_BYTES_MAX),
             space: Space::default(),
             sizes,
             dirty_queues: BTreeSet::new(),

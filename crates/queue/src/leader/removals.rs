@@ -95,6 +95,11 @@ impl Removals {
         self.wait_lists.contains_key(&queue)
     }
 
+    /// Whether the queue has a pending delete.
+    pub fn deletes(&self, queue: QueueId) -> bool {
+        self.wait_lists.get(&queue).into_iter().flatten().any(|removal| removal.kind == Kind::Delete)
+    }
+
     /// Whether a running sweep is about to remove this message, which makes it unavailable to other operations.
     pub fn sweeps_over(&self, key: &MessageKey) -> bool {
         // A purge also sweeps the queue's `+later` part.

@@ -80,6 +80,10 @@ pub enum Request {
         id: ProducerName,
         messages: Vec<NewMessage>,
     },
+    /// A send outside a transaction that may be acknowledged before it is durable (Q21).
+    SendExpress {
+        messages: Vec<NewMessage>,
+    },
     /// Waits until the queue has capacity for `load`, and reserves it briefly for a send on the same connection.
     /// Refused as full if `wait` elapses first.
     ReserveCapacity {

@@ -15,7 +15,7 @@ use handfast_store::StoreError;
 use super::branch::{BranchId, send_bytes};
 use super::context::{Reply, StepContext, Stop};
 use super::event::earlier;
-use super::in_flight::{Continuation, SendName};
+use super::in_flight::{Continuation, SendName, SendReply};
 use super::limits::{
     REQUEST_ENVELOPES_BYTES_MAX, REQUEST_INLINE_BYTES_MAX, REQUEST_MESSAGES_MAX, TRANSACTION_BYTES_MAX,
 };
@@ -211,7 +211,7 @@ impl Manager {
         let Outgoing { messages: sends, bodies, staged_charge, expires } = outgoing;
         let ids = sends.iter().map(|message| message.id).collect();
         let continuation = Continuation::Send {
-            request: caller.request,
+            reply: SendReply::Pending(caller.request),
             ids,
             bodies,
             staged_charge,

@@ -81,6 +81,7 @@ impl Manager {
             Request::Send { xid, producer, messages } => self.send(cx, caller, xid, producer, messages),
             Request::SendPipelined { line, messages } => self.send_pipelined(cx, caller, line, messages),
             Request::SendOnce { id, messages } => self.send_idempotent(cx, caller, id, messages),
+            Request::SendExpress { messages } => self.send_express(cx, caller, messages),
             Request::ReserveCapacity { queue, load, wait } => self.wait_for_capacity(cx, caller, &queue, load, wait),
             Request::StageBody { body, bytes } => self.stage_body(cx, caller, body, bytes),
             Request::ShowProducer { producer } => Ok(Some(Manager::show_producer(cx, caller, producer))),

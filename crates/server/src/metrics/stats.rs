@@ -107,7 +107,8 @@ fn message_bytes(request: &Request) -> usize {
         Request::Queue(
             leader::Request::Send { messages, .. }
             | leader::Request::SendPipelined { messages, .. }
-            | leader::Request::SendOnce { messages, .. },
+            | leader::Request::SendOnce { messages, .. }
+            | leader::Request::SendExpress { messages },
         )
         | Request::SendCommit { messages, .. } => messages.iter().map(leader::NewMessage::bytes).sum(),
         Request::Queue(leader::Request::StageBody { bytes, .. }) => bytes.len(),

@@ -112,6 +112,8 @@ pub enum Input {
     Oldest(QueueName, oneshot::Sender<Option<Duration>>),
     /// Whether every registered resource has responded in this epoch or proved unreachable.
     HasContactedResources(oneshot::Sender<bool>),
+    /// See [`Node::drain_express`].
+    DrainExpress(oneshot::Sender<bool>),
     Stop,
 }
 
@@ -281,6 +283,13 @@ impl Core {
         let (reply, heard) = oneshot::channel();
         self.send(Input::HasContactedResources(reply)).await?;
         heard.await.map_err(|_| Stopped)
+    }
+
+    /// See [`Node::drain_express`].
+    pub async fn drain_express(&self) -> Result<bool, Stopped> {
+        let (reply, is_drained) = oneshot::channel();
+        self.send(Input::DrainExpress(reply)).await?;
+        is_drained.await.map_err(|_| Stopped)
     }
 
     /// See [`Input::Gauges`].
@@ -526,6 +535,9 @@ impl<S: Store> CoreThread<S> {
             }
             Input::HasContactedResources(reply) => {
                 reply.send(self.node.has_contacted_resources()).ok();
+            }
+            Input::DrainExpress(reply) => {
+                reply.send(self.node.drain_express()).ok();
             }
             Input::Stop => return Ok(Round::Last),
         }

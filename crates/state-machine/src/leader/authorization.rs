@@ -234,9 +234,8 @@ fn name_sender(context: StepContext<'_>, user: UserId, req: &mut Request) {
             }
             return;
         }
-        Request::Queue(leader::Request::SendPipelined { messages, .. }) | Request::SendCommit { messages, .. } => {
-            messages
-        }
+        Request::Queue(leader::Request::SendPipelined { messages, .. } | leader::Request::SendExpress { messages })
+        | Request::SendCommit { messages, .. } => messages,
         _ => return,
     };
     let name = (user != UserId::ADMINISTRATOR).then(|| context.state.access.name_of(user));

@@ -58,6 +58,14 @@ impl Entries {
         self.filling.lingering_since.map(|since| since.after(LINGER))
     }
 
+    pub fn open_number(&self) -> u64 {
+        self.number
+    }
+
+    pub fn is_applied(&self, number: u64) -> bool {
+        number < self.number - self.in_flight.len() as u64
+    }
+
     pub fn in_flight(&self) -> usize {
         self.in_flight.len()
     }

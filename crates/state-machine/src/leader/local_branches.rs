@@ -100,7 +100,7 @@ impl Leader {
         if self.entries.due().is_some() {
             let queues = &context.state.queue;
             let received = queues.branch(&xid).into_iter().flat_map(|branch| &branch.receives);
-            self.lingering_keys
+            self.lingering_queues
                 .extend(received.map(|key| key.queue).filter(|queue| queues.order_of(*queue).is_keyed()));
         }
         let mut actions = Vec::new();

@@ -77,7 +77,10 @@ impl Leader {
                 (name.clone(), RemoteCommand::Change { name, change: RemoteChange::Pause(true) })
             }
             RemoteRequest::Add { name, address } => (name.clone(), RemoteCommand::Add { name, address }),
-            RemoteRequest::Remove { name } => (name.clone(), RemoteCommand::Remove { name }),
+            RemoteRequest::Remove { name } => {
+                self.remote_removal = self.entries.open_number();
+                (name.clone(), RemoteCommand::Remove { name })
+            }
             RemoteRequest::Pause { name, paused } => {
                 (name.clone(), RemoteCommand::Change { name, change: RemoteChange::Pause(paused) })
             }

@@ -9,6 +9,7 @@ mod codec;
 mod combined;
 mod conditions;
 mod epochs;
+mod express;
 mod foreign;
 mod limits;
 mod marker;

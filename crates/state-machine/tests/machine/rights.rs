@@ -93,6 +93,7 @@ fn of_queues(things: &Things) -> Vec<Row> {
     let receive = |xid| Q::Receive { xid, queue: orders(), wait: WAIT };
     let create = Q::CreateQueue { name: queue("new"), settings: Arc::default() };
     let line = Q::SendPipelined { line: 1, messages: vec![message("orders", "x")] };
+    let express = Q::SendExpress { messages: vec![message("orders", "x")] };
     let room = Q::ReserveCapacity { queue: orders(), load: Load::default(), wait: WAIT };
     let all = [
         ("create-queue", Given::Manager(Rights::CREATE_QUEUE), create, ["yes", "yes", "yes"]),
@@ -114,6 +115,7 @@ fn of_queues(things: &Things) -> Vec<Row> {
         ("show-queue", Given::Queue(Rights::GET_QUEUE_PROPERTIES), Q::ShowQueue { name: orders() }, Q_ONLY),
         ("send", Given::Queue(Rights::WRITE_MESSAGE), send(None), Q_ONLY),
         ("send in a line", Given::Queue(Rights::WRITE_MESSAGE), line, Q_ONLY),
+        ("send express", Given::Queue(Rights::WRITE_MESSAGE), express, Q_ONLY),
         ("ask-room", Given::Queue(Rights::WRITE_MESSAGE), room, Q_ONLY),
         ("send in a transaction", Given::Queue(Rights::WRITE_MESSAGE), send(Some(local_branch(things.id))), OWN),
         ("stage-body", Given::Nothing, Q::StageBody { body: None, bytes: Default::default() }, ALL),

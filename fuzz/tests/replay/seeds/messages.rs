@@ -83,6 +83,7 @@ fn send() -> v1::Send {
         messages: vec![message(Content::Body(Bytes::from_static(b"{}"))), message(Content::StagedBody(9))],
         line: 0,
         once: String::new(),
+        express: false,
     }
 }
 

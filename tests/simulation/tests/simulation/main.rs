@@ -7,6 +7,7 @@ mod cluster;
 mod delivery;
 mod determinism;
 mod exhaustive;
+mod express;
 mod impostors;
 mod instructions;
 mod mutants;

@@ -7,7 +7,7 @@ use std::fs;
 use handfast_simulation::plan::Mutant;
 
 /// The rule, the fault that it prevents, and the mutants that cause this fault, or tests as `FILE::FUNCTION`.
-const RULES: [(&str, &str, &[&str]); 62] = [
+const RULES: [(&str, &str, &[&str]); 64] = [
     ("P1", "a delayed message about an old transaction ends a new transaction", &["reuses-transaction-ids"]),
     (
         "P2",
@@ -147,6 +147,12 @@ const RULES: [(&str, &str, &[&str]); 62] = [
          message exists",
         &["remembers-refusals"],
     ),
+    (
+        "Q21",
+        "readings 5 and 7 survive, and nobody notices that 6 is gone",
+        &["express-ignores-delete", "express-ignores-removal"],
+    ),
+    ("Q21", "every planned restart loses messages", &["express-while-stopping"]),
     (
         "P32",
         "a message expires at the source while it is in the destination's log, and is both delivered and \

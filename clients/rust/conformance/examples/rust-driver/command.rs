@@ -30,6 +30,7 @@ pub struct Command {
     at_ms: Option<u64>,
     wait_ms: u64,
     once: Option<String>,
+    express: bool,
     pub with_commit: bool,
     pub max: Option<usize>,
     pub key: Option<String>,
@@ -87,6 +88,9 @@ impl Command {
         }
         if let Some(id) = &self.once {
             options = options.once(id);
+        }
+        if self.express {
+            options = options.express();
         }
         if self.wait_ms > 0 { options.when_full(WhenFull::Wait(self.wait())) } else { options }
     }

@@ -12,8 +12,15 @@ use handfast_wire::{Malformed, v1};
 use super::branches::{required_transaction, transaction};
 
 pub fn send(wire: v1::Send) -> Result<leader::Request, Malformed> {
-    let v1::Send { transaction: by, producer, messages, line, once } = wire;
+    let v1::Send { transaction: by, producer, messages, line, once, express } = wire;
     let messages = new_messages(messages)?;
+    if express {
+        return match by {
+            Some(_) => Err(Malformed::ExpressInTransaction),
+            None if producer.is_some() || line > 0 || !once.is_empty() => Err(Malformed::ExpressCombined),
+            None => Ok(leader::Request::SendExpress { messages }),
+        };
+    }
     if !once.is_empty() {
         if by.is_some() || producer.is_some() {
             return Err(Malformed::OnceInTransaction);
