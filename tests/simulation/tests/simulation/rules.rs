@@ -221,8 +221,11 @@ const RULES: [(&str, &str, &[&str]); 64] = [
     ),
     (
         "P66",
-        "a member stays away, and the log fills the disk",
-        &["crates/replica/src/raft/members_test/mod.rs::p66_p67_one_snapshot_brings_back_a_member_that_was_away"],
+        "a member stays away or is too slow, and the log fills the disk",
+        &[
+            "crates/replica/src/raft/members_test/mod.rs::p66_p67_one_snapshot_brings_back_a_member_that_was_away",
+            "crates/replica/src/raft/members_test/mod.rs::p66_a_slow_member_does_not_make_the_log_grow",
+        ],
     ),
     (
         "P67",
