@@ -348,6 +348,7 @@ mod tests {
             connection: Arc::new(Connection {
                 generation: 1,
                 manager_id: Default::default(),
+                members: 0,
                 version: VERSION,
                 staging: Semaphore::new(1),
                 alive: Semaphore::new(0),
