@@ -35,8 +35,8 @@ fn random_seeds_pass() {
     assert!(never.is_empty(), "never reached: {never:?}");
 }
 
-/// Every property must be checked often enough, including those that need rare events. The only exception needs an
-/// earlier version (`upgrade.rs`).
+/// Every property must be checked often enough, including those that need rare events. The exceptions need an earlier
+/// version (`upgrade.rs`) and express sends (`express.rs`).
 #[test]
 fn properties_are_not_idle() {
     let mut checked: BTreeMap<&str, u64> = BTreeMap::new();
@@ -48,7 +48,7 @@ fn properties_are_not_idle() {
     }
     println!("{checked:?}");
     let few: Vec<(&str, u64)> = checked.into_iter().filter(|(_, count)| *count < CHECKS_MIN).collect();
-    assert_eq!(few, [("A19", 0)]);
+    assert_eq!(few, [("A19", 0), ("A45", 0)]);
 }
 
 const CHECKS_MIN: u64 = 50;
