@@ -128,7 +128,7 @@ impl Outgoing {
             };
             let properties = Some(message.properties.into());
             let (queue, content) = (queue.into(), Some(content));
-            let message = v1::NewMessage { queue, properties, content, deliver: None, order_key: String::new() };
+            let message = v1::NewMessage { queue, properties, content, ..v1::NewMessage::default() };
             bytes += message_weight(&message);
             wire.push(message);
         }

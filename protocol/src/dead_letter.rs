@@ -27,6 +27,10 @@ pub enum DeadLetterReason {
     AccessDenied,
     /// The message exceeds the remote's size limit.
     BodyTooLarge,
+    /// The message's time to reach the queue expired before it reached the remote.
+    ReachQueueTimeout,
+    /// The message's queue was full and refused it.
+    QueueExceedMaximumSize,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -34,7 +38,7 @@ pub enum DeadLetterReason {
 pub struct UnknownReason(pub String);
 
 impl DeadLetterReason {
-    pub const ALL: [DeadLetterReason; 9] = [
+    pub const ALL: [DeadLetterReason; 11] = [
         DeadLetterReason::ReceiveTimeout,
         DeadLetterReason::MaxAttempts,
         DeadLetterReason::MaxAbandoned,
@@ -44,6 +48,8 @@ impl DeadLetterReason {
         DeadLetterReason::BadDestinationQueue,
         DeadLetterReason::AccessDenied,
         DeadLetterReason::BodyTooLarge,
+        DeadLetterReason::ReachQueueTimeout,
+        DeadLetterReason::QueueExceedMaximumSize,
     ];
 
     pub fn as_str(self) -> &'static str {
@@ -57,6 +63,8 @@ impl DeadLetterReason {
             DeadLetterReason::BadDestinationQueue => "BadDestinationQueue",
             DeadLetterReason::AccessDenied => "AccessDenied",
             DeadLetterReason::BodyTooLarge => "BodyTooLarge",
+            DeadLetterReason::ReachQueueTimeout => "ReachQueueTimeout",
+            DeadLetterReason::QueueExceedMaximumSize => "QueueExceedMaximumSize",
         }
     }
 }

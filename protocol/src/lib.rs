@@ -1,7 +1,7 @@
 //! Value types shared by Handfast clients and servers.
 //!
 //! - Transactions: [`GlobalId`], [`Xid`], [`PrepareVote`] and [`Outcome`].
-//! - Messages: [`Message`], [`MessageId`], [`Properties`] and [`DeadLetter`].
+//! - Messages: [`Message`], [`MessageId`], [`Properties`], [`DeliveryOptions`] and [`DeadLetter`].
 //! - Queues: [`QueueName`] and [`settings`].
 //! - Databases and services that take part in transactions: [`Resource`].
 //! - Users and permissions: [`UserName`] and [`Rights`].
@@ -12,12 +12,14 @@
 
 #![cfg_attr(not(test), deny(clippy::disallowed_types, clippy::disallowed_methods, clippy::disallowed_macros))]
 
+mod acknowledgment;
 mod aside;
 mod blame;
 mod byte_count;
 mod call;
 mod caller;
 mod dead_letter;
+mod delivery_options;
 mod duration;
 mod gauge;
 mod gtrid;
@@ -36,6 +38,7 @@ mod text;
 mod timestamp;
 mod xid;
 
+pub use acknowledgment::{Acknowledge, AcknowledgmentClass, UnknownClass, UnknownEvent};
 pub use aside::Aside;
 pub use blame::Blame;
 pub use byte_count::{ByteCountError, exact_byte_count, parse_byte_count, show_byte_count};
@@ -44,6 +47,7 @@ pub use call::{Ask, Told};
 pub use call::{CallFailed, Identity, ResourceRequest, ResourceResponse};
 pub use caller::{Caller, ConnectionId, RequestId, UserId, UserName, UserNameError};
 pub use dead_letter::{DeadLetter, DeadLetterReason, UnknownReason};
+pub use delivery_options::DeliveryOptions;
 pub use duration::{DurationError, duration_text, parse_duration};
 pub use gauge::Gauge;
 pub use gtrid::{CoordinatorId, GlobalId, GlobalIdError, Incarnation};
@@ -61,6 +65,6 @@ pub use resource::{
 };
 pub use rights::{Rights, RightsOn, UnknownRight};
 pub use server_list::{ServerList, ServerListError};
-pub use settings::{Closed, Order, RetryDelays, SettingInvalid, Settings, SettingsInForce};
+pub use settings::{Closed, FullQueue, Order, RetryDelays, SettingInvalid, Settings, SettingsInForce};
 pub use timestamp::{Timestamp, TimestampError};
 pub use xid::{Bqual, Gtrid, IdTooLong, Xid, XidInvalid};

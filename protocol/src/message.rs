@@ -106,6 +106,8 @@ pub enum MessageInvalid {
     BodyTooLong { bytes: usize },
     #[error("the key has {bytes} bytes; 1 to {ORDER_KEY_BYTES_MAX} are allowed")]
     OrderKeyLength { bytes: usize },
+    #[error("acknowledgments need both the events to acknowledge and the queue that receives them")]
+    AcknowledgeUnpaired,
 }
 
 /// Validates the length of an order key.

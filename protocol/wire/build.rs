@@ -9,6 +9,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     std::fs::write(out.join("descriptors.bin"), descriptors.encode_to_vec())?;
     // `received` is three times larger than any other response. Boxing it keeps all responses small and cheap to move.
     let build = tonic_prost_build::configure().bytes(".").btree_map(".").boxed("Reply.answer.received");
+    // Most messages have no options.
+    let build = build.boxed("NewMessage.options").boxed("Received.options");
     build.codec_path("crate::SparingCodec").compile_fds(descriptors)?;
     Ok(())
 }

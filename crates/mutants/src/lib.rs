@@ -189,6 +189,14 @@ mutants! {
     ForgetsRefusals = "forgets-refusals",
     /// Each message of a transaction arrives by itself (P39).
     SplitsBundles = "splits-bundles",
+    /// An acknowledgment is written by the command after its event (P45).
+    AcknowledgesInTwo = "acknowledges-in-two",
+    /// An acknowledgment asks for the same acknowledgments as its message (P45).
+    AcknowledgesAcknowledgments = "acknowledges-acknowledgments",
+    /// Each message of a bundle expires at its own time to reach the queue (P85).
+    ExpiresHalfBundle = "expires-half-bundle",
+    /// The destination refuses a late repetition of a bundle that it has accepted (P85).
+    RefusesLateRepetition = "refuses-late-repetition",
 }
 
 /// Whether this build contains the mutants. The server refuses to be built this way.

@@ -41,7 +41,8 @@ pub enum Command {
     /// Removes messages whose time-to-be-received has expired. They are dead-lettered, or discarded if the sender
     /// requested that. Messages that no longer exist, are locked by a prepared branch or have not expired yet are
     /// skipped. The leader never lists a message that an active branch has locked (P17). In a keyed queue, the command
-    /// also ends the retry delays that have elapsed. -> [`Done::Removed`]
+    /// also ends the retry delays that have elapsed. A message whose time to reach the queue has expired takes its
+    /// whole bundle with it (P85). -> [`Done::Removed`]
     Expire { messages: Vec<MessageKey> },
 
     /// Sends all of `sends` atomically, outside a transaction. -> [`Done::Sent`]. A retry by the same producer gets the
@@ -213,7 +214,7 @@ pub enum Done {
     /// The ids from the first send with this sequence (P24). Nothing changed.
     Repeated(Vec<MessageId>),
     Staged,
-    /// The keys assigned to the branch's sends, followed by the keys of its received messages in journals.
+    /// The keys assigned to the branch's sends, followed by those of its acknowledgments and journaled messages.
     Committed(Vec<MessageKey>),
     Prepared,
     RolledBack(Vec<MessageKey>),
@@ -286,4 +287,6 @@ pub enum Refused {
     TooManyRemotes { count: usize },
     #[error("{waiting} messages are waiting for {name}; pause the remote instead, or pass --dead-letter")]
     MessagesWait { name: RemoteName, waiting: u64 },
+    #[error("{name} has {messages} messages; discard them first: handfast queue purge {name}")]
+    JournalInUse { name: QueueName, messages: u64 },
 }

@@ -83,6 +83,9 @@ pub const CLEARED_AHEAD: u64 = 10_000;
 /// The maximum number of streams from other queue managers. They are mirrored in memory: about 20 MB at this limit.
 pub const STREAMS_MAX: usize = 100_000;
 
+/// The first feature level with delivery options, acknowledgments, replies, temporary queues and topics.
+pub const ACKNOWLEDGMENTS_LEVEL: u16 = 11;
+
 const _: () = assert!(PREPARED_INLINE_BYTES_MAX <= INLINE_BODY_BYTES_MAX);
 const _: () = assert!(INLINE_BODY_BYTES_MAX <= BODY_PART_BYTES);
 const _: () = assert!(BODY_PART_BYTES <= CHUNK_BYTES_MAX);

@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use handfast_protocol::{DeadLetter, MessageId, Order, Properties, QueueName, SettingsInForce, Timestamp};
+use handfast_protocol::{
+    AcknowledgmentClass, DeadLetter, DeliveryOptions, MessageId, Order, Properties, QueueName, SettingsInForce,
+    Timestamp,
+};
 
 use crate::command::RemovalFate;
 use crate::remote::Departure;
@@ -80,6 +83,12 @@ pub struct More {
     pub grouping: Grouping,
     /// The key that the sender gave. It stays with the message in every queue, and orders it in a keyed one.
     pub order_key: Option<String>,
+    pub options: DeliveryOptions,
+    /// The queue that `options.acknowledge_to` named when the message was accepted. A later queue of that name may have
+    /// other permissions, and gets no acknowledgments.
+    pub acknowledge_queue: Option<QueueId>,
+    /// Set if the message is an acknowledgment.
+    pub class: Option<AcknowledgmentClass>,
 }
 
 /// Which parts of a dead letter's error text are ignored for grouping.
@@ -142,6 +151,16 @@ impl StoredMessage {
         let from = self.deliver_at().map_or(self.sent_at, |at| at.max(self.sent_at));
         let duration = self.properties.time_to_be_received.filter(|_| self.dead_letter.is_none());
         duration.map(|duration| from.after(duration))
+    }
+
+    /// Returns when the time to reach the queue ends, for a message in an outgoing queue. It counts from the commit.
+    pub fn reach_deadline(&self) -> Option<Timestamp> {
+        let limit = self.more.as_ref()?.options.time_to_reach_queue.filter(|_| self.dead_letter.is_none());
+        limit.map(|limit| self.arrived_at.after(limit))
+    }
+
+    pub fn class(&self) -> Option<AcknowledgmentClass> {
+        self.more.as_ref()?.class
     }
 
     pub fn departure(&self) -> Option<Departure> {

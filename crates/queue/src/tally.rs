@@ -15,6 +15,8 @@ pub struct Tally {
     pub failed_attempts: u64,
     /// Messages of an outgoing queue that its remote has accepted.
     pub delivered: u64,
+    /// Messages that the server made, such as acknowledgments, and discarded because no queue would take them.
+    pub dropped: u64,
     dead_lettered: [u64; DeadLetterReason::ALL.len()],
 }
 
@@ -34,6 +36,7 @@ impl AddAssign for Tally {
         self.received += other.received;
         self.failed_attempts += other.failed_attempts;
         self.delivered += other.delivered;
+        self.dropped += other.dropped;
         for (sum, count) in self.dead_lettered.iter_mut().zip(other.dead_lettered) {
             *sum += count;
         }

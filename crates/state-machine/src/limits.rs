@@ -5,7 +5,7 @@ use std::time::Duration;
 /// The highest feature level whose commands this binary can apply (P31). A new command, or a new meaning of an existing
 /// one, takes the next level. The cluster's level is part of the state, and no command above it is proposed. A binary
 /// with a lower level stops rather than misinterpret the data.
-pub const FEATURE_LEVEL: u16 = 10;
+pub const FEATURE_LEVEL: u16 = 11;
 
 /// The size at which a log entry is sealed; a single larger command gets an entry of its own. Writing 1 MiB takes a few
 /// milliseconds, which amortizes an fsync without noticeably delaying the next entry.

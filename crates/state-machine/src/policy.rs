@@ -38,7 +38,7 @@ pub(crate) enum Permission<'a> {
         rights: Rights,
         verb: &'static str,
     },
-    /// Permission to send to the queue of each message.
+    /// Permission to send to the queue of each message, and to the queue for its acknowledgments.
     Send(&'a [NewMessage]),
     /// Permission to create a queue (`of` is `None`) or to change its settings. If the settings name a dead-letter
     /// queue, the user also needs permission to send to that queue.
@@ -215,6 +215,8 @@ fn queue_permissions(request: &leader::Request) -> Requirements<'_> {
         | Request::PeekBack { queue: name, .. }
         | Request::PeekNext { queue: name, .. }
         | Request::ListKeys { queue: name, .. } => queue(name, Rights::PEEK_MESSAGE, "peek into"),
+        // The queue leader answers only for messages of the same connection.
+        Request::AwaitReached { .. } => ANY_USER,
         // Only the leader itself makes this request, after authorizing the delivery.
         Request::TakeIn { .. } => ANY_USER,
         Request::ListGroups => on_manager(Rights::PEEK_DEAD_LETTER, "see all dead letters"),
@@ -315,6 +317,7 @@ pub(crate) fn holds_memory(request: &Request) -> bool {
             | leader::Request::SendPipelined { .. }
             | leader::Request::SendOnce { .. }
             | leader::Request::SendExpress { .. }
+            | leader::Request::AwaitReached { .. }
             | leader::Request::ReserveCapacity { .. }
             | leader::Request::ShowProducer { .. }
             | leader::Request::Peek { .. }
@@ -448,6 +451,7 @@ fn queue_effect(request: &leader::Request) -> Effect {
         | Request::FindQueues(_)
         | Request::ShowQueue { .. }
         | Request::ReserveCapacity { .. }
+        | Request::AwaitReached { .. }
         | Request::StageBody { .. }
         | Request::ShowProducer { .. }
         | Request::Peek { .. }
@@ -516,6 +520,7 @@ pub fn response_size(request: &Request) -> ResponseSize {
         Request::Queue(request) => match request {
             leader::Request::Receive { .. }
             | leader::Request::PeekNext { .. }
+            | leader::Request::AwaitReached { .. }
             | leader::Request::ReserveCapacity { .. } => ResponseSize::Message,
             leader::Request::ReceiveMany { batch, .. } => batch_size(batch),
             leader::Request::ReadBody { .. } => ResponseSize::BodyPart,
@@ -617,6 +622,7 @@ pub fn requires_session(request: &Request) -> bool {
             | leader::Request::StageBody { .. }
             | leader::Request::SendPipelined { .. }
             | leader::Request::ReserveCapacity { .. }
+            | leader::Request::AwaitReached { .. }
             | leader::Request::OpenExclusive { .. }
             | leader::Request::CloseExclusive { .. } => true,
             leader::Request::CreateQueue { .. }

@@ -2,7 +2,9 @@
 //! managers.
 
 use handfast_forwarder::{LinkView, Phase};
-use handfast_protocol::{DeliveryPlace, MessageId, Properties, QueueName, RemoteName, UserName};
+use handfast_protocol::{
+    AcknowledgmentClass, DeliveryOptions, DeliveryPlace, MessageId, Properties, QueueName, RemoteName, UserName,
+};
 use handfast_queue::Body;
 use handfast_queue::leader::{Incoming, Obstacle};
 use handfast_queue::remote::{BundleRefused, Gap};
@@ -193,6 +195,10 @@ pub struct OutboundMessage {
     /// The remaining delay of a scheduled message.
     pub deliver_in: Option<Duration>,
     pub order_key: Option<String>,
+    /// The options that concern the destination.
+    pub options: Option<Box<DeliveryOptions>>,
+    pub class: Option<AcknowledgmentClass>,
+    pub since_commit: Duration,
 }
 
 /// A response from a remote, or a change in the state of its connection.

@@ -71,6 +71,7 @@ impl State {
         check_level(level)?;
         let mut queue = queue::state::State::open(store)?;
         queue.set_level(level);
+        queue.set_manager(identity.map(|identity| identity.manager_id).unwrap_or_default());
         Ok(State {
             queue,
             coordinator: coordinator::state::State::open(store)?,
@@ -240,6 +241,7 @@ impl State {
         let identity = Identity { manager_id: self.manager_id().unwrap_or(given.manager_id), ..given };
         self.identity = Some(identity);
         self.queue.set_level(identity.level);
+        self.queue.set_manager(identity.manager_id);
         self.queue.begin_epoch(overlay, identity.now)?;
         self.coordinator.begin_epoch(overlay, identity.coordinator())
     }

@@ -7,6 +7,7 @@
 //! forms: for example, `1GiB` becomes `1073741824`.
 
 mod form;
+mod full_queue;
 mod kind;
 mod order;
 mod retry;
@@ -14,6 +15,7 @@ mod retry;
 use std::collections::BTreeMap;
 
 pub use form::{FormValues, WebForm, WebFormError};
+pub use full_queue::FullQueue;
 use kind::{Amount, ByteSize, Closing, Count, Delays, FieldTypes, Kind, Letters, Ordering, PageForm, Rank, Span, Text};
 pub use kind::{Closed, Figure};
 pub use order::Order;
@@ -130,9 +132,10 @@ settings! {
     /// server's shared dead-letter queue.
     11 dead_letter "dead-letter": Letters = None,
         "Queue that receives the dead letters of this queue; dead-letter is the shared default";
-    /// How long received messages are kept in the journal.
+    /// How long received messages are kept in the journal. For the queue of a remote, the journal keeps the messages
+    /// that have reached it.
     12 journal "journal": Span = None,
-        "How long to keep received messages in QUEUE+journal, such as 30d";
+        "How long to keep received (or, for a remote, delivered) messages in QUEUE+journal, such as 30d";
     /// The maximum size of the journal. The oldest messages are removed first.
     13 journal_quota "journal-quota": ByteSize = Some(1 << 30),
         "Maximum size of the journal; the oldest messages are removed first";
@@ -150,6 +153,14 @@ settings! {
     /// How form fields are converted to JSON. See [`Settings::completed`] for the default of a new form.
     21 form_values "form-values": FieldTypes = None,
         "JSON types of form fields: typed (numbers, nulls and lists; the default for new forms) or text (strings only)";
+    /// For the queue of a remote, the time to reach the queue of messages that do not set their own. A change applies
+    /// only to messages that are sent afterwards.
+    30 ttrq "ttrq": Span = None,
+        "Default time to reach the queue of a remote, for messages that do not set their own";
+    /// What the queue does with messages from other queue managers while it is full.
+    31 when_full "when-full": FullQueue = FullQueue::Wait,
+        "What messages from other servers do while the queue is full: wait at their source, or refuse (dead-letter \
+         them there)";
 }
 
 impl Settings {
@@ -301,6 +312,8 @@ mod tests {
             "key",
             "https://shop.example https://shop.example/thanks",
             "text",
+            "1h",
+            "refuse",
         ];
         assert_eq!(others.len(), SETTINGS.len(), "a value for each row");
         let mut all = Settings::new();
@@ -330,6 +343,8 @@ mod tests {
             "key",
             "https://shop.example https://shop.example/thanks",
             "text",
+            "1h",
+            "refuse",
         ];
         assert_eq!(shown, expected);
     }

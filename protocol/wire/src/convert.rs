@@ -10,8 +10,8 @@ use handfast_protocol::{Blame, Bqual, Gtrid};
 use handfast_protocol::{
     DeadLetter, GlobalId, GlobalIdError, Heuristic, IdTooLong, Message, MessageId, MessageIdError, MessageInvalid,
     PrepareVote, Priority, ProducerName, ProducerNameError, ProducerSequence, Properties, QueueName, QueueNameError,
-    RemoteNameError, Resource, ResourceName, ResourceNameError, SettingInvalid, Settings, Timestamp, UnknownKind,
-    UnknownReason, UserNameError, Xid,
+    RemoteNameError, Resource, ResourceName, ResourceNameError, SettingInvalid, Settings, Timestamp, UnknownClass,
+    UnknownKind, UnknownReason, UserNameError, Xid,
 };
 
 use uuid::Uuid;
@@ -42,6 +42,8 @@ pub enum Malformed {
     ExpressInTransaction,
     #[error("an express send cannot have a producer, an idempotency key or a pipeline; send without express")]
     ExpressCombined,
+    #[error("{0} is not a set of events to acknowledge; the bits are 1, 2 and 4")]
+    Events(u32),
     #[error("a resource id has 16 bytes, not {0}")]
     ResourceId(usize),
     #[error("{0:?} is no group of dead letters; see: handfast dead-letter groups")]
@@ -70,6 +72,8 @@ pub enum Malformed {
     Message(#[from] MessageInvalid),
     #[error(transparent)]
     Reason(#[from] UnknownReason),
+    #[error(transparent)]
+    Class(#[from] UnknownClass),
     #[error(transparent)]
     Setting(#[from] SettingInvalid),
 }

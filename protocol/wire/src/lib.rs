@@ -14,14 +14,16 @@ pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descrip
 mod codec;
 mod convert;
 mod delimited;
+mod delivery_options;
 mod entry;
 mod sent;
 
 /// The highest protocol version that this crate supports. A client sends its version in `Hello`, and the server
 /// responds with the lower of the two versions.
-pub const VERSION: u32 = 9;
+pub const VERSION: u32 = 10;
 
 pub use codec::{SparingCodec, SparingEncoder};
 pub use convert::Malformed;
 pub use delimited::{Delimited, HEARTBEAT, NO_PAGE_HEADER, SESSION_PATH, SESSION_PROTOCOL, from_no_page, local_name};
+pub use delivery_options::{decode_class, decode_options, encode_class, encode_options};
 pub use entry::{ShownKey, is_key, key_of};

@@ -213,7 +213,14 @@ fn begun(response: Response) -> GlobalId {
 
 fn message(queue: &QueueName) -> NewMessage {
     let body = NewBody::Inline(Bytes::from_static(&[0x5a; BODY_BYTES]));
-    NewMessage { queue: queue.clone(), properties: Properties::default(), body, deliver: None, order_key: None }
+    NewMessage {
+        queue: queue.clone(),
+        properties: Properties::default(),
+        body,
+        deliver: None,
+        order_key: None,
+        options: None,
+    }
 }
 
 fn send(member: &mut Member, queue: &QueueName, count: u64) {

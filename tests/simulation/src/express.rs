@@ -126,7 +126,8 @@ impl World {
         let (key, queue) = (self.sent.to_string(), QUEUES[self.random.below(QUEUES.len() as u64) as usize]);
         let body = NewBody::Inline(Bytes::from(key.clone()));
         let properties = Properties::default();
-        let messages = vec![NewMessage { queue: name(queue), properties, body, deliver: None, order_key: None }];
+        let messages =
+            vec![NewMessage { queue: name(queue), properties, body, deliver: None, order_key: None, options: None }];
         let (request, express) = match self.random.below(8) {
             0 => (leader::Request::Send { xid: None, producer: None, messages }, None),
             _ => (leader::Request::SendExpress { messages }, Some(key.clone())),

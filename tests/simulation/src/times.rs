@@ -167,6 +167,7 @@ impl Times {
             body: NewBody::Inline(Bytes::from(number.to_string())),
             deliver: Some(Deliver::After(self.sent[number].after)),
             order_key: None,
+            options: None,
         };
         let req = Request::Queue(leader::Request::SendOnce { id, messages: vec![message] });
         let (now, connection) = (self.now(), ConnectionId(1 + self.draw(2)));
@@ -291,6 +292,7 @@ impl Times {
             body,
             deliver: None,
             order_key: None,
+            options: None,
         }];
         self.send_request(leader::Request::Send { xid: None, producer: None, messages });
         let mut deliveries = 0;

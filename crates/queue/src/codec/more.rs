@@ -1,13 +1,14 @@
 //! Serialization of a message's optional properties as tag-value pairs. A new property needs only a new tag, not a new
 //! message format.
 
-use handfast_protocol::Timestamp;
+use handfast_protocol::{Acknowledge, DeliveryOptions, QueueName, Timestamp};
 use serde::Serialize;
 use uuid::Uuid;
 
+use super::parts::queue_name;
 use super::{Unreadable, read_form};
 use crate::remote::Departure;
-use crate::{Grouping, More};
+use crate::{Grouping, More, QueueId};
 
 pub(super) type MorePairs = Vec<(u32, Vec<u8>)>;
 
@@ -18,10 +19,28 @@ const RECEIVED_AT: u32 = 3;
 const TRANSACTION: u32 = 4;
 const GROUPED_BY_VALUES: u32 = 5;
 const ORDER_KEY: u32 = 6;
+const ACKNOWLEDGE: u32 = 7;
+const ACKNOWLEDGE_QUEUE: u32 = 8;
+const CLASS: u32 = 9;
 const DEPARTURE: u32 = 16;
+const TIME_TO_REACH_QUEUE: u32 = 17;
+const JOURNAL: u32 = 18;
+const DEAD_LETTER_AT_SOURCE: u32 = 19;
+const AWAIT_REACHED: u32 = 20;
 
 pub(super) fn more_pairs(more: &More) -> MorePairs {
-    let More { deliver_at, retry_at, received_at, transaction, departure, grouping, order_key } = more;
+    let More {
+        deliver_at,
+        retry_at,
+        received_at,
+        transaction,
+        departure,
+        grouping,
+        order_key,
+        options,
+        acknowledge_queue,
+        class,
+    } = more;
     let mut pairs = Vec::new();
     add(&mut pairs, DELIVER_AT, deliver_at.map(|at| at.0).as_ref());
     add(&mut pairs, RETRY_AT, retry_at.map(|at| at.0).as_ref());
@@ -31,7 +50,19 @@ pub(super) fn more_pairs(more: &More) -> MorePairs {
     add(&mut pairs, ORDER_KEY, order_key.as_ref());
     let departure = departure.map(|Departure { leadership, bundle }| (leadership.into_bytes(), bundle));
     add(&mut pairs, DEPARTURE, departure.as_ref());
+    add(&mut pairs, ACKNOWLEDGE_QUEUE, acknowledge_queue.map(|queue| queue.0).as_ref());
+    add(&mut pairs, CLASS, class.map(|class| class.as_str()).as_ref());
+    add_options(&mut pairs, options);
     pairs
+}
+
+fn add_options(pairs: &mut MorePairs, options: &DeliveryOptions) {
+    let to = options.acknowledge_to.as_ref().map(QueueName::as_str);
+    add(pairs, ACKNOWLEDGE, to.map(|to| (options.acknowledge.bits(), to)).as_ref());
+    add(pairs, TIME_TO_REACH_QUEUE, options.time_to_reach_queue.as_ref());
+    add(pairs, JOURNAL, options.journal.then_some(&()));
+    add(pairs, DEAD_LETTER_AT_SOURCE, options.dead_letter_at_source.then_some(&()));
+    add(pairs, AWAIT_REACHED, options.await_reached.then_some(&()));
 }
 
 pub(super) fn more_of(pairs: MorePairs) -> Result<Option<Box<More>>, Unreadable> {
@@ -48,6 +79,18 @@ pub(super) fn more_of(pairs: MorePairs) -> Result<Option<Box<More>>, Unreadable>
                 let (leadership, bundle): ([u8; 16], u64) = read_form(&value)?;
                 more.departure = Some(Departure { leadership: Uuid::from_bytes(leadership), bundle });
             }
+            ACKNOWLEDGE => {
+                let (events, to): (u32, &str) = read_form(&value)?;
+                let unknown = || Unreadable::malformed(format_args!("unknown events to acknowledge {events}"));
+                more.options.acknowledge = Acknowledge::from_bits(events).ok_or_else(unknown)?;
+                more.options.acknowledge_to = Some(queue_name(to)?);
+            }
+            ACKNOWLEDGE_QUEUE => more.acknowledge_queue = Some(QueueId(read_form(&value)?)),
+            CLASS => more.class = Some(read_form::<&str>(&value)?.parse().map_err(Unreadable::malformed)?),
+            TIME_TO_REACH_QUEUE => more.options.time_to_reach_queue = Some(read_form(&value)?),
+            JOURNAL => more.options.journal = read_form(&value).map(|()| true)?,
+            DEAD_LETTER_AT_SOURCE => more.options.dead_letter_at_source = read_form(&value).map(|()| true)?,
+            AWAIT_REACHED => more.options.await_reached = read_form(&value).map(|()| true)?,
             tag => return Err(Unreadable::malformed(format_args!("unknown message property tag {tag}"))),
         }
     }
@@ -70,6 +113,20 @@ mod tests {
     fn the_stored_form_of_a_key_stays() {
         let more = More { order_key: Some("c7".to_owned()), ..More::default() };
         assert_eq!(more_pairs(&more), [(6, vec![2, b'c', b'7'])]);
+        assert_eq!(more_of(more_pairs(&more)), Ok(more.boxed()));
+    }
+
+    #[test]
+    fn the_stored_form_of_delivery_options_stays() {
+        let mut options = DeliveryOptions::default();
+        (options.acknowledge, options.acknowledge_to) = (Acknowledge::ALL, QueueName::new("a").ok());
+        options.time_to_reach_queue = Some(std::time::Duration::from_secs(2));
+        (options.journal, options.dead_letter_at_source, options.await_reached) = (true, true, true);
+        let class = Some(handfast_protocol::AcknowledgmentClass::Purged);
+        let more = More { options, acknowledge_queue: Some(QueueId(3)), class, ..More::default() };
+        let stored: [(u32, &[u8]); 7] =
+            [(8, &[3]), (9, b"\x06Purged"), (7, &[7, 1, b'a']), (17, &[2, 0]), (18, &[]), (19, &[]), (20, &[])];
+        assert_eq!(more_pairs(&more), stored.map(|(tag, value)| (tag, value.to_vec())));
         assert_eq!(more_of(more_pairs(&more)), Ok(more.boxed()));
     }
 }

@@ -403,6 +403,8 @@ pub(super) enum ReasonRecord {
     BadDestinationQueue,
     AccessDenied,
     BodyTooLarge,
+    ReachQueueTimeout,
+    QueueExceedMaximumSize,
 }
 
 impl From<DeadLetterReason> for ReasonRecord {
@@ -417,6 +419,8 @@ impl From<DeadLetterReason> for ReasonRecord {
             DeadLetterReason::BadDestinationQueue => ReasonRecord::BadDestinationQueue,
             DeadLetterReason::AccessDenied => ReasonRecord::AccessDenied,
             DeadLetterReason::BodyTooLarge => ReasonRecord::BodyTooLarge,
+            DeadLetterReason::ReachQueueTimeout => ReasonRecord::ReachQueueTimeout,
+            DeadLetterReason::QueueExceedMaximumSize => ReasonRecord::QueueExceedMaximumSize,
         }
     }
 }
@@ -433,6 +437,8 @@ impl From<ReasonRecord> for DeadLetterReason {
             ReasonRecord::BadDestinationQueue => DeadLetterReason::BadDestinationQueue,
             ReasonRecord::AccessDenied => DeadLetterReason::AccessDenied,
             ReasonRecord::BodyTooLarge => DeadLetterReason::BodyTooLarge,
+            ReasonRecord::ReachQueueTimeout => DeadLetterReason::ReachQueueTimeout,
+            ReasonRecord::QueueExceedMaximumSize => DeadLetterReason::QueueExceedMaximumSize,
         }
     }
 }

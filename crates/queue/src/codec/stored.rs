@@ -211,6 +211,14 @@ pub(crate) fn decode_meta(bytes: &[u8]) -> Result<u32, Unreadable> {
     read(bytes)
 }
 
+pub(crate) fn encode_generated(count: u64) -> Bytes {
+    write(&count, 10)
+}
+
+pub(crate) fn decode_generated(bytes: &[u8]) -> Result<u64, Unreadable> {
+    read(bytes)
+}
+
 pub(crate) fn encode_queue(record: &QueueRecord) -> Bytes {
     let (name, owner) = (record.name.as_str(), record.owner.as_str());
     let (created_at, modified_at) = (record.created_at.0, record.modified_at.0);

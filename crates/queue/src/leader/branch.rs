@@ -7,8 +7,8 @@ use handfast_protocol::{ConnectionId, Timestamp, UserId, Xid};
 
 use super::keyed::BranchKeys;
 use super::limits::{
-    BRANCH_BYTES, PART_SLACK_BYTES, RECEIVE_ENCODED_BYTES, SEND_BYTES, STAGED_RECORD_BYTES, TRANSACTION_BYTES_MAX,
-    WORK_BYTES_MAX,
+    ACKNOWLEDGMENT_BYTES, BRANCH_BYTES, PART_SLACK_BYTES, RECEIVE_ENCODED_BYTES, SEND_BYTES, STAGED_RECORD_BYTES,
+    TRANSACTION_BYTES_MAX, WORK_BYTES_MAX,
 };
 use super::waiting::WaitId;
 use crate::limits::INLINE_BODY_BYTES_MAX;
@@ -68,7 +68,7 @@ pub(super) struct LiveBranch {
     pub moved: BTreeSet<MessageKey>,
     sends: Vec<OutgoingMessage>,
     sends_bytes: usize,
-    /// The number of bytes that the commit will write to journals.
+    /// The number of bytes that the commit will write to journals and as acknowledgments.
     journaled: usize,
     /// Receives that are not staged yet.
     received: Vec<MessageKey>,
@@ -180,6 +180,11 @@ impl LiveBranch {
         self.journaled += usize::try_from(size).unwrap_or(usize::MAX).min(INLINE_BODY_BYTES_MAX);
     }
 
+    /// Records a receive whose commit may write an acknowledgment.
+    pub fn will_acknowledge(&mut self) {
+        self.journaled += ACKNOWLEDGMENT_BYTES;
+    }
+
     /// Reverses [`LiveBranch::will_journal`] for a message that the branch moves, since moved messages are not
     /// journaled.
     pub fn will_not_journal(&mut self, size: u64) {
@@ -253,8 +258,8 @@ pub(super) fn send_bytes(message: &OutgoingMessage) -> usize {
         (None, Body::Inline(bytes)) => bytes.len(),
         (None, Body::Apart { .. }) => 0,
     };
-    let order_key = message.more.as_ref().and_then(|more| more.order_key.as_ref());
-    envelope_bytes(&message.properties) + order_key.map_or(0, String::len) + inline
+    let more = message.more.as_ref().map(|more| more.order_key.as_ref().map_or(0, String::len) + more.options.size());
+    envelope_bytes(&message.properties) + more.unwrap_or(0) + inline
 }
 
 /// The size of a send without its body.

@@ -151,6 +151,7 @@ impl Manager {
         for wait in connection.peeks {
             self.end_peek(cx, wait, Ok(None));
         }
+        self.forget_messages_of(cx, id);
         for (queue, wait) in connection.openers {
             self.time_out_opener(cx, queue, wait);
         }

@@ -19,6 +19,11 @@ impl StepContext<'_> {
     pub fn respond(&mut self, request: RequestId, response: Result<Response, RequestRefused>) {
         self.out.push(Action::Response { request, response });
     }
+
+    /// Refuses a request whose command some member of the cluster could not apply yet (P64).
+    pub fn require_level(&self, level: u16) -> Result<(), RequestRefused> {
+        if self.state.level() >= level { Ok(()) } else { Err(RequestRefused::NeedsLevel { level }) }
+    }
 }
 
 /// A handler's result: a response, or `None` if a later event responds.

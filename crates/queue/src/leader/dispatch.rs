@@ -281,6 +281,9 @@ impl Manager {
         if queue.has_journal() {
             branch.will_journal(reading.message.size());
         }
+        if reading.message.more.as_ref().is_some_and(|more| more.acknowledge_queue.is_some()) {
+            branch.will_acknowledge();
+        }
         if self.has_limits(queue) {
             self.credit_receive(cx, id, key.queue, Load::of(reading.message.size()));
         }

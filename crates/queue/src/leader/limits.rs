@@ -182,6 +182,12 @@ pub const RECOVER_MAX: usize = 10_000;
 /// The bits of a message ordinal that count within an epoch: a million messages a second for twelve days.
 pub const ORDINAL_COUNTER_BITS: u32 = 40;
 
+/// The most messages that are followed for senders who wait until they have reached their queues: 15 MB.
+pub const REACH_WAITS_MAX: usize = 100_000;
+
+/// The size that an acknowledgment adds to the commit of its message's receive.
+pub const ACKNOWLEDGMENT_BYTES: usize = 256;
+
 const _: () =
     assert!(INLINE_BODY_BYTES_MAX + (64 << 10) <= PART_SLACK_BYTES, "the largest inline message fits the slack");
 const _: () = assert!(REQUEST_INLINE_BYTES_MAX + REQUEST_ENVELOPES_BYTES_MAX <= COMMAND_BYTES_MAX);

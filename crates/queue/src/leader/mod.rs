@@ -51,6 +51,7 @@ mod permissions;
 mod purge;
 mod queues;
 mod quotas;
+mod reach_waits;
 mod readers;
 mod ready;
 mod receive_at;
@@ -97,6 +98,7 @@ use journals::JournalChecks;
 use locks::Locks;
 use ordinals::Ordinals;
 use peeks::WaitingPeeks;
+use reach_waits::ReachWaits;
 use ready::Ready;
 use removals::Removals;
 use timers::Timers;
@@ -112,6 +114,7 @@ pub struct Manager {
     ready: Ready,
     waiting: Waiting,
     peeks: WaitingPeeks,
+    reach_waits: ReachWaits,
     exclusive: ExclusiveReaders,
     /// Prepared branches whose commit has been proposed, though perhaps not yet applied (P23).
     committing: Vec<Xid>,
@@ -157,6 +160,7 @@ impl Manager {
             ready: Ready::new(sizes),
             waiting: Waiting::default(),
             peeks: WaitingPeeks::default(),
+            reach_waits: ReachWaits::default(),
             exclusive: ExclusiveReaders::default(),
             committing: Vec::new(),
             prepared_batches: BTreeSet::new(),

@@ -22,7 +22,8 @@ impl Ordinals {
     pub const FORMAT_RECEIVE: u32 = u32::from_be_bytes(*b"HRCV");
 
     pub fn new(manager: Uuid, epoch: u64) -> Ordinals {
-        assert!(epoch >> (64 - ORDINAL_COUNTER_BITS) == 0, "epoch {epoch} leaves no room for ordinals");
+        // The top bit marks the ordinals that apply makes.
+        assert!(epoch >> (63 - ORDINAL_COUNTER_BITS) == 0, "epoch {epoch} leaves no room for ordinals");
         Ordinals { manager, epoch, counter: 0 }
     }
 

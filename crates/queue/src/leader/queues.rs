@@ -15,6 +15,7 @@ use super::in_flight::Continuation;
 use super::limits::{BACK_BATCH, OTHERS_MAX, PEEK_BYTES_MAX, PEEK_MESSAGES_MAX, REFILL_BYTES_MAX};
 use super::window::Reading;
 use super::{Manager, QueueView, Received, RequestRefused, Response};
+use crate::limits::ACKNOWLEDGMENTS_LEVEL;
 use crate::state::expiry_of;
 use crate::{Body, BodyId, Command, MessageKey, QueueId, QueueRecord, SettingsInForce, StoredMessage, Tally};
 
@@ -42,6 +43,7 @@ impl Manager {
             return Err(RequestRefused::CreatedThere { queue, remote: name, address: remote.address.clone() }.into());
         }
         validate_dead_letter_queue(cx, &name, settings.dead_letter_queue())?;
+        require_level_of(cx, &settings.differences(), false)?;
         let principal = if caller.user == UserId::ADMINISTRATOR { String::new() } else { caller.user.0.to_string() };
         let command = Command::CreateQueue { name, settings, principal };
         self.in_flight.propose(cx.out, command, Continuation::Create { request: caller.request });
@@ -66,9 +68,7 @@ impl Manager {
         if queue == QueueId::DEAD_LETTER && changes.changes().any(|(row, _)| is_quota(row)) {
             return Err(RequestRefused::DeadLetterQuota.into());
         }
-        if queue.is_outgoing() && changes.changes().any(|(row, _)| row.name == "journal") {
-            return Err(RequestRefused::NoJournal { name: name.clone() }.into());
-        }
+        require_level_of(cx, &changes, queue.is_outgoing())?;
         let sets_keys = SettingsInForce::default().changed(&changes).is_ok_and(|after| after.order.is_keyed());
         if sets_keys && (queue.is_outgoing() || queue == QueueId::DEAD_LETTER) {
             return Err(RequestRefused::NeverKeyed { name: name.clone() }.into());
@@ -250,6 +250,16 @@ pub(super) fn has_expired(cx: &StepContext<'_>, key: &MessageKey, message: &Stor
     expiry_of(key, message).is_some_and(|at| at <= cx.now)
 }
 
+/// Refuses settings that the feature level in force does not have.
+fn require_level_of(cx: &StepContext<'_>, changes: &Settings, is_outgoing: bool) -> Result<(), RequestRefused> {
+    let is_new = |(row, _): (&SettingRow, &str)| match row.name {
+        "ttrq" | "when-full" => true,
+        "journal" => is_outgoing,
+        _ => false,
+    };
+    if changes.changes().any(is_new) { cx.require_level(ACKNOWLEDGMENTS_LEVEL) } else { Ok(()) }
+}
+
 /// Checks that a queue can serve as the dead-letter queue of `name`.
 fn validate_dead_letter_queue(
     cx: &StepContext<'_>,
@@ -333,7 +343,11 @@ pub(super) fn received(queue: &QueueName, key: MessageKey, reading: Reading) -> 
     let Reading { message, status } = reading;
     let deliver_at = message.due_at();
     let journaled = message.more.as_ref().and_then(|more| Some((more.received_at?, more.transaction.clone()?)));
-    let order_key = message.more.and_then(|more| more.order_key);
+    let class = message.class();
+    let (order_key, options) = message.more.map_or((None, None), |mut more| {
+        more.options.await_reached = false;
+        (more.order_key, more.options.boxed())
+    });
     let (body, apart) = match message.body {
         Body::Inline(bytes) => (bytes, None),
         Body::Apart { body, length } => (Bytes::new(), Some((body, length))),
@@ -350,5 +364,17 @@ pub(super) fn received(queue: &QueueName, key: MessageKey, reading: Reading) -> 
         arrived_at: message.arrived_at,
         dead_letter: message.dead_letter,
     };
-    Received { key, queue: queue.clone(), message, apart, body_length, held_by: None, deliver_at, journaled, order_key }
+    Received {
+        key,
+        queue: queue.clone(),
+        message,
+        apart,
+        body_length,
+        held_by: None,
+        deliver_at,
+        journaled,
+        order_key,
+        options,
+        class,
+    }
 }

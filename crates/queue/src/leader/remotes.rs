@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use handfast_protocol::{
-    Caller, ConnectionId, DeadLetterReason, DeliveryPlace, MessageId, Priority, Properties, QueueName, RequestId,
-    Timestamp, UserId, check_order_key,
+    AcknowledgmentClass, Caller, ConnectionId, DeadLetterReason, DeliveryOptions, DeliveryPlace, FullQueue, MessageId,
+    Priority, Properties, QueueName, RequestId, Timestamp, UserId, check_order_key,
 };
 use handfast_store::Store;
 use uuid::Uuid;
@@ -17,7 +17,7 @@ use super::in_flight::Continuation;
 use super::limits::{DELIVERY_BYTES_MAX, DELIVERY_MESSAGE_BYTES, REMOTE_BUNDLE_BYTES_MAX, REMOTE_BUNDLE_MESSAGES_MAX};
 use super::window::WindowEntry;
 use super::{Manager, NewBody, RequestRefused, Response, Space};
-use crate::limits::{INLINE_BODY_BYTES_MAX, REFUSALS_RETAINED, STREAMS_MAX};
+use crate::limits::{ACKNOWLEDGMENTS_LEVEL, INLINE_BODY_BYTES_MAX, REFUSALS_RETAINED, STREAMS_MAX};
 use crate::remote::{Arrived, Bundle, Delivery, Refusal, RemoteCommand};
 use crate::state::State;
 use crate::{Body, BodyId, Command, Done, Load, Loads, MessageKey, More, OutgoingMessage, QueueId, Refused};
@@ -32,6 +32,8 @@ pub struct Incoming {
     pub follows: Option<DeliveryPlace>,
     pub written: Option<DeliveryPlace>,
     pub bundles: Vec<IncomingBundle>,
+    /// Whether the source knows the refusal of a full queue. An older one has to wait instead (P88).
+    pub knows_full_refusal: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,21 +53,36 @@ pub struct IncomingMessage {
     /// The remaining delay of a scheduled message.
     pub deliver_in: Option<Duration>,
     pub order_key: Option<String>,
+    pub options: Option<Box<DeliveryOptions>>,
+    pub class: Option<AcknowledgmentClass>,
+    /// The time since the message's commit, which its time to reach the queue limits.
+    pub since_commit: Duration,
     /// If nonzero, the length of a body that was refused during its upload and is therefore missing.
     pub too_large: usize,
+}
+
+impl IncomingMessage {
+    /// The size in a log entry, without a staged body.
+    fn bytes(&self) -> usize {
+        let inline = match &self.body {
+            NewBody::Inline(bytes) => bytes.len(),
+            NewBody::Staged(_) => 0,
+        };
+        envelope_bytes(&self.properties) + self.options.as_deref().map_or(0, DeliveryOptions::size) + inline
+    }
+
+    fn is_late(&self) -> bool {
+        self.options
+            .as_ref()
+            .and_then(|options| options.time_to_reach_queue)
+            .is_some_and(|limit| self.since_commit > limit)
+    }
 }
 
 impl Incoming {
     /// Returns the approximate memory that the messages use until they are written.
     pub fn bytes(&self) -> usize {
-        let bytes = |message: &IncomingMessage| {
-            let inline = match &message.body {
-                NewBody::Inline(bytes) => bytes.len(),
-                NewBody::Staged(_) => 0,
-            };
-            envelope_bytes(&message.properties) + inline
-        };
-        self.bundles.iter().flat_map(|bundle| &bundle.messages).map(bytes).sum()
+        self.bundles.iter().flat_map(|bundle| &bundle.messages).map(IncomingMessage::bytes).sum()
     }
 }
 
@@ -131,12 +148,13 @@ impl Manager {
         incoming: Incoming,
         denied: Option<&Refusal>,
     ) -> Reply {
-        let Incoming { source, queue, priority_level, leadership, follows, written, bundles } = incoming;
+        let Incoming { source, queue, priority_level, leadership, follows, written, bundles, knows_full_refusal } =
+            incoming;
         check_size(&bundles)?;
         self.check_bodies(caller.connection, &bundles)?;
         let empty = Delivery { source, queue, priority_level, leadership, follows, written, bundles: Vec::new() };
         let ValidatedBundles { bundles, capacity, waits } =
-            self.validate_incoming(cx, caller.connection, &empty, bundles, denied);
+            self.validate_incoming(cx, caller.connection, (&empty, knows_full_refusal), bundles, denied);
         if bundles.is_empty() {
             return Ok(Some(Response::Taken(Box::new(Taken { waits, ..Taken::default() }))));
         }
@@ -169,6 +187,9 @@ impl Manager {
             age: Duration::ZERO,
             deliver_in: None,
             order_key: None,
+            options: None,
+            class: None,
+            since_commit: Duration::ZERO,
             too_large: 0,
         };
         let delivery = Delivery {
@@ -183,7 +204,7 @@ impl Manager {
         let bundles = vec![IncomingBundle { first: 0, last: 0, messages: vec![message] }];
         // Without a staged body, validation changes nothing and produces no action.
         let mut cx = StepContext { state, store, now, out: &mut Vec::new() };
-        let mut validated = self.validate_incoming(&mut cx, connection, &delivery, bundles, denied);
+        let mut validated = self.validate_incoming(&mut cx, connection, (&delivery, true), bundles, denied);
         match validated.bundles.pop() {
             Some(bundle) => {
                 state.refusal_at(&delivery.queue, bundle.refused).map(|refusal| Obstacle::Permanent(refusal.text))
@@ -214,24 +235,31 @@ impl Manager {
         &mut self,
         cx: &mut StepContext<'_>,
         connection: ConnectionId,
-        delivery: &Delivery,
+        (delivery, knows_full_refusal): (&Delivery, bool),
         incoming: Vec<IncomingBundle>,
         denied: Option<&Refusal>,
     ) -> ValidatedBundles {
         let mut validated = ValidatedBundles { bundles: Vec::new(), capacity: Loads::default(), waits: None };
         let is_crowded = cx.state.refusals_unwritten(delivery) >= REFUSALS_RETAINED
             || cx.state.streams() >= STREAMS_MAX && !cx.state.has_stream(delivery);
+        let queue = cx.state.queue_named(&delivery.queue);
+        let refuses_when_full =
+            knows_full_refusal && queue.is_some_and(|record| record.settings.when_full == FullQueue::Refuse);
         for IncomingBundle { first, last, messages } in incoming {
-            let mut bundle = Bundle { first, last, messages: Vec::new(), refused: denied.cloned() };
+            // A bundle that has arrived before keeps its first response when the command is applied (P85).
+            let refused = denied.cloned().or_else(|| messages.iter().any(IncomingMessage::is_late).then(late));
+            let mut bundle = Bundle { first, last, messages: Vec::new(), refused };
+            let is_newer = messages.iter().any(|message| message.options.is_some() || message.class.is_some());
             let is_known = cx.state.has_reached(delivery, &bundle);
             let mut capacity = Loads::default();
             let result = match validated.waits {
                 Some(_) => Err(RequestRefused::BehindRefused),
+                None if is_newer && cx.state.level() < ACKNOWLEDGMENTS_LEVEL => cx.require_level(ACKNOWLEDGMENTS_LEVEL),
                 None if is_known => Ok(()),
                 None if self.space == Space::Low => Err(RequestRefused::NoSpace { reserve: self.sizes.reserve_bytes }),
                 None if is_crowded => Err(RequestRefused::BehindRefused),
                 // Do not reveal a queue's state or limits to a source that may not send to it (S7).
-                None if denied.is_some() => Ok(()),
+                None if bundle.refused.is_some() => Ok(()),
                 None => {
                     self.validate_bundle(cx, connection, &delivery.queue, &messages, &validated.capacity, &mut capacity)
                 }
@@ -241,6 +269,10 @@ impl Manager {
                 Err(refused) if is_final(&refused) => {
                     let text = refused.to_string();
                     bundle.refused = bundle.refused.or(Some(Refusal { reason: DeadLetterReason::BodyTooLarge, text }));
+                }
+                Err(RequestRefused::QueueFull { name, limit }) if refuses_when_full => {
+                    let text = format!("queue {name} at the remote is full ({limit})");
+                    bundle.refused = Some(Refusal { reason: DeadLetterReason::QueueExceedMaximumSize, text });
                 }
                 Err(refused) => {
                     validated.waits.get_or_insert_with(|| refused.to_string());
@@ -298,9 +330,12 @@ impl Manager {
 
     /// Converts an incoming message. A large body was staged here, so it has an id of this server.
     fn arriving(&mut self, cx: &mut StepContext<'_>, message: IncomingMessage) -> OutgoingMessage {
-        let IncomingMessage { id, properties, body, age, deliver_in, order_key, too_large: _ } = message;
+        let IncomingMessage { id, properties, body, age, deliver_in, order_key, options, class, .. } = message;
         let deliver_at = deliver_in.map(|duration| cx.now.after(duration));
-        let more = More { deliver_at, order_key, ..More::default() }.boxed();
+        let mut options = options.map(|options| *options).unwrap_or_default();
+        // These options have served their purpose, and must not act again if the message is moved to a remote.
+        (options.time_to_reach_queue, options.journal, options.await_reached) = (None, false, false);
+        let more = More { deliver_at, order_key, options, class, ..More::default() }.boxed();
         let age = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
         let sent_at = Timestamp(cx.now.0.saturating_sub(age));
         let body = match body {
@@ -359,19 +394,18 @@ impl Manager {
 
 /// The log would refuse a larger entry.
 fn check_size(bundles: &[IncomingBundle]) -> Result<(), RequestRefused> {
-    let of_message = |message: &IncomingMessage| {
-        let inline = match &message.body {
-            NewBody::Inline(bytes) => bytes.len(),
-            NewBody::Staged(_) => 0,
-        };
-        envelope_bytes(&message.properties) + inline + DELIVERY_MESSAGE_BYTES
-    };
+    let of_message = |message: &IncomingMessage| message.bytes() + DELIVERY_MESSAGE_BYTES;
     let messages = bundles.iter().flat_map(|bundle| &bundle.messages).map(of_message).sum::<usize>();
     let bytes = messages + bundles.len() * DELIVERY_MESSAGE_BYTES;
     if bytes > DELIVERY_BYTES_MAX {
         return Err(RequestRefused::SendTooLarge { bytes, limit: DELIVERY_BYTES_MAX });
     }
     Ok(())
+}
+
+fn late() -> Refusal {
+    let text = "the time to reach the queue had expired when the message arrived".to_owned();
+    Refusal { reason: DeadLetterReason::ReachQueueTimeout, text }
 }
 
 /// Whether the refusal is permanent (P38).

@@ -8,8 +8,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use handfast_protocol::limits::DELAY_MAX;
 use handfast_protocol::{
-    DeadLetterReason, Message, MessageId, PrepareVote, Priority, ProducerName, ProducerSequence, Properties, QueueName,
-    RemoteName, RollbackReason, Settings, Timestamp, Xid, exact_byte_count,
+    AcknowledgmentClass, DeadLetterReason, DeliveryOptions, Message, MessageId, PrepareVote, Priority, ProducerName,
+    ProducerSequence, Properties, QueueName, RemoteName, RollbackReason, Settings, Timestamp, Xid, exact_byte_count,
 };
 
 use super::batches::Batch;
@@ -20,7 +20,7 @@ use super::moves::MoveTarget;
 use super::remotes::{Incoming, Taken};
 use super::search::QueueSearch;
 use crate::remote::Refusal;
-use crate::state::{DeadLetterGroup, ProducerPlace};
+use crate::state::{DeadLetterGroup, ProducerPlace, Settled};
 use crate::{Blame, BodyId, GroupId, Load, MessageKey, Refused, SettingsInForce, Tally};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -89,6 +89,12 @@ pub enum Request {
     ReserveCapacity {
         queue: QueueName,
         load: Load,
+        wait: Duration,
+    },
+    /// Waits until a message that this connection sent with `await_reached` is in its queue, or has failed to get
+    /// there. -> [`Response::Reached`]
+    AwaitReached {
+        id: MessageId,
         wait: Duration,
     },
     /// Uploads part of a body that is too large for one frame. A later send on the same connection references the body
@@ -257,6 +263,7 @@ pub struct NewMessage {
     /// The earliest time at which the message can be received. `None` means immediately.
     pub deliver: Option<Deliver>,
     pub order_key: Option<String>,
+    pub options: Option<Box<DeliveryOptions>>,
 }
 
 /// When a scheduled message becomes receivable.
@@ -289,7 +296,8 @@ impl NewMessage {
     }
 
     pub(super) fn envelope_bytes(&self) -> usize {
-        envelope_bytes(&self.properties) + self.order_key.as_ref().map_or(0, String::len)
+        let options = self.options.as_deref().map_or(0, DeliveryOptions::size);
+        envelope_bytes(&self.properties) + self.order_key.as_ref().map_or(0, String::len) + options
     }
 }
 
@@ -325,6 +333,8 @@ pub enum Response {
         ids: Vec<MessageId>,
         repeated: bool,
     },
+    /// `None` if the wait ended first.
+    Reached(Option<Settled>),
     Staged {
         body: BodyId,
     },
@@ -370,6 +380,9 @@ pub struct Received {
     /// In a journal: the time at which the message was received, and the transaction that received it.
     pub journaled: Option<(Timestamp, String)>,
     pub order_key: Option<String>,
+    pub options: Option<Box<DeliveryOptions>>,
+    /// Set if the message is an acknowledgment.
+    pub class: Option<AcknowledgmentClass>,
 }
 
 /// A queue as `queue show` prints it.
@@ -456,8 +469,17 @@ pub enum RequestRefused {
     NoRemote { remote: RemoteName },
     #[error("{name} is forwarded to {remote}; receive it there: handfast --server {address} receive {queue}")]
     SentOn { name: QueueName, queue: QueueName, remote: RemoteName, address: String },
-    #[error("outgoing queue {name} cannot have a journal; enable the journal on the destination queue instead")]
-    NoJournal { name: QueueName },
+    #[error(
+        "this needs feature level {level}, which is in force once all members of the cluster run a version that has it \
+         and are reachable; see: handfast member list"
+    )]
+    NeedsLevel { level: u16 },
+    #[error("acknowledgments cannot go to {name}; name an ordinary queue of this server")]
+    NoAcknowledgmentQueue { name: QueueName },
+    #[error("only a send without a transaction, a producer or an idempotency key can wait to reach its queue")]
+    AwaitCombined,
+    #[error("message {id} is not awaited: it was not sent on this connection with that option, or has been reported")]
+    NotFollowed { id: MessageId },
     #[error("a queue of remote {remote} must be created there: handfast --server {address} queue create {queue}")]
     CreatedThere { queue: QueueName, remote: RemoteName, address: String },
     #[error("{name} belongs to remote {remote} and is deleted with it: handfast remote remove {remote}")]

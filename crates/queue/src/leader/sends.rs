@@ -7,8 +7,8 @@ use std::time::Duration;
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::limits::DELAY_MAX;
 use handfast_protocol::{
-    Caller, ConnectionId, ProducerName, ProducerSequence, Properties, QueueName, Timestamp, UserId, Xid,
-    check_order_key,
+    Caller, ConnectionId, DeliveryOptions, ProducerName, ProducerSequence, Properties, QueueName, Timestamp, UserId,
+    Xid, check_order_key,
 };
 use handfast_store::StoreError;
 
@@ -22,7 +22,7 @@ use super::limits::{
 use super::queues::named;
 use super::{Deliver, Manager, NewBody, NewMessage, RequestRefused, Response, Space, bodies};
 use crate::digest::Digest;
-use crate::limits::INLINE_BODY_BYTES_MAX;
+use crate::limits::{ACKNOWLEDGMENTS_LEVEL, INLINE_BODY_BYTES_MAX};
 use crate::{Body, BodyId, Command, Load, Loads, More, Once, OutgoingMessage, QueueId, QueueRecord, Refused};
 
 /// The user, connection and branch that a send comes from.
@@ -39,6 +39,7 @@ struct Origin {
 struct Target {
     queue: QueueId,
     time_to_be_received: Option<Duration>,
+    acknowledge_queue: Option<QueueId>,
 }
 
 /// No queue ever has this id.
@@ -150,6 +151,9 @@ impl Manager {
         messages: Vec<NewMessage>,
     ) -> Result<Response, RequestRefused> {
         let (id, branch) = self.branches.active(xid)?;
+        if messages.iter().any(is_awaited) {
+            return Err(RequestRefused::AwaitCombined);
+        }
         let sizes: Vec<usize> = messages.iter().map(entry_bytes).collect();
         let bytes = sizes.iter().sum();
         if branch.size_with(bytes) > TRANSACTION_BYTES_MAX {
@@ -190,6 +194,10 @@ impl Manager {
         if bytes > REQUEST_ENVELOPES_BYTES_MAX {
             return Err(RequestRefused::SendTooLarge { bytes, limit: REQUEST_ENVELOPES_BYTES_MAX }.into());
         }
+        let has_awaited = messages.iter().any(is_awaited);
+        if has_awaited && name.is_some() {
+            return Err(RequestRefused::AwaitCombined.into());
+        }
         let is_repeated = match &name {
             None => false,
             Some(name) => is_known(cx, name)?,
@@ -209,6 +217,10 @@ impl Manager {
         let outgoing = self.outgoing(cx, messages, targets, REQUEST_INLINE_BYTES_MAX)?;
         self.take_capacity(caller.connection, &capacity);
         let Outgoing { messages: sends, bodies, staged_charge, expires } = outgoing;
+        if has_awaited {
+            let awaited = sends.iter().filter(|send| send.more.as_ref().is_some_and(|more| more.options.await_reached));
+            awaited.for_each(|send| self.follow_message(cx, caller.connection, send.id));
+        }
         let ids = sends.iter().map(|message| message.id).collect();
         let continuation = Continuation::Send {
             reply: SendReply::Pending(caller.request),
@@ -298,6 +310,11 @@ impl Manager {
                     }
                 }
             }
+            let acknowledge_queue = match &message.options {
+                Some(options) => validate_options(cx, options, is_repeated)?,
+                None => None,
+            };
+            let target = |queue, time_to_be_received| Target { queue, time_to_be_received, acknowledge_queue };
             let found = named(cx, &message.queue);
             let opening = if found.is_err() { self.opening.get(&message.queue) } else { None };
             let is_leaving = opening.is_some() || found.as_ref().is_ok_and(|record| record.id.is_outgoing());
@@ -305,13 +322,13 @@ impl Manager {
                 return Err(RequestRefused::NoSpaceForRemotes { reserve: self.sizes.reserve_bytes });
             }
             if let Some(queue) = opening {
-                return Ok(Target { queue: *queue, time_to_be_received: None });
+                return Ok(target(*queue, None));
             }
             let record = match found {
                 Ok(record) => record,
                 // The queue may have been deleted since the first send. Applying checks the idempotency key before the
                 // queue (Q20).
-                Err(_) if is_repeated => return Ok(Target { queue: NO_QUEUE, time_to_be_received: None }),
+                Err(_) if is_repeated => return Ok(target(NO_QUEUE, None)),
                 Err(refused) => return Err(refused),
             };
             if record.id == QueueId::DEAD_LETTER {
@@ -320,7 +337,7 @@ impl Manager {
             if self.has_limits(record) && !is_repeated {
                 self.validate_against_settings(record, connection, message, &mut capacity)?;
             }
-            Ok(Target { queue: record.id, time_to_be_received: record.settings.ttbr })
+            Ok(target(record.id, record.settings.ttbr))
         };
         let targets = messages.iter().map(validate).collect::<Result<_, _>>()?;
         if !capacity.is_empty() {
@@ -389,9 +406,9 @@ impl Manager {
         let mut outgoing = Outgoing { messages: sends, bodies: Vec::new(), staged_charge: charge, expires: None };
         // Messages are large, so they are not copied into the zipped pairs.
         let mut rest = targets.into_iter().zip(places);
-        for NewMessage { queue: _, mut properties, body, deliver, order_key } in messages {
+        for NewMessage { queue: _, mut properties, body, deliver, order_key, options } in messages {
             let (target, (id, is_out_of_line)) = rest.next().expect("both lists have an entry for each message");
-            let Target { queue, time_to_be_received } = target;
+            let Target { queue, time_to_be_received, acknowledge_queue } = target;
             properties.time_to_be_received = properties.time_to_be_received.or(time_to_be_received);
             let body = match body {
                 NewBody::Inline(bytes) if is_out_of_line => self.store_out_of_line(cx, BodyId(id.ordinal), &bytes),
@@ -408,8 +425,11 @@ impl Manager {
             let deliver_at = deliver.and_then(|deliver| deliver.future_time(cx.now));
             let expires = properties.time_to_be_received.map(|duration| cx.now.after(duration));
             outgoing.expires = earlier(outgoing.expires, deliver_at.or(expires));
-            let has_more = deliver_at.is_some() || order_key.is_some();
-            let more = has_more.then(|| Box::new(More { deliver_at, order_key, ..More::default() }));
+            let has_more = deliver_at.is_some() || order_key.is_some() || options.is_some();
+            let more = has_more.then(|| {
+                let options = options.map(|options| *options).unwrap_or_default();
+                Box::new(More { deliver_at, order_key, options, acknowledge_queue, ..More::default() })
+            });
             outgoing.messages.push(OutgoingMessage { queue, id, properties, body, sent_at: cx.now, moved: None, more });
         }
         Ok(outgoing)
@@ -430,6 +450,29 @@ impl Manager {
     pub(super) fn discharge(&mut self, active: usize, staged: usize) {
         self.active.release(active);
         self.staged.release(staged);
+    }
+}
+
+fn is_awaited(message: &NewMessage) -> bool {
+    message.options.as_ref().is_some_and(|options| options.await_reached)
+}
+
+/// Returns the queue that receives the message's acknowledgments. A repeated send gets its first result even if that
+/// queue is gone.
+fn validate_options(
+    cx: &StepContext<'_>,
+    options: &DeliveryOptions,
+    is_repeated: bool,
+) -> Result<Option<QueueId>, RequestRefused> {
+    cx.require_level(ACKNOWLEDGMENTS_LEVEL)?;
+    options.check()?;
+    let Some(name) = &options.acknowledge_to else { return Ok(None) };
+    if cx.state.is_of_remote(name) || *name == QueueName::dead_letter() {
+        return Err(RequestRefused::NoAcknowledgmentQueue { name: name.clone() });
+    }
+    match named(cx, name) {
+        Err(_) if is_repeated => Ok(None),
+        found => Ok(Some(found?.id)),
     }
 }
 
@@ -473,6 +516,14 @@ fn digests(messages: &[NewMessage]) -> Digests {
     // Messages without keys keep the digest that they had before keys existed.
     if messages.iter().any(|message| message.order_key.is_some()) {
         messages.iter().for_each(|message| digest.add_part(message.order_key.as_deref().unwrap_or("").as_bytes()));
+    }
+    for (index, options) in
+        messages.iter().enumerate().filter_map(|(at, message)| Some((at, message.options.as_ref()?)))
+    {
+        let limit = options.time_to_reach_queue.map_or(u64::MAX, |duration| Timestamp(0).after(duration).0);
+        digest.add(&[index as u64, limit, options.acknowledge.bits().into()].map(u64::to_be_bytes).concat());
+        digest.add(&[options.journal, options.dead_letter_at_source].map(u8::from));
+        digest.add_part(options.acknowledge_to.as_ref().map_or("", QueueName::folded).as_bytes());
     }
     let untimed = digest.0;
     // Relative delays are not hashed: a retry with the same delay is the same request, although it is due later.

@@ -61,6 +61,7 @@ impl Manager {
         let openers = self.exclusive.drain_openers().map(|opener| opener.request);
         let senders = self.capacity.drain().map(|sender| sender.request);
         let open = in_flight.into_iter().chain(removals).chain(waiting).chain(peeks).chain(openers).chain(senders);
+        let open = open.chain(self.reach_waits.drain());
         let unknown = |request| Action::Response { request, response: Err(super::RequestRefused::Unknown) };
         out.extend(open.map(unknown));
     }
@@ -83,6 +84,7 @@ impl Manager {
             Request::SendOnce { id, messages } => self.send_idempotent(cx, caller, id, messages),
             Request::SendExpress { messages } => self.send_express(cx, caller, messages),
             Request::ReserveCapacity { queue, load, wait } => self.wait_for_capacity(cx, caller, &queue, load, wait),
+            Request::AwaitReached { id, wait } => self.await_reached(cx, caller, id, wait),
             Request::StageBody { body, bytes } => self.stage_body(cx, caller, body, bytes),
             Request::ShowProducer { producer } => Ok(Some(Manager::show_producer(cx, caller, producer))),
 
@@ -142,6 +144,7 @@ impl Manager {
                 Timer::Branch(branch) => self.time_out_branch(cx, branch),
                 Timer::Receive(wait) => self.time_out_receive(cx, wait),
                 Timer::Peek(wait) => self.end_peek(cx, wait, Ok(None)),
+                Timer::Reach(id) => self.end_reach_wait(cx, id),
                 Timer::Opener(queue, wait) => self.time_out_opener(cx, queue, wait),
                 Timer::Lease(connection) => self.lose_lease(cx, connection),
                 Timer::Body(body) => self.forget_body(cx, body),
@@ -175,9 +178,10 @@ impl Manager {
     ) -> Result<(), StoreError> {
         let mut cx = StepContext { state, store, now, out };
         self.is_behind = false;
-        for first in promoted.first {
-            self.arrive(&cx, first, WindowEntry::Unread);
+        for key in promoted.first.into_iter().chain(promoted.placed) {
+            self.arrive(&cx, key, WindowEntry::Unread);
         }
+        promoted.settled.into_iter().for_each(|settled| self.message_settled(&mut cx, settled));
         if promoted.has_retries {
             self.expiry.mark_stale();
         }

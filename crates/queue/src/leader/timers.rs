@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use handfast_protocol::{ConnectionId, Timestamp};
+use handfast_protocol::{ConnectionId, MessageId, Timestamp};
 
 use super::branch::BranchId;
 use super::waiting::WaitId;
@@ -17,6 +17,8 @@ pub(super) enum Timer {
     Receive(WaitId),
     /// A waiting peek times out.
     Peek(WaitId),
+    /// A sender's wait for its message to reach its queue times out.
+    Reach(MessageId),
     /// A request to become the exclusive reader times out.
     Opener(QueueId, WaitId),
     /// A connection's lease expires (P23).

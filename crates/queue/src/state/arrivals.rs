@@ -151,15 +151,17 @@ impl State {
             arrived.through = Some(last);
             if stream.has(DeliveryPlace { leadership, sequence: last }) && !is(Mutant::TakesDeliveredForNew) {
                 messages.iter().for_each(|message| self.drop_body_of(overlay, message));
-                if let Some(refusal) = stream.refusal(leadership, first) {
+                let late = refused.as_ref().filter(|_| is(Mutant::RefusesLateRepetition));
+                if let Some(refusal) = stream.refusal(leadership, first).or(late) {
                     arrived.refused.push(BundleRefused { bundle: first, refusal: refusal.clone() });
                 }
                 continue;
             }
             match self.unless_refused(&target, refused) {
                 Ok(queue) => {
-                    let sends = messages.into_iter().map(|message| OutgoingMessage { queue, ..message });
-                    arrived.places.extend(self.place_sends(overlay, now, sends)?);
+                    for message in messages {
+                        arrived.places.push(self.place_send(overlay, now, OutgoingMessage { queue, ..message })?);
+                    }
                 }
                 Err(refusal) => {
                     messages.iter().for_each(|message| self.drop_body_of(overlay, message));

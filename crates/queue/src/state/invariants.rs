@@ -347,6 +347,7 @@ impl Contents {
             | Key::Refusal(..)
             | Key::Group(_)
             | Key::Meta
+            | Key::Generated
             | Key::Queue(_)
             | Key::Counters(_)
             | Key::Held(_)

@@ -1,13 +1,14 @@
-//! Queue journals: `orders+journal` retains the messages that were received from `orders`.
+//! Queue journals: `orders+journal` retains the messages that were received from `orders`, and
+//! `orders@berlin+journal` those that have reached berlin.
 
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::{QueuePart, Timestamp, Xid};
+use handfast_protocol::{Acknowledge, QueuePart, Timestamp, Xid};
 use handfast_store::{Overlay, StoreError};
 
 use super::keys::Key;
 use super::messages::RemovableMessage;
 use super::{State, records};
-use crate::{Grouping, MessageKey, More, QueueId, codec};
+use crate::{Grouping, MessageKey, More, QueueId, StoredMessage, codec};
 
 impl State {
     /// Removes a message whose receive has committed, or moves it to the queue's journal. Returns its key in the
@@ -19,33 +20,34 @@ impl State {
         xid: &Xid,
         message: &RemovableMessage,
     ) -> Result<Option<MessageKey>, StoreError> {
-        if self.queues.received_from(message.key.queue) {
-            return self.journal(overlay, now, xid, &message.key).map(Some);
+        let (key, is_journaled) = (&message.key, self.queues.received_from(message.key.queue));
+        if is_journaled || message.has_options {
+            let stored = records::must_get(overlay, &Key::Message(*key), codec::decode_message)?;
+            self.acknowledge_receive(now, key, &stored);
+            if is_journaled {
+                return self.journal(overlay, now, xid.to_string(), key, stored).map(Some);
+            }
         }
         self.discard(overlay, message).map(|()| None)
     }
 
     /// Moves the message to the journal, so it exists in exactly one queue (Q9). It cannot expire or be dead-lettered
-    /// there.
-    fn journal(
+    /// there, and is never acknowledged again.
+    pub(super) fn journal(
         &mut self,
         overlay: &mut Overlay<'_>,
         now: Timestamp,
-        xid: &Xid,
+        transaction: String,
         key: &MessageKey,
+        message: StoredMessage,
     ) -> Result<MessageKey, StoreError> {
-        let message = records::must_get(overlay, &Key::Message(*key), codec::decode_message)?;
         let journal = self.queues.part(overlay, now, key.queue, QueuePart::Journal);
         self.shift(overlay, key, message, journal, |message| {
             message.dead_letter = None;
-            let before = message.more.take().map(|more| *more).unwrap_or_default();
-            let more = More {
-                received_at: Some(now),
-                transaction: Some(xid.to_string()),
-                grouping: Grouping::Numbers,
-                ..before
-            };
-            message.more = more.boxed();
+            let more = message.more.get_or_insert_default();
+            (more.received_at, more.transaction, more.grouping) = (Some(now), Some(transaction), Grouping::Numbers);
+            (more.options.acknowledge, more.options.acknowledge_to) = (Acknowledge::NONE, None);
+            more.acknowledge_queue = None;
         })
     }
 

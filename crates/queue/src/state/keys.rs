@@ -20,6 +20,7 @@
 //! | State | 2d Outgoing | queue u32 | remote, destination queue, watermarks per priority level (P34) | with its remote |
 //! | State | 2e Stream | source 16 bytes, priority u8, queue | last sequences (P35) | permanent |
 //! | State | 2f Refusal | source 16 bytes, priority u8, queue with length bytes, number u64 | reason, text | see P37 |
+//! | State | 34 Generated | - | number of message ids that apply has made | permanent |
 //! | State | 35 HeldKeys | as Branch | queues and key hashes | from a held commit to its release (Q27) |
 //! | State | 39 Group | group u64 | a group of dead letters | while it has dead letters |
 //! | State | 3a Front | queue u32, key hash 16 bytes | first sequence, count | while the key has messages |
@@ -63,6 +64,7 @@ pub(crate) enum Key {
     Outgoing(QueueId),
     Stream(StreamKey),
     Refusal(StreamKey, u64),
+    Generated,
     HeldKeys(Xid),
     Group(GroupId),
     Front(QueueKey),
@@ -92,6 +94,7 @@ pub(crate) enum KeyKind {
     Outgoing = 0x2d,
     Stream = 0x2e,
     Refusal = 0x2f,
+    Generated = 0x34,
     HeldKeys = 0x35,
     Group = 0x39,
     Front = 0x3a,
@@ -101,7 +104,7 @@ pub(crate) enum KeyKind {
 }
 
 impl KeyKind {
-    pub(crate) const ALL: [KeyKind; 22] = [
+    pub(crate) const ALL: &[KeyKind] = &[
         KeyKind::Meta,
         KeyKind::Queue,
         KeyKind::Counters,
@@ -118,6 +121,7 @@ impl KeyKind {
         KeyKind::Outgoing,
         KeyKind::Stream,
         KeyKind::Refusal,
+        KeyKind::Generated,
         KeyKind::HeldKeys,
         KeyKind::Group,
         KeyKind::Front,
@@ -154,6 +158,7 @@ impl Key {
             | Key::Outgoing(_)
             | Key::Stream(_)
             | Key::Refusal(..)
+            | Key::Generated
             | Key::HeldKeys(_)
             | Key::Group(_)
             | Key::Front(_)
@@ -209,6 +214,7 @@ impl Key {
                 bytes.put_u64(*number);
             }
             Key::Group(group) => put(&mut bytes, KeyKind::Group, &group.0.to_be_bytes()),
+            Key::Generated => bytes.put_u8(KeyKind::Generated as u8),
             Key::HeldKeys(xid) => put_xid(&mut bytes, KeyKind::HeldKeys, xid),
             Key::Front(key) => put_order_key(&mut bytes, key),
             Key::Follower(key, sequence) => {
@@ -242,7 +248,7 @@ impl Key {
 
 fn decode_state(rest: &mut Rest<'_>) -> Option<Key> {
     let prefix = rest.u8()?;
-    Some(match KeyKind::ALL.into_iter().find(|kind| *kind as u8 == prefix)? {
+    Some(match KeyKind::ALL.iter().copied().find(|kind| *kind as u8 == prefix)? {
         KeyKind::Meta => Key::Meta,
         KeyKind::Queue => Key::Queue(QueueId(rest.u32()?)),
         KeyKind::Counters => Key::Counters(QueueId(rest.u32()?)),
@@ -264,6 +270,7 @@ fn decode_state(rest: &mut Rest<'_>) -> Option<Key> {
         KeyKind::Stream => Key::Stream(rest.stream()?),
         KeyKind::Refusal => Key::Refusal(rest.stream()?, rest.u64()?),
         KeyKind::Group => Key::Group(GroupId(rest.u64()?)),
+        KeyKind::Generated => Key::Generated,
         KeyKind::HeldKeys => Key::HeldKeys(rest.xid()?),
         KeyKind::Front => {
             let key = QueueKey { queue: QueueId(rest.u32()?), hash: KeyHash(rest.take(16)?.try_into().ok()?) };
@@ -427,6 +434,7 @@ mod tests {
             names().prop_map(Key::Producer),
             (names(), any::<u64>()).prop_map(|(name, sequence)| Key::ProducerResult(name, sequence)),
             Just(Key::Leadership),
+            Just(Key::Generated),
             "[a-z0-9_-]{1,48}".prop_map(|name| Key::Remote(RemoteName::new(name).unwrap())),
             any::<u32>().prop_map(|queue| Key::Outgoing(QueueId(queue))),
             streams().prop_map(Key::Stream),
@@ -479,6 +487,6 @@ mod tests {
             .filter(|key| key.family() == Family::State)
             .map(|key| key.encode()[0])
             .collect();
-        assert_eq!(drawn, KeyKind::ALL.into_iter().map(|kind| kind as u8).collect());
+        assert_eq!(drawn, KeyKind::ALL.iter().copied().map(|kind| kind as u8).collect());
     }
 }

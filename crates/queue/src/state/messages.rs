@@ -29,6 +29,8 @@ pub(super) struct RemovableMessage {
     /// Whether its queue is keyed, and its key there.
     is_keyed: bool,
     pub key_hash: Option<KeyHash>,
+    /// Whether the message has delivery options, for which it must be read when it leaves.
+    pub has_options: bool,
 }
 
 impl RemovableMessage {
@@ -40,7 +42,8 @@ impl RemovableMessage {
         let (id, size, timed_at) = (message.id, message.size(), time_of(key, message));
         let group = message.group_in(key.queue);
         let (is_keyed, key_hash) = (order.is_keyed(), message.key_hash(order));
-        RemovableMessage { key: *key, id, size, timed_at, apart, group, is_keyed, key_hash }
+        let has_options = message.more.as_ref().is_some_and(|more| !more.options.is_empty());
+        RemovableMessage { key: *key, id, size, timed_at, apart, group, is_keyed, key_hash, has_options }
     }
 }
 
@@ -85,6 +88,7 @@ impl State {
     ) -> Result<Vec<MessageKey>, StoreError> {
         let mut places = Vec::with_capacity(sends.len());
         for send in sends {
+            self.acknowledge_send(now, &send);
             places.push(self.place_send(overlay, now, send)?);
         }
         Ok(places)
@@ -136,12 +140,9 @@ impl State {
         message: &StoredMessage,
     ) -> Result<MessageKey, StoreError> {
         let (key, order) = self.queues.arrive(queue, priority_in(queue, message), message.size());
-        let leaving = queue.is_outgoing().then(|| {
-            let mut leaving = message.clone();
-            leaving.more.get_or_insert_default().departure = Some(self.outgoing.depart(&key));
-            leaving
-        });
-        records::put(overlay, &Key::Message(key), codec::encode_message(leaving.as_ref().unwrap_or(message)));
+        let leaving = queue.is_outgoing().then(|| self.leaving(&key, message));
+        let message = leaving.as_ref().unwrap_or(message);
+        records::put(overlay, &Key::Message(key), codec::encode_message(message));
         if let Some(time) = time_of(&key, message) {
             self.put_time(overlay, time, key);
         }
@@ -157,6 +158,19 @@ impl State {
         Ok(key)
     }
 
+    /// Returns a message as its outgoing queue stores it: with its bundle, and the queue's time to reach the queue if it
+    /// has none. Acknowledgments have no time limit.
+    fn leaving(&mut self, key: &MessageKey, message: &StoredMessage) -> StoredMessage {
+        let mut leaving = message.clone();
+        let more = leaving.more.get_or_insert_default();
+        more.departure = Some(self.outgoing.depart(key));
+        let default = self.queues.settings_of(key.queue).and_then(|settings| settings.ttrq);
+        let limit = &mut more.options.time_to_reach_queue;
+        *limit = limit.or(default.filter(|_| more.class.is_none()));
+        self.promoted.has_retries |= limit.is_some();
+        leaving
+    }
+
     pub(super) fn put_time(&self, overlay: &mut Overlay<'_>, time: Timestamp, key: MessageKey) {
         records::put(overlay, &Key::Time(time, key), codec::presence());
         if self.first_time.0.get().is_some_and(|first| (time, key) < first) {
@@ -166,7 +180,8 @@ impl State {
 
     /// Removes a message from its queue. The caller must delete or transfer its out-of-line body, if any.
     pub(super) fn take(&mut self, overlay: &mut Overlay<'_>, message: &RemovableMessage) -> Result<(), StoreError> {
-        let RemovableMessage { key, id, size, timed_at, apart: _, group, is_keyed, key_hash: _ } = message;
+        let RemovableMessage { key, id, size, timed_at, apart: _, group, is_keyed, key_hash: _, has_options: _ } =
+            message;
         self.recent.forget(key);
         records::delete(overlay, &Key::Message(*key));
         if let Some(time) = timed_at {
@@ -211,6 +226,7 @@ impl State {
     ) -> Result<MessageKey, StoreError> {
         assert_ne!(key.queue, QueueId::DEAD_LETTER, "this queue is the end of the way");
         self.queues.tally(key.queue).move_to_dead_letters(reason);
+        self.acknowledge_failure(now, key, &message, reason, &status.error);
         let entry = self.queues.get(key.queue).expect("the message was counted in it just above");
         let queue = entry.record.name.whole().into_owned();
         let to = self.dead_letter_target(key.queue, &message);
@@ -258,7 +274,12 @@ impl State {
         fate: RemovalFate,
     ) -> Result<(), StoreError> {
         match fate {
-            RemovalFate::Discard => self.discard(overlay, &self.removable(key, &message)),
+            RemovalFate::Discard => {
+                let is_deleted = self.queues.open_for_use(key.queue).is_none();
+                let reason = if is_deleted { DeadLetterReason::QueueDeleted } else { DeadLetterReason::Purged };
+                self.acknowledge_failure(now, key, &message, reason, "");
+                self.discard(overlay, &self.removable(key, &message))
+            }
             RemovalFate::DeadLetter(reason) => {
                 let status = self.read_status(overlay, key)?;
                 self.move_to_dead_letters(overlay, now, key, message, reason, status).map(drop)
@@ -419,6 +440,7 @@ pub(super) fn time_of(key: &MessageKey, message: &StoredMessage) -> Option<Times
     match key.queue.part() {
         Some(QueuePart::Later) => message.due_at(),
         Some(QueuePart::Journal) => None,
+        None if key.queue.is_outgoing() => message.expires_at().into_iter().chain(message.reach_deadline()).min(),
         None => message.expires_at(),
     }
 }

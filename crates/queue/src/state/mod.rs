@@ -9,9 +9,13 @@
 //! [`State::finish`], and write the overlay as one batch. A [`StoreError`] leaves the mirror undefined and is fatal to
 //! the process (D12).
 
+mod acknowledgments;
 mod arrivals;
 mod branches;
+mod confirmations;
 mod empty_ranges;
+mod expiry;
+mod generated;
 mod groups;
 mod held_keys;
 mod idempotency;
@@ -42,6 +46,7 @@ use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+pub use acknowledgments::Settled;
 pub use branches::PreparedBranch;
 pub use groups::DeadLetterGroup;
 pub use invariants::{Invariant, Violation};
@@ -56,6 +61,7 @@ use crate::remote::RemoteCommand;
 use crate::{Command, Done, MessageKey, QueueId, Refused};
 use arrivals::Arrivals;
 use branches::PreparedBranches;
+use generated::Generated;
 use groups::Groups;
 use held_keys::HeldKeys;
 use idempotency::IdempotencyKeys;
@@ -75,6 +81,7 @@ pub struct State {
     producers: Producers,
     groups: Groups,
     held_keys: HeldKeys,
+    generated: Generated,
     /// Collected during a log entry, and taken by [`State::finish`].
     promoted: Promoted,
     /// The feature level in force. The host sets it after [`State::open`].
@@ -85,7 +92,8 @@ pub struct State {
     recent: Recent,
     /// Custom dead-letter queues that have received dead letters since startup.
     dead_letter_queues: Aside<BTreeSet<QueueId>>,
-    /// A lower bound for the time index, so that scans skip deleted entries. `None` before the first scan.
+    /// A lower bound for the time index, so that scans skip deleted entries and those of messages in flight. `None`
+    /// before the first scan.
     first_time: Aside<Cell<Option<(Timestamp, MessageKey)>>>,
 }
 
@@ -107,6 +115,7 @@ impl State {
             producers,
             groups,
             held_keys: HeldKeys::open(&overlay)?,
+            generated: Generated::open(&overlay)?,
             promoted: Promoted::default(),
             level: 0,
             once,
@@ -122,6 +131,10 @@ impl State {
     /// (P31).
     pub fn set_level(&mut self, level: u16) {
         self.level = level;
+    }
+
+    pub fn level(&self) -> u16 {
+        self.level
     }
 
     /// Starts a leadership (P2), and drops the staged data that no prepared branch owns (P26). The first epoch creates
@@ -145,6 +158,22 @@ impl State {
     /// Applies one command. A refused command changes nothing, except that the refusal of a producer's send may be
     /// recorded as the result of its sequences (P24).
     pub fn apply(
+        &mut self,
+        overlay: &mut Overlay<'_>,
+        now: Timestamp,
+        command: Command,
+    ) -> Result<Result<Done, Refused>, StoreError> {
+        if is(Mutant::AcknowledgesInTwo) {
+            self.place_pending(overlay)?;
+        }
+        let result = self.execute(overlay, now, command);
+        if self.generated.has_pending() {
+            self.place_generated(overlay)?;
+        }
+        result
+    }
+
+    fn execute(
         &mut self,
         overlay: &mut Overlay<'_>,
         now: Timestamp,
@@ -233,6 +262,7 @@ impl State {
     /// [`Manager::caught_up`](crate::leader::Manager::caught_up).
     pub fn finish(&mut self, overlay: &mut Overlay<'_>) -> Promoted {
         self.queues.finish(overlay);
+        self.generated.finish(overlay);
         std::mem::take(&mut self.promoted)
     }
 

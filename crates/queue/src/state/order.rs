@@ -12,17 +12,20 @@ use handfast_store::{Overlay, Store, StoreError};
 
 use super::keys::Key;
 use super::messages::{RemovableMessage, time_of};
-use super::{State, records};
+use super::{Settled, State, records};
 use crate::codec::{self, KeyRecord};
 use crate::{KeyHash, MessageKey, QueueId, QueueKey, Status, StoredMessage};
 
-/// What a log entry changed at the front of keys. No command's result names these messages.
+/// What a log entry changed beyond the messages that the results of its commands name.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Promoted {
     /// First messages that may have become receivable.
     pub first: BTreeSet<MessageKey>,
-    /// Whether the time index has a new retry.
+    /// Whether the time index has a new entry.
     pub has_retries: bool,
+    /// Messages that apply has created or put into a journal.
+    pub placed: Vec<MessageKey>,
+    pub settled: Vec<Settled>,
 }
 
 /// The first message of a key, and the number of all its messages.

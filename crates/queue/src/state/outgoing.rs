@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::{DeliveryPlace, QueueName, RemoteName, SettingsInForce, Timestamp};
+use handfast_protocol::{DeliveryPlace, QueueName, QueuePart, RemoteName, SettingsInForce, Timestamp};
 use handfast_store::{Overlay, Store, StoreError};
 use std::sync::Arc;
 use uuid::Uuid;
@@ -14,9 +14,9 @@ use super::State;
 use super::keys::{Key, KeyKind};
 use super::records;
 use crate::codec;
-use crate::limits::{CLEARED_AHEAD, QUEUES_MAX, REMOTES_MAX, SWEEP_CHUNK};
-use crate::remote::{BundleRefused, Clear, Departure, OutgoingQueue, Remote, RemoteChange};
-use crate::{Done, MessageKey, QueueId, Refused, Status, StoredMessage};
+use crate::limits::{CLEARED_AHEAD, QUEUES_MAX, REMOTES_MAX};
+use crate::remote::{Clear, Departure, OutgoingQueue, Remote, RemoteChange};
+use crate::{Done, MessageKey, QueueId, Refused, StoredMessage};
 
 /// The mirror of all remotes and outgoing queues.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -248,10 +248,16 @@ impl State {
         if waiting > 0 {
             return Err(Refused::MessagesWait { name, waiting });
         }
+        let mut journals = queues.iter().filter_map(|id| self.queue(id.with(QueuePart::Journal)));
+        if let Some(journal) = journals.find(|journal| journal.messages > 0) {
+            return Err(Refused::JournalInUse { name: journal.name.clone(), messages: journal.messages });
+        }
         queues.iter().try_for_each(|id| self.validate_delete_queue(*id))?;
         for id in queues {
             self.queues.begin_delete(overlay, id, crate::command::RemovalFate::Discard);
-            self.queues.remove(overlay, id);
+            for emptied in self.queues.parts_of(id).chain([id]).collect::<Vec<_>>() {
+                self.queues.remove(overlay, emptied);
+            }
             self.outgoing.queues.remove(&id);
             records::delete(overlay, &Key::Outgoing(id));
         }
@@ -315,20 +321,22 @@ impl State {
             }
             Clear::TakeBack => (queue.open, queue.floor, queue.limit) = (false, [0; 8], [0; 8]),
         }
+        if !queue.open {
+            // Scans of the time index have skipped messages that are no longer in flight.
+            self.first_time.0.set(None);
+        }
         self.outgoing.write(overlay, id);
         Ok(Done::Remote)
     }
 
-    /// Removes the messages that the remote has confirmed or refused. Returns those that were dead-lettered.
-    pub(super) fn apply_confirm(
+    /// Records that the remote has responded up to `through`, which clears further messages for sending.
+    pub(super) fn advance_watermarks(
         &mut self,
         overlay: &mut Overlay<'_>,
-        now: Timestamp,
         (id, priority_level): (QueueId, u8),
         through: DeliveryPlace,
-        refused: &[BundleRefused],
-    ) -> Result<Result<Done, Refused>, StoreError> {
-        let Some(queue) = self.outgoing.queues.get_mut(&id) else { return Ok(Err(Refused::QueueGone { queue: id })) };
+    ) -> Result<(), Refused> {
+        let queue = self.outgoing.queues.get_mut(&id).ok_or(Refused::QueueGone { queue: id })?;
         let at = usize::from(priority_level);
         if queue.reached[at].is_none_or(|reached| reached.sequence < through.sequence) {
             queue.reached[at] = Some(through);
@@ -337,71 +345,6 @@ impl State {
             queue.limit[at] = queue.limit[at].max(through.sequence.saturating_add(CLEARED_AHEAD));
         }
         self.outgoing.write(overlay, id);
-        let mut dead = Vec::new();
-        let waiting = |state: &State| state.queue(id).map_or(0, |record| record.messages);
-        let before = waiting(self);
-        let ranges =
-            self.queues.get(id).map(|entry| entry.occupied(priority_level, 0, through.sequence)).unwrap_or_default();
-        for (from, end) in ranges {
-            if refused.is_empty() {
-                self.take_reached(overlay, (id, priority_level), from, end)?;
-            } else {
-                self.remove_confirmed(overlay, now, (id, priority_level), (from, end), refused, &mut dead)?;
-            }
-        }
-        let delivered = (before - waiting(self)).saturating_sub(dead.len() as u64);
-        if delivered > 0 {
-            self.queues.tally(id).delivered += delivered;
-        }
-        Ok(Ok(Done::Removed(dead)))
-    }
-
-    /// The messages are cached, because they were read for forwarding.
-    fn take_reached(
-        &mut self,
-        overlay: &mut Overlay<'_>,
-        (queue, priority_level): (QueueId, u8),
-        from: u64,
-        end: u64,
-    ) -> Result<(), StoreError> {
-        for sequence in from..end {
-            if let Some(message) = self.read_removable(overlay, &MessageKey { queue, priority_level, sequence })? {
-                self.discard(overlay, &message)?;
-            }
-        }
-        Ok(())
-    }
-
-    fn remove_confirmed(
-        &mut self,
-        overlay: &mut Overlay<'_>,
-        now: Timestamp,
-        (queue, priority_level): (QueueId, u8),
-        (mut from, end): (u64, u64),
-        refused: &[BundleRefused],
-        dead: &mut Vec<MessageKey>,
-    ) -> Result<(), StoreError> {
-        let at = |sequence| Key::Message(MessageKey { queue, priority_level, sequence });
-        while from < end {
-            let found = records::range(overlay, &at(from), &at(end), SWEEP_CHUNK)?;
-            let Some((Key::Message(last), _)) = found.last() else { break };
-            from = last.sequence + 1;
-            for (key, value) in found {
-                let message = codec::decode_message(&value).map_err(|cause| records::unreadable(&key, &cause))?;
-                let Key::Message(key) = key else { unreachable!("the range holds only keys of its kind") };
-                let of = |found: &&BundleRefused| {
-                    message.departure().is_some_and(|departure| departure.bundle == found.bundle)
-                };
-                match refused.iter().find(of) {
-                    None => self.discard(overlay, &self.removable(&key, &message))?,
-                    Some(BundleRefused { refusal, .. }) => {
-                        let status = Status { error: refusal.text.clone(), ..Status::default() };
-                        self.move_to_dead_letters(overlay, now, &key, message, refusal.reason, status)?;
-                        dead.push(key);
-                    }
-                }
-            }
-        }
         Ok(())
     }
 }

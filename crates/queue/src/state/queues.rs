@@ -289,6 +289,11 @@ impl Queues {
         &mut self.by_id.get_mut(&id).expect("a validated command names a queue that exists").tally.0
     }
 
+    /// Counts a discarded message in the total of all queues. Its own queue may be gone.
+    pub(super) fn count_dropped(&mut self) {
+        self.tally_of_removed.0.dropped += 1;
+    }
+
     /// Counts a committed receive. Returns whether the message goes to a journal.
     pub(super) fn received_from(&mut self, id: QueueId) -> bool {
         let entry = self.by_id.get_mut(&id).expect("a validated command names a queue that exists");

@@ -240,10 +240,13 @@ impl State {
         let (mut first, mut failed) = (None, None);
         store.scan(Family::State, &start, &end, &mut |key, _| match records::decode_key(Family::State, key) {
             Ok(Key::Time(time, key)) => {
+                if self.is_in_flight(&key) {
+                    return ControlFlow::Continue(());
+                }
                 first.get_or_insert((time, key));
                 let passes_over = !is(Mutant::ExpiresHeld) && !is(Mutant::DeliversCancelled);
                 let is_held = passes_over && self.branches.holder(&key).is_some();
-                if is_held || self.is_in_flight(&key) { ControlFlow::Continue(()) } else { visit(time, key) }
+                if is_held { ControlFlow::Continue(()) } else { visit(time, key) }
             }
             Ok(_) => unreachable!("the range holds only keys of its kind"),
             Err(error) => {
@@ -251,7 +254,7 @@ impl State {
                 ControlFlow::Break(())
             }
         })?;
-        // The index is empty, so the next entry will be the first.
+        // The index has no entry to visit, so the next one will be the first.
         let none = (
             Timestamp::MAX,
             MessageKey { queue: QueueId(u32::MAX), priority_level: PRIORITY_LEVELS - 1, sequence: u64::MAX },

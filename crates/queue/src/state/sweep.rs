@@ -1,15 +1,14 @@
-//! Applies purges, deletes, moves and expiry, which remove messages without a receive, in bounded steps (P27).
+//! Applies purges, deletes and moves, which remove messages without a receive, in bounded steps (P27).
 
 use std::collections::BTreeSet;
 
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::{DeadLetterReason, Timestamp};
+use handfast_protocol::Timestamp;
 use handfast_store::{Overlay, StoreError};
 
 use super::State;
 use super::empty_ranges::PRIORITY_LEVELS;
 use super::keys::Key;
-use super::messages::expiry_of;
 use super::records;
 use crate::codec;
 use crate::command::RemovalFate;
@@ -161,7 +160,7 @@ impl State {
     }
 
     /// At most `limit` messages of the queue in `from..=through`, in order, locked ones included.
-    fn occupied(
+    pub(super) fn occupied(
         &self,
         overlay: &Overlay<'_>,
         queue: QueueId,
@@ -187,36 +186,5 @@ impl State {
             }
         }
         Ok(found)
-    }
-
-    pub(super) fn apply_expire(
-        &mut self,
-        overlay: &mut Overlay<'_>,
-        now: Timestamp,
-        keys: &[MessageKey],
-    ) -> Result<Done, StoreError> {
-        let mut removed = Vec::new();
-        let is_free = |key: &&MessageKey| {
-            (self.branches.holder(key).is_none() || is(Mutant::ExpiresHeld)) && !self.is_in_flight(key)
-        };
-        for key in keys.iter().filter(is_free).copied().collect::<Vec<_>>() {
-            let Some(message) = self.read_message(overlay, &key)? else {
-                continue;
-            };
-            if expiry_of(&key, &message).is_none_or(|time| time > now) {
-                if self.order_of(key.queue).is_keyed() {
-                    self.end_retry_delay(overlay, now, &key)?;
-                }
-                continue;
-            }
-            if message.properties.drop_expired {
-                self.discard(overlay, &self.removable(&key, &message))?;
-            } else {
-                let status = self.read_status(overlay, &key)?;
-                self.move_to_dead_letters(overlay, now, &key, message, DeadLetterReason::ReceiveTimeout, status)?;
-            }
-            removed.push(key);
-        }
-        Ok(Done::Removed(removed))
     }
 }

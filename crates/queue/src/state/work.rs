@@ -271,11 +271,18 @@ impl State {
         let mut places = Vec::with_capacity(sends.len());
         for mut send in sends {
             places.push(match send.moved.take() {
-                None => self.place_send(overlay, now, send)?,
+                None => {
+                    self.acknowledge_send(now, &send);
+                    self.place_send(overlay, now, send)?
+                }
                 Some(moved) => self.place_moved(overlay, now, send.queue, *moved)?,
             });
         }
         self.outgoing.end_bundles();
+        // Acknowledgments are held with the sends (P45).
+        if self.generated.has_pending() {
+            places.extend(self.place_generated(overlay)?);
+        }
         Ok(places)
     }
 

@@ -128,6 +128,7 @@ impl Link {
             follows: outbound.follows.map(place),
             written: outbound.written.map(place),
             bundles,
+            version: handfast_wire::VERSION,
         })
     }
 
@@ -137,7 +138,8 @@ impl Link {
         message: OutboundMessage,
     ) -> Result<v1::DeliveredMessage, String> {
         use v1::new_message::Content;
-        let OutboundMessage { id, mut properties, body, age, deliver_in, order_key } = message;
+        let OutboundMessage { id, mut properties, body, age, deliver_in, order_key, options, class, since_commit } =
+            message;
         self.complete(&mut properties);
         let (content, too_large) = match body {
             Body::Inline(bytes) => (Content::Body(bytes), 0),
@@ -149,10 +151,21 @@ impl Link {
             },
         };
         let (properties, content, order_key) = (Some(properties.into()), Some(content), order_key.unwrap_or_default());
-        let message = Some(v1::NewMessage { queue: String::new(), properties, content, deliver: None, order_key });
+        let options = handfast_wire::encode_options(options.as_deref());
+        let message =
+            Some(v1::NewMessage { queue: String::new(), properties, content, deliver: None, order_key, options });
         let milliseconds = |span: Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
         let (age_ms, deliver_in_ms) = (milliseconds(age), deliver_in.map_or(0, milliseconds));
-        Ok(v1::DeliveredMessage { id: id.to_string(), message, age_ms, too_large, deliver_in_ms })
+        let (since_commit_ms, acknowledgment_class) = (milliseconds(since_commit), handfast_wire::encode_class(class));
+        Ok(v1::DeliveredMessage {
+            id: id.to_string(),
+            message,
+            age_ms,
+            too_large,
+            deliver_in_ms,
+            since_commit_ms,
+            acknowledgment_class,
+        })
     }
 
     /// Rewrites the name of the response queue so that it is valid at the remote.

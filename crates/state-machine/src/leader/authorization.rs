@@ -89,7 +89,9 @@ impl Leader {
             Permission::Queue { rights: Rights::RECEIVE_MESSAGE, .. } if is(Mutant::SkipsPermissionCheck) => Ok(()),
             Permission::Queue { name, rights, verb } => authorize_queue(context, caller.user, name, rights, verb),
             Permission::Send(messages) => messages.iter().try_for_each(|message| {
-                authorize_queue(context, caller.user, &message.queue, Rights::WRITE_MESSAGE, "send to")
+                authorize_queue(context, caller.user, &message.queue, Rights::WRITE_MESSAGE, "send to")?;
+                let acknowledge_to = message.options.as_ref().and_then(|options| options.acknowledge_to.as_ref());
+                authorize_target(context, caller.user, acknowledge_to)
             }),
             Permission::Settings { of, letters } => {
                 let sets = match of {

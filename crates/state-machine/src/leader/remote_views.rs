@@ -12,8 +12,12 @@ use crate::remotes::{RemoteQueueView, RemoteView};
 use crate::step_context::StepContext;
 
 /// The reasons for which a remote refuses a message permanently.
-const REFUSALS: [DeadLetterReason; 3] =
-    [DeadLetterReason::BadDestinationQueue, DeadLetterReason::AccessDenied, DeadLetterReason::BodyTooLarge];
+const REFUSALS: [DeadLetterReason; 4] = [
+    DeadLetterReason::BadDestinationQueue,
+    DeadLetterReason::AccessDenied,
+    DeadLetterReason::BodyTooLarge,
+    DeadLetterReason::QueueExceedMaximumSize,
+];
 
 impl Leader {
     pub(super) fn view_remote(&self, context: StepContext<'_>, name: &RemoteName) -> Result<RemoteView, StoreError> {

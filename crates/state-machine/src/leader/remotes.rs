@@ -1,6 +1,8 @@
 //! Store-and-forward in the leader. For outgoing messages, this module connects the forwarder to the queues and to the
 //! runtime's links. For incoming messages, it attaches the source queue manager and authorizes its deliveries.
 
+use std::time::Duration;
+
 use handfast_coordinator as coordinator;
 use handfast_forwarder::{DeliveryResponse, NextDelivery, SentDelivery};
 use handfast_mutants::{Mutant, is};
@@ -522,9 +524,13 @@ fn bundles(context: StepContext<'_>, messages: Vec<(u64, queue::StoredMessage)>)
         let begins = deliver_at.filter(|at| *at <= context.now).map_or(message.sent_at, |at| at.max(message.sent_at));
         let age = context.now.since(begins);
         let deliver_in = deliver_at.map(|at| at.since(context.now)).filter(|span| !span.is_zero());
+        let since_commit = message.reach_deadline().map_or(Duration::ZERO, |_| context.now.since(message.arrived_at));
         let queue::StoredMessage { id, properties, body, more, .. } = message;
-        let order_key = more.and_then(|more| more.order_key);
-        let outbound = OutboundMessage { id, properties, body, age, deliver_in, order_key };
+        let queue::More { order_key, mut options, class, .. } = more.map(|more| *more).unwrap_or_default();
+        (options.journal, options.await_reached) = (false, false);
+        let options = options.boxed();
+        let outbound =
+            OutboundMessage { id, properties, body, age, deliver_in, order_key, options, class, since_commit };
         match bundles.last_mut().filter(|_| departure == current) {
             Some(bundle) => {
                 bundle.last = sequence;

@@ -9,8 +9,14 @@ use crate::world::{World, queue};
 
 fn send(bytes: usize) -> leader::Request {
     let body = NewBody::Inline(Bytes::from(vec![b'x'; bytes]));
-    let message =
-        NewMessage { queue: queue("orders"), properties: Properties::default(), body, deliver: None, order_key: None };
+    let message = NewMessage {
+        queue: queue("orders"),
+        properties: Properties::default(),
+        body,
+        deliver: None,
+        order_key: None,
+        options: None,
+    };
     leader::Request::Send { xid: None, producer: None, messages: vec![message] }
 }
 

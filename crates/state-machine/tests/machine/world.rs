@@ -309,5 +309,6 @@ pub fn message(name: &str, body: &str) -> NewMessage {
         body: NewBody::Inline(Bytes::copy_from_slice(body.as_bytes())),
         deliver: None,
         order_key: None,
+        options: None,
     }
 }

@@ -76,6 +76,7 @@ fn send() -> v1::Send {
         content: Some(content),
         deliver: None,
         order_key: String::new(),
+        options: None,
     };
     v1::Send {
         transaction: transaction(),

@@ -76,8 +76,7 @@ impl Importer {
             }
             (RequestResult::Response(Ok(Response::Queue(leader::Response::UnknownProducer))), None) => self.goes_on(0),
             (RequestResult::Response(Err(Refusal::Queue(refused))), Some(sequence)) if refused.is_full() => {
-                let NewMessage { queue, properties, body, deliver: _, order_key: _ } =
-                    &self.messages[sequence as usize];
+                let NewMessage { queue, properties, body, .. } = &self.messages[sequence as usize];
                 let NewBody::Inline(body) = body else { unreachable!("an importer stages no bodies") };
                 let load = Load::of(properties.size() + body.len() as u64);
                 self.send_request(leader::Request::ReserveCapacity { queue: queue.clone(), load, wait: CLIENT_WAIT });

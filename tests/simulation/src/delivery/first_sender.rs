@@ -17,7 +17,8 @@ impl TwoServers {
         let payroll = || queue("payroll@berlin");
         let send = || {
             let (properties, body) = (Properties::default(), NewBody::Inline(Bytes::new()));
-            let messages = vec![NewMessage { queue: payroll(), properties, body, deliver: None, order_key: None }];
+            let messages =
+                vec![NewMessage { queue: payroll(), properties, body, deliver: None, order_key: None, options: None }];
             Request::Queue(leader::Request::Send { xid: None, producer: None, messages })
         };
         let first = self.is_accepted(guest, send());

@@ -180,7 +180,14 @@ impl TwoServers {
             let time_to_be_received = expires.then_some(Duration::from_millis(100));
             let properties = Properties { time_to_be_received, ..Properties::default() };
             let body = NewBody::Inline(Bytes::from(number.to_be_bytes().to_vec()));
-            NewMessage { queue: queue("shipments@berlin"), properties, body, deliver: None, order_key: None }
+            NewMessage {
+                queue: queue("shipments@berlin"),
+                properties,
+                body,
+                deliver: None,
+                order_key: None,
+                options: None,
+            }
         };
         let messages: Vec<_> = (first..first + count).map(message).collect();
         let now = self.now;
@@ -398,6 +405,9 @@ fn incoming(outbound: handfast_state_machine::Outbound) -> Incoming {
             age,
             deliver_in: message.deliver_in,
             order_key: message.order_key,
+            options: message.options,
+            class: message.class,
+            since_commit: message.since_commit,
             too_large: 0,
         }
     };
@@ -407,6 +417,7 @@ fn incoming(outbound: handfast_state_machine::Outbound) -> Incoming {
         messages: bundle.messages.into_iter().map(message).collect(),
     };
     Incoming {
+        knows_full_refusal: true,
         source: outbound.source,
         queue: outbound.queue,
         priority_level: outbound.priority_level,

@@ -188,6 +188,7 @@ impl World {
             body,
             deliver: None,
             order_key: None,
+            options: None,
         };
         let taken = [1, 2, 1].map(|count| {
             let req = leader::Request::SendPipelined { line: 1, messages: vec![message.clone(); count] };
@@ -269,7 +270,7 @@ fn new_order(scenario: &Scenario, order: u32, expires: bool) -> NewMessage {
         properties.correlation_id = order_key.take().unwrap_or_default().into();
     }
     let body = NewBody::Inline(Bytes::from(payload::body(order, scenario.is_poison(order), scenario.padding)));
-    NewMessage { queue: names::orders(), properties, body, deliver: None, order_key }
+    NewMessage { queue: names::orders(), properties, body, deliver: None, order_key, options: None }
 }
 
 /// The queues of every scenario, in the order in which messages go through them.

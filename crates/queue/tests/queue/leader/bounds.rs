@@ -56,8 +56,14 @@ impl Fixture {
 
     fn send(&mut self, branch: Option<&str>, count: usize, size: usize) -> Vec<RequestResult> {
         let body = NewBody::Inline(Bytes::from(vec![0; size]));
-        let message =
-            NewMessage { queue: orders(), properties: Properties::default(), body, deliver: None, order_key: None };
+        let message = NewMessage {
+            queue: orders(),
+            properties: Properties::default(),
+            body,
+            deliver: None,
+            order_key: None,
+            options: None,
+        };
         let messages = vec![message; count];
         self.send_request(Request::Send { xid: branch.map(xid), producer: None, messages })
     }
@@ -202,7 +208,7 @@ fn expired_messages_at_the_head_are_removed_in_batches() {
     let mut fixture = Fixture::new();
     let properties = Properties { time_to_be_received: Some(Duration::from_millis(10)), ..Properties::default() };
     let body = NewBody::Inline(Bytes::new());
-    let message = NewMessage { queue: orders(), properties, body, deliver: None, order_key: None };
+    let message = NewMessage { queue: orders(), properties, body, deliver: None, order_key: None, options: None };
     fixture.send_request(Request::Send { xid: None, producer: None, messages: vec![message; 1_000] });
     fixture.send(None, 1, 8);
     fixture.apply_all();
@@ -300,6 +306,7 @@ fn a_refused_send_leaves_no_body() {
             body,
             deliver: None,
             order_key: None,
+            options: None,
         };
         let refused = fixture.send_request(Request::Send { xid, producer: None, messages: vec![message] });
         assert_eq!(refused, vec![Err(RequestRefused::QueueNotFound { name: nowhere.clone() })]);

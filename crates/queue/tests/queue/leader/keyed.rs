@@ -104,6 +104,7 @@ impl Oracle {
                     body: NewBody::Inline(b"body".as_slice().into()),
                     deliver: after.map(|after| Deliver::After(Duration::from_millis(after))),
                     order_key: key.map(|key| key.to_string()),
+                    options: None,
                 };
                 self.request(Request::Send { xid: None, producer: None, messages: vec![message] });
             }

@@ -392,6 +392,7 @@ fn message(queue: &str, priority: u8, lives: Option<u64>) -> NewMessage {
         body: NewBody::Inline(b"body".as_slice().into()),
         deliver: None,
         order_key: None,
+        options: None,
     }
 }
 

@@ -3,18 +3,50 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use handfast_protocol::{Caller, ConnectionId, MessageId, Properties, QueueName, RemoteName, RequestId};
+use handfast_protocol::{Caller, ConnectionId, DeliveryPlace, MessageId, Properties, QueueName, RemoteName, RequestId};
 use handfast_queue::leader::{
     Action, Event, Incoming, IncomingBundle, IncomingMessage, NewBody, Request, RequestRefused,
 };
-use handfast_queue::remote::{Clear, RemoteCommand};
-use handfast_queue::{Body, Command, OutgoingMessage, QueueId, Work};
+use handfast_queue::remote::{BundleRefused, Clear, Refusal, RemoteCommand};
+use handfast_queue::{Body, Command, Done, OutgoingMessage, QueueId, Refused, Work};
 use uuid::Uuid;
 
 use crate::leader::script::xid;
 use crate::leader::world::World;
 
 const QUEUE: QueueId = QueueId::outgoing(1);
+
+impl World {
+    /// Applies a command of the forwarder, for the first outgoing queue and the default priority:
+    /// `add`, `remove`, `clear SEQUENCE`, `take-back` or `confirm SEQUENCE [BUNDLE REASON]`.
+    pub fn forward(&mut self, words: &[&str]) -> Result<Done, Refused> {
+        let (name, queue) = (RemoteName::new("berlin").unwrap(), QUEUE);
+        let sequence = |word: &str| (1 << 33) + word.parse::<u64>().unwrap();
+        let command = match *words {
+            ["add"] => RemoteCommand::Add { name, address: "http://127.0.0.1:1811".to_owned() },
+            ["remove"] => RemoteCommand::Remove { name },
+            ["clear", end] => RemoteCommand::Clear { queue, clear: Clear::Open([sequence(end); 8]) },
+            ["take-back"] => RemoteCommand::Clear { queue, clear: Clear::TakeBack },
+            ["confirm", through, ref refused @ ..] => {
+                let refusal = |pair: &[&str]| BundleRefused {
+                    bundle: sequence(pair[0]),
+                    refusal: Refusal { reason: pair[1].parse().unwrap(), text: "no".to_owned() },
+                };
+                let through = DeliveryPlace { leadership: Uuid::nil(), sequence: sequence(through) };
+                RemoteCommand::Confirm {
+                    queue,
+                    priority_level: 4,
+                    through,
+                    refused: refused.chunks(2).map(refusal).collect(),
+                }
+            }
+            _ => panic!("unknown: remote {}", words.join(" ")),
+        };
+        let result = self.apply_command(Command::Remote(command));
+        self.manager.marks_moved(&self.state, queue, true);
+        result
+    }
+}
 
 fn commit(world: &mut World, ordinal: u64, hold: bool) {
     let send = OutgoingMessage {
@@ -88,6 +120,9 @@ fn a_delivery_is_bounded() {
         age: Duration::ZERO,
         deliver_in: None,
         order_key: None,
+        options: None,
+        class: None,
+        since_commit: Duration::ZERO,
         too_large: 0,
     };
     let incoming = Incoming {
@@ -97,6 +132,7 @@ fn a_delivery_is_bounded() {
         leadership: Uuid::from_u128(8),
         follows: None,
         written: None,
+        knows_full_refusal: true,
         bundles: vec![IncomingBundle { first: 0, last: 139, messages: (0..140).map(message).collect() }],
     };
     let request = Request::TakeIn { incoming: Box::new(incoming), denied: None };

@@ -2,15 +2,16 @@
 //!
 //! `cN VERB ...` is a request on connection N; requests are numbered from 1. Options follow as `word value` pairs.
 //! `apply [N|all]` applies commands and reports the results to the leader; `apply-quietly` applies all commands and
-//! withholds the results until `tell`. `tx ...` acts as the coordinator in the same server. Times are in milliseconds.
+//! withholds the results until `tell`. `tx ...` acts as the coordinator in the same server, and `remote ...` as the
+//! forwarder. Times are in milliseconds.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
 use handfast_protocol::{
-    Bqual, Caller, ConnectionId, Gtrid, MessageId, Priority, ProducerName, ProducerSequence, Properties, QueueName,
-    RequestId, RollbackReason, Settings, Timestamp, UserId, Xid,
+    Bqual, Caller, ConnectionId, DeliveryOptions, Gtrid, MessageId, Priority, ProducerName, ProducerSequence,
+    Properties, QueueName, RequestId, RollbackReason, Settings, Timestamp, UserId, Xid,
 };
 use handfast_queue::leader::{
     Action, Batch, Deliver, Event, MoveTarget, NewBody, NewMessage, Proposal, Request, Resolved, Space,
@@ -79,6 +80,11 @@ impl Script {
             }
             ["tell"] => return self.report_results(out),
             ["tx", ref rest @ ..] => return self.coordinate(rest, out),
+            ["remote", ref rest @ ..] => {
+                let result = self.world.forward(rest);
+                out.push(format!("applied the forwarder's: {}", self.world.show_result(&result)));
+                return self.report_results(out);
+            }
             ["repeat", count, ref rest @ ..] => {
                 (0..number(count)).for_each(|_| self.run(&rest.join(" "), out));
                 return;
@@ -241,6 +247,7 @@ fn parse(words: &[&str]) -> Request {
             let body = option("body").map(|ordinal| BodyId(1 << 40 | ordinal.parse::<u64>().unwrap()));
             Request::StageBody { body, bytes: Bytes::from(vec![b'x'; words[1].parse().unwrap()]) }
         }
+        "await" => Request::AwaitReached { id: message_id(words[1]), wait },
         "producer" => Request::ShowProducer { producer: ProducerName::new(words[1]).unwrap() },
         "receive" => Request::Receive { xid: option("in").map(xid), queue: name(1), wait },
         "peek" => Request::Peek { queue: name(1), after: None, limit: 10, body_bytes: 8, held: flag("held") },
@@ -341,7 +348,8 @@ fn parse_place_or_group(words: &[&str]) -> Request {
     }
 }
 
-/// `send QUEUE BODY [size N] [body N] [priority N] [ttbr MS] [drop yes] [after MS] [key KEY] [correlation ID]`
+/// `send QUEUE BODY [size N] [body N] [priority N] [ttbr MS] [drop yes] [after MS] [key KEY] [correlation ID]
+/// [acknowledge EVENTS] [acknowledge-to QUEUE] [ttrq MS] [journal] [awaited]`
 fn new_message(words: &[&str]) -> NewMessage {
     let option = |word: &str| words.iter().position(|found| *found == word).map(|place| words[place + 1]);
     let body = match (option("size"), option("body")) {
@@ -357,6 +365,11 @@ fn new_message(words: &[&str]) -> NewMessage {
         drop_expired: words.contains(&"drop"),
         ..Properties::default()
     };
+    let mut options = DeliveryOptions::default();
+    options.acknowledge = option("acknowledge").map(|events| events.parse().unwrap()).unwrap_or_default();
+    options.acknowledge_to = option("acknowledge-to").map(|name| QueueName::new(name).unwrap());
+    options.time_to_reach_queue = option("ttrq").map(millis);
+    (options.journal, options.await_reached) = (words.contains(&"journal"), words.contains(&"awaited"));
     let deliver = option("after").map(|duration| Deliver::After(millis(duration)));
     NewMessage {
         queue: QueueName::new(words[1]).unwrap(),
@@ -364,6 +377,7 @@ fn new_message(words: &[&str]) -> NewMessage {
         body,
         deliver,
         order_key: option("key").map(str::to_owned),
+        options: options.boxed(),
     }
 }
 

@@ -103,6 +103,8 @@ impl World {
             Ok(Response::Sent { ids, repeated }) => {
                 format!("Sent {}{}", show_ids(ids), if *repeated { " repeated" } else { "" })
             }
+            Ok(Response::Reached(None)) => "pending".to_owned(),
+            Ok(Response::Reached(Some(settled))) => format!("{} {:?}", settled.class, settled.text),
             Ok(Response::Staged { body }) => format!("Staged {}", ordinal(body.0)),
             Ok(Response::Received(received)) => format!("Received {}", self.received(received)),
             Ok(Response::Peeked(page)) => {
@@ -145,6 +147,10 @@ impl World {
 
     fn received(&self, received: &Received) -> String {
         let message = &received.message;
+        let acknowledged = String::from_utf8_lossy(&message.properties.correlation_id).parse::<MessageId>();
+        if let (Some(class), Ok(id)) = (received.class, acknowledged) {
+            return format!("{class} of m{}", ordinal(id.ordinal));
+        }
         let body = match received.apart {
             Some((body, length)) => format!("apart {} of {length} bytes", ordinal(body.0)),
             None if message.body.len() > 40 => format!("{} bytes", message.body.len()),
@@ -225,8 +231,11 @@ impl World {
     }
 }
 
-/// The counter of the first epoch, or epoch and counter.
+/// The counter of the first epoch, or epoch and counter. An ordinal that apply has made begins with a plus.
 pub fn ordinal(ordinal: u64) -> String {
+    if ordinal >> 63 == 1 {
+        return format!("+{}", ordinal ^ 1 << 63);
+    }
     let (epoch, counter) = (ordinal >> 40, ordinal & ((1 << 40) - 1));
     if epoch == 1 { counter.to_string() } else { format!("{epoch}:{counter}") }
 }

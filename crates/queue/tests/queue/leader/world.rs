@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use handfast_protocol::Timestamp;
 use handfast_queue::leader::{Action, Event, Manager, Proposal, Sizes};
+use handfast_queue::limits::ACKNOWLEDGMENTS_LEVEL;
 use handfast_queue::state::{Promoted, State};
 use handfast_queue::{Command, Done, Refused};
 use handfast_store::{MemStore, Overlay, Store};
@@ -48,6 +49,8 @@ impl World {
         self.promoted = Promoted::default();
         self.epoch += 1;
         self.state = State::open(&self.store).unwrap();
+        self.state.set_level(ACKNOWLEDGMENTS_LEVEL);
+        self.state.set_manager(MANAGER_ID);
         let mut overlay = Overlay::new(&self.store);
         self.state.begin_epoch(&mut overlay, self.now).unwrap();
         self.state.finish(&mut overlay);
@@ -100,7 +103,9 @@ impl World {
     pub fn apply_command(&mut self, command: Command) -> Result<Done, Refused> {
         let mut overlay = Overlay::new(&self.store);
         let result = self.state.apply(&mut overlay, self.now, command).unwrap();
-        let Promoted { first, has_retries } = self.state.finish(&mut overlay);
+        let Promoted { first, has_retries, placed, settled } = self.state.finish(&mut overlay);
+        self.promoted.placed.extend(placed);
+        self.promoted.settled.extend(settled);
         self.promoted.first.extend(first);
         self.promoted.has_retries |= has_retries;
         let batch = overlay.into_batch();
@@ -108,7 +113,7 @@ impl World {
         result
     }
 
-    /// Tells the leader what the applied commands changed in keyed queues. Call it after their results.
+    /// Tells the leader what the applied commands changed beyond their results. Call it after their results.
     pub fn catch_up(&mut self) -> Vec<Action> {
         let (now, promoted) = (self.now, std::mem::take(&mut self.promoted));
         self.work(|manager, state, store, out| manager.caught_up(state, store, now, promoted, out).unwrap())

@@ -159,8 +159,14 @@ fn request_of(step: &Step) -> Request {
     let receive = |xid| leader::Request::Receive { xid, queue: queue(QUEUES[0]), wait: Duration::ZERO };
     let send = |xid, name, body: &String| {
         let body = NewBody::Inline(Bytes::copy_from_slice(body.as_bytes()));
-        let message =
-            NewMessage { queue: queue(name), properties: Properties::default(), body, deliver: None, order_key: None };
+        let message = NewMessage {
+            queue: queue(name),
+            properties: Properties::default(),
+            body,
+            deliver: None,
+            order_key: None,
+            options: None,
+        };
         leader::Request::Send { xid, producer: None, messages: vec![message] }
     };
     match step {

@@ -1,8 +1,8 @@
 //! Translates responses for clients with an older wire version, replacing each newer value with the nearest one that
 //! they know. Such clients would treat an unknown refusal code as an unknown outcome, and could not read a list that
-//! contains an unknown kind of resource.
+//! contains an unknown kind of resource or reason of a dead letter.
 
-use handfast_protocol::ResourceKind;
+use handfast_protocol::{DeadLetterReason, ResourceKind};
 use handfast_wire::v1;
 use handfast_wire::v1::refusal::Code;
 use handfast_wire::v1::reply::Answer;
@@ -22,6 +22,15 @@ const CODES: [(Code, u32, Code); 5] = [
 /// Newer resource kinds, each with the first version that knows it. Older clients see the kind `service`.
 const KINDS: [(ResourceKind, u32); 1] = [(ResourceKind::MysqlMarker, 3)];
 
+/// The first version that knows the reasons in [`REASONS`].
+pub const REASONS_SINCE: u32 = 10;
+
+/// Newer reasons of dead letters, each with the reason that older clients get instead.
+const REASONS: [(DeadLetterReason, DeadLetterReason); 2] = [
+    (DeadLetterReason::ReachQueueTimeout, DeadLetterReason::ReceiveTimeout),
+    (DeadLetterReason::QueueExceedMaximumSize, DeadLetterReason::BodyTooLarge),
+];
+
 /// Translates a reply for a client with this wire version.
 pub fn for_version(version: u32, mut reply: v1::Reply) -> v1::Reply {
     match &mut reply.answer {
@@ -38,9 +47,27 @@ pub fn for_version(version: u32, mut reply: v1::Reply) -> v1::Reply {
             let resources = listed.resources.iter_mut().filter_map(|state| state.resource.as_mut());
             resources.for_each(|resource| known_kind(version, resource));
         }
+        Some(answer) if version < REASONS_SINCE => known_reasons(answer),
         _ => {}
     }
     reply
+}
+
+fn known_reasons(answer: &mut Answer) {
+    let replace = |reason: &mut String| {
+        if let Some((_, known)) = REASONS.iter().find(|(newer, _)| newer.as_str() == reason) {
+            *reason = known.to_string();
+        }
+    };
+    let messages = match answer {
+        Answer::Received(message) => std::slice::from_mut(message.as_mut()),
+        Answer::ReceivedMany(v1::ReceivedMany { messages, .. }) | Answer::Peeked(v1::Peeked { messages }) => messages,
+        Answer::DeadLetterGroups(listed) => {
+            return listed.groups.iter_mut().for_each(|group| replace(&mut group.reason));
+        }
+        _ => return,
+    };
+    messages.iter_mut().filter_map(|message| message.dead_letter.as_mut()).for_each(|dead| replace(&mut dead.reason));
 }
 
 fn known_kind(version: u32, resource: &mut v1::Resource) {
@@ -76,6 +103,22 @@ mod tests {
             }
         };
         assert_eq!([1, 2, 3].map(told), ["service", "service", "mysql-marker"]);
+    }
+
+    #[test]
+    fn an_older_client_receives_reasons_that_it_knows() {
+        let told = |version, reason: DeadLetterReason| {
+            let dead_letter = Some(v1::DeadLetter { reason: reason.to_string(), ..v1::DeadLetter::default() });
+            let messages = vec![v1::Received { dead_letter, ..v1::Received::default() }];
+            match for_version(version, v1::Reply { answer: Some(Answer::Peeked(v1::Peeked { messages })) }).answer {
+                Some(Answer::Peeked(peeked)) => peeked.messages[0].dead_letter.clone().unwrap().reason.parse().unwrap(),
+                other => panic!("{other:?}"),
+            }
+        };
+        for reason in DeadLetterReason::ALL {
+            let [older, current]: [DeadLetterReason; 2] = [9, 10].map(|version| told(version, reason));
+            assert!(older <= DeadLetterReason::BodyTooLarge && current == reason, "{reason}: {older}, {current}");
+        }
     }
 
     #[test]

@@ -7,7 +7,7 @@ use handfast_protocol::{MessageId, QueueName, check_order_key};
 use handfast_queue::leader::{self, Batch, Blocked, KeyView, MoveTarget, Received};
 use handfast_queue::{BodyId, MessageKey, QueueId};
 use handfast_state_machine::Request;
-use handfast_wire::{Malformed, v1};
+use handfast_wire::{Malformed, encode_class, encode_options, v1};
 
 use super::branches::{required_transaction, transaction};
 
@@ -120,7 +120,8 @@ fn message_key(wire: v1::MessageKey) -> MessageKey {
 }
 
 pub fn encode_received(received: Received) -> v1::Received {
-    let Received { key, queue, message, apart, body_length, held_by, deliver_at, journaled, order_key } = received;
+    let Received { key, queue, message, apart, body_length, held_by, deliver_at, journaled, order_key, options, class } =
+        received;
     let (received_at_ms, transaction) =
         journaled.map(|(at, transaction)| (Some(at.0), transaction)).unwrap_or_default();
     v1::Received {
@@ -143,6 +144,9 @@ pub fn encode_received(received: Received) -> v1::Received {
         received_at_ms,
         transaction,
         order_key: order_key.unwrap_or_default(),
+        options: encode_options(options.as_deref()),
+        acknowledgment_class: encode_class(class),
+        class_number: class.map_or(0, |class| class.number().into()),
     }
 }
 

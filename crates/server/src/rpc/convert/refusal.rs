@@ -77,14 +77,15 @@ fn queue_refusal_code(refused: &leader::RequestRefused) -> Code {
         | RequestRefused::ThereAlready { .. }
         | RequestRefused::InvalidDeadLetterQueue { .. }
         | RequestRefused::HasJournal { .. }
-        | RequestRefused::NoJournal { .. }
         | RequestRefused::InJournal { .. } => Code::Invalid,
         RequestRefused::NotKeyed { .. } | RequestRefused::NeverKeyed { .. } => Code::Invalid,
         RequestRefused::HeldBy { .. } | RequestRefused::BehindKey { .. } => Code::SharingViolation,
         RequestRefused::NotAt { .. } | RequestRefused::NotWaiting { .. } | RequestRefused::CancelAtRemote { .. } => {
             Code::NotFound
         }
-        RequestRefused::TooLate => Code::Invalid,
+        RequestRefused::TooLate | RequestRefused::NeedsLevel { .. } => Code::Invalid,
+        RequestRefused::NoAcknowledgmentQueue { .. } | RequestRefused::AwaitCombined => Code::Invalid,
+        RequestRefused::NotFollowed { .. } => Code::NotFound,
         RequestRefused::ClosedToReceives { .. } => Code::Closed,
         RequestRefused::NotReceived { .. }
         | RequestRefused::MovedAlready { .. }
@@ -110,7 +111,7 @@ fn queue_command_refusal_code(refused: &queue::Refused) -> Code {
         Refused::QueueExists { .. } => Code::QueueExists,
         Refused::TooManyQueues { .. } | Refused::TooManyRemotes { .. } => Code::TooMuch,
         Refused::NoRemote { .. } => Code::NotFound,
-        Refused::LocalQueue { .. } | Refused::MessagesWait { .. } => Code::Invalid,
+        Refused::LocalQueue { .. } | Refused::MessagesWait { .. } | Refused::JournalInUse { .. } => Code::Invalid,
         Refused::QueueGone { .. } | Refused::OriginGone { .. } => Code::QueueNotFound,
         Refused::DeadLetterQueue | Refused::OrderInUse { .. } => Code::Invalid,
         Refused::QueueInDoubt { .. } => Code::InDoubt,

@@ -9,10 +9,11 @@ use handfast_state_machine::{Approach, Attached, Probed, RemoteRequest, RemoteRe
 use handfast_wire::v1::change_remote::Change;
 use handfast_wire::v1::reply::Answer as Wire;
 use handfast_wire::v1::{attach_source, delivery_probed, source_attached};
-use handfast_wire::{Malformed, v1};
+use handfast_wire::{Malformed, decode_class, decode_options, v1};
 use uuid::Uuid;
 
 use super::Decoded;
+use super::older::REASONS_SINCE;
 use super::sending::{content_of, take_order_key};
 use crate::{check_remote_address, wall_clock};
 
@@ -80,6 +81,7 @@ fn incoming(wire: v1::Deliver) -> Result<Incoming, Malformed> {
         let id = wire.id.parse::<MessageId>()?;
         let mut message = wire.message.ok_or(Malformed::Missing("message"))?;
         let order_key = take_order_key(&mut message);
+        let options = decode_options(message.options.take())?;
         let (properties, body) = content_of(message)?;
         Ok(IncomingMessage {
             id,
@@ -88,6 +90,9 @@ fn incoming(wire: v1::Deliver) -> Result<Incoming, Malformed> {
             age: Duration::from_millis(wire.age_ms),
             deliver_in: (wire.deliver_in_ms > 0).then(|| Duration::from_millis(wire.deliver_in_ms)),
             order_key,
+            options,
+            class: decode_class(&wire.acknowledgment_class)?,
+            since_commit: Duration::from_millis(wire.since_commit_ms),
             too_large: usize::try_from(wire.too_large).unwrap_or(usize::MAX),
         })
     };
@@ -106,6 +111,7 @@ fn incoming(wire: v1::Deliver) -> Result<Incoming, Malformed> {
         leadership: uuid(&wire.leadership)?,
         follows: wire.follows.map(place).transpose()?,
         written: wire.written.map(place).transpose()?,
+        knows_full_refusal: wire.version >= REASONS_SINCE,
         bundles: wire.bundles.into_iter().map(bundle).collect::<Result<_, Malformed>>()?,
     })
 }

@@ -10,7 +10,7 @@ use super::dead_letters::encode_group;
 use super::queues::encode_queue;
 use super::receiving::{encode_batch, encode_key_view, encode_received};
 use super::transactions::{encode_begun, encode_foreign};
-use super::{access, branches, remotes, transactions};
+use super::{access, branches, remotes, sending, transactions};
 
 /// Encodes a response from the state machine.
 pub fn reply(response: Response) -> v1::Reply {
@@ -46,6 +46,7 @@ fn encode_queue_response(response: leader::Response) -> Wire {
         Response::Purged { removed, on_their_way } => Wire::Purged(v1::Purged { removed, on_their_way }),
         Response::Moved { moved, held } => Wire::Moved(v1::Moved { moved, held }),
         Response::Sent { ids, repeated } => Wire::Sent(v1::Sent::of(&ids, repeated)),
+        Response::Reached(outcome) => Wire::Reached(sending::encode_reached(outcome)),
         Response::Staged { body } => Wire::Staged(v1::Staged { body: body.0 }),
         Response::Producer(ProducerPlace { epoch, next, mark }) => {
             Wire::Producer(v1::Producer { known: true, epoch, next, mark })

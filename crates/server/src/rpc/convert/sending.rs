@@ -4,10 +4,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use handfast_protocol::limits::CHUNK_BYTES_MAX;
-use handfast_protocol::{MessageId, MessageInvalid, ProducerName, ProducerSequence, Properties, QueueName, Timestamp};
+use handfast_protocol::{
+    AcknowledgmentClass, MessageId, MessageInvalid, ProducerName, ProducerSequence, Properties, QueueName, Timestamp,
+};
 use handfast_queue::leader::{self, Deliver, NewBody, NewMessage};
+use handfast_queue::state::Settled;
 use handfast_queue::{BodyId, Load};
-use handfast_wire::{Malformed, v1};
+use handfast_wire::{Malformed, decode_options, v1};
 
 use super::branches::{required_transaction, transaction};
 
@@ -51,6 +54,18 @@ pub fn reserve(wire: v1::AskRoom) -> Result<leader::Request, Malformed> {
     })
 }
 
+pub fn await_reached(wire: &v1::AwaitReached) -> Result<leader::Request, Malformed> {
+    Ok(leader::Request::AwaitReached { id: wire.id.parse()?, wait: Duration::from_millis(wire.wait_ms) })
+}
+
+pub fn encode_reached(outcome: Option<Settled>) -> v1::Reached {
+    match outcome {
+        None => v1::Reached { pending: true, ..v1::Reached::default() },
+        Some(Settled { class: AcknowledgmentClass::ReachQueue, .. }) => v1::Reached::default(),
+        Some(Settled { class, text, .. }) => v1::Reached { pending: false, failure: class.to_string(), text },
+    }
+}
+
 pub fn cancel(wire: v1::CancelMessage) -> Result<leader::Request, Malformed> {
     Ok(leader::Request::Cancel {
         xid: required_transaction(wire.transaction)?,
@@ -71,8 +86,9 @@ fn new_message(mut wire: v1::NewMessage) -> Result<NewMessage, Malformed> {
         When::DeliverAtMs(millis) => Deliver::At(Timestamp(millis)),
     });
     let order_key = take_order_key(&mut wire);
+    let options = decode_options(wire.options.take())?;
     let (properties, body) = content_of(wire)?;
-    Ok(NewMessage { queue, properties, body, deliver, order_key })
+    Ok(NewMessage { queue, properties, body, deliver, order_key, options })
 }
 
 pub fn take_order_key(wire: &mut v1::NewMessage) -> Option<String> {

@@ -187,6 +187,7 @@ impl Worker {
                 body: NewBody::Inline(Bytes::from(body)),
                 deliver: None,
                 order_key: order.order_key.clone(),
+                options: None,
             }));
         }
         messages

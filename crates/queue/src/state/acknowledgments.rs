@@ -1,0 +1,120 @@
+//! Writes an acknowledgment for each event that a message's sender asked for, in the entry of that event (P45).
+
+use bytes::Bytes;
+use handfast_mutants::{Mutant, is};
+use handfast_protocol::{AcknowledgmentClass, DeadLetterReason, MessageId, Properties, QueuePart, Timestamp};
+
+use super::State;
+use crate::{Body, MessageKey, More, OutgoingMessage, StoredMessage};
+
+/// The end of the way to its queue, for a message whose sender waits for it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Settled {
+    pub id: MessageId,
+    /// [`AcknowledgmentClass::ReachQueue`], or the failure.
+    pub class: AcknowledgmentClass,
+    /// The remote's explanation of a refusal.
+    pub text: String,
+}
+
+impl State {
+    /// Reports a committed send. A message to a local queue has reached it with the commit.
+    pub(super) fn acknowledge_send(&mut self, now: Timestamp, send: &OutgoingMessage) {
+        if let Some(more) = send.more.as_deref().filter(|_| !send.queue.is_outgoing()) {
+            self.settle_wait(send.id, more, AcknowledgmentClass::ReachQueue, "");
+            self.write_acknowledgment(now, send.id, more, AcknowledgmentClass::ReachQueue);
+        }
+    }
+
+    /// Reports that a message leaves its queue. A dead letter has been reported before, and is not again.
+    pub(super) fn acknowledge(
+        &mut self,
+        now: Timestamp,
+        key: &MessageKey,
+        message: &StoredMessage,
+        class: AcknowledgmentClass,
+    ) {
+        self.report(now, key, message, class, "");
+    }
+
+    /// Reports that a message is dead-lettered or discarded for this reason.
+    pub(super) fn acknowledge_failure(
+        &mut self,
+        now: Timestamp,
+        key: &MessageKey,
+        message: &StoredMessage,
+        reason: DeadLetterReason,
+        text: &str,
+    ) {
+        self.report(now, key, message, class_of(reason, key.queue.is_outgoing()), text);
+    }
+
+    /// Reports a committed receive. A receive from `+later` cancels the message.
+    pub(super) fn acknowledge_receive(&mut self, now: Timestamp, key: &MessageKey, message: &StoredMessage) {
+        let is_cancelled = key.queue.part() == Some(QueuePart::Later);
+        let class = if is_cancelled { AcknowledgmentClass::QueuePurged } else { AcknowledgmentClass::Receive };
+        self.acknowledge(now, key, message, class);
+    }
+
+    fn report(
+        &mut self,
+        now: Timestamp,
+        key: &MessageKey,
+        message: &StoredMessage,
+        class: AcknowledgmentClass,
+        text: &str,
+    ) {
+        let Some(more) = message.more.as_deref().filter(|_| message.dead_letter.is_none()) else { return };
+        if key.queue.is_outgoing() {
+            self.settle_wait(message.id, more, class, text);
+        }
+        self.write_acknowledgment(now, message.id, more, class);
+    }
+
+    fn settle_wait(&mut self, id: MessageId, more: &More, class: AcknowledgmentClass, text: &str) {
+        if more.options.await_reached {
+            self.promoted.settled.push(Settled { id, class, text: text.to_owned() });
+        }
+    }
+
+    fn write_acknowledgment(&mut self, now: Timestamp, of: MessageId, more: &More, class: AcknowledgmentClass) {
+        if !more.options.acknowledge.includes(class.event()) {
+            return;
+        }
+        let Some(queue) = more.acknowledge_queue else { return self.queues.count_dropped() };
+        let inherited = if is(Mutant::AcknowledgesAcknowledgments) { more.clone() } else { More::default() };
+        let (label, correlation_id) = (class.as_str().to_owned(), of.to_string().into());
+        let acknowledgment = StoredMessage {
+            id: self.generated_id(),
+            properties: Properties { label, correlation_id, ..Properties::default() },
+            body: Body::Inline(Bytes::new()),
+            sent_at: now,
+            arrived_at: now,
+            dead_letter: None,
+            dead_attempts: 0,
+            dead_abandoned: 0,
+            more: More { class: Some(class), ..inherited }.boxed(),
+        };
+        self.generate(queue, acknowledgment);
+    }
+}
+
+/// MSMQ has separate classes for a message that has not left its outgoing queue.
+fn class_of(reason: DeadLetterReason, is_outgoing: bool) -> AcknowledgmentClass {
+    use {AcknowledgmentClass as Class, DeadLetterReason as Reason};
+    match reason {
+        Reason::ReceiveTimeout if is_outgoing => Class::ReachQueueTimeout,
+        Reason::Purged | Reason::QueueDeleted if is_outgoing => Class::Purged,
+        Reason::ReceiveTimeout => Class::ReceiveTimeout,
+        Reason::Purged => Class::QueuePurged,
+        Reason::QueueDeleted => Class::QueueDeleted,
+        Reason::MaxAttempts => Class::MaxAttempts,
+        Reason::MaxAbandoned => Class::MaxAbandoned,
+        Reason::Rejected => Class::Rejected,
+        Reason::BadDestinationQueue => Class::BadDestinationQueue,
+        Reason::AccessDenied => Class::AccessDenied,
+        Reason::BodyTooLarge => Class::BodyTooLarge,
+        Reason::ReachQueueTimeout => Class::ReachQueueTimeout,
+        Reason::QueueExceedMaximumSize => Class::QueueExceedMaximumSize,
+    }
+}
