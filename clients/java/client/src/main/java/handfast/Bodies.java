@@ -1,0 +1,61 @@
+package handfast;
+
+import java.nio.ByteBuffer;
+import java.util.ArrayList;
+import java.util.List;
+
+/** Transfers large bodies, and the bodies of large batches, in parts. */
+final class Bodies {
+    static final int PART_BYTES = 256 << 10;
+    static final int BYTES_MAX = 64 << 20;
+
+    /** Beyond this total, a request carries only the bodies that are not worth a round trip of their own. */
+    private static final int INLINE_BYTES_MAX = 8 << 20;
+    private static final int STAGED_BYTES_MIN = 4 << 10;
+    /** The server's limit on staged bytes, across all clients. */
+    private static final int SEND_BYTES_MAX = 256 << 20;
+
+    private Bodies() { }
+
+    /** Stages bodies until the rest fit in one request, and returns the messages for that request. */
+    static List<Encoder> stage(Session session, String queue, List<Message> messages) {
+        long inline = 0;
+        for (Message message : messages) {
+            inline += message.body().length;
+        }
+        if (inline > SEND_BYTES_MAX) {
+            throw new RefusedException(RefusedException.TOO_LARGE, "the send is too large: its bodies have " + inline
+                + " bytes, and the limit is " + SEND_BYTES_MAX + "; send less at a time");
+        }
+        List<Encoder> encoded = new ArrayList<>(messages.size());
+        for (Message message : messages) {
+            byte[] body = message.body();
+            long staged = 0;
+            if (body.length > (inline > INLINE_BYTES_MAX ? STAGED_BYTES_MIN : PART_BYTES)) {
+                for (int at = 0; at < body.length; at += PART_BYTES) {
+                    Encoder part = new Encoder().number(1, staged)
+                        .explicitBytes(2, body, at, Math.min(PART_BYTES, body.length - at));
+                    staged = session.ask(Ask.STAGE_BODY, part).number(1);
+                }
+                inline -= body.length;
+            }
+            encoded.add(message.encode(session, queue, staged));
+        }
+        return encoded;
+    }
+
+    static byte[] download(Session session, long id, long length) {
+        if (length < 0 || length > BYTES_MAX) {
+            throw new UnreadableException("a body of " + length + " bytes is larger than any may be");
+        }
+        ByteBuffer body = ByteBuffer.allocate((int) length);
+        for (int number = 0; body.hasRemaining(); number++) {
+            byte[] part = session.ask(Ask.READ_BODY, new Encoder().number(1, id).number(2, number)).bytes(1);
+            if (part.length != Math.min(PART_BYTES, body.remaining())) {
+                throw new UnreadableException("a body of " + length + " bytes came with another length");
+            }
+            body.put(part);
+        }
+        return body.array();
+    }
+}

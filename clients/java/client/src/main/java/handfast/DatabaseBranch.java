@@ -1,0 +1,323 @@
+package handfast;
+
+import java.sql.Connection;
+import java.sql.ResultSet;
+import java.sql.SQLException;
+import java.sql.SQLNonTransientConnectionException;
+import java.sql.SQLRecoverableException;
+import java.sql.SQLTransientConnectionException;
+import java.sql.Statement;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Objects;
+import java.util.function.BiFunction;
+
+/**
+ * A database that has joined a transaction, on the application's JDBC connection. JDBC does not tell which of several
+ * statements has failed, so the last one travels alone, and any earlier error is a certain rollback (P6).
+ *
+ * <p>While the application works, the driver's auto-commit is off. Its savepoints and cursors then work, and a pool
+ * rolls back a connection that is returned too early.
+ */
+abstract class DatabaseBranch {
+    /** The time limit of Handfast's own statements. After 30 s without a report, the coordinator fences the branch. */
+    static final int ANSWERED_WITHIN = 20_000;
+    static final String OUTCOME_TABLE = "handfast_outcome";
+    static final String RESOURCE_TABLE = "handfast_resource";
+
+    /** How the application itself has ended the database's transaction. */
+    enum End { NONE, COMMITTED, ROLLED_BACK }
+
+    /** The result of the deciding commit. Unless it is known to have committed, the marker row tells the outcome. */
+    record Decision(boolean committed, String error) {
+        static final Decision COMMITTED = new Decision(true, "");
+    }
+
+    /** The work cannot be committed, and nothing of it was. */
+    static final class Failure extends Exception {
+        private static final long serialVersionUID = 1;
+
+        private final Blame blame;
+        private final boolean retryable;
+
+        Failure(SQLException cause, Blame blame) {
+            this(cause.getMessage(), cause, blame, true);
+        }
+
+        Failure(String text, SQLException cause, Blame blame, boolean retryable) {
+            super(text, cause);
+            this.blame = blame;
+            this.retryable = retryable;
+        }
+
+        Blame blame() {
+            return blame;
+        }
+
+        boolean isRetryable() {
+            return retryable;
+        }
+    }
+
+    final Enlisted enlisted;
+    final Connection connection;
+    /** Handfast has found the transaction still open at its end, so the application has not ended it. */
+    boolean proved;
+    End foundEnd = End.NONE;
+
+    /** The driver's own connection, which differs if a pool has wrapped it. */
+    private Connection physical;
+    private boolean borrowed;
+    private boolean autoCommit;
+    private int networkTimeout;
+    /** Handfast has committed, prepared or rolled back, and the connection is the application's again. */
+    private volatile boolean ended;
+    private volatile boolean lost;
+
+    DatabaseBranch(Enlisted enlisted, Connection connection) {
+        this.enlisted = enlisted;
+        this.connection = connection;
+    }
+
+    /** Checks that the connection leads to the registered database (P3), and begins the work there. */
+    static DatabaseBranch join(Enlisted enlisted, Work.Lender lender, boolean borrowed) {
+        BiFunction<Enlisted, Connection, DatabaseBranch> create = switch (enlisted.kind()) {
+            case "postgres-marker", "postgres-two-phase" -> PostgresBranch::new;
+            case "mysql-marker", "mysql-two-phase" -> MysqlBranch::new;
+            case "sqlite-marker" -> SqliteBranch::new;
+            default -> throw enlisted.isNoKindFor("join");
+        };
+        DatabaseBranch branch = null;
+        try {
+            branch = create.apply(enlisted, lender.lend());
+            branch.borrowed = borrowed;
+            branch.start();
+            return branch;
+        } catch (SQLException | RuntimeException error) {
+            if (branch != null) {
+                branch.ended = true;
+                branch.release();
+            }
+            throw error instanceof JoinException refusal ? refusal : new JoinException(
+                enlisted.name() + " cannot be used: " + error.getMessage(), error instanceof SQLException, error);
+        }
+    }
+
+    private void start() throws SQLException {
+        if (connection.isClosed()) {
+            throw refuse("is closed");
+        }
+        physical = connection.isWrapperFor(Connection.class) ? connection.unwrap(Connection.class) : connection;
+        String product = connection.getMetaData().getDatabaseProductName();
+        if (!suits(product)) {
+            throw refuse("leads to " + product + ", but that resource is registered as " + enlisted.kind());
+        }
+        autoCommit = connection.getAutoCommit();
+        networkTimeout = connection.getNetworkTimeout();
+        limitWaits((int) Math.max(100, Math.min(ANSWERED_WITHIN, enlisted.waitsEnd() - Clock.now())));
+        try {
+            if (isInTransaction()) {
+                throw refuse("is inside a transaction, which a SELECT may have opened too; commit or roll back first");
+            }
+            try {
+                begin();
+            } catch (SQLException | RuntimeException error) {
+                proved = true;
+                endByRollback();
+                throw error;
+            }
+        } finally {
+            if (!isClosed()) {
+                limitWaits(networkTimeout);
+            }
+        }
+    }
+
+    final JoinException refuse(String why) {
+        return new JoinException("the connection given for " + name() + " " + why);
+    }
+
+    /** Returns whether this class speaks the dialect of a product, as JDBC names it. */
+    abstract boolean suits(String product);
+
+    abstract boolean isInTransaction() throws SQLException;
+
+    abstract void begin() throws SQLException;
+
+    /** Checks the work, and writes the marker row (P11). A two-phase database also prepares. */
+    abstract void mark() throws Failure, SQLException;
+
+    /** Commits at the last resource. An {@link SQLException} means that the result is uncertain. */
+    abstract void decide() throws Failure, SQLException;
+
+    /** Rolls back what is open, and sets {@link #foundEnd} unless the transaction is {@link #proved}. */
+    abstract void rollBack() throws SQLException;
+
+    /** Returns whether this is an error of this database that the values of a message have caused (P22). */
+    abstract boolean blames(SQLException error);
+
+    /** Restores the connection's settings, outside of a transaction. */
+    void restore(boolean wasAutoCommit) throws SQLException {
+        connection.setAutoCommit(wasAutoCommit);
+    }
+
+    /** Returns the size of a statement at which the database drops the connection. */
+    long statementBytesMax() {
+        return Long.MAX_VALUE;
+    }
+
+    /** Called after a statement of the application has failed. */
+    void noteFailure() {
+        lost |= isClosed();
+    }
+
+    final String name() {
+        return enlisted.name();
+    }
+
+    /** Returns whether this database's commit is the decision of the whole transaction (P11). */
+    final boolean isLast() {
+        return enlisted.kind().endsWith("-marker");
+    }
+
+    final boolean isEnded() {
+        return ended;
+    }
+
+    final boolean isLost() {
+        return lost;
+    }
+
+    final End foundEnd() {
+        return foundEnd;
+    }
+
+    /** Returns whether the application has closed the connection, or has returned it to its pool. */
+    final boolean isGivenAway() {
+        return !lost && isClosed();
+    }
+
+    final Connection physical() {
+        return physical;
+    }
+
+    final void finish() throws Failure {
+        try {
+            limitWaits(ANSWERED_WITHIN);
+            mark();
+        } catch (SQLException error) {
+            lost |= isClosed();
+            throw new Failure(error, Blame.NONE);
+        } catch (Failure failure) {
+            lost |= isClosed();
+            throw failure;
+        }
+        if (!isLast()) {
+            leave();
+        }
+    }
+
+    /** Commits after the coordinator's Go. An uncertain result closes the connection, which makes it final (P21). */
+    final Decision commit() throws Failure {
+        try {
+            decide();
+        } catch (SQLException error) {
+            disconnect();
+            return new Decision(false, error.getMessage());
+        }
+        leave();
+        return Decision.COMMITTED;
+    }
+
+    final void endByRollback() {
+        if (ended || isClosed()) {
+            ended = true;
+            return;
+        }
+        try {
+            limitWaits(ANSWERED_WITHIN);
+            rollBack();
+            leave();
+        } catch (SQLException error) {
+            disconnect();
+        }
+    }
+
+    final void release() {
+        if (!ended) {
+            disconnect();
+        }
+        if (borrowed) {
+            close(connection);
+        }
+    }
+
+    private void leave() {
+        ended = true;
+        try {
+            restore(autoCommit);
+            limitWaits(networkTimeout);
+        } catch (SQLException error) {
+            disconnect();
+        }
+    }
+
+    private void disconnect() {
+        ended = true;
+        lost = true;
+        close(physical);
+    }
+
+    private void close(Connection which) {
+        try {
+            which.close();
+        } catch (SQLException error) {
+            Server.LOG.log(System.Logger.Level.DEBUG, "closing the connection to " + name() + " has failed", error);
+        }
+    }
+
+    private boolean isClosed() {
+        try {
+            return connection.isClosed();
+        } catch (SQLException error) {
+            return true;
+        }
+    }
+
+    private void limitWaits(int millis) throws SQLException {
+        connection.setNetworkTimeout(Runnable::run, millis);
+    }
+
+    final void execute(String sql) throws SQLException {
+        try (Statement statement = connection.createStatement()) {
+            statement.setEscapeProcessing(false);
+            statement.execute(sql);
+        }
+    }
+
+    /** Returns the first row of a query as text, or an empty list. */
+    final List<String> row(String sql) throws SQLException {
+        try (Statement statement = connection.createStatement(); ResultSet rows = statement.executeQuery(sql)) {
+            return row(rows);
+        }
+    }
+
+    static List<String> row(ResultSet rows) throws SQLException {
+        List<String> row = new ArrayList<>();
+        int columns = rows.next() ? rows.getMetaData().getColumnCount() : 0;
+        for (int column = 1; column <= columns; column++) {
+            row.add(rows.getString(column));
+        }
+        return row;
+    }
+
+    /** Returns whether a driver or a pool reports that it has no connection. */
+    static boolean isDisconnect(SQLException error) {
+        return error instanceof SQLTransientConnectionException || error instanceof SQLRecoverableException
+            || error instanceof SQLNonTransientConnectionException || state(error).startsWith("08");
+    }
+
+    static String state(SQLException error) {
+        return Objects.requireNonNullElse(error.getSQLState(), "");
+    }
+}

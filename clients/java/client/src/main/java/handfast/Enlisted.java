@@ -1,0 +1,66 @@
+package handfast;
+
+import java.nio.ByteBuffer;
+import java.util.Objects;
+import java.util.UUID;
+
+/**
+ * A resource that the coordinator has added to a transaction.
+ *
+ * @param resource the {@code Resource}
+ * @param xid the {@code Xid} of its branch
+ * @param gtrid the ID of the transaction
+ * @param deadline when the transaction times out, by {@link Clock}
+ * @param waitsEnd when the join gives up waiting for the resource
+ */
+record Enlisted(Fields resource, Fields xid, String gtrid, long deadline, long waitsEnd) {
+    String name() {
+        return resource.text(1);
+    }
+
+    String kind() {
+        return resource.text(2);
+    }
+
+    String address() {
+        return resource.text(3);
+    }
+
+    byte[] resourceId() {
+        return resource.bytes(4);
+    }
+
+    /** Returns the qualified SQL name of one of Handfast's tables. */
+    String table(String table) {
+        return resource.has(5) ? resource.text(5) + "." + table : table;
+    }
+
+    /** Returns the 40 bytes of the transaction's ID, as marker rows have them. */
+    byte[] gtridBytes() {
+        return xid.bytes(2);
+    }
+
+    /** Returns the name under which PostgreSQL or a participant prepares the branch. */
+    String branchName() {
+        return "handfast:" + gtrid + ":" + name();
+    }
+
+    long leftMs() {
+        return Math.max(1, deadline - Clock.now());
+    }
+
+    /** Refuses a database that is not the registered one (P3). */
+    void checkId(String found) {
+        ByteBuffer bytes = ByteBuffer.wrap(resourceId());
+        String expected = new UUID(bytes.getLong(), bytes.getLong()).toString();
+        if (!expected.equals(found)) {
+            throw new JoinException(name() + " is another database than this connection's: its id is "
+                + Objects.requireNonNullElse(found, "missing") + ", expected " + expected
+                + "; give a connection of the registered one, or run: handfast resource add " + name() + " ...");
+        }
+    }
+
+    JoinException isNoKindFor(String method) {
+        return new JoinException(name() + " is registered as " + kind() + " and cannot be used with " + method);
+    }
+}

@@ -1,0 +1,276 @@
+package handfast;
+
+import java.time.Duration;
+import java.util.List;
+import java.util.Map;
+import java.util.Objects;
+import java.util.function.Consumer;
+
+/**
+ * A client for one server or cluster. Threads can share it. It connects on first use, reconnects by itself, and keeps a
+ * connection for each call or transaction that runs at the same time.
+ *
+ * <pre>{@code
+ * try (Handfast hf = Handfast.connect(); Transaction tx = hf.begin()) {
+ *     Received order = tx.receive("orders", Duration.ofSeconds(5));
+ *     if (order != null) {
+ *         tx.send("shipments", Message.text(order.text()));
+ *         tx.commit();
+ *     }
+ * }
+ * }</pre>
+ *
+ * <p>An interrupt ends only a wait, such as for a message or for capacity. Other calls complete, and leave the thread's
+ * interrupt flag set.
+ */
+public final class Handfast implements AutoCloseable {
+    static final Duration TIMEOUT = Duration.ofSeconds(60);
+
+    private static final String DEFAULT_URL = "http://127.0.0.1:1801";
+
+    private final Server server;
+
+    private Handfast(Server server) {
+        this.server = server;
+    }
+
+    /** Creates a client for {@code HANDFAST_SERVER}, by default 127.0.0.1:1801, with {@code HANDFAST_KEY}. */
+    public static Handfast connect() {
+        return connect(null, null);
+    }
+
+    /** Creates a client for a URL. It may list a cluster, and have a fingerprint: {@code https://a:1,b:1#sha256:...}. */
+    public static Handfast connect(String url) {
+        return connect(url, null);
+    }
+
+    /** Creates a client with an API key. For an argument that is null, the environment variable applies. */
+    public static Handfast connect(String url, String key) {
+        return new Handfast(new Server(
+            url == null ? variable("HANDFAST_SERVER", DEFAULT_URL) : url,
+            key == null ? variable("HANDFAST_KEY", "") : key.strip()));
+    }
+
+    static String variable(String name, String otherwise) {
+        String value = System.getenv(name);
+        return value == null || value.isBlank() ? otherwise : value.strip();
+    }
+
+    /** Creates a transaction with a timeout of 60 seconds. It begins with its first call. */
+    public Transaction begin() {
+        return begin(TIMEOUT);
+    }
+
+    /** Creates a transaction that the server rolls back after this time. A first receive's wait does not count. */
+    public Transaction begin(Duration timeout) {
+        return new Transaction(new Work(server, Clock.millis("timeout", timeout)));
+    }
+
+    /**
+     * Joins the transaction of another process with a token from {@link Transaction#export}. End the work with
+     * {@link Transaction#finish}.
+     */
+    public Transaction joinTransaction(String token) {
+        Work work = new Work(server, 0);
+        work.joinTransaction(token.strip());
+        return new Transaction(work);
+    }
+
+    /** Creates a session whose work a JTA transaction manager coordinates. */
+    public XaSession xaSession() {
+        return new XaSession(server);
+    }
+
+    /** Returns the outcome of a transaction, and waits up to five seconds if it is still undecided. */
+    public Outcome outcome(String transactionId) {
+        return Outcome.ask(server, Objects.requireNonNull(transactionId, "transactionId"), Outcome.WAIT_MS);
+    }
+
+    /** Sends a message in a transaction of its own, and returns its ID once it is durable. */
+    public String send(String queue, Message message) {
+        return send(queue, List.of(message), SendOptions.DEFAULT).ids().get(0);
+    }
+
+    /** The same with options. */
+    public Sent send(String queue, Message message, SendOptions options) {
+        return send(queue, List.of(message), options);
+    }
+
+    /** Sends up to 1,000 messages atomically. */
+    public Sent send(String queue, List<Message> messages, SendOptions options) {
+        return new Outgoing(queue, messages, options).sendAlone(server, options);
+    }
+
+    /**
+     * Sends a message, and returns its ID once it is in its queue, which may be on another server.
+     *
+     * @throws UndeliveredException if it has failed, or is still on its way after {@code wait} or at an interrupt
+     */
+    public String sendAndAwaitReached(String queue, Message message, Duration wait) {
+        return server.with(session -> Requests.sendAndAwait(session, queue, message, Clock.waitMs(wait)));
+    }
+
+    /**
+     * Sends a request, and returns its reply. Returns null if the wait or an interrupt comes first. The request is then
+     * dropped unless somebody has received it.
+     *
+     * @throws UndeliveredException if the request has failed, for example because its receiver has rejected it
+     */
+    public Received request(String queue, Message message, Duration wait) {
+        message.checkRequest();
+        return server.with(session -> Requests.request(session, queue, message, Clock.waitMs(wait)));
+    }
+
+    /**
+     * The same with a durable queue for the reply, which is ordered by correlation ID. The request outlives the wait.
+     * {@code once} is null, or an ID under which the call can be repeated without sending the request again.
+     */
+    public Received request(String queue, Message message, Duration wait, String replyTo, String once) {
+        message.checkRequest();
+        return server.with(session -> Requests.request(session, queue, message, Clock.waitMs(wait), replyTo, once));
+    }
+
+    /** Receives and consumes a message in a transaction of its own. Returns null if none arrives in time. */
+    public Received receive(String queue, Duration wait) {
+        return receive(queue, ReceiveOptions.waiting(wait));
+    }
+
+    /** The same with options. */
+    public Received receive(String queue, ReceiveOptions options) {
+        return begin().receiveAndCommit(queue, options, false);
+    }
+
+    /** Returns messages in the order of their delivery, without locking them. An empty list is the end of the queue. */
+    public List<Received> peek(String queue, PeekOptions options) {
+        return server.with(session -> options.peek(session, Objects.requireNonNull(queue, "queue")));
+    }
+
+    /** Cancels a scheduled message in a transaction of its own. The server refuses one that is already due. */
+    public void cancel(String queue, String messageId) {
+        try (Transaction tx = begin()) {
+            tx.cancel(queue, messageId);
+            tx.commit();
+        }
+    }
+
+    /** Opens an idempotent producer, which resumes where the last one of this name has stopped. */
+    public Producer producer(String name) {
+        return new Producer(server, name, false);
+    }
+
+    /** Opens a producer that starts again at 0. Its first send fences every other producer of this name. */
+    public Producer takeOverProducer(String name) {
+        return new Producer(server, name, true);
+    }
+
+    /** Becomes the only reader of a queue. The server refuses if another exclusive reader stays for {@code wait}. */
+    public ExclusiveReader openExclusive(String queue, Duration wait) {
+        return ExclusiveReader.open(server, Objects.requireNonNull(queue, "queue"), Clock.waitMs(wait));
+    }
+
+    /** Creates a queue with the default settings. */
+    public void createQueue(String name) {
+        createQueue(name, Map.of());
+    }
+
+    /** Creates a queue. Settings are written as on the command line: {@code Map.of("max-attempts", "3")}. */
+    public void createQueue(String name, Map<String, String> settings) {
+        Encoder request = new Encoder().explicitText(1, name).messages(2, QueueInfo.encode(settings)).flag(3, true);
+        change(Ask.SET_QUEUE, request, "the queue may have been created");
+    }
+
+    /** Creates a topic, which copies each message to the queues that have subscribed. */
+    public void createTopic(String name) {
+        createQueue(name, Map.of("topic", "true"));
+    }
+
+    /** Creates a queue that ends with its connection. */
+    public TemporaryQueue createTemporaryQueue() {
+        return createTemporaryQueue(Map.of());
+    }
+
+    /** The same with settings. {@code Map.of("topic", "true")} makes a temporary topic. */
+    public TemporaryQueue createTemporaryQueue(Map<String, String> settings) {
+        return new TemporaryQueue(server, settings);
+    }
+
+    /** Changes these settings of a queue, and leaves the others. */
+    public void setQueue(String name, Map<String, String> settings) {
+        ask(Ask.SET_QUEUE, new Encoder().explicitText(1, name).messages(2, QueueInfo.encode(settings)));
+    }
+
+    /** Deletes a queue, and dead-letters its messages. */
+    public void deleteQueue(String name) {
+        deleteQueue(name, false);
+    }
+
+    /** Deletes a queue. With {@code discard}, its messages and its journal are deleted too. */
+    public void deleteQueue(String name, boolean discard) {
+        Encoder request = new Encoder().explicitText(1, name).flag(2, discard).flag(3, discard);
+        change(Ask.DELETE_QUEUE, request, "the queue may have been deleted");
+    }
+
+    /** Deletes the messages of a queue, and returns their number. */
+    public long purgeQueue(String name) {
+        return change(Ask.PURGE_QUEUE, new Encoder().explicitText(1, name), "the queue may have been purged").number(1);
+    }
+
+    /** Returns a queue or topic. The server refuses an unknown one with {@link RefusedException#QUEUE_NOT_FOUND}. */
+    public QueueInfo queue(String name) {
+        return server.with(session -> QueueInfo.show(session, name));
+    }
+
+    /** Returns the queues and topics that the user may see. */
+    public List<QueueInfo> queues() {
+        return ask(Ask.LIST_QUEUES, new Encoder()).messages(1).stream().map(QueueInfo::of).toList();
+    }
+
+    /**
+     * Copies the later messages of a topic to a queue if all conditions hold, such as {@code "region=emea"} or
+     * {@code "priority>=5"}. Another call for the same pair adds an alternative.
+     */
+    public void subscribe(String topic, String queue, String... conditions) {
+        ask(Ask.SUBSCRIBE, Subscription.request(topic, queue, conditions));
+    }
+
+    /** Subscribes a local topic to {@code TOPIC@REMOTE}, for the messages that its own subscribers want. */
+    public void subscribeOnDemand(String topic, String ownTopic) {
+        ask(Ask.SUBSCRIBE, Subscription.request(topic, ownTopic).flag(4, true));
+    }
+
+    /** Removes the alternative with these conditions. Without conditions, ends the whole subscription. */
+    public void unsubscribe(String topic, String queue, String... conditions) {
+        change(Ask.UNSUBSCRIBE, Subscription.request(topic, queue, conditions), "the subscription may have ended");
+    }
+
+    /** Returns the subscriptions in which this queue is the topic, and then those in which it is the subscriber. */
+    public List<Subscription> subscriptions(String queue) {
+        return server.with(session -> Subscription.list(session, queue));
+    }
+
+    /**
+     * Connects now, and calls the listener in a background thread whenever that connection is lost. The watch then
+     * reconnects, until it is closed.
+     */
+    public Watch watch(Consumer<? super RequestException> listener) {
+        return Watch.open(server, Objects.requireNonNull(listener, "listener"));
+    }
+
+    /** Closes the idle connections, and ends the temporary queues. Other connections close when their work ends. */
+    @Override
+    public void close() {
+        server.close();
+    }
+
+    private Fields ask(Ask ask, Encoder request) {
+        return server.ask(ask, request, Clock.FOREVER);
+    }
+
+    private Fields change(Ask ask, Encoder request, String effect) {
+        try {
+            return ask(ask, request);
+        } catch (RequestException error) {
+            throw error.notRetryableIfDone(effect);
+        }
+    }
+}

@@ -1,0 +1,93 @@
+package handfast;
+
+import java.lang.reflect.InvocationHandler;
+import java.lang.reflect.InvocationTargetException;
+import java.lang.reflect.Method;
+import java.lang.reflect.Proxy;
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.sql.Statement;
+import java.util.function.Consumer;
+
+/**
+ * Wraps a joined connection and its statements. It keeps the application from ending the transaction through JDBC, or
+ * from working after its end, and notes failures for the blame of the rollback.
+ */
+final class JoinedConnection implements InvocationHandler {
+    private static final String INVALID_TERMINATION = "2D000";
+    private static final String INVALID_STATE = "25000";
+
+    private final DatabaseBranch branch;
+    private final Object target;
+    private final Consumer<SQLException> failures;
+    private Connection wrapper;
+
+    private JoinedConnection(DatabaseBranch branch, Object target, Consumer<SQLException> failures) {
+        this.branch = branch;
+        this.target = target;
+        this.failures = failures;
+    }
+
+    /** {@code failures} gets each exception, and null for each statement that succeeds. */
+    static Connection wrap(DatabaseBranch branch, Consumer<SQLException> failures) {
+        JoinedConnection handler = new JoinedConnection(branch, branch.connection, failures);
+        handler.wrapper = (Connection) handler.proxy(Connection.class);
+        return handler.wrapper;
+    }
+
+    private Object proxy(Class<?> type) {
+        return Proxy.newProxyInstance(JoinedConnection.class.getClassLoader(), new Class<?>[] {type}, this);
+    }
+
+    @Override
+    public Object invoke(Object proxy, Method method, Object[] arguments) throws Throwable {
+        String name = method.getName();
+        if (method.getDeclaringClass() == Object.class) {
+            return "equals".equals(name) ? proxy == arguments[0] : method.invoke(target, arguments);
+        }
+        boolean isConnection = proxy == wrapper;
+        if ("isClosed".equals(name) || "close".equals(name) && !isConnection) {
+            return isConnection && branch.isEnded() ? Boolean.TRUE : forward(method, arguments);
+        }
+        if ("close".equals(name) || "setAutoCommit".equals(name)) {
+            return null;
+        }
+        if (branch.isEnded()) {
+            throw new SQLException(
+                "the transaction that " + branch.name() + " had joined has ended; join it again", INVALID_STATE);
+        }
+        if ("commit".equals(name) || "rollback".equals(name) && arguments == null) {
+            throw new SQLException(branch.name() + " has joined a Handfast transaction; call " + name
+                + "() on that, and not on the connection", INVALID_TERMINATION);
+        }
+        if ("getConnection".equals(name)) {
+            return wrapper;
+        }
+        if ("unwrap".equals(name) && arguments[0] instanceof Class<?> type && type.isInstance(proxy)) {
+            return proxy;
+        }
+        Object result = forward(method, arguments);
+        if (name.startsWith("execute")) {
+            failures.accept(null);
+        }
+        return isConnection && result instanceof Statement ? wrapStatement(result, method.getReturnType()) : result;
+    }
+
+    private Object wrapStatement(Object statement, Class<?> type) {
+        JoinedConnection handler = new JoinedConnection(branch, statement, failures);
+        handler.wrapper = wrapper;
+        return handler.proxy(type);
+    }
+
+    private Object forward(Method method, Object[] arguments) throws Throwable {
+        try {
+            return method.invoke(target, arguments);
+        } catch (InvocationTargetException thrown) {
+            if (thrown.getCause() instanceof SQLException error && !branch.isEnded()) {
+                branch.noteFailure();
+                failures.accept(error);
+            }
+            throw thrown.getCause();
+        }
+    }
+}

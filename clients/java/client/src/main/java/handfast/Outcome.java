@@ -1,0 +1,46 @@
+package handfast;
+
+/**
+ * How a transaction has ended.
+ *
+ * @param state the outcome
+ * @param reason the reason for a rollback or a heuristic outcome, or an empty string
+ */
+public record Outcome(State state, String reason) {
+    static final Outcome COMMITTED = new Outcome(State.COMMITTED, "");
+    static final Outcome UNDECIDED = new Outcome(State.UNDECIDED, "");
+    /** How long the server waits for a decision before it answers. */
+    static final long WAIT_MS = 5_000;
+
+    /** The kinds of outcomes. */
+    public enum State {
+        /** The transaction has not ended yet. Ask again. */
+        UNDECIDED,
+        COMMITTED,
+        ROLLED_BACK,
+        /** A resource has ended its branch otherwise than the coordinator decided. */
+        HEURISTIC,
+        /** The transaction ended too long ago for its outcome to be retained. */
+        FORGOTTEN
+    }
+
+    static Outcome ask(Server server, String id, long waitMs) {
+        Encoder request = new Encoder().text(1, id).number(2, Math.max(0, Math.min(WAIT_MS, waitMs)));
+        return of(server.ask(Ask.ASK_OUTCOME, request, 2 * WAIT_MS));
+    }
+
+    static Outcome of(Fields answer) {
+        return switch ((int) answer.number(1)) {
+            case 1 -> COMMITTED;
+            case 2 -> new Outcome(State.ROLLED_BACK, answer.text(2));
+            case 3 -> new Outcome(State.HEURISTIC, switch ((int) answer.number(3)) {
+                case 1 -> "heuristic commit";
+                case 2 -> "heuristic rollback";
+                case 3 -> "heuristic mixed";
+                default -> "heuristic hazard";
+            });
+            case 4 -> new Outcome(State.FORGOTTEN, "");
+            default -> new Outcome(State.UNDECIDED, answer.text(2));
+        };
+    }
+}

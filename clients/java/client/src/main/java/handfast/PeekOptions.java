@@ -1,0 +1,84 @@
+package handfast;
+
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Objects;
+
+/** The options of a peek. They are immutable: each method returns a changed copy. */
+public final class PeekOptions {
+    private final int max;
+    private final String place;
+    private final boolean backward;
+    private final boolean held;
+    private final long waitMs;
+
+    private PeekOptions(int max, String place, boolean backward, boolean held, long waitMs) {
+        if (backward && waitMs > 0) {
+            throw new IllegalArgumentException("a peek before a place cannot wait");
+        }
+        this.max = max;
+        this.place = place;
+        this.backward = backward;
+        this.held = held;
+        this.waitMs = waitMs;
+    }
+
+    /** Returns up to this many messages (1 to 1,000) from the head of the queue. Large messages make pages shorter. */
+    public static PeekOptions first(int max) {
+        return new PeekOptions(BatchLimits.check(max), null, false, false, 0);
+    }
+
+    /** Begins behind this {@link Received#place}. */
+    public PeekOptions after(String last) {
+        return new PeekOptions(max, Objects.requireNonNull(last, "last"), false, held, waitMs);
+    }
+
+    /** Returns the messages just before this {@link Received#place}. */
+    public PeekOptions before(String next) {
+        return new PeekOptions(max, Objects.requireNonNull(next, "next"), true, held, waitMs);
+    }
+
+    /** Includes the messages that transactions have locked. */
+    public PeekOptions withHeld() {
+        return new PeekOptions(max, place, backward, true, waitMs);
+    }
+
+    /** Waits this long if there is no message. */
+    public PeekOptions withWait(Duration wait) {
+        return new PeekOptions(max, place, backward, held, Clock.waitMs(wait));
+    }
+
+    List<Received> peek(Session session, String queue) {
+        long until = Clock.now() + waitMs;
+        Encoder from = place == null ? null : Received.place(place);
+        while (true) {
+            Encoder request = new Encoder().text(1, queue).message(2, from).number(3, max)
+                .number(4, Bodies.BYTES_MAX).flag(5, held);
+            Fields page = session.ask(backward ? Ask.PEEK_BACK : Ask.PEEK, request);
+            long left = until - Clock.now();
+            if (!page.has(1) && left > 0) {
+                request = new Encoder().text(1, queue).message(2, from).flag(3, held).number(4, left);
+                page = session.askWhile(Ask.PEEK_NEXT, request, Clock.FOREVER, () -> true);
+                if (page == null) {
+                    throw new WaitInterruptedException();
+                }
+            }
+            List<Received> found = new ArrayList<>();
+            for (Fields each : page.messages(1)) {
+                try {
+                    found.add(Received.read(session, each));
+                } catch (RefusedException error) {
+                    // INVALID: the message has been consumed since the peek.
+                    if (error.code() != RefusedException.INVALID) {
+                        throw error;
+                    }
+                }
+            }
+            // If all messages of a page are gone, an empty list would signal the end of the queue.
+            if (!found.isEmpty() || !page.has(1)) {
+                return found;
+            }
+        }
+    }
+}

@@ -1,0 +1,52 @@
+package handfast;
+
+import java.util.Collections;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.OptionalInt;
+
+/**
+ * The settings and statistics of a queue.
+ *
+ * @param name the name of the queue
+ * @param messages the number of messages, including locked ones
+ * @param bytes their total size
+ * @param locked the number of messages that active transactions have locked
+ * @param inDoubt the number of messages that prepared transactions have locked
+ * @param scheduled the number of scheduled messages, which {@code messages} does not include
+ * @param waitingReceives the number of receives that wait for a message
+ * @param maxAttempts the limit on {@link Received#attempts}, if there is one
+ * @param maxAbandoned the limit on {@link Received#abandoned}, if there is one
+ * @param temporary whether the queue ends with the connection that has created it
+ * @param settings the settings that differ from their defaults, as {@link Handfast#createQueue} takes them
+ */
+public record QueueInfo(String name, long messages, long bytes, long locked, long inDoubt, long scheduled,
+        long waitingReceives, OptionalInt maxAttempts, OptionalInt maxAbandoned, boolean temporary,
+        Map<String, String> settings) {
+    /** Returns whether the queue is a topic. */
+    public boolean isTopic() {
+        return "true".equals(settings.get("topic"));
+    }
+
+    static List<Encoder> encode(Map<String, String> settings) {
+        return settings.entrySet().stream()
+            .map(each -> new Encoder().explicitText(1, each.getKey()).explicitText(2, each.getValue())).toList();
+    }
+
+    static QueueInfo show(Session session, String name) {
+        return of(session.ask(Ask.SHOW_QUEUE, new Encoder().explicitText(1, name)).message(1));
+    }
+
+    static QueueInfo of(Fields queue) {
+        Map<String, String> settings = new LinkedHashMap<>();
+        queue.messages(11).forEach(setting -> settings.put(setting.text(1), setting.text(2)));
+        return new QueueInfo(queue.text(1), queue.number(2), queue.number(3), queue.number(4), queue.number(5),
+            queue.number(16), queue.number(9), limit(queue.number(6)), limit(queue.number(7)), queue.flag(20),
+            Collections.unmodifiableMap(settings));
+    }
+
+    private static OptionalInt limit(long value) {
+        return value > Integer.MAX_VALUE ? OptionalInt.empty() : OptionalInt.of((int) value);
+    }
+}

@@ -1,0 +1,90 @@
+package handfast;
+
+import java.time.Duration;
+import java.util.List;
+import java.util.Objects;
+
+/**
+ * The queue operations of a {@link Transaction} or an {@link XaSession}. They take effect with the commit. Concurrent
+ * calls take turns.
+ *
+ * <p>After a failed receive, or a call whose response was lost, the transaction can only be rolled back. Any other
+ * refusal leaves it usable.
+ */
+public abstract class QueueOperations {
+    /** The resource name of another queue manager, or null for the client's own server. */
+    private final String remote;
+
+    QueueOperations(String remote) {
+        this.remote = remote;
+    }
+
+    abstract Work work();
+
+    /**
+     * Receives the next message, and locks it until the transaction ends. Returns null if none arrives in time.
+     *
+     * @throws WaitInterruptedException if the thread is interrupted first; the transaction remains usable
+     */
+    public final Received receive(String queue, Duration wait) {
+        return receive(queue, ReceiveOptions.waiting(wait));
+    }
+
+    /** The same with options. */
+    public final Received receive(String queue, ReceiveOptions options) {
+        List<Received> batch = receiveMany(queue, 1, options);
+        return batch.isEmpty() ? null : batch.get(0);
+    }
+
+    /**
+     * Waits for one message, and also receives those behind it, up to {@code max} (1 to 1,000). If a batch fails, each
+     * message counts one abandoned delivery and no attempt, and is then redelivered alone.
+     */
+    public final List<Received> receiveMany(String queue, int max, ReceiveOptions options) {
+        return work().receive(remote, Objects.requireNonNull(queue, "queue"), BatchLimits.check(max), options);
+    }
+
+    /** Receives the message at a {@link Received#place} from a peek. The server refuses if it is locked or gone. */
+    public final Received receiveAt(String queue, String place) {
+        return work().receiveAt(remote, new Encoder().explicitText(2, queue).message(3, Received.place(place)));
+    }
+
+    /** Sends a message, and returns its ID. */
+    public final String send(String queue, Message message) {
+        return send(queue, List.of(message), SendOptions.DEFAULT).get(0);
+    }
+
+    /** Sends several messages in one request, and returns their IDs. The only option is the wait for capacity. */
+    public final List<String> send(String queue, List<Message> messages, SendOptions options) {
+        return work().send(remote, new Outgoing(queue, messages, options.checkPlain("a transaction"))).ids();
+    }
+
+    /**
+     * Answers a message that this transaction has received, through its response queue. Returns the ID of the reply, or
+     * null if the request names no response queue.
+     */
+    public final String reply(Received request, Message message) {
+        Objects.requireNonNull(message, "message");
+        Fields sent = work().ask(remote, "a reply", Ask.SEND_REPLY,
+            session -> request.reference().messages(4, Bodies.stage(session, "", List.of(message))));
+        return sent.message(1).textOrNull(1);
+    }
+
+    /** Cancels a scheduled message. The server refuses one that is already due. */
+    public final void cancel(String queue, String messageId) {
+        Encoder request = new Encoder().explicitText(2, queue).explicitText(3, messageId);
+        work().ask(remote, "a cancel", Ask.CANCEL_MESSAGE, session -> request);
+    }
+
+    /** Moves a message that this transaction has received, instead of consuming it. It keeps its ID and properties. */
+    public final void move(Received message, String queue) {
+        Encoder request = message.reference().explicitText(4, queue);
+        work().ask(remote, "a move", Ask.MOVE_MESSAGE, session -> request);
+    }
+
+    /** Dead-letters one message that this transaction has received. The rest of the transaction continues. */
+    public final void reject(Received message, String reason) {
+        Encoder request = message.reference().explicitText(5, Verdict.shortened(reason));
+        work().ask(remote, "a reject", Ask.MOVE_MESSAGE, session -> request);
+    }
+}

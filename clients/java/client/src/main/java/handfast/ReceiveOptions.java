@@ -1,0 +1,55 @@
+package handfast;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import java.time.Duration;
+import java.util.Objects;
+
+/** The options of a receive. They are immutable: each method returns a changed copy. */
+public final class ReceiveOptions {
+    private final long waitMs;
+    private final byte[] key;
+    private final Stop stop;
+
+    private ReceiveOptions(long waitMs, byte[] key, Stop stop) {
+        this.waitMs = waitMs;
+        this.key = key;
+        this.stop = stop;
+    }
+
+    /** Waits this long for a message, but not beyond the timeout of a transaction that has begun. */
+    public static ReceiveOptions waiting(Duration wait) {
+        return new ReceiveOptions(Clock.waitMs(wait), null, null);
+    }
+
+    /** Receives only messages with this order key. The queue must be ordered by key or by correlation ID. */
+    public ReceiveOptions withKey(String wanted) {
+        return withKey(wanted.getBytes(UTF_8));
+    }
+
+    /** The same for a correlation ID that is not text. */
+    public ReceiveOptions withKey(byte[] wanted) {
+        return new ReceiveOptions(waitMs, Message.checkKey(wanted.clone()), stop);
+    }
+
+    /** Lets another thread end the wait. The transaction remains usable. */
+    public ReceiveOptions withStop(Stop signal) {
+        return new ReceiveOptions(waitMs, key, Objects.requireNonNull(signal, "signal"));
+    }
+
+    long waitMs() {
+        return waitMs;
+    }
+
+    byte[] key() {
+        return key;
+    }
+
+    Stop stop() {
+        return stop;
+    }
+
+    boolean isStopped() {
+        return stop != null && stop.isStopped();
+    }
+}

@@ -1,0 +1,187 @@
+package handfast;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import java.nio.ByteBuffer;
+import java.nio.charset.CharacterCodingException;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.LinkedHashMap;
+import java.util.Map;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+
+/** A message that was received or peeked at. Its arrays belong to the caller, and are not copied. */
+public final class Received {
+    private static final Pattern PLACE = Pattern.compile("([0-7])\\.([0-9]{1,18})");
+
+    /**
+     * Why and when a message was dead-lettered.
+     *
+     * @param queue the queue that it came from
+     * @param reason the kind of failure, such as "Rejected" or "MaxAttempts"
+     * @param error the text of the last failure
+     * @param diedAt when it was dead-lettered
+     */
+    public record DeadLetter(String queue, String reason, String error, Instant diedAt) { }
+
+    private final Fields fields;
+    private final Fields properties;
+    private final byte[] body;
+
+    private Received(Fields fields, byte[] body) {
+        this.fields = fields;
+        this.body = body;
+        properties = fields.message(4);
+    }
+
+    /** Downloads the body if it is stored apart. */
+    static Received read(Session session, Fields fields) {
+        long apart = fields.number(6);
+        return new Received(fields, apart == 0 ? fields.bytes(5) : Bodies.download(session, apart, fields.number(7)));
+    }
+
+    /** Returns the queue that has or had the message. */
+    public String queue() {
+        return fields.text(1);
+    }
+
+    /** Returns the ID that the send has returned. */
+    public String id() {
+        return fields.text(2);
+    }
+
+    /** Returns the whole body. */
+    public byte[] body() {
+        return body;
+    }
+
+    /** Returns the body as UTF-8. Throws an {@link IllegalStateException} if it is something else. */
+    public String text() {
+        try {
+            return UTF_8.newDecoder().decode(ByteBuffer.wrap(body)).toString();
+        } catch (CharacterCodingException error) {
+            throw new IllegalStateException("the body of message " + id() + " is not UTF-8; use body()", error);
+        }
+    }
+
+    /** Returns the label, or an empty string. */
+    public String label() {
+        return properties.text(1);
+    }
+
+    /** Returns the correlation ID, or an empty array. */
+    public byte[] correlationId() {
+        return properties.bytes(2);
+    }
+
+    /** Returns the queue to which replies should be sent, or null. */
+    public String responseQueue() {
+        return properties.textOrNull(3);
+    }
+
+    /** Returns the priority, from 0 (lowest) to 7 (highest). */
+    public int priority() {
+        return properties.has(4) ? (int) properties.number(4) : Message.PRIORITY_DEFAULT;
+    }
+
+    /** Returns the time to live with which the message was sent, or null. */
+    public Duration timeToBeReceived() {
+        return properties.has(5) ? Duration.ofMillis(properties.number(5)) : null;
+    }
+
+    /** Returns a new map of the headers, in their order. */
+    public Map<String, byte[]> headers() {
+        Map<String, byte[]> headers = new LinkedHashMap<>();
+        properties.messages(7).forEach(header -> headers.put(header.text(1), header.bytes(2)));
+        return headers;
+    }
+
+    /** Returns the order key, or null. */
+    public String key() {
+        return fields.textOrNull(18);
+    }
+
+    /** Returns the number of failures that the message has caused. */
+    public int attempts() {
+        return (int) fields.number(8);
+    }
+
+    /** Returns the number of deliveries that failed for an unknown reason, such as a timeout or a disconnect. */
+    public int abandoned() {
+        return (int) fields.number(9);
+    }
+
+    /** Returns the time of the send. */
+    public Instant sentAt() {
+        return Instant.ofEpochMilli(fields.number(10));
+    }
+
+    /** Returns when the message arrived in its queue. */
+    public Instant arrivedAt() {
+        return Instant.ofEpochMilli(fields.number(11));
+    }
+
+    /** Returns the time for which the message was scheduled, or null. */
+    public Instant deliverAt() {
+        return fields.time(14);
+    }
+
+    /** Returns the position in the queue: the priority and a sequence number, such as "3.17". */
+    public String place() {
+        Fields place = fields.message(3);
+        return (Message.PRIORITY_MAX - place.number(2)) + "." + place.number(3);
+    }
+
+    /** Returns the transaction that has locked a message that was peeked at, or null. */
+    public String heldBy() {
+        return fields.textOrNull(15);
+    }
+
+    /** Returns the topic that has made this copy, or null. */
+    public String topic() {
+        return fields.textOrNull(22);
+    }
+
+    /** Returns what an acknowledgment reports, such as "ReachQueue", or null for any other message. */
+    public String acknowledgmentClass() {
+        return fields.textOrNull(20);
+    }
+
+    /** Returns MSMQ's number for the {@link #acknowledgmentClass}, or 0 for any other message. */
+    public int classNumber() {
+        return (int) fields.number(21);
+    }
+
+    /** Returns null unless the message is a dead letter. */
+    public DeadLetter deadLetter() {
+        Fields dead = fields.message(12);
+        return fields.has(12) ? new DeadLetter(dead.text(1), dead.text(2), dead.text(3), dead.time(4)) : null;
+    }
+
+    /** Returns a message to send, with the same body, properties and key. It has no time to be received. */
+    public Message toMessage() {
+        return Message.bytes(body).withLabel(label()).withCorrelationId(correlationId())
+            .withResponseQueue(responseQueue()).withPriority(priority()).withHeaders(headers()).withKey(key());
+    }
+
+    @Override
+    public String toString() {
+        return "message " + id() + " of " + queue();
+    }
+
+    /** Returns the fields by which {@code MoveMessage} and {@code SendReply} name this message. */
+    Encoder reference() {
+        return new Encoder().text(2, id()).bytes(3, fields.bytes(3));
+    }
+
+    /** Returns the {@code MessageKey} of a place. */
+    static Encoder place(String text) {
+        Matcher found = PLACE.matcher(text);
+        if (!found.matches()) {
+            throw new IllegalArgumentException("'" + text + "' is not the place of a message, such as 3.17");
+        }
+        return new Encoder().number(2, Message.PRIORITY_MAX - Integer.parseInt(found.group(1)))
+            .number(3, Long.parseLong(found.group(2)));
+    }
+}

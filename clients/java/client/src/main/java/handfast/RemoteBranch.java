@@ -1,0 +1,82 @@
+package handfast;
+
+import java.util.Arrays;
+
+/**
+ * A transaction's branch at another queue manager. The client starts it with an xid from the coordinator, works in it,
+ * and ends it before the commit. The coordinator then prepares and commits it without the client.
+ */
+final class RemoteBranch {
+    private final String name;
+    private final Session session;
+    private final BranchId xid;
+    private boolean active = true;
+    private boolean rolledBack;
+
+    private RemoteBranch(String name, Session session, BranchId xid) {
+        this.name = name;
+        this.session = session;
+        this.xid = xid;
+    }
+
+    /** Checks that the address leads to the registered queue manager (P3), and starts the branch there. */
+    static RemoteBranch start(Server coordinator, Enlisted enlisted) {
+        String name = enlisted.name();
+        if (!"service".equals(enlisted.kind())) {
+            throw enlisted.isNoKindFor("queues");
+        }
+        Session session;
+        try {
+            session = coordinator.other(enlisted.address(), ServiceKeys.find(name, enlisted.address())).session();
+        } catch (RequestException error) {
+            throw new JoinException(
+                "queue manager " + name + " cannot join: " + error.getMessage(), error.isRetryable(), error);
+        }
+        try {
+            if (!Arrays.equals(session.managerId(), enlisted.resourceId())) {
+                throw new JoinException("the server at " + session.server() + " is not the registered " + name
+                    + "; register it again with: handfast resource add " + name + " --service URL");
+            }
+            BranchId xid = BranchId.of(enlisted.xid());
+            session.ask(Ask.BRANCH_START, xid.request().number(2, enlisted.leftMs()));
+            return new RemoteBranch(name, session, xid);
+        } catch (RuntimeException error) {
+            session.close();
+            throw error;
+        }
+    }
+
+    String name() {
+        return name;
+    }
+
+    Work.Target target() {
+        return new Work.Target(session, new Encoder().message(2, xid.encode()));
+    }
+
+    /** From now on the branch waits for its coordinator, even if this client is lost. */
+    void end() {
+        session.ask(Ask.BRANCH_END, xid.request(), Session.ANSWERED_WITHIN);
+        active = false;
+    }
+
+    void rollBack(Verdict verdict) {
+        if (rolledBack) {
+            return;
+        }
+        rolledBack = true;
+        try {
+            session.ask(Ask.BRANCH_ROLLBACK, xid.request().message(2, verdict.encode()), Session.PATIENCE);
+            active = false;
+        } catch (RequestException error) {
+            session.close();
+        }
+    }
+
+    void release() {
+        if (active) {
+            session.close();
+        }
+        session.server().keep(session);
+    }
+}

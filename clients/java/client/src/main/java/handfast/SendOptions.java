@@ -1,0 +1,62 @@
+package handfast;
+
+import java.time.Duration;
+
+/** The options of a send. They are immutable: each method returns a changed copy. */
+public final class SendOptions {
+    /** A durable send that does not wait for capacity. */
+    public static final SendOptions DEFAULT = new SendOptions(0, null, false);
+
+    private final long waitMs;
+    private final String once;
+    private final boolean express;
+
+    private SendOptions(long waitMs, String once, boolean express) {
+        if (express && once != null) {
+            throw new IllegalArgumentException("an idempotent send is always durable; give either once or express");
+        }
+        this.waitMs = waitMs;
+        this.once = once;
+        this.express = express;
+    }
+
+    /** Waits this long for capacity if the queue is full. */
+    public SendOptions withWait(Duration wait) {
+        return new SendOptions(Clock.waitMs(wait), once, express);
+    }
+
+    /** Makes a send outside of a transaction idempotent: the server stores the messages of one ID only once. */
+    public SendOptions withOnce(String id) {
+        if (id.isEmpty()) {
+            throw new IllegalArgumentException("the ID of an idempotent send must not be empty");
+        }
+        return new SendOptions(waitMs, id, express);
+    }
+
+    /**
+     * Lets a send outside of a transaction return before its messages are durable, so a crash of the server may lose
+     * the last ones. After a lost connection, the next express send fails once.
+     */
+    public SendOptions withExpress() {
+        return new SendOptions(waitMs, once, true);
+    }
+
+    long waitMs() {
+        return waitMs;
+    }
+
+    String once() {
+        return once;
+    }
+
+    boolean express() {
+        return express;
+    }
+
+    SendOptions checkPlain(String sender) {
+        if (express || once != null) {
+            throw new IllegalArgumentException(sender + " takes neither express nor once; use them on the client");
+        }
+        return this;
+    }
+}

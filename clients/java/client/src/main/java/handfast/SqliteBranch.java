@@ -1,0 +1,196 @@
+package handfast;
+
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.sql.Connection;
+import java.sql.PreparedStatement;
+import java.sql.SQLException;
+import java.util.Arrays;
+import java.util.List;
+
+/**
+ * A SQLite branch, with Xerial's driver. It is always the last resource.
+ *
+ * <p>Without auto-commit, that driver keeps a transaction open at all times. So the branch exchanges the driver's empty
+ * transaction for its own, and opens an empty one again at the end.
+ */
+final class SqliteBranch extends DatabaseBranch {
+    private static final Recipe RECIPE = new Recipe("sqlite");
+    private static final int BUSY = 5;
+    private static final long PAUSE_MAX = 50;
+    /** A counter of the connection that is incremented inside the transaction, so that only a commit keeps it. */
+    private static final String WITNESS = "PRAGMA temp.user_version";
+
+    private long witness;
+
+    SqliteBranch(Enlisted enlisted, Connection connection) {
+        super(enlisted, connection);
+    }
+
+    @Override
+    boolean suits(String product) {
+        return "SQLite".equals(product);
+    }
+
+    @Override
+    boolean isInTransaction() throws SQLException {
+        if (!connection.getAutoCommit()) {
+            throw refuse("is never outside of a transaction; turn its auto-commit on");
+        }
+        try {
+            connection.setAutoCommit(false);
+        } catch (SQLException nested) {
+            return true;
+        }
+        execute("COMMIT");
+        return false;
+    }
+
+    @Override
+    void begin() throws SQLException {
+        checkFile();
+        boolean wal = "wal".equalsIgnoreCase(row("PRAGMA journal_mode").get(0));
+        String version = row("SELECT sqlite_version()").get(0);
+        if (wal && hasWalResetBug(version)) {
+            throw refuse("is of SQLite " + version + ", which can lose committed rows "
+                + "(https://www.sqlite.org/wal.html#walresetbug); use a driver with SQLite 3.51.3 or later");
+        }
+        // Each commit is flushed (P13). SQLite refuses to change that inside a transaction.
+        execute(RECIPE.text(wal ? "session.flushed_in_wal" : "session.flushed_elsewhere"));
+        for (String pragma : RECIPE.text("session.through_caches").split("; ")) {
+            execute(pragma);
+        }
+        witness = (Long.parseLong(row(WITNESS).get(0)) + 1) % Integer.MAX_VALUE;
+        patiently(RECIPE.text("transaction.begin"), enlisted.waitsEnd());
+        execute(WITNESS + " = " + witness);
+        execute("SAVEPOINT handfast_begun");
+    }
+
+    /** Checks that this is the registered database (P3). */
+    private void checkFile() throws SQLException {
+        List<String> attached = row("SELECT name FROM pragma_database_list WHERE name NOT IN ('main', 'temp')");
+        if (!attached.isEmpty()) {
+            // A commit over several files in WAL mode is not atomic.
+            throw refuse("has " + attached.get(0) + " attached; detach it");
+        }
+        Path registered = Path.of(enlisted.address());
+        if (!Files.exists(registered)) {
+            throw new JoinException(
+                registered + " of " + name() + " is not here; a SQLite resource is used on the server's host");
+        }
+        boolean hasTable = !row("SELECT 1 FROM main.sqlite_master WHERE name = '" + RESOURCE_TABLE + "'").isEmpty();
+        enlisted.checkId(hasTable ? row("SELECT (SELECT resource_id FROM main." + RESOURCE_TABLE + ")").get(0) : null);
+        Path file = Path.of(row("SELECT file FROM pragma_database_list WHERE name = 'main'").get(0));
+        try {
+            if (!Files.isSameFile(file, registered)) {
+                // Recovery would not find the marker row there.
+                throw refuse("is of " + file + ", a copy of it; open " + registered);
+            }
+        } catch (IOException error) {
+            throw new SQLException(error);
+        }
+    }
+
+    /** Two older release lines have got the fix as well. */
+    static boolean hasWalResetBug(String version) {
+        int[] parts = Arrays.stream(version.split("\\.")).mapToInt(Integer::parseInt).toArray();
+        int minor = parts[1];
+        return parts[0] == 3
+            && !(minor > 51 || minor == 51 && parts[2] >= 3 || minor == 50 && parts[2] >= 7
+                || minor == 44 && parts[2] >= 6);
+    }
+
+    /** BUSY leaves a transaction open and whole, and is never taken for an outcome (P15). */
+    private void patiently(String sql, long until) throws SQLException {
+        for (long pause = 1;; pause = Math.min(2 * pause, PAUSE_MAX)) {
+            try {
+                execute(sql);
+                return;
+            } catch (SQLException error) {
+                if (error.getErrorCode() != BUSY || Clock.now() >= until) {
+                    throw error;
+                }
+            }
+            Clock.pause(pause);
+        }
+    }
+
+    /** After some errors SQLite rolls back by itself, and each later statement would commit alone. */
+    @Override
+    void noteFailure() {
+        super.noteFailure();
+        reopen();
+    }
+
+    /** Opens a transaction unless one is open, and returns whether it did. */
+    private boolean reopen() {
+        try {
+            execute("BEGIN");
+            return true;
+        } catch (SQLException nested) {
+            return false;
+        }
+    }
+
+    @Override
+    void mark() throws Failure, SQLException {
+        try {
+            execute("RELEASE handfast_begun");
+        } catch (SQLException error) {
+            if (error.getErrorCode() == BUSY) {
+                throw new Failure("a statement is still running (" + error.getMessage()
+                    + "); close its result set before the commit", error, Blame.UNKNOWN, false);
+            }
+            foundEnd = End.ROLLED_BACK;
+            throw error;
+        }
+        proved = true;
+        try (PreparedStatement statement = connection.prepareStatement(RECIPE.text("transaction.mark"))) {
+            statement.setBytes(1, enlisted.gtridBytes());
+            statement.execute();
+        }
+    }
+
+    @Override
+    void decide() throws Failure, SQLException {
+        try {
+            patiently(RECIPE.text("transaction.commit"), Clock.now() + ANSWERED_WITHIN);
+        } catch (SQLException error) {
+            if (reopen()) {
+                throw error;
+            }
+            // Only a transaction that is still open can be rolled back, and it has not committed.
+            execute(RECIPE.text("transaction.roll_back"));
+            throw new Failure(error, blames(error) ? Blame.MESSAGE : Blame.NONE);
+        }
+    }
+
+    @Override
+    void rollBack() throws SQLException {
+        reopen();
+        execute(RECIPE.text("transaction.roll_back"));
+        if (!proved && Long.parseLong(row(WITNESS).get(0)) == witness) {
+            foundEnd = End.COMMITTED;
+        }
+    }
+
+    @Override
+    void restore(boolean wasAutoCommit) throws SQLException {
+        reopen();
+        super.restore(wasAutoCommit);
+    }
+
+    @Override
+    boolean blames(SQLException error) {
+        return isOwn(error) && !RECIPE.blame("cut", "world").contains(Integer.toString(error.getErrorCode()));
+    }
+
+    static boolean isOutage(SQLException error) {
+        return isOwn(error) && RECIPE.blame("world").contains(Integer.toString(error.getErrorCode()));
+    }
+
+    private static boolean isOwn(SQLException error) {
+        return error.getClass().getName().startsWith("org.sqlite.");
+    }
+}

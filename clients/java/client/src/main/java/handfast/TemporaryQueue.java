@@ -1,0 +1,45 @@
+package handfast;
+
+import java.util.Map;
+
+/**
+ * A queue with a name that the server has drawn. It has a connection of its own, and ends with it: when it or its
+ * client is closed, or when the server restarts or fails over. See {@link Handfast#createTemporaryQueue}.
+ */
+public final class TemporaryQueue implements AutoCloseable {
+    private final Session session;
+    private final String name;
+
+    TemporaryQueue(Server server, Map<String, String> settings) {
+        session = server.session();
+        try {
+            name = create(session, settings);
+        } catch (RuntimeException error) {
+            server.keep(session);
+            throw error;
+        }
+        server.owners().add(session);
+    }
+
+    static String create(Session session, Map<String, String> settings) {
+        return session.ask(Ask.CREATE_TEMPORARY_QUEUE, new Encoder().messages(1, QueueInfo.encode(settings))).text(1);
+    }
+
+    /** Returns the name, which senders and receivers use like that of any queue. */
+    public String name() {
+        return name;
+    }
+
+    /** Deletes the queue with its messages. */
+    @Override
+    public void close() {
+        if (session.server().owners().remove(session)) {
+            try {
+                session.ask(Ask.DELETE_QUEUE, new Encoder().text(1, name), Session.PATIENCE);
+                session.server().keep(session);
+            } catch (RequestException gone) {
+                session.close();
+            }
+        }
+    }
+}

@@ -1,0 +1,489 @@
+package handfast;
+
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.BooleanSupplier;
+import java.util.function.Consumer;
+import java.util.function.Function;
+import java.util.function.Supplier;
+
+/**
+ * The state of a transaction, or of one association with an XA branch. It begins with its first call. If that is a
+ * receive, the transaction exists only if there is a message.
+ *
+ * <p>Concurrent calls take turns, and so does the end. The {@code remote} of a call is the resource name of another
+ * queue manager, or null for the client's own server.
+ */
+final class Work {
+    /** Waits end this long before the transaction does, whose timeout would count against its messages. */
+    private static final long WAIT_MARGIN = 2_000;
+    /** The most messages that travel with the commit. */
+    private static final int LAST_SENDS_MAX = 1_000;
+
+    /** Gives the connection of a join. */
+    interface Lender {
+        Connection lend() throws SQLException;
+    }
+
+    /** A session, and the {@code Transaction} by which its requests belong to this work. */
+    record Target(Session session, Encoder name) { }
+
+    /** The first call that went wrong. After it the transaction can only be rolled back. */
+    private record Fault(String call, RuntimeException error) { }
+
+    private final Server server;
+    private final long timeoutMs;
+    private final Supplier<Session> takeSession;
+    private final Consumer<Session> returnSession;
+    private final ReentrantLock turn = new ReentrantLock();
+    private final Map<String, DatabaseBranch> databases = new LinkedHashMap<>();
+    private final Map<String, RemoteBranch> remotes = new ConcurrentHashMap<>();
+    /** The most messages that one receive has returned, by queue. */
+    private final Map<String, Integer> batchSizes = new HashMap<>();
+    private final List<Encoder> lastSends = new ArrayList<>();
+    private long lastSendsBytes;
+    private long receivedBytes;
+    private volatile Session session;
+    private volatile String id;
+    private Encoder name;
+    /** The number of this dependent, or 0 for the owner. */
+    private long dependent;
+    private long deadline;
+    private Fault fault;
+    /** The server's refusal of a resource, which no message has caused. */
+    private RefusedException refusedResource;
+    /** The exception of the latest call, here or on a joined connection. It has probably ended the work. */
+    private volatile Throwable lastFailure;
+    private volatile boolean ending;
+    private boolean over;
+
+    Work(Server server, long timeoutMs) {
+        this(server, timeoutMs, server::session, server::keep);
+    }
+
+    Work(Server server, long timeoutMs, Supplier<Session> takeSession, Consumer<Session> returnSession) {
+        this.server = server;
+        this.timeoutMs = timeoutMs == 0 ? Handfast.TIMEOUT.toMillis() : timeoutMs;
+        this.takeSession = takeSession;
+        this.returnSession = returnSession;
+    }
+
+    String id() {
+        return id;
+    }
+
+    List<Received> receive(String remote, String queue, int max, ReceiveOptions options) {
+        return inTurn(() -> {
+            Target target = remote == null ? new Target(enter(), name) : begin(remote);
+            BooleanSupplier wanted = () -> !ending && !options.isStopped();
+            List<Received> batch = List.of();
+            if (wanted.getAsBoolean() && !Thread.currentThread().isInterrupted()) {
+                int count = Math.min(max, server.batchLimits().of(queue));
+                boolean many = count > 1 || options.key() != null;
+                Encoder request = new Encoder().message(1, target.name).text(2, queue).number(5, many ? count : 0)
+                    .bytes(6, options.key());
+                if (target.name == null) {
+                    request.number(3, options.waitMs()).message(4, new Encoder().number(1, timeoutMs));
+                } else {
+                    request.number(3, Math.min(options.waitMs(), left()));
+                }
+                Supplier<Fields> wait =
+                    () -> target.session.receiveWhile(many ? Ask.RECEIVE_MANY : Ask.RECEIVE, request, wanted);
+                batch = mustSucceed("a receive", () -> take(target.session, queue,
+                    options.stop() == null ? wait.get() : options.stop().waking(target.session, wait)));
+            }
+            checkNotEnding("receive");
+            if (batch.isEmpty() && Thread.currentThread().isInterrupted()) {
+                throw new WaitInterruptedException();
+            }
+            return batch;
+        });
+    }
+
+    Received receiveAt(String remote, Encoder request) {
+        return inTurn(() -> {
+            Target target = begin(remote);
+            Fields answer =
+                mayBeRefused("a receive", () -> target.session.ask(Ask.RECEIVE_AT, request.message(1, target.name)));
+            Received message = mustSucceed("a receive", () -> take(target.session, answer.text(1), answer)).get(0);
+            checkNotEnding("receive");
+            return message;
+        });
+    }
+
+    /** Reads the response to a receive. It is null if the wait was ended by closing the session. */
+    private List<Received> take(Session from, String queue, Fields answer) {
+        if (answer == null) {
+            if (name != null) {
+                throw new ConnectionLostException(server + " is too old to stop a receive; upgrade the server", true);
+            }
+            returnSession.accept(session);
+            session = null;
+        }
+        if (answer == null || answer.tag() == Ask.Answer.NO_MESSAGE) {
+            return List.of();
+        }
+        boolean many = answer.tag() == Ask.Answer.RECEIVED_MANY;
+        if (name == null) {
+            begun(answer.message(many ? 2 : 13).text(1), timeoutMs);
+        }
+        List<Received> batch = new ArrayList<>();
+        for (Fields each : many ? answer.messages(1) : List.of(answer)) {
+            Received message = Received.read(from, each);
+            receivedBytes += message.body().length;
+            batch.add(message);
+        }
+        batchSizes.merge(queue, batch.size(), Math::max);
+        return batch;
+    }
+
+    /** A commit during a receive would remove messages before the caller has worked on them. */
+    private void checkNotEnding(String call) {
+        if (ending) {
+            throw fail("a " + call, new IllegalStateException("the transaction was ended during this " + call));
+        }
+    }
+
+    Sent send(String remote, Outgoing outgoing) {
+        return inTurn(() -> {
+            Target target = begin(remote);
+            outgoing.giveUpAt(waitsEnd());
+            Sent sent = mayBeRefused("a send",
+                () -> outgoing.send(target.session, () -> new Encoder().message(1, target.name), () -> !ending));
+            if (sent == null) {
+                checkNotEnding("send");
+                throw fail("a send", new WaitInterruptedException());
+            }
+            return sent;
+        });
+    }
+
+    void sendWithCommit(String queue, Message message) {
+        inTurn(() -> {
+            begin(null);
+            return mustSucceed("a send", () -> {
+                lastSends.addAll(Bodies.stage(session, queue, List.of(message)));
+                lastSendsBytes += message.storedBytes();
+                // The transaction has to own a staged body, however its commit ends.
+                if (lastSendsBytes > Bodies.PART_BYTES || lastSends.size() >= LAST_SENDS_MAX) {
+                    flush();
+                }
+                return null;
+            });
+        });
+    }
+
+    private void flush() {
+        session.ask(Ask.SEND, new Encoder().message(1, name).messages(3, lastSends));
+        lastSends.clear();
+        lastSendsBytes = 0;
+    }
+
+    /** Sends a request whose first field is the transaction. */
+    Fields ask(String remote, String call, Ask ask, Function<Session, Encoder> request) {
+        return inTurn(() -> {
+            Target target = begin(remote);
+            return mayBeRefused(
+                call, () -> target.session.ask(ask, request.apply(target.session).message(1, target.name)));
+        });
+    }
+
+    Connection join(String resource, Lender lender, boolean borrowed) {
+        return inTurn(() -> {
+            begin(null);
+            return mayBeRefused("joining " + resource, () -> {
+                if (databases.containsKey(resource)) {
+                    throw new JoinException(resource + " has joined the transaction already");
+                }
+                Enlisted enlisted = enlistAtCoordinator(resource);
+                DatabaseBranch branch = DatabaseBranch.join(enlisted, lender, borrowed);
+                databases.put(resource, branch);
+                return JoinedConnection.wrap(branch, failure -> lastFailure = failure);
+            });
+        });
+    }
+
+    String enlist(String resource) {
+        return inTurn(() -> {
+            begin(null);
+            return mayBeRefused("enlisting " + resource, () -> {
+                Enlisted enlisted = enlistAtCoordinator(resource);
+                if (!"participant".equals(enlisted.kind())) {
+                    throw enlisted.isNoKindFor("enlist");
+                }
+                return enlisted.branchName();
+            });
+        });
+    }
+
+    private Enlisted enlistAtCoordinator(String resource) {
+        long until = waitsEnd();
+        Encoder request = new Encoder().text(1, id).text(2, resource).number(3, dependent);
+        Fields answer;
+        try {
+            answer = session.askWhile(Ask.ENLIST, request, Math.max(WAIT_MARGIN, until - Clock.now()), () -> !ending);
+        } catch (RefusedException error) {
+            refusedResource = error;
+            throw error;
+        }
+        if (answer == null) {
+            throw Thread.currentThread().isInterrupted() ? new WaitInterruptedException()
+                : new JoinException(resource + " takes no more transactions for now", true, null);
+        }
+        return new Enlisted(answer.message(2), answer.message(1), id, deadline, until);
+    }
+
+    String export() {
+        return inTurn(() -> {
+            if (dependent != 0) {
+                throw new IllegalStateException("only the owner exports; ask it for another token");
+            }
+            begin(null);
+            return mayBeRefused(
+                "the export", () -> session.ask(Ask.EXPORT_TRANSACTION, new Encoder().text(1, id)).text(1));
+        });
+    }
+
+    void joinTransaction(String token) {
+        Fields joined = associate(Ask.JOIN_TRANSACTION, new Encoder().text(1, token));
+        dependent = joined.number(2);
+        begun(joined.text(1), joined.number(3));
+    }
+
+    /** Starts or joins a branch of another manager's transaction. Until its end, it depends on this session. */
+    void startBranch(Ask ask, BranchId xid) {
+        associate(ask, xid.request().number(2, ask == Ask.BRANCH_START ? timeoutMs : 0));
+        name = new Encoder().message(2, xid.encode());
+        deadline = Clock.now() + timeoutMs;
+    }
+
+    private Fields associate(Ask ask, Encoder request) {
+        Session first = enter();
+        try {
+            return first.ask(ask, request, Session.ANSWERED_WITHIN);
+        } catch (RequestException error) {
+            returnSession.accept(first);
+            throw error;
+        }
+    }
+
+    /** Ends the association. After an exception the branch must not commit. */
+    void endBranch(BranchId xid) {
+        lastTurn();
+        try {
+            if (fault != null) {
+                throw rolledBack("the branch can only be rolled back");
+            }
+            session.ask(Ask.BRANCH_END, xid.request(), Session.ANSWERED_WITHIN);
+            over = true;
+            returnSession.accept(session);
+        } finally {
+            turn.unlock();
+        }
+    }
+
+    /** Ends the association by a rollback. Returns false if the server has not confirmed it. */
+    boolean rollBackBranch(BranchId xid, Verdict verdict) {
+        lastTurn();
+        try {
+            over = true;
+            session.ask(Ask.BRANCH_ROLLBACK, xid.request().message(2, verdict.encode()), Session.PATIENCE);
+            return true;
+        } catch (RequestException error) {
+            session.close();
+            return false;
+        } finally {
+            returnSession.accept(session);
+            turn.unlock();
+        }
+    }
+
+    /** Commits, or finishes a dependent. */
+    void commit(boolean finishes) {
+        if (finishes != (dependent != 0)) {
+            throw new IllegalStateException(finishes
+                ? "only a transaction from joinTransaction finishes; call commit()"
+                : "only the owner commits; call finish()");
+        }
+        checkEnded(end(true, steps -> {
+            if (fault == null && finishes && !lastSends.isEmpty()) {
+                try {
+                    flush();
+                } catch (RequestException error) {
+                    fail("a send", error);
+                }
+            }
+            if (fault != null) {
+                steps.rollBack(() -> verdict(null));
+                throw rolledBack("rolled back");
+            }
+            if (finishes) {
+                steps.finishDependent(dependent);
+            } else {
+                steps.commit(lastSends);
+            }
+        }));
+    }
+
+    /** Returns false if the transaction had ended before. {@code failed}: an error is the reason. */
+    boolean rollBack(Supplier<Verdict> verdict, boolean failed) {
+        return end(failed, steps -> steps.rollBack(verdict));
+    }
+
+    void checkEnded(boolean endedNow) {
+        if (!endedNow) {
+            throw hasEnded();
+        }
+    }
+
+    /** Judges the exception that has ended the work, or the last known one for null. The databases have rolled back. */
+    Verdict verdict(Throwable given) {
+        Throwable known = fault == null ? lastFailure : fault.error;
+        Throwable error = given == null ? known : given;
+        if (refusedResource != null && Verdict.causes(error).contains(refusedResource)) {
+            return Verdict.NONE;
+        }
+        return Verdict.of(error, databases.values(), receivedBytes);
+    }
+
+    private boolean end(boolean failedUnlessCommitted, Consumer<Ending> how) {
+        lastTurn();
+        try {
+            if (over) {
+                return false;
+            }
+            over = true;
+            boolean batch = batchSizes.values().stream().anyMatch(size -> size > 1);
+            Ending steps = new Ending(session, id, List.copyOf(databases.values()), remotes.values(), batch);
+            try {
+                how.accept(steps);
+            } finally {
+                if (session != null) {
+                    steps.release();
+                    returnSession.accept(session);
+                }
+                if (steps.hasCommitted()) {
+                    batchSizes.keySet().forEach(server.batchLimits()::grow);
+                } else if (failedUnlessCommitted) {
+                    batchSizes.forEach(server.batchLimits()::shrink);
+                }
+            }
+            return true;
+        } finally {
+            turn.unlock();
+        }
+    }
+
+    /** Takes the turn of the end, before a call that is still waiting. */
+    private void lastTurn() {
+        ending = true;
+        if (!turn.tryLock()) {
+            Session own = session;
+            if (own != null) {
+                own.wake();
+            }
+            remotes.values().forEach(remote -> remote.target().session.wake());
+            turn.lock();
+        }
+    }
+
+    private <T> T inTurn(Supplier<T> call) {
+        turn.lock();
+        try {
+            T result = call.get();
+            lastFailure = null;
+            return result;
+        } catch (RuntimeException error) {
+            lastFailure = error;
+            throw error;
+        } finally {
+            turn.unlock();
+        }
+    }
+
+    private Session enter() {
+        if (over) {
+            throw hasEnded();
+        }
+        if (fault != null) {
+            throw rolledBack("the transaction can only be rolled back");
+        }
+        if (session == null) {
+            session = takeSession.get();
+        }
+        return session;
+    }
+
+    /** Begins the transaction if necessary. Another queue manager joins on first use. */
+    private Target begin(String remote) {
+        enter();
+        if (name == null) {
+            Encoder request = new Encoder().number(1, timeoutMs);
+            begun(mustSucceed("the begin", () -> session.ask(Ask.BEGIN, request)).text(1), timeoutMs);
+        }
+        if (remote == null) {
+            return new Target(session, name);
+        }
+        if (!remotes.containsKey(remote)) {
+            Enlisted enlisted = mayBeRefused("joining " + remote, () -> enlistAtCoordinator(remote));
+            remotes.put(remote, mustSucceed("joining " + remote, () -> RemoteBranch.start(server, enlisted)));
+        }
+        return remotes.get(remote).target();
+    }
+
+    private void begun(String gtrid, long remainingMs) {
+        id = gtrid;
+        name = new Encoder().text(1, gtrid);
+        deadline = Clock.now() + remainingMs;
+    }
+
+    private long left() {
+        return Math.max(0, deadline - Clock.now());
+    }
+
+    private long waitsEnd() {
+        return deadline - Math.min(WAIT_MARGIN, left() / 2);
+    }
+
+    private <T> T mustSucceed(String call, Supplier<T> action) {
+        try {
+            return action.get();
+        } catch (RuntimeException error) {
+            throw fail(call, error);
+        } catch (Error error) {
+            fail(call, new IllegalStateException(error));
+            throw error;
+        }
+    }
+
+    /** Runs a call whose refusal leaves the transaction usable. */
+    private <T> T mayBeRefused(String call, Supplier<T> action) {
+        try {
+            return action.get();
+        } catch (RuntimeException error) {
+            throw error instanceof RefusedException refused && !refused.mayHaveHappened() ? error : fail(call, error);
+        }
+    }
+
+    private RuntimeException fail(String call, RuntimeException error) {
+        fault = fault == null ? new Fault(call, error) : fault;
+        return error;
+    }
+
+    private RolledBackException rolledBack(String words) {
+        boolean retryable = !(fault.error instanceof HandfastException error) || error.isRetryable();
+        return new RolledBackException(
+            words + ": " + fault.call + " failed: " + fault.error.getMessage(), id, retryable, fault.error);
+    }
+
+    private static IllegalStateException hasEnded() {
+        return new IllegalStateException("this transaction has ended; begin another one");
+    }
+}

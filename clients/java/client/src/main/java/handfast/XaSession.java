@@ -1,0 +1,44 @@
+package handfast;
+
+import javax.transaction.xa.XAResource;
+
+/**
+ * Queue operations that a JTA transaction manager coordinates. Enlist {@link #getXAResource} first: the operations
+ * throw an {@link IllegalStateException} outside of a branch. A session works in one branch at a time, on a connection
+ * of its own, and reconnects for the next branch if necessary.
+ */
+public final class XaSession extends QueueOperations implements AutoCloseable {
+    private final BranchResource resource;
+
+    XaSession(Server server) {
+        super(null);
+        resource = new BranchResource(server);
+    }
+
+    @Override
+    Work work() {
+        return resource.work();
+    }
+
+    /** Returns the resource, which is always the same object. It also serves the manager's recovery. */
+    public XAResource getXAResource() {
+        return resource;
+    }
+
+    /**
+     * Returns whether the calling thread's next operation belongs to a branch. This includes a branch that the manager
+     * has ended from another thread after its timeout. That operation then throws a {@link RolledBackException}.
+     */
+    public boolean isInBranch() {
+        return resource.isInBranch();
+    }
+
+    /**
+     * Refuses further operations and branches. A branch that has started is left to its manager, which can still end,
+     * prepare, commit or roll it back.
+     */
+    @Override
+    public void close() {
+        resource.close();
+    }
+}
