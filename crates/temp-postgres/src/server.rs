@@ -160,11 +160,18 @@ impl PostgresServer {
             // would leak 1 MiB of the host's memory.
             ("dynamic_shared_memory_type", "mmap".to_owned()),
         ];
+        // By default, crash recovery syncs each of a thousand files by itself, which takes seconds.
+        let sync = self.major_version().filter(|major| cfg!(target_os = "linux") && *major >= 14);
+        let sync = sync.map(|_| ("recovery_init_sync_method", "syncfs".to_owned()));
         let extra = self.options.extra.iter().map(|(name, value)| (name.as_str(), value.clone()));
-        for (name, value) in ours.into_iter().chain(extra) {
+        for (name, value) in ours.into_iter().chain(sync).chain(extra) {
             command.arg("-c").arg(format!("{name}={value}"));
         }
         command
+    }
+
+    fn major_version(&self) -> Option<u32> {
+        std::fs::read_to_string(cluster::data(self.dir.path()).join("PG_VERSION")).ok()?.trim().parse().ok()
     }
 }
 
