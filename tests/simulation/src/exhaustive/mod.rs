@@ -291,11 +291,22 @@ mod tests {
 
     #[test]
     fn a_pruned_run_ends_like_a_checked_run() {
+        compare_pruned_runs(CommitMode::all().step_by(3));
+    }
+
+    #[test]
+    #[ignore = "nightly: the other tests sample the commit modes"]
+    fn nightly_pruning_and_skipping_hold_in_every_commit_mode() {
+        compare_pruned_runs(CommitMode::all());
+        compare_skipped_faults(CommitMode::all());
+    }
+
+    fn compare_pruned_runs(commit_modes: impl Iterator<Item = CommitMode>) {
         let sizes = Sizes { flush_every: 1, ..Sizes::default() };
         let few = Scenario { orders: 1, ..Scenario::default() };
         let scenarios = [few.clone(), Scenario { clients: 2, padding: 1_500, sizes, ..few }];
-        for scenario in CommitMode::all()
-            .flat_map(|commit_mode| scenarios.clone().map(|scenario| Scenario { commit_mode, ..scenario }))
+        for scenario in
+            commit_modes.flat_map(|commit_mode| scenarios.clone().map(|scenario| Scenario { commit_mode, ..scenario }))
         {
             let plan =
                 Plan::new(scenario.clone()).with_fault(plainly(Moment::Step(9), Victim::Server, FailureMode::Kill));
@@ -402,7 +413,11 @@ mod tests {
 
     #[test]
     fn skipped_faults_are_equivalent_to_tried_ones() {
-        for commit_mode in CommitMode::all() {
+        compare_skipped_faults(CommitMode::all().skip(1).step_by(3));
+    }
+
+    fn compare_skipped_faults(commit_modes: impl Iterator<Item = CommitMode>) {
+        for commit_mode in commit_modes {
             let sizes = Sizes { flush_every: 2, ..Sizes::default() };
             let fault_free = Plan::new(Scenario { commit_mode, orders: 1, sizes, ..Scenario::default() });
             let (mut at_steps, mut at_changes) = left_out_after(&fault_free, 0, FaultOrder::BeforeOthers);

@@ -11,9 +11,9 @@ use handfast_simulation::trial::{Failed, try_plan};
 
 const SEEDS: u64 = 10_000;
 
-/// A run that notices the one mutant which the seeds find too late.
-const KNOWN: &str = "two-phase orders=20 clients=2 flush-every=13 segment=12288 replay=1 batch=200 window=1 ready=5 delayed=2 work=0 \
-                     attempts=4 ballast=459 onward=1 combined=4 settings=1 mutant=serves-behind seed=7004690006301208175";
+/// Plans that detect the mutants which the seeds find late or too late, one on each line. If such a plan no longer
+/// detects its mutant, the search goes on with the seeds, and `--nocapture` prints a plan to replace it.
+const KNOWN: &str = include_str!("mutant_plans.txt");
 
 /// The threads share the search for each mutant, because a few mutants take a hundred times as many seeds as most.
 const THREADS: usize = 2;
@@ -144,8 +144,9 @@ fn is_caught(mutant: Mutant) -> bool {
     let try_seed = |seed| try_plan(&Plan::new(Scenario { mutant, ..plan_of(seed).scenario }));
     let (kind, words) = expected.split_once(": ").unwrap_or((expected, ""));
     let is_it = |failed: &Failed| failed.kinds.contains(kind) && failed.why.iter().any(|why| why.contains(words));
-    let known = Plan::of_text(KNOWN).expect("it is a plan");
-    if known.scenario.mutant == mutant && try_plan(&known).err().filter(is_it).is_some() {
+    let known = KNOWN.lines().map(|line| Plan::of_text(line).expect("it is a plan"));
+    let mut known = known.filter(|plan| plan.scenario.mutant == mutant);
+    if known.any(|plan| try_plan(&plan).is_err_and(|failed| is_it(&failed))) {
         return true;
     }
     let is_seen = AtomicBool::new(false);

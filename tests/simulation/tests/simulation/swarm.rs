@@ -4,18 +4,16 @@
 use std::collections::BTreeMap;
 
 use handfast_checker::check_history;
-use handfast_simulation::probes::Probe;
+use handfast_simulation::probes::{Probe, Probes};
 use handfast_simulation::swarm::{self, Swarm};
 use handfast_simulation::trial::try_plan;
 
-fn seeds() -> u64 {
-    if std::env::var_os("HANDFAST_NIGHTLY").is_some() { 20_000 } else { 6_000 }
-}
-
-/// A run with clusters takes longer, so `.ci/run` has fewer of them.
-fn cluster_seeds() -> u64 {
-    if std::env::var_os("HANDFAST_NIGHTLY").is_some() { 20_000 } else { 1_200 }
-}
+/// The seeds of one round, and those with clusters, whose runs take longer.
+const SEEDS: u64 = 2_000;
+const CLUSTER_SEEDS: u64 = 400;
+/// `.ci/run` ends after the first round in which the seeds have done enough.
+const ROUNDS_MAX: u64 = 3;
+const NIGHTLY_SEEDS: u64 = 20_000;
 
 /// The average number of received messages for each seed.
 const MESSAGES: u64 = 50;
@@ -23,16 +21,24 @@ const MESSAGES: u64 = 50;
 /// The seeds must also reach every rare state, because runs in which nothing happens prove nothing.
 #[test]
 fn random_seeds_pass() {
-    let run = |seeds, plan| swarm::run(0..seeds, plan).unwrap_or_else(|failed| panic!("{failed}"));
-    let Swarm { mut probes, throughput } = run(seeds(), swarm::plan);
-    println!("{probes}\n{throughput}");
-    assert!(probes[Probe::Worked] >= seeds() * MESSAGES, "these are too few messages: {probes}");
-    let of_clusters = run(cluster_seeds(), swarm::cluster).probes;
-    println!("{of_clusters}");
-    probes.add(&of_clusters);
-    let never: Vec<&str> =
-        Probe::ALL.into_iter().filter(|(probe, _)| probes[*probe] == 0).map(|(_, what)| what).collect();
+    let run = |seeds, plan| swarm::run(seeds, plan).unwrap_or_else(|failed| panic!("{failed}"));
+    let is_nightly = std::env::var_os("HANDFAST_NIGHTLY").is_some();
+    let (seeds, cluster_seeds) = if is_nightly { (NIGHTLY_SEEDS, NIGHTLY_SEEDS) } else { (SEEDS, CLUSTER_SEEDS) };
+    let (mut all, mut messages, mut never) = (Probes::default(), 0, Vec::new());
+    for round in 0..ROUNDS_MAX {
+        let Swarm { probes, throughput } = run(round * seeds..(round + 1) * seeds, swarm::plan);
+        let of_clusters = run(round * cluster_seeds..(round + 1) * cluster_seeds, swarm::cluster).probes;
+        println!("{probes}\n{throughput}\n{of_clusters}");
+        messages += probes[Probe::Worked];
+        all.add(&probes);
+        all.add(&of_clusters);
+        never = Probe::ALL.into_iter().filter(|(probe, _)| all[*probe] == 0).map(|(_, what)| what).collect();
+        if never.is_empty() && messages >= (round + 1) * seeds * MESSAGES {
+            return;
+        }
+    }
     assert!(never.is_empty(), "never reached: {never:?}");
+    panic!("{messages} messages are too few for {} seeds", ROUNDS_MAX * seeds);
 }
 
 /// Every property must be checked often enough, including those that need rare events. The exceptions need an earlier

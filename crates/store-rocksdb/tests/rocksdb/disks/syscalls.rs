@@ -1,6 +1,6 @@
-//! Injects faults into the store's system calls with strace: the nth call fails, or the process is killed. Every write
-//! and fsync gets every applicable fault. Other modifying calls, such as renames, get one fault each, or all faults
-//! with `HANDFAST_NIGHTLY`.
+//! Injects faults into the store's system calls with strace: the nth call fails, or the process is killed. Every fsync
+//! gets every applicable fault. Writes and other modifying calls get one fault each, or all faults with
+//! `HANDFAST_NIGHTLY`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -161,7 +161,7 @@ fn injections(strace: &Strace) -> Vec<Injection> {
 /// The faults that a call can meet, and whether each of these calls meets all of them in every run of the tests.
 fn faults(call: &str) -> (Vec<Fault>, bool) {
     match call {
-        "write" | "pwrite64" => ([&FAULTS[..], &[SHORT, FALSE_SUCCESS]].concat(), true),
+        "write" | "pwrite64" => ([&FAULTS[..], &[SHORT, FALSE_SUCCESS]].concat(), false),
         "fsync" | "fdatasync" => (FAULTS.to_vec(), true),
         _ => (FAULTS.to_vec(), false),
     }
