@@ -26,7 +26,8 @@ print(*sorted({target["name"] for target in targets if target["kind"] == ["test"
         RUST_TEST_THREADS=$(($(nproc) * 2)) $test --workspace --lib --bins $(printf -- '--test %s ' $others)
         ;;
     mutants)
-        $test -p handfast-simulation --features mutants --test simulation -- mutants:: delivery:: express:: times:: impostors::
+        # With the features of the whole workspace, only the crates that have mutants are rebuilt.
+        $test --workspace --features handfast-simulation/mutants --test simulation -- mutant
         ;;
     *)
         echo "usage: $0 cpu-bound|io-bound|mutants" >&2

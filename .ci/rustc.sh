@@ -1,0 +1,12 @@
+#!/bin/sh
+# A rustc wrapper (RUSTC_WRAPPER) that compiles tests without optimisation, which a Cargo profile cannot do apart from their
+# libraries. Most tests take far longer to optimise than to run. The libraries and programs that they call stay optimised.
+case " $* " in
+    # These spend their time in their own code.
+    *" --crate-name e2e "* | *" --crate-name handfast_replica "* | *" --crate-name handfast_simulation "*) ;;
+    *" --crate-name coordinator "* | *" --crate-name model "* | *" --crate-name queue "*) ;;
+    *" --crate-name log "* | *" --crate-name replay "* | *" --crate-name rocksdb "* | *" --crate-name simulation "*) ;;
+    # Without optimisation, rustc would turn debug assertions on.
+    *" --test "*) exec "$@" -Copt-level=0 -Cdebug-assertions=off ;;
+esac
+exec "$@"
