@@ -65,6 +65,7 @@ mod position;
 mod producer;
 mod queue_work;
 mod queues;
+mod reach;
 mod receive;
 mod receive_options;
 mod remotes;
@@ -94,6 +95,7 @@ pub use phase_two::PhaseTwo;
 pub use position::{QueuePosition, QueuePositionError};
 pub use producer::{Producer, ProducerError};
 pub use queues::QueuesBranch;
+pub use reach::Reach;
 pub use receive::ReceiveError;
 pub use receive_options::ReceiveOptions;
 pub use remotes::{QueuePurge, RemoteChange, RemoteQueueView, RemoteView};
@@ -119,10 +121,11 @@ pub use handfast_db_mysql::{MysqlBranch, MysqlStatementError, blame_of_mysql};
 pub use handfast_db_postgres::{PostgresBranch, PostgresStatementError, blame_of};
 pub use handfast_db_sqlite::{SqliteBranch, SqliteRow, SqliteStatementError, blame_of_sqlite};
 pub use handfast_protocol::{
-    Blame, Closed, CoordinatorId, DeadLetter, DeadLetterReason, GlobalId, Heuristic, Incarnation, MessageId,
-    MessageInvalid, Order, Outcome, Priority, ProducerName, ProducerNameError, ProducerSequence, Properties, QueueName,
-    QueueNameError, Resource, ResourceKind, ResourceName, ResourceNameError, RetryDelays, Rights, RightsOn,
-    ServerListError, SettingInvalid, Settings, SettingsInForce, Timestamp, UnknownRight, Xid, settings,
+    Acknowledge, AcknowledgmentClass, Blame, Closed, CoordinatorId, DeadLetter, DeadLetterReason, DeliveryOptions,
+    FullQueue, GlobalId, Heuristic, Incarnation, MessageId, MessageInvalid, Order, Outcome, Priority, ProducerName,
+    ProducerNameError, ProducerSequence, Properties, QueueName, QueueNameError, Resource, ResourceKind, ResourceName,
+    ResourceNameError, RetryDelays, Rights, RightsOn, ServerListError, SettingInvalid, Settings, SettingsInForce,
+    Timestamp, UnknownRight, Xid, settings,
 };
 pub use uuid::Uuid;
 pub use {mysql_async, rusqlite, tokio_postgres};

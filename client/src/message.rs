@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use handfast_protocol::limits::BODY_BYTES_MAX;
-use handfast_protocol::{MessageInvalid, Priority, Properties, QueueName, SENDER_HEADER, Timestamp};
+use handfast_protocol::{
+    AcknowledgmentClass, DeliveryOptions, MessageInvalid, Priority, Properties, QueueName, SENDER_HEADER, Timestamp,
+};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -106,9 +108,14 @@ pub struct Received {
     pub journaled: Option<Journaled>,
     /// The key that the sender gave with [`SendOptions::key`](crate::SendOptions::key).
     pub order_key: Option<String>,
+    /// The sender's delivery options, or `None` if it set none.
+    pub delivery: Option<Box<DeliveryOptions>>,
+    /// Set if the message is an acknowledgment. Its correlation id is then the id of the acknowledged message.
+    pub acknowledgment_class: Option<AcknowledgmentClass>,
 }
 
-/// When and by which transaction a journaled message was originally received.
+/// When and by which transaction a journaled message was originally received. In the journal of a remote's queue, the
+/// time is that of the remote's confirmation, and the transaction is empty.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Journaled {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use handfast_db::RollbackCause;
 use handfast_protocol::{QueueName, Timestamp};
-use handfast_wire::{Malformed, v1};
+use handfast_wire::{Malformed, decode_class, decode_options, v1};
 
 use crate::admin::or_older;
 use crate::body;
@@ -89,7 +89,18 @@ pub fn received(mut wire: v1::Received) -> Result<Received, Malformed> {
     let journaled = wire.received_at_ms.map(|at| Journaled { received_at: Timestamp(at), transaction });
     let deliver_at = wire.deliver_at_ms.map(Timestamp);
     let order_key = Some(std::mem::take(&mut wire.order_key)).filter(|key| !key.is_empty());
-    Ok(Received { queue, place, deliver_at, journaled, order_key, message: wire.try_into()? })
+    let (delivery, acknowledgment_class) =
+        (decode_options(wire.options.take())?, decode_class(&wire.acknowledgment_class)?);
+    Ok(Received {
+        queue,
+        place,
+        deliver_at,
+        journaled,
+        order_key,
+        delivery,
+        acknowledgment_class,
+        message: wire.try_into()?,
+    })
 }
 
 pub fn millis(span: Duration) -> u64 {

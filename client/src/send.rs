@@ -5,9 +5,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use handfast_db::RollbackCause;
 use handfast_protocol::limits::CHUNK_BYTES_MAX;
-use handfast_protocol::{MessageId, MessageInvalid, ProducerSequence, Timestamp, check_order_key};
+use handfast_protocol::{DeliveryOptions, MessageId, MessageInvalid, ProducerSequence, Timestamp, check_order_key};
 use handfast_wire::v1::new_message::Deliver;
-use handfast_wire::{Malformed, v1};
+use handfast_wire::{Malformed, encode_options, v1};
 
 use crate::body;
 use crate::error::{Cause, RequestError};
@@ -167,6 +167,21 @@ impl Outgoing {
             };
             check_order_key(key).map_err(|cause| SendError::Message { index, cause })?;
             message.order_key.clone_from(key);
+        }
+        Ok(self)
+    }
+
+    /// Gives each message the options `all`, or its own of `each` if there are none. The caller has checked that the server knows them.
+    pub fn options(
+        mut self,
+        all: &DeliveryOptions,
+        each: &[Option<Box<DeliveryOptions>>],
+    ) -> Result<Outgoing, SendError> {
+        let all = Some(all).filter(|all| !all.is_empty());
+        for (index, message) in self.wire.iter_mut().enumerate() {
+            let options = all.or_else(|| each.get(index)?.as_deref());
+            options.map_or(Ok(()), DeliveryOptions::check).map_err(|cause| SendError::Message { index, cause })?;
+            message.options = encode_options(options);
         }
         Ok(self)
     }

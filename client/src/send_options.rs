@@ -1,9 +1,9 @@
-//! Send options: keys, scheduling, idempotency, express delivery and backpressure. The content of a send is a
+//! Send options: keys, scheduling, idempotency, acknowledgments, express delivery and backpressure. The content of a send is a
 //! [`Message`](crate::Message).
 
 use std::time::Duration;
 
-use handfast_protocol::{MessageId, Timestamp};
+use handfast_protocol::{Acknowledge, DeliveryOptions, MessageId, QueueName, Timestamp};
 use handfast_wire::v1::new_message::Deliver;
 use handfast_wire::{Malformed, v1};
 use tokio::time::{Instant, sleep};
@@ -28,6 +28,9 @@ pub struct SendOptions {
     /// The idempotency key, or an empty string.
     once: String,
     express: bool,
+    delivery: DeliveryOptions,
+    /// In the order of the messages, or empty.
+    each_delivery: Vec<Option<Box<DeliveryOptions>>>,
 }
 
 /// What a send does when the queue is full.
@@ -51,6 +54,12 @@ pub(crate) const OLDER_THAN_KEYS: &str = "this server is too old for keys; upgra
 
 /// The first protocol version with keys and batch receives. Older servers silently ignore the key of a send.
 pub(crate) const KEYS_SINCE: u32 = 8;
+
+const OLDER_THAN_DELIVERY: &str =
+    "this server is too old for acknowledgments and the other delivery options; upgrade the server";
+
+/// The first protocol version with delivery options. Older servers silently ignore them.
+const DELIVERY_SINCE: u32 = 10;
 
 impl SendOptions {
     pub fn new() -> SendOptions {
@@ -119,6 +128,51 @@ impl SendOptions {
     #[must_use]
     pub fn express(self) -> SendOptions {
         SendOptions { express: true, ..self }
+    }
+
+    /// Asks for an acknowledgment of each of these events in the queue `to`, which must exist.
+    ///
+    /// An acknowledgment is a message with an empty body. Its correlation id is the id of the acknowledged message, and
+    /// [`Received::acknowledgment_class`](crate::Received::acknowledgment_class) names the event.
+    #[must_use]
+    pub fn acknowledge(mut self, events: Acknowledge, to: QueueName) -> SendOptions {
+        (self.delivery.acknowledge, self.delivery.acknowledge_to) = (events, Some(to));
+        self
+    }
+
+    /// Limits the time from the commit until the message is in the queue of a remote. A late message is dead-lettered
+    /// here, together with all that its transaction sent to that queue with the same priority.
+    #[must_use]
+    pub fn time_to_reach_queue(mut self, span: Duration) -> SendOptions {
+        self.delivery.time_to_reach_queue = Some(span);
+        self
+    }
+
+    /// Keeps a message for a remote in `QUEUE@REMOTE+journal` once it has arrived there.
+    #[must_use]
+    pub fn journal(mut self) -> SendOptions {
+        self.delivery.journal = true;
+        self
+    }
+
+    /// Returns a message that is dead-lettered at a remote to the dead letters of this server.
+    #[must_use]
+    pub fn dead_letter_at_source(mut self) -> SendOptions {
+        self.delivery.dead_letter_at_source = true;
+        self
+    }
+
+    /// Sets all delivery options at once; for example, to those of a received message.
+    #[must_use]
+    pub fn delivery(self, delivery: DeliveryOptions) -> SendOptions {
+        SendOptions { delivery, ..self }
+    }
+
+    /// Like [`Self::delivery`], with one entry for each message of a batch, in order. Options for all messages take
+    /// precedence.
+    #[must_use]
+    pub fn each_delivery(self, each: Vec<Option<Box<DeliveryOptions>>>) -> SendOptions {
+        SendOptions { each_delivery: if each.iter().any(Option::is_some) { each } else { Vec::new() }, ..self }
     }
 }
 
@@ -220,7 +274,9 @@ fn not_cancelled(error: &NotCommitted) -> RequestError {
 impl SendOptions {
     /// Fails if the server would ignore an option.
     pub(crate) async fn validate(&self, session: &Session) -> Result<(), RequestError> {
-        let (since, older) = if self.keys != Keys::None {
+        let (since, older) = if self.has_delivery_options() {
+            (DELIVERY_SINCE, OLDER_THAN_DELIVERY)
+        } else if self.keys != Keys::None {
             (KEYS_SINCE, OLDER_THAN_KEYS)
         } else if self.deliver != Schedule::Now || !self.once.is_empty() {
             (TIMES_SINCE, OLDER_THAN_TIMES)
@@ -233,9 +289,22 @@ impl SendOptions {
         Err(RequestError::Refused(Refused { code: RefusalCode::Invalid, text: older.to_owned(), expected: 0 }))
     }
 
-    /// Gives the messages their delivery times and keys.
+    /// Prepares the send of one message for [`Handfast::send_and_wait_reached`].
+    pub(crate) fn await_reached(&mut self) {
+        if let Some(Some(own)) = self.each_delivery.pop().filter(|_| self.delivery.is_empty()) {
+            self.delivery = *own;
+        }
+        self.delivery.await_reached = true;
+    }
+
+    fn has_delivery_options(&self) -> bool {
+        !self.delivery.is_empty() || !self.each_delivery.is_empty()
+    }
+
+    /// Gives the messages their delivery times, keys and delivery options.
     pub(crate) fn apply(&self, messages: Outgoing) -> Result<Outgoing, SendError> {
-        messages.deliver(&self.deliver).keys(&self.keys)
+        let messages = messages.deliver(&self.deliver).keys(&self.keys)?;
+        if self.has_delivery_options() { messages.options(&self.delivery, &self.each_delivery) } else { Ok(messages) }
     }
 
     /// Refuses express delivery as the server would. An older server would ignore the option instead.

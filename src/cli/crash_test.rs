@@ -98,6 +98,9 @@ pub struct Args {
     /// Enable the journal of the order queue and check it too
     #[arg(long)]
     journal: bool,
+    /// Ask for these acknowledgments of each order, such as all, and check them too
+    #[arg(long, value_name = "EVENTS", conflicts_with = "trigger")]
+    acknowledge: Option<handfast_protocol::Acknowledge>,
     /// Forward the orders to a second server, which is also killed
     #[arg(long, conflicts_with_all = ["trigger", "program"])]
     remote: bool,
@@ -150,6 +153,7 @@ impl Args {
             }),
             reject_one_in: self.reject_one_in,
             journal: self.journal,
+            acknowledge: self.acknowledge,
             remote: self.remote,
             seed,
             crash_database: self.crash_database,

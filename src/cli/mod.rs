@@ -17,6 +17,7 @@ mod crash_points;
 mod crash_test;
 mod database;
 mod dead_letter;
+mod delivery_options;
 mod demo;
 mod environment;
 mod error;
@@ -165,7 +166,7 @@ pub enum Ended {
     Done,
     /// The command found something wrong, and has reported it.
     Unsound,
-    /// There was no message to receive.
+    /// There was no message to receive, or another wait has ended without its result.
     NoMessage,
 }
 

@@ -10,6 +10,7 @@ use handfast_json::{ImportPreview, MessageSent, MessagesImported, PreviewRecord}
 use handfast_protocol::limits::BODY_BYTES_MAX;
 use handfast_protocol::{MessageId, MessageInvalid, Priority, QueueName, Timestamp};
 
+use super::delivery_options::{DeliveryArgs, report_reach};
 use super::input::{InputArgs, stdin_file};
 use super::output::{counted, print_done, print_report};
 use super::queue::queue_name;
@@ -41,6 +42,8 @@ Examples:
   handfast send orders '{\"id\": 1}' --once order-1
   handfast send orders '{\"id\": 1}' --key customer-7
   handfast send readings 21.5 --express
+  handfast send orders '{\"id\": 1}' --acknowledge all --acknowledge-to acks
+  handfast send shipments@berlin '{\"id\": 7}' --ttrq 1h --wait-reached 10s
   handfast send orders --lines --wait 1h < orders.jsonl
   handfast send orders --csv --producer orders-2026 < orders.csv
   handfast send orders --csv --key-from customer < orders.csv
@@ -83,8 +86,14 @@ pub struct Args {
     /// How long to wait for capacity if the queue is full; also splits a batch that exceeds the queue's quota
     #[arg(long, value_name = "TIME", default_value = "0s", value_parser = parse_duration)]
     wait: Duration,
+    /// Wait this long until the message is in its queue; exit code 1 if it was refused, and 3 if it is still on its way
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    #[arg(conflicts_with_all = ["repeatable", "lines", "csv", "messages"])]
+    wait_reached: Option<Duration>,
     #[command(flatten)]
     properties: Properties,
+    #[command(flatten)]
+    delivery: DeliveryArgs,
 }
 
 /// The properties that every message gets.
@@ -101,7 +110,7 @@ struct Properties {
     #[arg(long, visible_alias = "time-to-be-received", value_name = "TIME", value_parser = parse_duration)]
     ttbr: Option<Duration>,
     /// Discard an expired message instead of dead-lettering it
-    #[arg(long, requires = "ttbr")]
+    #[arg(long)]
     drop_expired: bool,
     /// Correlation ID, by convention the ID of the message that this one replies to
     #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
@@ -195,6 +204,13 @@ impl Args {
         let message = Message { body, ..self.properties.message() };
         let handfast = self.connect(options).await?;
         let queue = self.queue.as_str();
+        if let Some(wait) = self.wait_reached {
+            let (id, reach) = handfast.send_and_wait_reached(queue, message, send_options, wait).await?;
+            let record =
+                MessageSent { queue, sent: 1, skipped: 0, ids: vec![id.to_string()], reach: Some((&reach).into()) };
+            print_done(options.output, &record, &id.to_string())?;
+            return Ok(report_reach(id, &self.queue, &reach));
+        }
         let send = async || Ok(handfast.send_all(queue, vec![message.clone()], send_options.clone()).await?);
         let sent = match &self.producer {
             None if self.once.is_some() => options.patiently(self.retry_for, send).await?,
@@ -214,12 +230,12 @@ impl Args {
         let sentence = ids.first().cloned().unwrap_or_default();
         // For compatibility, a producer's duplicate counts as sent.
         let skipped = u64::from(sent.repeated && self.once.is_some());
-        print_done(options.output, &MessageSent { queue, sent: 1 - skipped, skipped, ids }, &sentence)?;
+        print_done(options.output, &MessageSent { queue, sent: 1 - skipped, skipped, ids, reach: None }, &sentence)?;
         Ok(Ended::Done)
     }
 
     fn send_options(&self) -> SendOptions {
-        let options = self.when().when_full(WhenFull::Wait(self.wait));
+        let options = self.when().when_full(WhenFull::Wait(self.wait)).delivery(self.delivery.options());
         match &self.once {
             Some(id) => options.once(id),
             None if self.express => options.express(),
@@ -249,6 +265,7 @@ impl Args {
             retry_for: self.retry_for,
             wait: self.wait,
             when: (self.after.is_some() || self.at.is_some()).then(|| self.when()),
+            delivery: self.delivery.options(),
             input_bytes,
         };
         let open = |edition| Ok(self.input.open(input, edition)?.0);

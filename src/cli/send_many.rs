@@ -46,6 +46,8 @@ pub struct Import<'a> {
     pub wait: Duration,
     /// A delivery time for all messages, and no other option. `None`: each has the one that the input gives it.
     pub when: Option<SendOptions>,
+    /// If not empty, these replace the options of the input.
+    pub delivery: handfast_protocol::DeliveryOptions,
     /// The length of the input, if it is known.
     pub input_bytes: Option<u64>,
 }
@@ -229,10 +231,11 @@ impl Import<'_> {
         ImportCause::Away { server: server.to_owned(), within: self.retry_for }
     }
 
-    /// The delivery times and order keys of a part of a batch.
+    /// The delivery times, delivery options and order keys of a part of a batch.
     fn options(&self, batch: &Batch, part: Range<usize>) -> SendOptions {
         let when = self.when.clone().unwrap_or_else(|| SendOptions::new().each_at(&batch.deliver_at[part.clone()]));
-        when.each_key(batch.order_keys[part].to_vec())
+        let options = when.delivery(self.delivery.clone()).each_delivery(batch.delivery[part.clone()].to_vec());
+        options.each_key(batch.order_keys[part].to_vec())
     }
 
     /// The send options for a part of a batch that waits for queue capacity.

@@ -53,6 +53,23 @@ pub struct MessageDetails {
     pub others: Vec<(String, String)>,
 }
 
+/// The class of an acknowledgment, and the sender's delivery options.
+fn delivery_facts(received: &Received) -> impl Iterator<Item = (&'static str, String)> {
+    let options = received.delivery.as_deref().cloned().unwrap_or_default();
+    let yes = |is_set: bool| is_set.then(|| "yes".to_owned());
+    let facts = [
+        (
+            "Acknowledgment class",
+            received.acknowledgment_class.map(|class| format!("{class} ({:#06x})", class.number())),
+        ),
+        ("Acknowledge", options.acknowledge_to.as_ref().map(|to| format!("{} to {to}", options.acknowledge))),
+        ("Time to reach the queue", options.time_to_reach_queue.map(duration_text)),
+        ("Source journal", yes(options.journal)),
+        ("Dead-letter at the source", yes(options.dead_letter_at_source)),
+    ];
+    facts.into_iter().filter_map(|(name, value)| Some((name, value?)))
+}
+
 impl MessageDetails {
     pub fn new(received: &Received) -> MessageDetails {
         let (message, properties) = (&received.message, &received.message.properties);
@@ -66,6 +83,7 @@ impl MessageDetails {
         let reply = properties.response_queue.as_ref().map(|queue| ("Response queue".to_owned(), queue.to_string()));
         let lives = properties.time_to_be_received.map(|span| ("Time to be received".to_owned(), duration_text(span)));
         others.extend([key, sender, reply, lives].into_iter().flatten());
+        others.extend(delivery_facts(received).map(|(name, value)| (name.to_owned(), value)));
         if !properties.correlation_id.is_empty() {
             others.push(("Correlation ID".to_owned(), text_of(&properties.correlation_id)));
         }

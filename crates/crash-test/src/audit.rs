@@ -219,7 +219,7 @@ async fn dead_letters(handfast: &Handfast) -> Result<Vec<DeadLetter>, CrashTestE
 }
 
 /// Returns all unlocked messages of a queue in order, with their bodies.
-async fn messages(
+pub(crate) async fn messages(
     handfast: &Handfast,
     queue: &QueueName,
 ) -> Result<Vec<(PeekedMessage, bytes::Bytes)>, CrashTestError> {

@@ -20,6 +20,7 @@
 //!
 //! These tests do not cover power loss: written data survives SIGKILL whether or not it was fsynced.
 
+mod acknowledgments;
 pub mod audit;
 mod cluster;
 mod database;

@@ -12,6 +12,7 @@ use handfast_trigger::TriggerFile;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
+use crate::acknowledgments;
 use crate::audit;
 use crate::cluster::Cluster;
 use crate::database::Database;
@@ -126,7 +127,8 @@ impl Run {
         let (sent_sender, sent) = watch::channel(0);
         // Groups of one and a half batches give the trigger both full and partial ones.
         let group = usize::from(self.batch()) * 3 / 2;
-        let input = Input { queue: self.trigger.queue.to_string(), outgoing: self.messages(), group };
+        let options = acknowledgments::send_options(self.settings.acknowledge);
+        let input = Input { queue: self.trigger.queue.to_string(), outgoing: self.messages(), group, options };
         let (step_sender, mut steps) = mpsc::unbounded_channel();
         let sending = send_all(handfast.clone(), input, allowed, sent_sender, step_sender);
         let sending = tokio::spawn(sending);
@@ -151,7 +153,20 @@ impl Run {
             progress: &progress,
             handfast: &handfast,
         };
-        let result = kill_phase.run(allow, sending).await;
+        let mut early = None;
+        let watch = async {
+            if self.settings.acknowledge.is_some() {
+                early = Some(acknowledgments::watch(&handfast, &self.database).await);
+            }
+            std::future::pending().await
+        };
+        let result = tokio::select! {
+            result = kill_phase.run(allow, sending) => result,
+            never = watch => never,
+        };
+        if let Some(what) = early {
+            supervisor.recorder.record(SERVER, EventKind::Audit(Finding::Broken { what }));
+        }
         supervisor.recorder.add(std::iter::from_fn(|| steps.try_recv().ok()).collect());
         let sent = *sent.borrow() as usize;
         let history = match result {
@@ -266,6 +281,9 @@ impl Run {
         if let Some(queue) = sent_on.filter(|queue| !remote::is_there(queue)) {
             handfast.create_queue(queue.as_str(), QueueSettings::default()).await?;
         }
+        if self.settings.acknowledge.is_some() {
+            handfast.create_queue(acknowledgments::QUEUE, QueueSettings::default()).await?;
+        }
         if self.settings.reject_one_in.is_some() {
             handfast.create_queue(by_hand().as_str(), QueueSettings::default()).await?;
         }
@@ -379,6 +397,13 @@ impl Run {
         if self.settings.keys.is_some() {
             for what in keys::unseen(&outgoing, &self.database.orders_not_followed().await?) {
                 recorder.record(DATABASE, EventKind::Audit(Finding::Broken { what }));
+            }
+        }
+        if let Some(events) = self.settings.acknowledge {
+            let moved_to = self.settings.reject_one_in.map(|_| by_hand());
+            let audit = async || acknowledgments::audit(handfast, events, sent, moved_to.as_ref()).await;
+            for what in self.repeated(audit).await? {
+                recorder.record(SERVER, EventKind::Audit(Finding::Broken { what }));
             }
         }
         recorder.add(found);

@@ -18,13 +18,14 @@ pub struct Input {
     pub outgoing: Box<dyn Iterator<Item = Outgoing> + Send>,
     /// The most messages of one send. A trigger finds a full batch only if messages arrive faster than it works.
     pub group: usize,
+    pub options: SendOptions,
 }
 
 /// Sends the messages, never more than `allowed` so far. Reports each step to `steps` and the number of sent messages
 /// to `sent`. Ends when all are sent, or all that are allowed when that channel closes.
 pub async fn send_all(
     handfast: Handfast,
-    Input { queue, outgoing, group }: Input,
+    Input { queue, outgoing, group, options }: Input,
     mut allowed: watch::Receiver<u64>,
     sent: watch::Sender<u64>,
     steps: mpsc::UnboundedSender<Event>,
@@ -50,7 +51,7 @@ pub async fn send_all(
             Op::Send { transaction: None, queue: queue.clone(), message }
         };
         let ops: Vec<Op> = messages.iter().map(op).collect();
-        let options = SendOptions::new().each_key(next.iter().map(|outgoing| outgoing.order_key.clone()).collect());
+        let options = options.clone().each_key(next.iter().map(|outgoing| outgoing.order_key.clone()).collect());
         record(&ops, EventKind::Invoke);
         producer.send_as_with(done as u64, 0, &queue, messages, options).await?;
         record(&ops, EventKind::Ok);

@@ -29,6 +29,8 @@ pub struct Settings {
     pub reject_one_in: Option<u32>,
     /// Enables and checks the journal of the input queue.
     pub journal: bool,
+    /// The input messages ask for these acknowledgments, which are checked.
+    pub acknowledge: Option<handfast_protocol::Acknowledge>,
     /// The orders are sent on to a queue of a second server, which is killed too.
     pub remote: bool,
     /// Chooses the processes to kill, and the moments.

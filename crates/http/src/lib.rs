@@ -8,6 +8,7 @@ mod body;
 mod caller;
 mod content_encoding;
 mod dead_letters;
+mod delivery_options;
 mod events;
 mod forms;
 mod limits;

@@ -19,6 +19,7 @@ use utoipa::IntoParams;
 
 use super::body::{BodyReader, Content, ReservedBody, has_content_type};
 use super::caller::Caller;
+use super::delivery_options::{delivery_options, wait_reached};
 use super::limits::{PAGE_BYTES_AIM, RECORDS_MAX, SCANNED_MAX, WAIT_MAX};
 use super::openapi::{ErrorResponses, MessageHeaders, MessageToSend, RawBody, TransactionHeaders};
 use super::pages::{Pagination, page};
@@ -36,7 +37,7 @@ pub const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key
 #[derive(Debug)]
 pub struct RequestMessages {
     pub messages: Vec<Message>,
-    /// Their delivery times and order keys.
+    /// Their delivery times, order keys and delivery options.
     pub options: SendOptions,
     pub reservation: ReservedBody,
 }
@@ -82,12 +83,12 @@ pub async fn read_messages(
 ) -> Result<RequestMessages, Problem> {
     let for_all = scheduling.options()?;
     if !has_content_type(headers, MANY) {
-        let (properties, key) = (properties(headers)?, order_key(headers)?);
+        let (properties, key, delivery) = (properties(headers)?, order_key(headers)?, delivery_options(headers)?);
         let taken = bodies.take(user, Content::Message, headers, body).await?;
         let message = Message { properties, body: taken.bytes.clone() };
         return Ok(RequestMessages {
             messages: vec![message],
-            options: for_all.unwrap_or_default().each_key(vec![key]),
+            options: for_all.unwrap_or_default().each_key(vec![key]).delivery(delivery),
             reservation: taken,
         });
     }
@@ -105,6 +106,7 @@ pub async fn read_messages(
     let times: Vec<Option<Timestamp>> = records.iter().map(|record| record.deliver_at).collect();
     let keys = records.iter().map(|record| record.order_key.clone()).collect();
     let options = for_all.unwrap_or_else(|| SendOptions::new().each_at(&times)).each_key(keys);
+    let options = options.each_delivery(records.iter().map(|record| record.delivery.clone()).collect());
     let message = |record: handfast_import::Record| {
         let properties = record.properties.map(|properties| *properties).unwrap_or_default();
         Message { properties, body: record.body }
@@ -115,7 +117,7 @@ pub async fn read_messages(
 /// Builds the response to a successful send.
 pub fn sent(queue: &QueueName, count: usize, ids: &[MessageId]) -> Response {
     let ids = ids.iter().map(MessageId::to_string).collect();
-    let record = MessageSent { queue: queue.as_str(), sent: count as u64, skipped: 0, ids };
+    let record = MessageSent { queue: queue.as_str(), sent: count as u64, skipped: 0, ids, reach: None };
     (StatusCode::CREATED, Json(record)).into_response()
 }
 
@@ -140,6 +142,7 @@ fn idempotency_key(headers: &HeaderMap) -> Result<Option<String>, Problem> {
         QueueInPath, Scheduling, MessageHeaders, TransactionHeaders,
         ("Idempotency-Key" = Option<String>, Header, description = "Deduplicates retries of this request. Not allowed in a transaction"),
         ("Handfast-Express" = Option<bool>, Header, description = "If `true`, the server responds before the messages are durable, so a crash may lose them. Not allowed in a transaction or with Idempotency-Key"),
+        ("Handfast-Wait-Reached" = Option<String>, Header, description = "How long to wait until the message is in its queue, such as 10s; at most 60s. The response's `reach` has the result. Not allowed in a transaction, for a batch or with Idempotency-Key"),
     ),
     request_body(content(
         (RawBody = "application/octet-stream"),
@@ -166,7 +169,13 @@ pub async fn send(
     if transaction.is_some() && is_express {
         return Err(Problem::express_without_effect());
     }
-    let incoming = read_messages(&gateway.bodies, caller.user(), &scheduling, &headers, body).await?;
+    let wait = wait_reached(&headers)?;
+    if wait.is_some() && (transaction.is_some() || key.is_some()) {
+        return Err(Problem::malformed(
+            "Handfast-Wait-Reached is not allowed in a transaction or with Idempotency-Key",
+        ));
+    }
+    let mut incoming = read_messages(&gateway.bodies, caller.user(), &scheduling, &headers, body).await?;
     if let Some(id) = transaction {
         return send_in(&gateway.transactions, id, caller.user(), &queue, incoming).await;
     }
@@ -177,6 +186,12 @@ pub async fn send(
         None => incoming.options,
     };
     let options = if is_express { options.express() } else { options };
+    if let Some((wait, message)) = wait.and_then(|wait| Some((wait, incoming.messages.pop()?))) {
+        let (id, reach) = caller.client().await?.send_and_wait_reached(queue.as_str(), message, options, wait).await?;
+        let (ids, reach) = (vec![id.to_string()], Some((&reach).into()));
+        let record = MessageSent { queue: queue.as_str(), sent: 1, skipped: 0, ids, reach };
+        return Ok((StatusCode::CREATED, Json(record)).into_response());
+    }
     let done = caller.client().await?.send_all(queue.as_str(), incoming.messages, options).await?;
     Ok(sent(&queue, count, &done.ids))
 }

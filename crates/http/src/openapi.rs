@@ -98,6 +98,11 @@ impl IntoParams for MessageHeaders {
             ("Handfast-Correlation-Id", "Correlation ID, by convention the ID of the message being replied to"),
             ("Handfast-Response-Queue", "The queue for responses"),
             ("Handfast-Order-Key", "The order key, 1 to 128 bytes; a queue ordered by key keeps each key's order"),
+            ("Handfast-Acknowledge", "Events to acknowledge: all, or a list of reach, receive and failures"),
+            ("Handfast-Acknowledge-To", "The queue that receives the acknowledgments"),
+            ("Handfast-Ttrq", "Time to reach the queue of a remote, such as 1h"),
+            ("Handfast-Journal", "If `true`, a message for a remote is journaled here once it has arrived"),
+            ("Handfast-Dead-Letter-At-Source", "If `true`, a message that is dead-lettered at a remote returns here"),
             ("Handfast-Header", "A custom header as NAME=VALUE; can be repeated"),
         ];
         headers.into_iter().map(optional_header).collect()
@@ -172,6 +177,14 @@ impl PartialSchema for MessageToSend {
             .property("headers", ArrayBuilder::new().items(header))
             .property("deliver_at", text("Scheduled delivery time; overridden by the `after` and `at` parameters"))
             .property("key", or_null(Type::String, "The order key, 1 to 128 bytes"))
+            .property("acknowledge", or_null(Type::String, "Events to acknowledge, such as `reach,failures` or `all`"))
+            .property("acknowledge_to", or_null(Type::String, "The queue that receives the acknowledgments"))
+            .property(
+                "time_to_reach_queue_ms",
+                or_null(Type::Integer, "Time to reach a remote's queue, in milliseconds"),
+            )
+            .property("journal", or_null(Type::Boolean, "Journal a message for a remote here once it has arrived"))
+            .property("dead_letter_at_source", or_null(Type::Boolean, "Return a remote's dead letter to this server"))
             .required("body")
             .into()
     }

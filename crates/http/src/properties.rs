@@ -5,6 +5,7 @@ use bytes::Bytes;
 use handfast_protocol::{Priority, Properties, QueueName, check_order_key, parse_duration};
 
 use super::Problem;
+use super::delivery_options::DELIVERY_HEADERS;
 
 /// The header that names a transaction. It says nothing about the message.
 pub const TRANSACTION: HeaderName = HeaderName::from_static("handfast-transaction");
@@ -36,7 +37,8 @@ fn property_headers(headers: &HeaderMap) -> impl Iterator<Item = (&HeaderName, &
 /// Reads the properties. An unknown `Handfast-*` header is rejected, because it may be a typo.
 pub fn properties(headers: &HeaderMap) -> Result<Properties, Problem> {
     let mut properties = Properties::default();
-    for (name, property, value) in property_headers(headers).filter(|(name, ..)| **name != ORDER_KEY) {
+    let is_option = |name: &HeaderName| *name == ORDER_KEY || DELIVERY_HEADERS.contains(name);
+    for (name, property, value) in property_headers(headers).filter(|(name, ..)| !is_option(name)) {
         take(&mut properties, property, value).map_err(|reason| Problem::malformed(format!("{name}: {reason}")))?;
     }
     Ok(properties)
@@ -53,7 +55,7 @@ pub fn is_express(headers: &HeaderMap) -> Result<bool, Problem> {
     headers.get(EXPRESS).map_or(Ok(false), flag).map_err(|reason| Problem::malformed(format!("{EXPRESS}: {reason}")))
 }
 
-fn flag(value: &HeaderValue) -> Result<bool, String> {
+pub fn flag(value: &HeaderValue) -> Result<bool, String> {
     let text = header_text(value)?;
     text.parse().map_err(|_| format!("{text:?} is not true or false"))
 }

@@ -2,7 +2,7 @@
 //! transaction.
 
 use bytes::Bytes;
-use handfast_protocol::{MARK_OF_REFUSED, Properties, Timestamp};
+use handfast_protocol::{DeliveryOptions, MARK_OF_REFUSED, Properties, Timestamp};
 
 use super::limits::{BATCH_BYTES, BATCH_MESSAGES_MAX};
 use super::{Digest, ImportError, Record};
@@ -19,6 +19,8 @@ pub struct Batch {
     pub deliver_at: Vec<Option<Timestamp>>,
     /// The order key of each message.
     pub order_keys: Vec<Option<String>>,
+    /// The delivery options of each message.
+    pub delivery: Vec<Option<Box<DeliveryOptions>>>,
     /// The line numbers at which the batch's first and last records start.
     pub lines: (u64, u64),
     /// Bytes of the input up to its end.
@@ -87,7 +89,7 @@ impl<I: Iterator<Item = Result<Record, ImportError>>> Batches<I> {
         while let Some(record) = self.records.next().transpose()? {
             let number = self.read;
             self.read += 1;
-            let Record { line, body, offset, properties, deliver_at, order_key } = record;
+            let Record { line, body, offset, properties, deliver_at, order_key, delivery } = record;
             let digest_before = self.digest;
             self.digest = self.digest.with(&body).with_key(order_key.as_deref());
             if number < self.resume.first {
@@ -102,6 +104,7 @@ impl<I: Iterator<Item = Result<Record, ImportError>>> Batches<I> {
                 properties: Vec::new(),
                 deliver_at: Vec::new(),
                 order_keys: Vec::new(),
+                delivery: Vec::new(),
                 lines: (line, line),
                 offset,
                 digest,
@@ -110,6 +113,7 @@ impl<I: Iterator<Item = Result<Record, ImportError>>> Batches<I> {
             batch.bodies.push(body);
             batch.deliver_at.push(deliver_at);
             batch.order_keys.push(order_key);
+            batch.delivery.push(delivery);
             batch.properties.extend(properties.map(|properties| *properties));
             (batch.lines.1, batch.offset, batch.digest) = (line, offset, digest);
             if batch.bodies.len() >= self.messages_max || bytes >= BATCH_BYTES {
@@ -166,7 +170,19 @@ mod tests {
         let (digest_before, digest, deliver_at) = (before(10 + first), before(through), vec![None; bodies.len()]);
         let order_keys = vec![None; bodies.len()];
         let bodies = bodies.iter().map(|body| Bytes::from(*body)).collect();
-        Batch { first, bodies, properties: Vec::new(), deliver_at, order_keys, lines, offset, digest, digest_before }
+        let delivery = vec![None; bodies.len()];
+        Batch {
+            first,
+            bodies,
+            properties: Vec::new(),
+            deliver_at,
+            order_keys,
+            delivery,
+            lines,
+            offset,
+            digest,
+            digest_before,
+        }
     }
 
     #[test]

@@ -43,7 +43,7 @@ pub use values::Values;
 pub use web_form::{FormNotUtf8, SubmittedForm};
 
 use bytes::Bytes;
-use handfast_protocol::{Properties, Timestamp};
+use handfast_protocol::{DeliveryOptions, Properties, Timestamp};
 
 /// The part of the input that becomes one message.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -58,11 +58,12 @@ pub struct Record {
     /// The delivery time of a scheduled message.
     pub deliver_at: Option<Timestamp>,
     pub order_key: Option<String>,
+    pub delivery: Option<Box<DeliveryOptions>>,
 }
 
 impl Record {
     /// A record that has only a body.
     fn plain(line: u64, body: Bytes, offset: u64) -> Record {
-        Record { line, body, offset, properties: None, deliver_at: None, order_key: None }
+        Record { line, body, offset, properties: None, deliver_at: None, order_key: None, delivery: None }
     }
 }

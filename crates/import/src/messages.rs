@@ -6,15 +6,15 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use handfast_protocol::{Priority, Properties, QueueName, Timestamp};
+use handfast_protocol::{Acknowledge, DeliveryOptions, Priority, Properties, QueueName, Timestamp};
 use serde::Deserialize;
 use serde::de::Error;
 
 use super::order_key::key_text;
 use super::{Edition, ImportError, Members, Record, Values};
 
-/// The members of [`MessageRecord`], and the order key.
-pub(super) const SENT_MEMBERS: [&str; 12] = [
+/// The members of [`MessageRecord`] and [`DeliveryRecord`], and the order key.
+pub(super) const SENT_MEMBERS: &[&str] = &[
     "body",
     "body_encoding",
     "label",
@@ -27,10 +27,15 @@ pub(super) const SENT_MEMBERS: [&str; 12] = [
     "headers",
     "deliver_at",
     "key",
+    "acknowledge",
+    "acknowledge_to",
+    "time_to_reach_queue_ms",
+    "journal",
+    "dead_letter_at_source",
 ];
 
 /// The fields that describe a message's history in its previous queue. They are accepted and ignored.
-const HISTORY_MEMBERS: [&str; 14] = [
+const HISTORY_MEMBERS: &[&str] = &[
     "id",
     "attempts",
     "abandoned",
@@ -45,6 +50,8 @@ const HISTORY_MEMBERS: [&str; 14] = [
     "dead_at",
     "received_at",
     "transaction",
+    "class",
+    "class_number",
 ];
 
 /// Reads messages with their properties, delivery times and order keys.
@@ -74,6 +81,15 @@ struct MessageRecord {
 }
 
 #[derive(Deserialize)]
+struct DeliveryRecord {
+    acknowledge: Option<String>,
+    acknowledge_to: Option<String>,
+    time_to_reach_queue_ms: Option<u64>,
+    journal: Option<bool>,
+    dead_letter_at_source: Option<bool>,
+}
+
+#[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct HeaderRecord {
     name: String,
@@ -96,9 +112,15 @@ impl<R: BufRead> Iterator for Messages<R> {
             let (body, properties, deliver_at) =
                 message(&record.body).map_err(|cause| ImportError::NotMessage { line, cause })?;
             // Earlier editions ignored all other members, including the key.
-            let order_key = if self.edition >= Edition::Third { checked_key(&record.body, line)? } else { None };
+            let (order_key, delivery) = if self.edition >= Edition::Third {
+                let delivery = delivery(&record.body).map_err(|cause| ImportError::NotMessage { line, cause })?;
+                delivery.check().map_err(|cause| ImportError::Message { line, cause })?;
+                (checked_key(&record.body, line)?, delivery.boxed())
+            } else {
+                (None, None)
+            };
             properties.check().map_err(|cause| ImportError::Message { line, cause })?;
-            Ok(Record { body, properties: Some(Box::new(properties)), deliver_at, order_key, ..record })
+            Ok(Record { body, properties: Some(Box::new(properties)), deliver_at, order_key, delivery, ..record })
         }))
     }
 }
@@ -112,6 +134,19 @@ fn checked_key(text: &[u8], line: u64) -> Result<Option<String>, ImportError> {
     }
     let key = members.get("key").filter(|key| key.get() != "null").map(|key| key_text(key));
     key.transpose().map_err(|cause| ImportError::NotAKey { line, name: "key".to_owned(), cause })
+}
+
+fn delivery(text: &[u8]) -> Result<DeliveryOptions, serde_json::Error> {
+    let record: DeliveryRecord = serde_json::from_slice(text)?;
+    let events = record.acknowledge.map(|events| events.parse::<Acknowledge>());
+    let mut options = DeliveryOptions::default();
+    options.acknowledge = events.transpose().map_err(serde_json::Error::custom)?.unwrap_or_default();
+    options.acknowledge_to =
+        record.acknowledge_to.map(QueueName::new).transpose().map_err(serde_json::Error::custom)?;
+    options.time_to_reach_queue = record.time_to_reach_queue_ms.map(Duration::from_millis);
+    options.journal = record.journal.unwrap_or(false);
+    options.dead_letter_at_source = record.dead_letter_at_source.unwrap_or(false);
+    Ok(options)
 }
 
 fn message(text: &[u8]) -> Result<(Bytes, Properties, Option<Timestamp>), serde_json::Error> {

@@ -35,7 +35,7 @@ pub use order_key::OrderKeyRecord;
 pub use queue::{QueueCreated, QueueDeleted, QueueMovedRecord, QueuePurged, QueueRecord, QueueSet, SettingFields};
 pub use remote::{RemoteChanged, RemoteRecord};
 pub use resource::{FindingRecord, ResourceChanged, ResourceRecord};
-pub use sending::{ImportPreview, MessageCancelled, MessageSent, MessagesImported, PreviewRecord};
+pub use sending::{ImportPreview, MessageCancelled, MessageSent, MessagesImported, PreviewRecord, ReachRecord};
 pub use server::{BackupRecord, ConsoleOpened, GaugeRecord, StatusRecord};
 pub use transaction::{TransactionOutcome, TransactionRecord, TransactionResolved};
 pub use user::{KeyRecord, RightsChanged, RightsRecord, UserChanged, UserKeyRecord, UserRecord};

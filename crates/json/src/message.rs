@@ -3,7 +3,7 @@
 use std::marker::PhantomData;
 use std::time::Duration;
 
-use handfast_client::{Bytes, DeadLetterGroup, Received};
+use handfast_client::{AcknowledgmentClass, Bytes, DeadLetterGroup, Received};
 use serde::Serialize;
 use utoipa::openapi::{RefOr, Schema};
 use utoipa::{PartialSchema, ToSchema};
@@ -46,6 +46,23 @@ pub struct MessageRecord {
     /// The order key.
     #[serde(skip_serializing_if = "Option::is_none")]
     key: Option<String>,
+    /// The events that the sender wants acknowledged, such as `reach,failures`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    acknowledge: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    acknowledge_to: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    time_to_reach_queue_ms: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    journal: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    dead_letter_at_source: Option<bool>,
+    /// The class of an acknowledgment.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    class: Option<&'static str>,
+    /// MSMQ's number for that class.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    class_number: Option<u16>,
     #[serde(flatten)]
     #[schema(value_type = DeadLetterFields)]
     dead_letter: Option<DeadLetterRecord>,
@@ -105,6 +122,7 @@ impl From<&Received> for MessageRecord {
             dead_at: letter.dead_at.to_string(),
         });
         let millis = |span: Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
+        let delivery = received.delivery.as_deref().cloned().unwrap_or_default();
         MessageRecord {
             id: message.id.to_string(),
             label: properties.label.clone(),
@@ -126,6 +144,13 @@ impl From<&Received> for MessageRecord {
             held_by: None,
             deliver_at: received.deliver_at.map(|at| at.to_string()),
             key: received.order_key.clone(),
+            acknowledge: delivery.acknowledge_to.is_some().then(|| delivery.acknowledge.to_string()),
+            acknowledge_to: delivery.acknowledge_to.as_ref().map(ToString::to_string),
+            time_to_reach_queue_ms: delivery.time_to_reach_queue.map(millis),
+            journal: delivery.journal.then_some(true),
+            dead_letter_at_source: delivery.dead_letter_at_source.then_some(true),
+            class: received.acknowledgment_class.map(AcknowledgmentClass::as_str),
+            class_number: received.acknowledgment_class.map(AcknowledgmentClass::number),
             dead_letter,
             journaled: received.journaled.as_ref().map(|journaled| JournalRecord {
                 queue: received.queue.to_string(),

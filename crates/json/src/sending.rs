@@ -1,6 +1,6 @@
 //! JSON records for the results of sending, importing and cancelling messages.
 
-use handfast_client::Bytes;
+use handfast_client::{Bytes, Reach};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -13,6 +13,33 @@ pub struct MessageSent<'a> {
     pub sent: u64,
     pub skipped: u64,
     pub ids: Vec<String>,
+    /// Present if the sender has waited for the message to reach its queue.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reach: Option<ReachRecord>,
+}
+
+/// How far a sent message has come.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct ReachRecord {
+    /// `reached`, `failed`, `pending` or `unknown`.
+    state: &'static str,
+    /// The class of the failure.
+    class: Option<&'static str>,
+    /// The remote's explanation of a failure, or the reason why the state is unknown.
+    error: Option<String>,
+}
+
+impl From<&Reach> for ReachRecord {
+    fn from(reach: &Reach) -> ReachRecord {
+        let (state, class, error) = match reach {
+            Reach::Reached => ("reached", None, None),
+            Reach::Pending => ("pending", None, None),
+            Reach::Failed { class, text } => ("failed", Some(class.as_str()), Some(text.clone())),
+            Reach::Unknown(error) => ("unknown", None, Some(error.to_string())),
+            _ => ("unknown", None, None),
+        };
+        ReachRecord { state, class, error: error.filter(|text| !text.is_empty()) }
+    }
 }
 
 /// The result of cancelling a scheduled message before its delivery time.

@@ -1,5 +1,6 @@
 //! Tests of the command line: the real binary against a real server, with assertions on complete outputs.
 
+mod acknowledgments;
 mod backup;
 mod browser;
 mod compatibility;

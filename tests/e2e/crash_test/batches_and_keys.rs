@@ -47,7 +47,7 @@ fn batches_and_keys_at_mariadb() {
 
 #[test]
 fn keys_in_two_phases() {
-    holds(&[&KEYS, &["--two-phase", "--postgres", &postgres().url()]]);
+    holds(&[&KEYS, &["--two-phase", "--acknowledge", "all", "--postgres", &postgres().url()]]);
 }
 
 #[test]
@@ -62,6 +62,7 @@ fn nightly_other_combinations() {
     holds(&[&BATCHES, &KEYS, &postgres, &["--two-phase"]]);
     holds(&[&BATCHES, &KEYS, &["--remote", "--journal"]]);
     holds(&[&BATCHES, &KEYS, &["--journal", "--reject-one-in", "20"]]);
+    holds(&[&BATCHES, &["--acknowledge", "all", "--reject-one-in", "20"]]);
     holds(&[&KEYS]);
     holds(&[&KEYS, &postgres]);
     holds(&[&KEYS, &mariadb]);

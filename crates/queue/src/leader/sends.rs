@@ -311,7 +311,7 @@ impl Manager {
                 }
             }
             let acknowledge_queue = match &message.options {
-                Some(options) => validate_options(cx, options, is_repeated)?,
+                Some(options) => self.validate_options(cx, &message.queue, options, is_repeated)?,
                 None => None,
             };
             let target = |queue, time_to_be_received| Target { queue, time_to_be_received, acknowledge_queue };
@@ -344,6 +344,29 @@ impl Manager {
             self.validate_capacity(cx, Some(connection), branch, &capacity)?;
         }
         Ok((targets, capacity))
+    }
+
+    /// Returns the queue that receives the acknowledgments of a message to `queue`. A repeated send gets its first
+    /// result even if that queue is gone.
+    fn validate_options(
+        &self,
+        cx: &StepContext<'_>,
+        queue: &QueueName,
+        options: &DeliveryOptions,
+        is_repeated: bool,
+    ) -> Result<Option<QueueId>, RequestRefused> {
+        cx.require_level(ACKNOWLEDGMENTS_LEVEL)?;
+        options.check()?;
+        let Some(name) = &options.acknowledge_to else { return Ok(None) };
+        // A remote can acknowledge only to its source.
+        if cx.state.is_of_remote(name) && cx.state.is_of_remote(queue) || *name == QueueName::dead_letter() {
+            return Err(RequestRefused::NoAcknowledgmentQueue { name: name.clone() });
+        }
+        match named(cx, name) {
+            Ok(record) => Ok(Some(record.id)),
+            Err(_) if is_repeated => Ok(None),
+            Err(refused) => self.opening.get(name).map(|queue| Some(*queue)).ok_or(refused),
+        }
     }
 
     /// Validates a message against its queue's settings, except the quota, which is checked for the whole request.
@@ -455,25 +478,6 @@ impl Manager {
 
 fn is_awaited(message: &NewMessage) -> bool {
     message.options.as_ref().is_some_and(|options| options.await_reached)
-}
-
-/// Returns the queue that receives the message's acknowledgments. A repeated send gets its first result even if that
-/// queue is gone.
-fn validate_options(
-    cx: &StepContext<'_>,
-    options: &DeliveryOptions,
-    is_repeated: bool,
-) -> Result<Option<QueueId>, RequestRefused> {
-    cx.require_level(ACKNOWLEDGMENTS_LEVEL)?;
-    options.check()?;
-    let Some(name) = &options.acknowledge_to else { return Ok(None) };
-    if cx.state.is_of_remote(name) || *name == QueueName::dead_letter() {
-        return Err(RequestRefused::NoAcknowledgmentQueue { name: name.clone() });
-    }
-    match named(cx, name) {
-        Err(_) if is_repeated => Ok(None),
-        found => Ok(Some(found?.id)),
-    }
 }
 
 /// Whether the send was already accepted. If so, it gets its first result regardless of the queue's current state (P24,

@@ -155,7 +155,7 @@ fn write_ended(page: &mut Page, ended: Ended) {
 type Series<T> = (&'static str, &'static str, fn(&T) -> u64);
 
 fn write_messages(page: &mut Page, tally: &Tally) {
-    let counters: [Series<Tally>; 3] = [
+    let counters: [Series<Tally>; 4] = [
         ("handfast_messages_sent_total", "Messages that were sent", |tally| tally.sent),
         ("handfast_messages_received_total", "Messages that were received, and whose receive is committed", |tally| {
             tally.received
@@ -163,6 +163,11 @@ fn write_messages(page: &mut Page, tally: &Tally) {
         ("handfast_failed_attempts_total", "Receives that failed because of the message itself", |tally| {
             tally.failed_attempts
         }),
+        (
+            "handfast_messages_dropped_total",
+            "Acknowledgments, replies and published messages that no queue took",
+            |tally| tally.dropped,
+        ),
     ];
     for (name, help, value) in counters {
         page.single(MetricKind::Counter, name, help, value(tally));
