@@ -72,6 +72,21 @@ impl DeliverySession {
         Ok(async move { expect_response!(session, answer.await?, Delivered, "deliver") })
     }
 
+    /// Asks for the destination's next request, and returns a future for it. Responses arrive in the order of the calls.
+    pub async fn fetch(
+        &self,
+        fetch: v1::Fetch,
+    ) -> Result<impl Future<Output = Result<v1::Fetched, RequestError>> + Send + use<>, RequestError> {
+        let answer = self.session.start_ask(Ask::Fetch(fetch), Some(self.connection.generation)).await?;
+        let session = self.session.clone();
+        Ok(async move { expect_response!(session, answer.await?, Fetched, "fetch") })
+    }
+
+    /// Downloads a large body of a fetched message.
+    pub async fn read_body(&self, body: u64, length: u64) -> Result<Bytes, RequestError> {
+        body::read(&self.session, body, length).await
+    }
+
     /// Resolves when the connection is lost.
     pub async fn lost(&self) {
         // Nobody ever adds a permit.

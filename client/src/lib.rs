@@ -98,7 +98,7 @@ pub use queues::QueuesBranch;
 pub use reach::Reach;
 pub use receive::ReceiveError;
 pub use receive_options::ReceiveOptions;
-pub use remotes::{QueuePurge, RemoteChange, RemoteQueueView, RemoteView};
+pub use remotes::{QueuePurge, RemoteChange, RemoteOptions, RemoteQueueView, RemoteView};
 pub use send::{SendError, Sent};
 pub use send_options::{SendOptions, WhenFull};
 pub use sender::{Receipt, Sender};

@@ -6,12 +6,15 @@ use handfast_protocol::Timestamp;
 use handfast_wire::v1;
 
 use crate::admin::{Fate, or_older};
-use crate::error::RequestError;
+use crate::error::{RefusalCode, Refused, RequestError};
 use crate::handfast::Handfast;
 use crate::session::{Ask, expect_response};
 use crate::view::Finding;
 
 const OLDER: &str = "this server is too old for remotes; upgrade the server";
+
+/// The first wire version in which a remote may lack an address or have a user.
+const FETCHES_SINCE: u32 = 10;
 
 /// An administrative action on a remote.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,12 +31,42 @@ pub enum RemoteChange {
     TakeBack,
 }
 
+/// The settings of a remote, for [`Handfast::add_remote_with`].
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct RemoteOptions {
+    url: String,
+    user: String,
+}
+
+impl RemoteOptions {
+    /// Returns the settings of a remote without an address, which fetches its messages over its own connection.
+    pub fn new() -> RemoteOptions {
+        RemoteOptions::default()
+    }
+
+    /// Makes the server connect to the remote.
+    #[must_use]
+    pub fn url(self, url: impl Into<String>) -> RemoteOptions {
+        RemoteOptions { url: url.into(), ..self }
+    }
+
+    /// Gives the messages that the server fetches from the remote the permissions of this local user. Without one, they
+    /// can enter only the queues that local senders have named for responses and acknowledgments.
+    #[must_use]
+    pub fn user(self, user: impl Into<String>) -> RemoteOptions {
+        RemoteOptions { user: user.into(), ..self }
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RemoteView {
     pub name: String,
+    /// Empty if the remote fetches its messages.
     pub address: String,
-    /// `connected`, `connecting`, `away`, `paused` or `stopped`.
+    /// See [`RemoteOptions::user`]. Empty if there is none.
+    pub user: String,
+    /// `connected`, `connecting`, `away`, `quiet`, `paused` or `stopped`.
     pub state: String,
     /// The current error, or an empty string.
     pub problem: String,
@@ -80,8 +113,18 @@ impl RemoteView {
 impl Handfast {
     /// Registers a remote, so that messages can be sent to `QUEUE@NAME`. If the remote exists, updates its address.
     pub async fn add_remote(&self, name: &str, url: &str) -> Result<(), RequestError> {
-        self.request_remote_change(Ask::AddRemote(v1::AddRemote { name: name.to_owned(), address: url.to_owned() }))
-            .await
+        self.add_remote_with(name, RemoteOptions::new().url(url)).await
+    }
+
+    /// Like [`Self::add_remote`]. If the remote exists, `options` replace its settings.
+    pub async fn add_remote_with(&self, name: &str, options: RemoteOptions) -> Result<(), RequestError> {
+        let RemoteOptions { url: address, user } = options;
+        if (address.is_empty() || !user.is_empty()) && self.session.connection().await?.version < FETCHES_SINCE {
+            let text =
+                "this server is too old for a remote with a user or without a URL; upgrade the server".to_owned();
+            return Err(RequestError::Refused(Refused { code: RefusalCode::Invalid, text, expected: 0 }));
+        }
+        self.request_remote_change(Ask::AddRemote(v1::AddRemote { name: name.to_owned(), address, user })).await
     }
 
     /// Removes a remote. Fails while messages are waiting to be forwarded to it.
@@ -141,6 +184,7 @@ fn view(wire: v1::RemoteState) -> RemoteView {
     RemoteView {
         name: wire.name,
         address: wire.address,
+        user: wire.user,
         state: wire.state,
         problem: wire.problem,
         last_answer: wire.last_answer_at_ms.map(Timestamp),

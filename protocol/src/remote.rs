@@ -44,6 +44,11 @@ pub struct DeliveryPlace {
 }
 
 impl QueueName {
+    /// Returns `QUEUE@REMOTE`, or `None` if that name would be too long.
+    pub fn at(&self, remote: &RemoteName) -> Option<QueueName> {
+        QueueName::new(format!("{self}@{remote}")).ok()
+    }
+
     /// Splits a name of the form `QUEUE@REMOTE` at its last `@`.
     pub fn at_remote(&self) -> Option<(QueueName, RemoteName)> {
         let (queue, remote) = self.as_str().rsplit_once('@')?;

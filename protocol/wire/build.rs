@@ -11,6 +11,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let build = tonic_prost_build::configure().bytes(".").btree_map(".").boxed("Reply.answer.received");
     // Most messages have no options.
     let build = build.boxed("NewMessage.options").boxed("Received.options");
+    let build = build.boxed("DeliveredMessage.return_path").boxed("Fetched.request.deliver");
     build.codec_path("crate::SparingCodec").compile_fds(descriptors)?;
     Ok(())
 }

@@ -1,8 +1,8 @@
 //! `handfast remote`: manages the queue managers that this server forwards messages to.
 
-use handfast_client::{Fate, Handfast, RemoteChange, RemoteView};
+use handfast_client::{Fate, Handfast, RemoteChange, RemoteOptions, RemoteView};
 use handfast_json::{RemoteChanged, RemoteRecord};
-use handfast_protocol::{QueueName, RemoteName, RemoteNameError};
+use handfast_protocol::{QueueName, RemoteName, RemoteNameError, UserName};
 
 use super::output::{print_done, print_list, print_one};
 use super::queue::queue_name;
@@ -36,9 +36,14 @@ enum Action {
         /// Name of the remote
         #[arg(value_parser = remote_name)]
         name: RemoteName,
-        /// URL of the remote, such as http://127.0.0.1:1811; for a cluster, a list such as https://alpha:1801,beta:1801
+        /// URL of the remote, such as http://127.0.0.1:1811; for a cluster, a list such as https://alpha:1801,beta:1801.
+        /// Without a URL, the remote fetches its messages over its own connection to this server
         #[arg(value_parser = url)]
-        url: String,
+        url: Option<String>,
+        /// Give the messages that this server fetches from the remote the permissions of this local user [default:
+        /// they can enter only the queues that senders named for responses and acknowledgments]
+        #[arg(long = "as", value_name = "USER", value_parser = |text: &str| UserName::new(text))]
+        user: Option<UserName>,
     },
     /// List all remotes
     List,
@@ -129,8 +134,10 @@ impl Args {
             done(name, action).map_err(CommandError::from)
         };
         match self.action {
-            Action::Add { name, url } => {
-                handfast.add_remote(name.as_str(), &url).await?;
+            Action::Add { name, url, user } => {
+                let settings = RemoteOptions::new().url(url.unwrap_or_default());
+                let settings = settings.user(user.as_ref().map_or("", UserName::as_str));
+                handfast.add_remote_with(name.as_str(), settings).await?;
                 done(&name, "added")?;
             }
             Action::List => {

@@ -287,7 +287,7 @@ async fn warn_if_remote_unavailable(handfast: &Handfast, queue: &QueueName) {
     let Some((_, remote)) = queue.at_remote() else { return };
     // The user may lack permission to list remotes.
     let remotes = handfast.remotes().await.unwrap_or_default();
-    let is_unavailable = |view: &&RemoteView| matches!(view.state.as_str(), "away" | "paused" | "stopped");
+    let is_unavailable = |view: &&RemoteView| matches!(view.state.as_str(), "away" | "quiet" | "paused" | "stopped");
     if let Some(view) = remotes.iter().find(|view| view.name == remote.as_str()).filter(is_unavailable) {
         let since = view.last_answer.map_or_else(String::new, |at| format!(" (last response at {at})"));
         eprintln!("{remote} is {}{since}; the messages are stored here until they can be forwarded", view.state);

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use handfast_protocol::{DeliveryPlace, RemoteName, Timestamp};
+use uuid::Uuid;
 
 use crate::limits::{DELIVERY_BYTES, DELIVERY_MESSAGES};
-use crate::link::{Closed, DeliveryOutcome, DeliveryResponse, Link, LinkView, Phase};
+use crate::link::{Closed, DeliveryOutcome, DeliveryResponse, Link, LinkView, Peer, Phase};
 use crate::outgoing_stream::{OutgoingStream, SentDelivery, StreamId, StreamPhase};
 
 #[derive(Debug, Clone)]
@@ -73,6 +74,56 @@ impl Forwarder {
     /// Whether `link` is the remote's current connection.
     pub fn is_current_link(&self, name: &RemoteName, link: u64) -> bool {
         self.remotes.get(name).is_some_and(|remote| remote.link == link)
+    }
+
+    /// Records who is at the other end of the remote's connection.
+    pub fn met(&mut self, name: &RemoteName, peer: Peer) {
+        if let Some(remote) = self.remotes.get_mut(name) {
+            remote.peer = Some(peer);
+        }
+    }
+
+    pub fn peer(&self, name: &RemoteName) -> Option<Peer> {
+        self.remotes.get(name)?.peer
+    }
+
+    /// Returns the remote whose connection ends at this queue manager.
+    pub fn connected_to(&self, manager: Uuid) -> Option<&RemoteName> {
+        let is_it = |remote: &Link| remote.peer.is_some_and(|peer| peer.manager == manager);
+        self.remotes.iter().find(|(_, remote)| is_it(remote)).map(|(name, _)| name)
+    }
+
+    /// Records that a remote without an address does not fetch, and why if it is not allowed to. Returns the queues
+    /// that stop sending.
+    pub fn quiet(&mut self, now: Timestamp, name: &RemoteName, problem: Option<String>) -> Closed {
+        let Some(remote) = self.remotes.get_mut(name) else { return Vec::new() };
+        if remote.phase == Phase::Connected {
+            remote.note(now, "no longer fetches".to_owned());
+        }
+        (remote.link, remote.problem) = (0, problem);
+        remote.end(Phase::Quiet)
+    }
+
+    /// Makes a quiet remote due, because it has begun to fetch.
+    pub fn wake(&mut self, now: Timestamp, name: &RemoteName) {
+        if let Some(remote) = self.remotes.get_mut(name).filter(|remote| remote.phase == Phase::Quiet) {
+            remote.phase = Phase::Away(now);
+        }
+    }
+
+    /// Limits the deliveries on the remote's connection to its open fetches.
+    pub fn set_fetches(&mut self, name: &RemoteName, fetches: usize) {
+        if let Some(remote) = self.remotes.get_mut(name) {
+            remote.fetches = Some(fetches);
+        }
+    }
+
+    /// Holds back a delivery that the remote would not understand, and with it the queue (P88). Returns the queue if it
+    /// stops sending now.
+    pub fn hold(&mut self, now: Timestamp, delivery: &NextDelivery, reason: String) -> Closed {
+        let queue = delivery.stream.queue;
+        let left = self.remotes.get_mut(&delivery.remote).and_then(|remote| remote.hold(now, queue, reason));
+        left.map(|left| (queue, left)).into_iter().collect()
     }
 
     /// Records that the remote has accepted this queue manager's attach.

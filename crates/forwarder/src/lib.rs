@@ -5,6 +5,7 @@
 //!
 //! ```text
 //! link:   away --due--> connecting --attached--> connected --lost--> away
+//!         quiet --fetch--> away: a remote without an address is connected over its own session
 //!
 //! queue:  opening --opened--> open --backpressure--> halted --last response--> waiting --backoff--> opening
 //! ```
@@ -21,5 +22,5 @@ mod forwarder_test;
 
 pub use forwarder::{Forwarder, NextDelivery};
 pub use limits::UNANSWERED_MAX;
-pub use link::{DeliveryOutcome, DeliveryResponse, LinkView, Phase};
+pub use link::{DeliveryOutcome, DeliveryResponse, LinkView, Peer, Phase};
 pub use outgoing_stream::{SentDelivery, StreamId};

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use handfast_protocol::{DeliveryPlace, Timestamp};
+use uuid::Uuid;
 
 use crate::limits::{BYTES_IN_FLIGHT_MAX, EVENTS_MAX, MESSAGES_IN_FLIGHT_MAX, RETRY_MAX, RETRY_MIN, WAIT_MAX};
 use crate::outgoing_stream::{OutgoingStream, SentDelivery, StreamId, StreamPhase};
@@ -16,6 +17,8 @@ pub type Closed = Vec<(u32, [u64; 8])>;
 pub enum Phase {
     /// Disconnected. The next attempt is due at the given time.
     Away(Timestamp),
+    /// The remote has no address, and does not fetch.
+    Quiet,
     Connecting,
     Connected,
     Paused,
@@ -28,6 +31,7 @@ impl Phase {
     pub fn as_str(self) -> &'static str {
         match self {
             Phase::Away(_) => "away",
+            Phase::Quiet => "quiet",
             Phase::Connecting => "connecting",
             Phase::Connected => "connected",
             Phase::Paused => "paused",
@@ -38,9 +42,17 @@ impl Phase {
     pub fn next_try(self) -> Option<Timestamp> {
         match self {
             Phase::Away(next) => Some(next),
-            Phase::Connecting | Phase::Connected | Phase::Paused | Phase::Stopped => None,
+            Phase::Quiet | Phase::Connecting | Phase::Connected | Phase::Paused | Phase::Stopped => None,
         }
     }
+}
+
+/// The queue manager at the other end of a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Peer {
+    pub manager: Uuid,
+    /// The wire version that both ends support.
+    pub version: u32,
 }
 
 #[derive(Debug, Clone)]
@@ -48,6 +60,9 @@ pub struct Link {
     pub phase: Phase,
     /// The id of the current connection. Events from other connections are ignored.
     pub link: u64,
+    pub peer: Option<Peer>,
+    /// The number of open fetches, if the remote fetches. Each takes one delivery.
+    pub fetches: Option<usize>,
     /// The number of consecutive failed connection attempts.
     pub failures: u32,
     pub queues: BTreeMap<u32, OutgoingStream>,
@@ -102,6 +117,8 @@ impl Link {
         Link {
             phase: if paused { Phase::Paused } else { Phase::Away(now) },
             link: 0,
+            peer: None,
+            fetches: None,
             failures: 0,
             queues: BTreeMap::new(),
             ready: BTreeSet::new(),
@@ -124,7 +141,7 @@ impl Link {
 
     /// Resets the link after its connection has ended. Returns the queues that may have sent messages.
     pub fn end(&mut self, phase: Phase) -> Closed {
-        self.phase = phase;
+        (self.phase, self.peer, self.fetches) = (phase, None, None);
         self.ready.clear();
         self.in_flight.clear();
         (self.messages, self.bytes) = (0, 0);
@@ -159,7 +176,7 @@ impl Link {
     /// Returns the next stream to send from, unless the window is full.
     pub fn pop_ready(&mut self) -> Option<StreamId> {
         let has_capacity = self.messages < MESSAGES_IN_FLIGHT_MAX && self.bytes < BYTES_IN_FLIGHT_MAX;
-        if self.phase != Phase::Connected || !has_capacity {
+        if self.phase != Phase::Connected || !has_capacity || self.fetches == Some(0) {
             return None;
         }
         while let Some((_, _, id)) = self.ready.pop_first() {
@@ -218,14 +235,15 @@ impl Link {
         } else if outgoing.phase != StreamPhase::Halted {
             outgoing.backpressure = None;
         }
-        if outgoing.phase == StreamPhase::Halted && outgoing.is_answered() {
-            outgoing.rewind();
-            let pause = WAIT_MAX.min(RETRY_MIN * 2_u32.saturating_pow(outgoing.refusals.min(16)));
-            outgoing.refusals += 1;
-            outgoing.phase = StreamPhase::Waiting(now.after(pause));
-            outcome.closed = Some((id.queue, outgoing.left()));
-        }
+        outcome.closed = back_off(now, outgoing).map(|left| (id.queue, left));
         outcome
+    }
+
+    /// Makes a queue wait as if the remote had applied backpressure.
+    pub fn hold(&mut self, now: Timestamp, queue: u32, reason: String) -> Option<[u64; 8]> {
+        let outgoing = self.queues.get_mut(&queue)?;
+        (outgoing.phase, outgoing.backpressure) = (StreamPhase::Halted, Some(reason));
+        back_off(now, outgoing)
     }
 
     /// Returns the queues whose backoff has expired, and starts to reopen them.
@@ -249,7 +267,7 @@ impl Link {
         match self.phase {
             Phase::Away(next) => Some(next),
             Phase::Connected => waits.min(),
-            Phase::Connecting | Phase::Paused | Phase::Stopped => None,
+            Phase::Quiet | Phase::Connecting | Phase::Paused | Phase::Stopped => None,
         }
     }
 
@@ -262,6 +280,18 @@ impl Link {
             events: self.events.iter().cloned().collect(),
         }
     }
+}
+
+/// Starts the backoff of a halted queue once all its deliveries are answered, and returns its first unsent sequences.
+fn back_off(now: Timestamp, outgoing: &mut OutgoingStream) -> Option<[u64; 8]> {
+    if outgoing.phase != StreamPhase::Halted || !outgoing.is_answered() {
+        return None;
+    }
+    outgoing.rewind();
+    let pause = WAIT_MAX.min(RETRY_MIN * 2_u32.saturating_pow(outgoing.refusals.min(16)));
+    outgoing.refusals += 1;
+    outgoing.phase = StreamPhase::Waiting(now.after(pause));
+    Some(outgoing.left())
 }
 
 const _: () = assert!(WAIT_MAX.as_millis() < Duration::from_secs(30).as_millis());

@@ -7,7 +7,7 @@ use utoipa::ToSchema;
 #[derive(Debug, Serialize, ToSchema)]
 pub struct RemoteRecord {
     pub name: String,
-    /// `connected`, `connecting`, `away`, `paused` or `stopped`.
+    /// `connected`, `connecting`, `away`, `quiet`, `paused` or `stopped`.
     pub state: String,
     /// The number of messages waiting for the remote, including those that may be in flight (`on_the_way`).
     pub waiting: u64,
@@ -16,7 +16,10 @@ pub struct RemoteRecord {
     pub last_answer_seconds: Option<f64>,
     pub next_try_seconds: Option<f64>,
     pub problem: String,
+    /// Empty if the remote fetches its messages.
     pub address: String,
+    /// The local user whose permissions fetched messages have. Empty if there is none.
+    pub user: String,
     pub queues: Vec<RemoteQueueRecord>,
     pub events: Vec<RemoteEventRecord>,
 }
@@ -59,6 +62,7 @@ impl RemoteRecord {
             next_try_seconds: view.next_try.map(|at| at.since(now).as_secs_f64()),
             problem: view.problem,
             address: view.address,
+            user: view.user,
             queues: queues.collect(),
             events: events.collect(),
         }

@@ -197,6 +197,10 @@ mutants! {
     ExpiresHalfBundle = "expires-half-bundle",
     /// The destination refuses a late repetition of a bundle that it has accepted (P85).
     RefusesLateRepetition = "refuses-late-repetition",
+    /// A source is called by the name that it says, and may fetch that remote's messages (P86).
+    TrustsSourceName = "trusts-source-name",
+    /// A fetched message may enter any queue (P87).
+    FetchesAnywhere = "fetches-anywhere",
 }
 
 /// Whether this build contains the mutants. The server refuses to be built this way.

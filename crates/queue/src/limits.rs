@@ -69,6 +69,12 @@ pub const PRODUCER_WINDOW: u64 = 1_000;
 /// The maximum number of remotes, enough for a head office and its branch offices. They are mirrored in memory.
 pub const REMOTES_MAX: usize = 10_000;
 
+/// The first feature level with return queues, remotes without an address, and the message key in the index by id.
+pub const WAY_BACK_LEVEL: u16 = 11;
+
+/// How many messages with the same id a lookup returns. The others are found when those have left.
+pub const PLACES_PER_ID_MAX: usize = 16;
+
 /// How many leaderships of one source a stream remembers. Only a source that was restored to an older state refers to
 /// an old leadership.
 pub const LEADERSHIPS_MAX: usize = 64;

@@ -10,7 +10,7 @@ use handfast_protocol::{
 };
 
 use crate::command::RemovalFate;
-use crate::remote::Departure;
+use crate::remote::{Departure, LetterRoute, ReturnedLetter};
 use crate::{Body, OutgoingMessage, QueueId};
 
 /// A queue and its counters, which include locked messages.
@@ -89,6 +89,12 @@ pub struct More {
     pub acknowledge_queue: Option<QueueId>,
     /// Set if the message is an acknowledgment.
     pub class: Option<AcknowledgmentClass>,
+    /// The sender had the permission WriteMessage on the response queue (P87).
+    pub may_reply: bool,
+    /// Set on a delivered message whose dead letter returns to its source.
+    pub letter_route: Option<Box<LetterRoute>>,
+    /// Set on such a dead letter in the command with which it arrives at its source. It is never stored in a queue.
+    pub returned: Option<Box<ReturnedLetter>>,
 }
 
 /// Which parts of a dead letter's error text are ignored for grouping.

@@ -1,19 +1,84 @@
 //! The commands and records for store-and-forward delivery between queue managers.
 
-use handfast_protocol::{DeadLetterReason, DeliveryPlace, QueueName, RemoteName};
+use std::time::Duration;
+
+use handfast_protocol::{DeadLetterReason, DeliveryPlace, QueueName, RemoteName, UserId};
 use uuid::Uuid;
 
 use crate::{MessageKey, OutgoingMessage, QueueId};
 
-/// Another queue manager, under the name that an operator gave it.
+/// Another queue manager, under the name that an operator or P86 gave it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Remote {
+    /// Empty if the remote fetches its messages.
     pub address: String,
-    /// The remote's id, recorded on first contact. `None` if it has never been reached.
+    /// The remote's id, recorded when this queue manager first attaches there.
     pub manager: Option<Uuid>,
     /// The operator has chosen to continue after this server was copied or the remote lost data (P41, P42).
     pub adopt: bool,
     pub paused: bool,
+    /// The local user whose permissions fetched messages have (P87).
+    pub user: Option<UserId>,
+    pub claim: Option<Claim>,
+}
+
+/// The source that was given a remote's name, and the user as whom it had authenticated (P86).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Claim {
+    pub manager: Uuid,
+    pub user: UserId,
+}
+
+impl Remote {
+    /// The queue manager that has this name, whichever side has attached first.
+    pub fn manager_id(&self) -> Option<Uuid> {
+        self.manager.or(self.claim.map(|claim| claim.manager))
+    }
+
+    pub fn fetches(&self) -> bool {
+        self.address.is_empty()
+    }
+}
+
+/// What a forwarded message says about its return queues, apart from their names.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct ReturnPath {
+    /// The response queue is a queue of the source, and the destination completes its name.
+    pub response_at_source: bool,
+    /// See [`crate::More::may_reply`].
+    pub may_reply: bool,
+    /// The queue for acknowledgments is a queue of the destination. Otherwise it is one of the source.
+    pub acknowledge_at_destination: bool,
+    pub letter: Option<Box<ReturnedLetter>>,
+}
+
+/// The history of a dead letter that travels back to its source.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ReturnedLetter {
+    /// The queue to which the source had sent the message.
+    pub queue: QueueName,
+    pub reason: DeadLetterReason,
+    pub error: String,
+    pub attempts: u32,
+    pub abandoned: u32,
+}
+
+impl ReturnedLetter {
+    /// Returns the approximate size in a log entry.
+    pub fn size(&self) -> usize {
+        self.queue.as_str().len() + self.error.len()
+    }
+}
+
+/// Where a delivered message goes if it is dead-lettered.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LetterRoute {
+    /// The outgoing queue for the source's dead-letter queue (P89).
+    pub outgoing: QueueId,
+    /// The queue in which the message arrived.
+    pub first_queue: QueueName,
+    /// The sender's limit, which applies again if the source returns the dead letter.
+    pub time_to_reach_queue: Option<Duration>,
 }
 
 /// The delivery state of an outgoing queue. The arrays have one entry per priority level.
@@ -42,10 +107,16 @@ pub struct Departure {
 /// A command that changes remotes, or messages in flight to or from them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RemoteCommand {
-    /// Adds a remote, or changes its address.
+    /// Adds a remote, or changes its address and user.
     Add {
         name: RemoteName,
         address: String,
+        user: Option<UserId>,
+    },
+    /// Gives a source its name (P86), and adds a remote without an address if there is none of that name.
+    Claim {
+        name: RemoteName,
+        claim: Claim,
     },
     Change {
         name: RemoteName,

@@ -49,6 +49,9 @@ pub const RESPONSE_BYTES_TARGET: usize = 1 << 20;
 /// log's batch. At the limit, the server applies backpressure by not reading from sending sessions.
 pub const REQUESTED_KIB_MAX: usize = 32 << 10;
 
+/// The number of fetches that a source keeps open at a remote, and so of fetched deliveries in flight: 4 MiB.
+pub const FETCHES_OPEN: usize = 8;
+
 /// The timeout for connecting to a remote, and separately for its response to the attach.
 pub const REMOTE_CONNECT_WITHIN: Duration = Duration::from_secs(10);
 

@@ -29,15 +29,20 @@ use crate::sizes::Sizes;
 use crate::step_context::StepContext;
 use continuation::{Continuation, RemoteContinuation};
 use entries::Entries;
+use sources::Sources;
 
+mod admission;
 mod authorization;
 mod combined;
 mod continuation;
 mod entries;
 mod express;
+mod fetches;
 mod local_branches;
+mod outbound;
 mod remote_views;
 mod remotes;
+mod sources;
 mod users;
 
 #[derive(Debug, Clone)]
@@ -67,10 +72,7 @@ pub(crate) struct Leader {
     /// A reusable buffer for the queue leader's actions. It is empty between steps.
     spare: Vec<leader::Action>,
     forwarder: Forwarder,
-    /// By link: the id of the queue manager at the other end, until the link has attached.
-    meeting: BTreeMap<u64, Uuid>,
-    /// By source queue manager: the only connection from which deliveries are accepted (P40).
-    sources: BTreeMap<Uuid, ConnectionId>,
+    sources: Sources,
 }
 
 impl Leader {
@@ -101,8 +103,7 @@ impl Leader {
             shown: ReadableBodies::default(),
             spare: Vec::new(),
             forwarder: Forwarder::new(identity.epoch, identity.manager_id.as_u128() as u64 ^ identity.incarnation.0),
-            meeting: BTreeMap::new(),
-            sources: BTreeMap::new(),
+            sources: Sources::default(),
         };
         for (name, remote) in context.state.queue.remotes() {
             leader.forwarder.keep(context.now, name, remote.paused);
@@ -288,7 +289,7 @@ impl Leader {
         self.blame = None;
         result?;
         self.shown.disconnected(connection);
-        self.sources.retain(|_, heard| *heard != connection);
+        self.detach_sources(context, connection, out);
         self.step_manager(context, for_queues, out)
     }
 
@@ -561,7 +562,10 @@ impl Leader {
             link,
             order: LinkAction::Leave,
         };
-        out.extend(self.forwarder.links().map(leave));
+        out.extend(self.forwarder.links().filter(|(_, link)| !self.sources.is_fetched(*link)).map(leave));
+        out.extend(
+            self.sources.fetches().map(|request| Action::Response { request, response: Err(Refusal::NotLeader) }),
+        );
         let mut actions = Vec::new();
         self.manager.settle(&mut actions);
         let mut responses = Vec::new();

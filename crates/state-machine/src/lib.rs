@@ -51,7 +51,7 @@ pub use event::{Action, Entry, Event, Recovery};
 pub use fatal::Fatal;
 pub use node::{Broken, Node};
 pub use remotes::{
-    LinkAction, LinkEvent, Outbound, OutboundBundle, OutboundMessage, Probed, RemoteQueueView, RemoteRequest,
+    Fetched, LinkAction, LinkEvent, Outbound, OutboundBundle, OutboundMessage, Probed, RemoteQueueView, RemoteRequest,
     RemoteResponse, RemoteView, StopCause,
 };
 pub use request::{Denied, ForeignBranch, Refusal, Request, Response};

@@ -7,6 +7,11 @@ use std::time::Duration;
 /// with a lower level stops rather than misinterpret the data.
 pub const FEATURE_LEVEL: u16 = 11;
 
+/// The first wire versions in which a destination knows the key of a message, and the other properties that P88 guards.
+/// The second is also the first with fetches.
+pub const KEYS_VERSION: u32 = 8;
+pub const WAY_BACK_VERSION: u32 = 10;
+
 /// The size at which a log entry is sealed; a single larger command gets an entry of its own. Writing 1 MiB takes a few
 /// milliseconds, which amortizes an fsync without noticeably delaying the next entry.
 pub const BATCH_BYTES: usize = 1 << 20;

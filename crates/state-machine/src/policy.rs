@@ -157,7 +157,10 @@ fn remote_permissions(request: &RemoteRequest) -> Requirements<'_> {
         RemoteRequest::Attach { coordinator_identity, .. } | RemoteRequest::Probe { coordinator_identity, .. } => {
             own(Ownership::Coordinator(coordinator_identity.coordinator))
         }
-        RemoteRequest::TakeIn(_) => ANY_USER,
+        RemoteRequest::TakeIn(_) | RemoteRequest::Fetch { .. } => ANY_USER,
+        RemoteRequest::TakeFetched { .. } => administrators("deliver for a remote"),
+        // Otherwise a user could give any user's permissions to a server of its choice.
+        RemoteRequest::Add { user: Some(_), .. } => administrators("let a remote act as a user"),
         RemoteRequest::List => on_manager(Rights::GET_PROPERTIES, "see remotes"),
         RemoteRequest::CheckDestination { .. } => on_manager(Rights::SET_PROPERTIES, "test remotes"),
         RemoteRequest::Add { .. }
@@ -419,8 +422,10 @@ pub(crate) fn effect(request: &Request) -> Effect {
             | RemoteRequest::Attach { .. }
             | RemoteRequest::Retry { .. }
             | RemoteRequest::CheckDestination { .. }
+            | RemoteRequest::Fetch { .. }
             | RemoteRequest::Probe { .. } => Effect::None,
             RemoteRequest::TakeIn(_)
+            | RemoteRequest::TakeFetched { .. }
             | RemoteRequest::Add { .. }
             | RemoteRequest::Remove { .. }
             | RemoteRequest::Pause { .. }
@@ -591,8 +596,10 @@ pub fn response_size(request: &Request) -> ResponseSize {
         },
         Request::Remote(request) => match request {
             RemoteRequest::List => ResponseSize::List,
+            RemoteRequest::Fetch { .. } => ResponseSize::Batch,
             RemoteRequest::Attach { .. }
             | RemoteRequest::TakeIn(_)
+            | RemoteRequest::TakeFetched { .. }
             | RemoteRequest::Add { .. }
             | RemoteRequest::Remove { .. }
             | RemoteRequest::Pause { .. }
@@ -678,7 +685,10 @@ pub fn requires_session(request: &Request) -> bool {
             | coordinator::Request::Forget { .. } => false,
         },
         Request::Remote(request) => match request {
-            RemoteRequest::Attach { .. } | RemoteRequest::TakeIn(_) => true,
+            RemoteRequest::Attach { .. }
+            | RemoteRequest::TakeIn(_)
+            | RemoteRequest::Fetch { .. }
+            | RemoteRequest::TakeFetched { .. } => true,
             RemoteRequest::List
             | RemoteRequest::Add { .. }
             | RemoteRequest::Remove { .. }

@@ -41,7 +41,12 @@ impl ReadableBodies {
     }
 
     fn note(&mut self, reader: Reader, received: &Received) {
-        let Some((body, _)) = received.apart else { return };
+        if let Some((body, _)) = received.apart {
+            self.allow(reader, body);
+        }
+    }
+
+    pub fn allow(&mut self, reader: Reader, body: BodyId) {
         let bodies = self.bodies.entry(reader).or_default();
         bodies.push_back(body);
         if bodies.len() > BODIES_SHOWN_MAX {

@@ -6,8 +6,8 @@ use handfast_protocol::{
     AcknowledgmentClass, DeliveryOptions, DeliveryPlace, MessageId, Properties, QueueName, RemoteName, UserName,
 };
 use handfast_queue::Body;
-use handfast_queue::leader::{Incoming, Obstacle};
-use handfast_queue::remote::{BundleRefused, Gap};
+use handfast_queue::leader::{Incoming, Obstacle, Taken};
+use handfast_queue::remote::{BundleRefused, Gap, ReturnPath};
 use std::fmt;
 use std::time::Duration;
 use uuid::Uuid;
@@ -20,7 +20,10 @@ pub enum RemoteRequest {
     /// -> [`RemoteResponse::Done`]
     Add {
         name: RemoteName,
+        /// Empty for a remote that fetches.
         address: String,
+        /// The user whose permissions the messages have that this server fetches (P87).
+        user: Option<UserName>,
     },
     Remove {
         name: RemoteName,
@@ -47,6 +50,23 @@ pub enum RemoteRequest {
     Attach {
         coordinator_identity: coordinator::Identity,
         approach: Approach,
+        /// The name that the source gives itself (P86).
+        name: Option<RemoteName>,
+    },
+    /// The attached queue manager waits for the next request that this server would send it over a connection of its
+    /// own. -> [`RemoteResponse::Fetched`]
+    Fetch {
+        source: Uuid,
+        version: u32,
+        /// What an earlier such request has resulted in, with its link.
+        result: Option<(u64, LinkEvent)>,
+    },
+    /// Handles a request that this server has fetched over its connection `link`. No client can send this. -> as
+    /// [`RemoteRequest::Attach`] or [`RemoteRequest::TakeIn`]
+    TakeFetched {
+        remote: RemoteName,
+        link: u64,
+        request: Fetched<Incoming>,
     },
     /// Accepts messages from the attached queue manager. -> [`handfast_queue::leader::Response::Taken`]
     TakeIn(Box<Incoming>),
@@ -71,6 +91,14 @@ pub enum RemoteResponse {
     Remotes(Vec<RemoteView>),
     Destination(Result<(coordinator::Identity, Approach), StopCause>),
     Probed(Box<Probed>),
+    Fetched { link: u64, request: Fetched<Outbound> },
+}
+
+/// A request that travels as the response to a fetch. `D` is a delivery as its sender or its receiver sees it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Fetched<D> {
+    Attach { coordinator_identity: coordinator::Identity, approach: Approach },
+    Deliver(Box<D>),
 }
 
 /// What a source's attach and delivery would result in.
@@ -119,6 +147,7 @@ impl fmt::Display for StopCause {
 pub struct RemoteView {
     pub name: RemoteName,
     pub address: String,
+    pub user: Option<UserName>,
     pub line: LinkView,
     pub queues: Vec<RemoteQueueView>,
     /// The number of messages that the remote has accepted, and permanently refused, since this leadership began.
@@ -134,6 +163,10 @@ impl RemoteView {
 
     pub fn is_stopped(&self) -> bool {
         self.line.phase == Phase::Stopped
+    }
+
+    pub fn is_quiet(&self) -> bool {
+        self.line.phase == Phase::Quiet
     }
 
     pub fn is_paused(&self) -> bool {
@@ -199,6 +232,7 @@ pub struct OutboundMessage {
     pub options: Option<Box<DeliveryOptions>>,
     pub class: Option<AcknowledgmentClass>,
     pub since_commit: Duration,
+    pub path: ReturnPath,
 }
 
 /// A response from a remote, or a change in the state of its connection.
@@ -207,6 +241,8 @@ pub enum LinkEvent {
     /// The connection is established, and this queue manager is at the other end.
     Met {
         manager: Uuid,
+        /// The wire version of the connection.
+        version: u32,
     },
     Attached(Attached),
     Answered {
@@ -219,4 +255,10 @@ pub enum LinkEvent {
     Lost {
         problem: String,
     },
+}
+
+impl From<Taken> for LinkEvent {
+    fn from(Taken { arrived, waits }: Taken) -> LinkEvent {
+        LinkEvent::Answered { through: arrived.through, refused: arrived.refused, gap: arrived.gap, waits }
+    }
 }

@@ -30,3 +30,4 @@ mod terminal;
 pub mod tls;
 mod transaction;
 mod usage;
+pub mod way_back;

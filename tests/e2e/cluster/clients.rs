@@ -14,6 +14,7 @@ use handfast_wire::v1::{self, reply::Answer, request::Ask};
 use tokio::runtime::Runtime;
 
 use super::Cluster;
+use crate::cli::way_back::acknowledge_over_faults;
 use crate::harness::session::Session;
 use crate::harness::{Run, Server, handfast_coordinator, until};
 
@@ -116,6 +117,22 @@ fn a_cluster_forwards_to_a_cluster() {
     });
     until("nothing waits", || runtime.block_on(handfast.remotes()).is_ok_and(|remotes| remotes[0].waiting() == 0));
     assert_eq!(drain(&runtime, &destination.url(), "orders"), numbers());
+}
+
+#[test]
+fn a_cluster_fetches_its_acknowledgments_from_a_cluster() {
+    let mut clusters = [Cluster::start(), Cluster::start()];
+    let [plant, berlin] = &clusters;
+    berlin.run(&["queue", "create", "shipments"]).ok();
+    plant.run(&["queue", "create", "acks"]).ok();
+    plant.run(&["remote", "add", "berlin", &berlin.url()]).ok();
+    acknowledge_over_faults(&plant.url(), &berlin.url(), |round| {
+        let cluster = &mut clusters[usize::from(round % 2 == 0)];
+        cluster.wait_until_one_may_fail();
+        let leader = cluster.leader();
+        cluster[leader].kill();
+        cluster[leader].start_again();
+    });
 }
 
 /// Moves a message from north to south, and writes it to a database by marker or in two phases.

@@ -48,7 +48,7 @@ pub fn handfast_coordinator(args: &[&str]) -> Command {
     program(env!("CARGO_BIN_EXE_handfast-coordinator"), args)
 }
 
-fn program(path: &str, args: &[&str]) -> Command {
+pub fn program(path: &str, args: &[&str]) -> Command {
     let mut command = Command::new(path);
     command
         .args(args)

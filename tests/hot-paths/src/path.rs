@@ -220,6 +220,7 @@ fn message(queue: &QueueName) -> NewMessage {
         deliver: None,
         order_key: None,
         options: None,
+        may_reply: false,
     }
 }
 

@@ -80,7 +80,11 @@ impl World {
                 let delete = leader::Request::DeleteQueue { name: name(QUEUES[1]), discard: false, journal: false };
                 self.operate(Request::Queue(delete));
             }
-            33 | 34 => self.operate(Request::Remote(RemoteRequest::Add { name: berlin(), address: String::new() })),
+            33 | 34 => self.operate(Request::Remote(RemoteRequest::Add {
+                name: berlin(),
+                address: "berlin".to_owned(),
+                user: None,
+            })),
             35 => {
                 let purge = leader::Request::Purge { name: name(QUEUES[2]), to_dead_letter: true };
                 self.operate(Request::Queue(purge));
@@ -126,8 +130,15 @@ impl World {
         let (key, queue) = (self.sent.to_string(), QUEUES[self.random.below(QUEUES.len() as u64) as usize]);
         let body = NewBody::Inline(Bytes::from(key.clone()));
         let properties = Properties::default();
-        let messages =
-            vec![NewMessage { queue: name(queue), properties, body, deliver: None, order_key: None, options: None }];
+        let messages = vec![NewMessage {
+            queue: name(queue),
+            properties,
+            body,
+            deliver: None,
+            order_key: None,
+            options: None,
+            may_reply: false,
+        }];
         let (request, express) = match self.random.below(8) {
             0 => (leader::Request::Send { xid: None, producer: None, messages }, None),
             _ => (leader::Request::SendExpress { messages }, Some(key.clone())),

@@ -151,7 +151,7 @@ impl Member {
     /// The messages of a queue, in order.
     pub fn messages(&self, queue: &str) -> Vec<StoredMessage> {
         let (state, mut found) = (&self.node.state().queue, Vec::new());
-        let name = QueueName::new(queue).expect("it is a name");
+        let name = QueueName::to_read(queue).expect("it is a name");
         let Some(record) = state.queue_named(&name) else { return found };
         let scanned = state.scan(self.node.store(), record.id, None, usize::MAX, usize::MAX, &mut |_, message| {
             found.push(message);

@@ -168,6 +168,7 @@ impl Times {
             deliver: Some(Deliver::After(self.sent[number].after)),
             order_key: None,
             options: None,
+            may_reply: false,
         };
         let req = Request::Queue(leader::Request::SendOnce { id, messages: vec![message] });
         let (now, connection) = (self.now(), ConnectionId(1 + self.draw(2)));
@@ -293,6 +294,7 @@ impl Times {
             deliver: None,
             order_key: None,
             options: None,
+            may_reply: false,
         }];
         self.send_request(leader::Request::Send { xid: None, producer: None, messages });
         let mut deliveries = 0;

@@ -5,9 +5,9 @@ use handfast_protocol::{Acknowledge, DeliveryOptions, QueueName, Timestamp};
 use serde::Serialize;
 use uuid::Uuid;
 
-use super::parts::queue_name;
+use super::parts::{ReasonRecord, queue_name};
 use super::{Unreadable, read_form};
-use crate::remote::Departure;
+use crate::remote::{Departure, LetterRoute, ReturnedLetter};
 use crate::{Grouping, More, QueueId};
 
 pub(super) type MorePairs = Vec<(u32, Vec<u8>)>;
@@ -27,6 +27,9 @@ const TIME_TO_REACH_QUEUE: u32 = 17;
 const JOURNAL: u32 = 18;
 const DEAD_LETTER_AT_SOURCE: u32 = 19;
 const AWAIT_REACHED: u32 = 20;
+const MAY_REPLY: u32 = 21;
+const LETTER_ROUTE: u32 = 22;
+const RETURNED: u32 = 23;
 
 pub(super) fn more_pairs(more: &More) -> MorePairs {
     let More {
@@ -40,6 +43,9 @@ pub(super) fn more_pairs(more: &More) -> MorePairs {
         options,
         acknowledge_queue,
         class,
+        may_reply,
+        letter_route,
+        returned,
     } = more;
     let mut pairs = Vec::new();
     add(&mut pairs, DELIVER_AT, deliver_at.map(|at| at.0).as_ref());
@@ -53,6 +59,14 @@ pub(super) fn more_pairs(more: &More) -> MorePairs {
     add(&mut pairs, ACKNOWLEDGE_QUEUE, acknowledge_queue.map(|queue| queue.0).as_ref());
     add(&mut pairs, CLASS, class.map(|class| class.as_str()).as_ref());
     add_options(&mut pairs, options);
+    add(&mut pairs, MAY_REPLY, may_reply.then_some(&()));
+    let route =
+        letter_route.as_ref().map(|route| (route.outgoing.0, route.first_queue.as_str(), route.time_to_reach_queue));
+    add(&mut pairs, LETTER_ROUTE, route.as_ref());
+    let returned = returned.as_deref().map(|ReturnedLetter { queue, reason, error, attempts, abandoned }| {
+        (queue.as_str(), ReasonRecord::from(*reason), error, attempts, abandoned)
+    });
+    add(&mut pairs, RETURNED, returned.as_ref());
     pairs
 }
 
@@ -91,6 +105,21 @@ pub(super) fn more_of(pairs: MorePairs) -> Result<Option<Box<More>>, Unreadable>
             JOURNAL => more.options.journal = read_form(&value).map(|()| true)?,
             DEAD_LETTER_AT_SOURCE => more.options.dead_letter_at_source = read_form(&value).map(|()| true)?,
             AWAIT_REACHED => more.options.await_reached = read_form(&value).map(|()| true)?,
+            MAY_REPLY => more.may_reply = read_form(&value).map(|()| true)?,
+            LETTER_ROUTE => {
+                let (outgoing, first_queue, time_to_reach_queue): (u32, &str, _) = read_form(&value)?;
+                let route = LetterRoute {
+                    outgoing: QueueId(outgoing),
+                    first_queue: queue_name(first_queue)?,
+                    time_to_reach_queue,
+                };
+                more.letter_route = Some(Box::new(route));
+            }
+            RETURNED => {
+                let (queue, reason, error, attempts, abandoned): (&str, ReasonRecord, &str, _, _) = read_form(&value)?;
+                let (queue, reason, error) = (queue_name(queue)?, reason.into(), error.to_owned());
+                more.returned = Some(Box::new(ReturnedLetter { queue, reason, error, attempts, abandoned }));
+            }
             tag => return Err(Unreadable::malformed(format_args!("unknown message property tag {tag}"))),
         }
     }
@@ -108,6 +137,18 @@ fn add(pairs: &mut MorePairs, tag: u32, value: Option<&impl Serialize>) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_stored_forms_of_the_way_back_stay() {
+        let queue = || queue_name("q").unwrap();
+        let reason = handfast_protocol::DeadLetterReason::Rejected;
+        let letter = ReturnedLetter { queue: queue(), reason, error: "e".to_owned(), attempts: 2, abandoned: 1 };
+        let letter_route =
+            Some(Box::new(LetterRoute { outgoing: QueueId(7), first_queue: queue(), time_to_reach_queue: None }));
+        let more = More { may_reply: true, letter_route, returned: Some(Box::new(letter)), ..More::default() };
+        assert_eq!(more_pairs(&more), [(21, vec![]), (22, vec![7, 1, b'q', 0]), (23, vec![1, b'q', 5, 1, b'e', 2, 1])]);
+        assert_eq!(more_of(more_pairs(&more)), Ok(more.boxed()));
+    }
 
     #[test]
     fn the_stored_form_of_a_key_stays() {

@@ -1,15 +1,15 @@
 //! Serialization of remotes, outgoing queues and incoming streams from other queue managers.
 
 use bytes::Bytes;
-use handfast_protocol::{DeliveryPlace, RemoteName};
+use handfast_protocol::{DeliveryPlace, RemoteName, UserId};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::parts::{OutgoingRecord, ReasonRecord, outgoing_messages, outgoing_records, queue_name};
-use super::{Unreadable, read, write};
+use super::{Unreadable, VERSION, append_as, read, read_form, version_of, write};
 use crate::QueueId;
 use crate::remote::{
-    Bundle, BundleRefused, Clear, Delivery, OutgoingQueue, Refusal, Remote, RemoteChange, RemoteCommand,
+    Bundle, BundleRefused, Claim, Clear, Delivery, OutgoingQueue, Refusal, Remote, RemoteChange, RemoteCommand,
 };
 
 /// A refusal as stored by the destination.
@@ -41,6 +41,25 @@ struct RemoteForm<'a> {
     manager: Option<[u8; 16]>,
     adopt: bool,
     paused: bool,
+}
+
+/// The version of a remote that has a user or a claim: a [`RemoteForm`], followed by those two.
+const REMOTE_WITH_USERS: u8 = 2;
+
+/// Queue manager id and user.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(super) struct ClaimRecord([u8; 16], u32);
+
+impl From<Claim> for ClaimRecord {
+    fn from(claim: Claim) -> ClaimRecord {
+        ClaimRecord(claim.manager.into_bytes(), claim.user.0)
+    }
+}
+
+impl From<ClaimRecord> for Claim {
+    fn from(ClaimRecord(manager, user): ClaimRecord) -> Claim {
+        Claim { manager: Uuid::from_bytes(manager), user: UserId(user) }
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -100,6 +119,15 @@ pub(super) enum RemoteRecord<'a> {
         #[serde(borrow)]
         bundles: Vec<BundleRecord<'a>>,
     },
+    AddAs {
+        name: &'a str,
+        address: &'a str,
+        user: u32,
+    },
+    Claim {
+        name: &'a str,
+        claim: ClaimRecord,
+    },
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -143,7 +171,11 @@ fn remote_name(name: &str) -> Result<RemoteName, Unreadable> {
 impl<'a> From<&'a RemoteCommand> for RemoteRecord<'a> {
     fn from(command: &'a RemoteCommand) -> RemoteRecord<'a> {
         match command {
-            RemoteCommand::Add { name, address } => RemoteRecord::Add { name: name.as_str(), address },
+            RemoteCommand::Add { name, address, user: None } => RemoteRecord::Add { name: name.as_str(), address },
+            RemoteCommand::Add { name, address, user: Some(user) } => {
+                RemoteRecord::AddAs { name: name.as_str(), address, user: user.0 }
+            }
+            RemoteCommand::Claim { name, claim } => RemoteRecord::Claim { name: name.as_str(), claim: (*claim).into() },
             RemoteCommand::Change { name, change } => {
                 let change = match change {
                     RemoteChange::Pause(paused) => ChangeRecord::Pause(*paused),
@@ -201,7 +233,13 @@ impl RemoteRecord<'_> {
     pub(super) fn into_command(self, source: &Bytes) -> Result<RemoteCommand, Unreadable> {
         Ok(match self {
             RemoteRecord::Add { name, address } => {
-                RemoteCommand::Add { name: remote_name(name)?, address: address.to_owned() }
+                RemoteCommand::Add { name: remote_name(name)?, address: address.to_owned(), user: None }
+            }
+            RemoteRecord::AddAs { name, address, user } => {
+                RemoteCommand::Add { name: remote_name(name)?, address: address.to_owned(), user: Some(UserId(user)) }
+            }
+            RemoteRecord::Claim { name, claim } => {
+                RemoteCommand::Claim { name: remote_name(name)?, claim: claim.into() }
             }
             RemoteRecord::Change { name, change } => {
                 let change = match change {
@@ -265,14 +303,25 @@ pub(crate) fn decode_leadership(bytes: &[u8]) -> Result<(Uuid, u32), Unreadable>
 }
 
 pub(crate) fn encode_remote(remote: &Remote) -> Bytes {
-    let Remote { address, manager, adopt, paused } = remote;
-    let manager = manager.map(Uuid::into_bytes);
-    write(&RemoteForm { address, manager, adopt: *adopt, paused: *paused }, 32 + address.len())
+    let Remote { address, manager, adopt, paused, user, claim } = remote;
+    let form = RemoteForm { address, manager: manager.map(Uuid::into_bytes), adopt: *adopt, paused: *paused };
+    if user.is_none() && claim.is_none() {
+        return write(&form, 32 + address.len());
+    }
+    let mut bytes = Vec::new();
+    append_as(REMOTE_WITH_USERS, &(form, user.map(|user| user.0), claim.map(ClaimRecord::from)), &mut bytes);
+    Bytes::from(bytes)
 }
 
 pub(crate) fn decode_remote(bytes: &[u8]) -> Result<Remote, Unreadable> {
-    let RemoteForm { address, manager, adopt, paused } = read(bytes)?;
-    Ok(Remote { address: address.to_owned(), manager: manager.map(Uuid::from_bytes), adopt, paused })
+    let (form, user, claim): (RemoteForm<'_>, Option<u32>, Option<ClaimRecord>) = match version_of(bytes)? {
+        (VERSION, rest) => (read_form(rest)?, None, None),
+        (REMOTE_WITH_USERS, rest) => read_form(rest)?,
+        (version, _) => return Err(Unreadable::Version { version, newest: REMOTE_WITH_USERS }),
+    };
+    let RemoteForm { address, manager, adopt, paused } = form;
+    let (manager, user, claim) = (manager.map(Uuid::from_bytes), user.map(UserId), claim.map(Claim::from));
+    Ok(Remote { address: address.to_owned(), manager, adopt, paused, user, claim })
 }
 
 pub(crate) fn encode_outgoing(queue: &OutgoingQueue) -> Bytes {
@@ -306,4 +355,21 @@ pub(crate) fn encode_refusal(refusal: &StoredRefusal) -> Bytes {
 pub(crate) fn decode_refusal(bytes: &[u8]) -> Result<StoredRefusal, Unreadable> {
     let (leadership, refused): ([u8; 16], RefusedRecord<'_>) = read(bytes)?;
     Ok(StoredRefusal { leadership: Uuid::from_bytes(leadership), refused: refused.into() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn q7_a_remote_has_the_second_form_only_with_a_user_or_a_claim() {
+        let plain = Remote { address: "a".to_owned(), ..Remote::default() };
+        let claim = Some(Claim { manager: Uuid::from_bytes([9; 16]), user: UserId(4) });
+        let claimed = Remote { user: Some(UserId(3)), claim, ..Remote::default() };
+        let second = [&[2, 0, 0, 0, 0, 1, 3, 1][..], &[9; 16], &[4]].concat();
+        for (remote, bytes) in [(plain, vec![1, 1, b'a', 0, 0, 0]), (claimed, second)] {
+            assert_eq!(encode_remote(&remote), bytes);
+            assert_eq!(decode_remote(&bytes), Ok(remote));
+        }
+    }
 }

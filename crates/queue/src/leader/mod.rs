@@ -59,6 +59,7 @@ mod receives;
 mod remotes;
 mod removals;
 pub mod request;
+mod return_paths;
 mod scheduled;
 mod search;
 mod sends;
@@ -82,6 +83,7 @@ pub use key_list::{Blocked, KeyView};
 pub use moves::MoveTarget;
 pub use remotes::{Incoming, IncomingBundle, IncomingMessage, Obstacle, Taken};
 pub use request::{Deliver, NewBody, NewMessage, QueueLimit, QueueView, Received, Request, RequestRefused, Response};
+pub use return_paths::SourceName;
 pub use search::{QueueOrder, QueueSearch};
 pub use sizes::Sizes;
 

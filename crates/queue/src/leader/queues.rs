@@ -16,6 +16,7 @@ use super::limits::{BACK_BATCH, OTHERS_MAX, PEEK_BYTES_MAX, PEEK_MESSAGES_MAX, R
 use super::window::Reading;
 use super::{Manager, QueueView, Received, RequestRefused, Response};
 use crate::limits::ACKNOWLEDGMENTS_LEVEL;
+use crate::remote::Remote;
 use crate::state::expiry_of;
 use crate::{Body, BodyId, Command, MessageKey, QueueId, QueueRecord, SettingsInForce, StoredMessage, Tally};
 
@@ -40,7 +41,7 @@ impl Manager {
         if let Some((queue, name)) = name.at_remote()
             && let Some(remote) = cx.state.remote(&name)
         {
-            return Err(RequestRefused::CreatedThere { queue, remote: name, address: remote.address.clone() }.into());
+            return Err(RequestRefused::CreatedThere { queue, remote: name, address: address_of(remote) }.into());
         }
         validate_dead_letter_queue(cx, &name, settings.dead_letter_queue())?;
         require_level_of(cx, &settings.differences(), false)?;
@@ -311,7 +312,7 @@ fn not_found(cx: &StepContext<'_>, name: &QueueName) -> RequestRefused {
 /// Looks up the queue for a receive. Outgoing queues cannot be received from.
 pub(super) fn receivable(cx: &StepContext<'_>, name: &QueueName) -> Result<QueueId, RequestRefused> {
     let sent_on = |queue, remote| {
-        let address = cx.state.remote(&remote).map(|remote| remote.address.clone())?;
+        let address = cx.state.remote(&remote).map(address_of)?;
         Some(RequestRefused::SentOn { name: name.clone(), queue, remote, address })
     };
     match cx.state.queue_named(name) {
@@ -321,6 +322,11 @@ pub(super) fn receivable(cx: &StepContext<'_>, name: &QueueName) -> Result<Queue
             Err(refused.unwrap_or_else(|| not_found(cx, name)))
         }
     }
+}
+
+/// What a suggested command has after `--server`.
+fn address_of(remote: &Remote) -> String {
+    if remote.fetches() { "URL".to_owned() } else { remote.address.clone() }
 }
 
 /// The next messages of a queue in order. The list is empty only at the queue's end.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use handfast_protocol::{
     AcknowledgmentClass, Caller, ConnectionId, DeadLetterReason, DeliveryOptions, DeliveryPlace, FullQueue, MessageId,
-    Priority, Properties, QueueName, RequestId, Timestamp, UserId, check_order_key,
+    Priority, Properties, QueueName, RemoteName, RequestId, Timestamp, UserId, check_order_key,
 };
 use handfast_store::Store;
 use uuid::Uuid;
@@ -16,9 +16,9 @@ use super::context::{Reply, StepContext};
 use super::in_flight::Continuation;
 use super::limits::{DELIVERY_BYTES_MAX, DELIVERY_MESSAGE_BYTES, REMOTE_BUNDLE_BYTES_MAX, REMOTE_BUNDLE_MESSAGES_MAX};
 use super::window::WindowEntry;
-use super::{Manager, NewBody, RequestRefused, Response, Space};
+use super::{Manager, NewBody, RequestRefused, Response, SourceName, Space};
 use crate::limits::{ACKNOWLEDGMENTS_LEVEL, INLINE_BODY_BYTES_MAX, REFUSALS_RETAINED, STREAMS_MAX};
-use crate::remote::{Arrived, Bundle, Delivery, Refusal, RemoteCommand};
+use crate::remote::{Arrived, Bundle, Delivery, Refusal, RemoteCommand, ReturnPath};
 use crate::state::State;
 use crate::{Body, BodyId, Command, Done, Load, Loads, MessageKey, More, OutgoingMessage, QueueId, Refused};
 
@@ -57,6 +57,7 @@ pub struct IncomingMessage {
     pub class: Option<AcknowledgmentClass>,
     /// The time since the message's commit, which its time to reach the queue limits.
     pub since_commit: Duration,
+    pub path: ReturnPath,
     /// If nonzero, the length of a body that was refused during its upload and is therefore missing.
     pub too_large: usize,
 }
@@ -68,7 +69,8 @@ impl IncomingMessage {
             NewBody::Inline(bytes) => bytes.len(),
             NewBody::Staged(_) => 0,
         };
-        envelope_bytes(&self.properties) + self.options.as_deref().map_or(0, DeliveryOptions::size) + inline
+        let letter = self.path.letter.as_ref().map_or(0, |letter| letter.size());
+        envelope_bytes(&self.properties) + self.options.as_deref().map_or(0, DeliveryOptions::size) + letter + inline
     }
 
     fn is_late(&self) -> bool {
@@ -101,6 +103,13 @@ pub enum Obstacle {
     Temporary(String),
 }
 
+/// What the destination knows about the source of a delivery.
+#[derive(Clone, Copy)]
+struct Source<'a> {
+    knows_full_refusal: bool,
+    name: Option<&'a SourceName>,
+}
+
 /// The part of a delivery that is accepted now.
 struct ValidatedBundles {
     bundles: Vec<Bundle>,
@@ -115,6 +124,11 @@ impl Manager {
         if !cx.state.is_of_remote(name) || cx.state.queue_named(name).is_some() || self.opening.contains_key(name) {
             return false;
         }
+        self.propose_outgoing(cx, user, name);
+        true
+    }
+
+    pub(super) fn propose_outgoing(&mut self, cx: &mut StepContext<'_>, user: UserId, name: &QueueName) -> QueueId {
         let last = self.last_opened.max(cx.state.last_outgoing());
         self.last_opened = last + 1;
         let queue = QueueId::outgoing(last + 1);
@@ -122,7 +136,7 @@ impl Manager {
         let command = Command::Remote(RemoteCommand::Open { queue, name: name.clone(), principal });
         self.in_flight.propose(cx.out, command, Continuation::OpenOutgoing { name: name.clone() });
         self.opening.insert(name.clone(), queue);
-        true
+        queue
     }
 
     /// The outgoing queues in which something has changed.
@@ -147,14 +161,20 @@ impl Manager {
         caller: &Caller,
         incoming: Incoming,
         denied: Option<&Refusal>,
+        name: Option<&SourceName>,
     ) -> Reply {
         let Incoming { source, queue, priority_level, leadership, follows, written, bundles, knows_full_refusal } =
             incoming;
         check_size(&bundles)?;
         self.check_bodies(caller.connection, &bundles)?;
         let empty = Delivery { source, queue, priority_level, leadership, follows, written, bundles: Vec::new() };
-        let ValidatedBundles { bundles, capacity, waits } =
-            self.validate_incoming(cx, caller.connection, (&empty, knows_full_refusal), bundles, denied);
+        let ValidatedBundles { bundles, capacity, waits } = self.validate_incoming(
+            cx,
+            caller.connection,
+            (&empty, Source { knows_full_refusal, name }),
+            bundles,
+            denied,
+        );
         if bundles.is_empty() {
             return Ok(Some(Response::Taken(Box::new(Taken { waits, ..Taken::default() }))));
         }
@@ -190,6 +210,7 @@ impl Manager {
             options: None,
             class: None,
             since_commit: Duration::ZERO,
+            path: ReturnPath::default(),
             too_large: 0,
         };
         let delivery = Delivery {
@@ -204,7 +225,13 @@ impl Manager {
         let bundles = vec![IncomingBundle { first: 0, last: 0, messages: vec![message] }];
         // Without a staged body, validation changes nothing and produces no action.
         let mut cx = StepContext { state, store, now, out: &mut Vec::new() };
-        let mut validated = self.validate_incoming(&mut cx, connection, (&delivery, true), bundles, denied);
+        let mut validated = self.validate_incoming(
+            &mut cx,
+            connection,
+            (&delivery, Source { knows_full_refusal: true, name: None }),
+            bundles,
+            denied,
+        );
         match validated.bundles.pop() {
             Some(bundle) => {
                 state.refusal_at(&delivery.queue, bundle.refused).map(|refusal| Obstacle::Permanent(refusal.text))
@@ -235,7 +262,7 @@ impl Manager {
         &mut self,
         cx: &mut StepContext<'_>,
         connection: ConnectionId,
-        (delivery, knows_full_refusal): (&Delivery, bool),
+        (delivery, source): (&Delivery, Source<'_>),
         incoming: Vec<IncomingBundle>,
         denied: Option<&Refusal>,
     ) -> ValidatedBundles {
@@ -244,12 +271,14 @@ impl Manager {
             || cx.state.streams() >= STREAMS_MAX && !cx.state.has_stream(delivery);
         let queue = cx.state.queue_named(&delivery.queue);
         let refuses_when_full =
-            knows_full_refusal && queue.is_some_and(|record| record.settings.when_full == FullQueue::Refuse);
+            source.knows_full_refusal && queue.is_some_and(|record| record.settings.when_full == FullQueue::Refuse);
         for IncomingBundle { first, last, messages } in incoming {
             // A bundle that has arrived before keeps its first response when the command is applied (P85).
             let refused = denied.cloned().or_else(|| messages.iter().any(IncomingMessage::is_late).then(late));
             let mut bundle = Bundle { first, last, messages: Vec::new(), refused };
-            let is_newer = messages.iter().any(|message| message.options.is_some() || message.class.is_some());
+            let is_newer = messages
+                .iter()
+                .any(|message| message.options.is_some() || message.class.is_some() || message.path.letter.is_some());
             let is_known = cx.state.has_reached(delivery, &bundle);
             let mut capacity = Loads::default();
             let result = match validated.waits {
@@ -260,9 +289,10 @@ impl Manager {
                 None if is_crowded => Err(RequestRefused::BehindRefused),
                 // Do not reveal a queue's state or limits to a source that may not send to it (S7).
                 None if bundle.refused.is_some() => Ok(()),
-                None => {
-                    self.validate_bundle(cx, connection, &delivery.queue, &messages, &validated.capacity, &mut capacity)
-                }
+                None => self
+                    .validate_bundle(cx, connection, &delivery.queue, &messages, &validated.capacity, &mut capacity)
+                    .and_then(|()| self.validate_return_paths(cx, source.name, &messages))
+                    .map(|refused| bundle.refused = refused),
             };
             match result {
                 Ok(()) => capacity.iter().for_each(|(queue, load)| validated.capacity.add(queue, load)),
@@ -284,7 +314,11 @@ impl Manager {
                     continue;
                 }
             }
-            bundle.messages = messages.into_iter().map(|message| self.arriving(cx, message)).collect();
+            // A queue that is missing now may exist when the command is applied.
+            let is_accepted = !is_known && bundle.refused.is_none();
+            let name = source.name.and_then(|name| name.as_ref().ok()).filter(|_| is_accepted);
+            let arriving = |message| self.arriving(cx, (&delivery.queue, name), message);
+            bundle.messages = messages.into_iter().map(arriving).collect();
             validated.bundles.push(bundle);
         }
         validated
@@ -329,13 +363,20 @@ impl Manager {
     }
 
     /// Converts an incoming message. A large body was staged here, so it has an id of this server.
-    fn arriving(&mut self, cx: &mut StepContext<'_>, message: IncomingMessage) -> OutgoingMessage {
+    fn arriving(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        (queue, source): (&QueueName, Option<&RemoteName>),
+        mut message: IncomingMessage,
+    ) -> OutgoingMessage {
+        let path = self.open_return_path(cx, (queue, source), &mut message);
         let IncomingMessage { id, properties, body, age, deliver_in, order_key, options, class, .. } = message;
         let deliver_at = deliver_in.map(|duration| cx.now.after(duration));
         let mut options = options.map(|options| *options).unwrap_or_default();
         // These options have served their purpose, and must not act again if the message is moved to a remote.
-        (options.time_to_reach_queue, options.journal, options.await_reached) = (None, false, false);
-        let more = More { deliver_at, order_key, options, class, ..More::default() }.boxed();
+        (options.journal, options.await_reached) = (false, false);
+        options.time_to_reach_queue = options.time_to_reach_queue.filter(|_| path.returned.is_some());
+        let more = More { deliver_at, order_key, options, class, ..path }.boxed();
         let age = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
         let sent_at = Timestamp(cx.now.0.saturating_sub(age));
         let body = match body {

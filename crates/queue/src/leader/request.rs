@@ -18,6 +18,7 @@ use super::key_list::KeyView;
 use super::limits::STAGED_RECORD_BYTES;
 use super::moves::MoveTarget;
 use super::remotes::{Incoming, Taken};
+use super::return_paths::SourceName;
 use super::search::QueueSearch;
 use crate::remote::Refusal;
 use crate::state::{DeadLetterGroup, ProducerPlace, Settled};
@@ -251,6 +252,8 @@ pub enum Request {
     TakeIn {
         incoming: Box<Incoming>,
         denied: Option<Refusal>,
+        /// Set if a message names a queue of its source.
+        source_name: Option<SourceName>,
     },
 }
 
@@ -264,6 +267,8 @@ pub struct NewMessage {
     pub deliver: Option<Deliver>,
     pub order_key: Option<String>,
     pub options: Option<Box<DeliveryOptions>>,
+    /// See [`crate::More::may_reply`]. The caller sets it when it checks permissions.
+    pub may_reply: bool,
 }
 
 /// When a scheduled message becomes receivable.
@@ -480,6 +485,8 @@ pub enum RequestRefused {
     AwaitCombined,
     #[error("message {id} is not awaited: it was not sent on this connection with that option, or has been reported")]
     NotFollowed { id: MessageId },
+    #[error("the way back for responses and acknowledgments cannot be opened: {reason}")]
+    NoWayBack { reason: String },
     #[error("a queue of remote {remote} must be created there: handfast --server {address} queue create {queue}")]
     CreatedThere { queue: QueueName, remote: RemoteName, address: String },
     #[error("{name} belongs to remote {remote} and is deleted with it: handfast remote remove {remote}")]

@@ -26,7 +26,7 @@ impl Manager {
             return Err(RequestRefused::CancelAtRemote { queue, remote, address, id }.into());
         }
         let scheduled = named(cx, name)?.id.with(QueuePart::Later);
-        let place = cx.state.place_of(cx.store, id)?.filter(|key| key.queue == scheduled);
+        let place = cx.state.places_of(cx.store, id)?.into_iter().find(|key| key.queue == scheduled);
         let (name, not_there) =
             (name.with(QueuePart::Later), |name| Err(RequestRefused::NotWaiting { name, id }.into()));
         let Some(MessageKey { priority_level, sequence, .. }) = place else { return not_there(name) };

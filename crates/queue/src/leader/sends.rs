@@ -429,7 +429,7 @@ impl Manager {
         let mut outgoing = Outgoing { messages: sends, bodies: Vec::new(), staged_charge: charge, expires: None };
         // Messages are large, so they are not copied into the zipped pairs.
         let mut rest = targets.into_iter().zip(places);
-        for NewMessage { queue: _, mut properties, body, deliver, order_key, options } in messages {
+        for NewMessage { queue: _, mut properties, body, deliver, order_key, options, may_reply } in messages {
             let (target, (id, is_out_of_line)) = rest.next().expect("both lists have an entry for each message");
             let Target { queue, time_to_be_received, acknowledge_queue } = target;
             properties.time_to_be_received = properties.time_to_be_received.or(time_to_be_received);
@@ -448,10 +448,10 @@ impl Manager {
             let deliver_at = deliver.and_then(|deliver| deliver.future_time(cx.now));
             let expires = properties.time_to_be_received.map(|duration| cx.now.after(duration));
             outgoing.expires = earlier(outgoing.expires, deliver_at.or(expires));
-            let has_more = deliver_at.is_some() || order_key.is_some() || options.is_some();
+            let has_more = deliver_at.is_some() || order_key.is_some() || options.is_some() || may_reply;
             let more = has_more.then(|| {
                 let options = options.map(|options| *options).unwrap_or_default();
-                Box::new(More { deliver_at, order_key, options, acknowledge_queue, ..More::default() })
+                Box::new(More { deliver_at, order_key, options, acknowledge_queue, may_reply, ..More::default() })
             });
             outgoing.messages.push(OutgoingMessage { queue, id, properties, body, sent_at: cx.now, moved: None, more });
         }

@@ -123,7 +123,9 @@ impl Manager {
             Request::ReturnDeadLetters { ids, to } => self.return_dead_letters(cx, caller, &ids, to),
             Request::ListGroups => Ok(Some(Manager::list_groups(cx))),
             Request::ReturnGroup { group, to } => self.return_group(cx, caller, group, to.as_ref()),
-            Request::TakeIn { incoming, denied } => self.accept_delivery(cx, caller, *incoming, denied.as_ref()),
+            Request::TakeIn { incoming, denied, source_name } => {
+                self.accept_delivery(cx, caller, *incoming, denied.as_ref(), source_name.as_ref())
+            }
             Request::DiscardGroup { group } => {
                 self.end_group(cx, caller, group, crate::command::RemovalFate::DiscardGroup(group))
             }

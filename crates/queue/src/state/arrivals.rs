@@ -14,7 +14,7 @@ use super::records;
 use crate::codec::{self, StoredRefusal};
 use crate::limits::{LEADERSHIPS_MAX, REFUSALS_RETAINED};
 use crate::remote::{Arrived, Bundle, BundleRefused, Delivery, Gap, Refusal};
-use crate::{Body, Done, OutgoingMessage, QueueId, Refused};
+use crate::{Body, Done, More, OutgoingMessage, QueueId, Refused};
 
 /// Identifies a stream by source, case-folded queue name and priority level.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -141,8 +141,7 @@ impl State {
             let gap = Some(Gap { reached: stream.reached(follows.leadership) });
             return Ok(Ok(Arrived { gap, ..Arrived::default() }));
         }
-        let target = self.target_of(&delivery.queue);
-        if let Err(refused) = self.validate_arriving(&delivery, stream, target.is_ok()) {
+        if let Err(refused) = self.validate_arriving(&delivery, stream) {
             return Ok(Err(refused));
         }
         forget_refusals(overlay, key, stream, delivery.written);
@@ -157,10 +156,13 @@ impl State {
                 }
                 continue;
             }
-            match self.unless_refused(&target, refused) {
+            match self.unless_refused(self.target_of(&delivery.queue, &messages), refused) {
                 Ok(queue) => {
-                    for message in messages {
-                        arrived.places.push(self.place_send(overlay, now, OutgoingMessage { queue, ..message })?);
+                    for mut message in messages {
+                        arrived.places.push(match message.more.as_mut().and_then(|more| more.returned.take()) {
+                            None => self.place_send(overlay, now, OutgoingMessage { queue, ..message })?,
+                            Some(letter) => self.place_returned(overlay, now, message, *letter)?,
+                        });
                     }
                 }
                 Err(refusal) => {
@@ -180,13 +182,13 @@ impl State {
 
     /// Returns the permanent refusal that a new bundle would get, given the leader's own refusal, if any.
     pub(crate) fn refusal_at(&self, queue: &QueueName, refused: Option<Refusal>) -> Option<Refusal> {
-        self.unless_refused(&self.target_of(queue), refused).err()
+        self.unless_refused(self.target_of(queue, &[]), refused).err()
     }
 
-    fn unless_refused(&self, target: &Result<QueueId, Refusal>, refused: Option<Refusal>) -> Result<QueueId, Refusal> {
+    fn unless_refused(&self, target: Result<QueueId, Refusal>, refused: Option<Refusal>) -> Result<QueueId, Refusal> {
         match refused {
             Some(refusal) if target.is_ok() || self.hides_target(&refusal) => Err(refusal),
-            _ => target.clone(),
+            _ => target,
         }
     }
 
@@ -197,18 +199,27 @@ impl State {
         self.level >= SINCE_LEVEL && refusal.reason == DeadLetterReason::BadDestinationQueue
     }
 
-    /// Returns the named queue, or the reason why it cannot accept messages.
-    fn target_of(&self, name: &QueueName) -> Result<QueueId, Refusal> {
-        let found = self.queues.named(name).filter(|id| *id != QueueId::DEAD_LETTER && !id.is_outgoing());
+    /// Returns the named queue, or the reason why it cannot accept the messages. The dead-letter queue accepts only
+    /// returned dead letters. An outgoing queue accepts only acknowledgments, for a message that was moved on from here.
+    fn target_of(&self, name: &QueueName, messages: &[OutgoingMessage]) -> Result<QueueId, Refusal> {
+        let all = |is_it: fn(&More) -> bool| {
+            !messages.is_empty() && messages.iter().all(|message| message.more.as_deref().is_some_and(is_it))
+        };
+        let found = self.queues.named(name).filter(|id| match *id {
+            QueueId::DEAD_LETTER => all(|more| more.returned.is_some()),
+            id => !id.is_outgoing() || all(|more| more.class.is_some()),
+        });
         let text = || format!("there is no queue {name}; create it there with: handfast queue create {name}");
         found.ok_or_else(|| Refusal { reason: DeadLetterReason::BadDestinationQueue, text: text() })
     }
 
     /// Checks that the large bodies of a delivery are completely staged.
-    fn validate_arriving(&self, delivery: &Delivery, stream: &Stream, has_target: bool) -> Result<(), Refused> {
+    fn validate_arriving(&self, delivery: &Delivery, stream: &Stream) -> Result<(), Refused> {
         let leadership = delivery.leadership;
         let is_new = |bundle: &&Bundle| {
-            has_target && bundle.refused.is_none() && !stream.has(DeliveryPlace { leadership, sequence: bundle.last })
+            self.target_of(&delivery.queue, &bundle.messages).is_ok()
+                && bundle.refused.is_none()
+                && !stream.has(DeliveryPlace { leadership, sequence: bundle.last })
         };
         let mut named = BTreeSet::new();
         for message in delivery.bundles.iter().filter(is_new).flat_map(|bundle| &bundle.messages) {

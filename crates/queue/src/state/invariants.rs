@@ -43,7 +43,7 @@ pub enum Invariant {
     /// I10: the results of a producer cover its window without a gap.
     Producers,
     /// I11: queue ids and names are unique, every message's queue exists, and nothing is in doubt on a queue that is
-    /// being deleted. A part's queue exists unless the part is being deleted.
+    /// being deleted. A part's queue exists unless the part is being deleted. A return queue and its remote exist.
     Queues,
     /// I13: in a keyed queue, the first message of each key is in the `First` index unless it has a retry delay, all
     /// later ones are followers, and the record of the key matches them.
@@ -73,7 +73,7 @@ struct Contents {
     messages: BTreeMap<MessageKey, StoredMessage>,
     statuses: BTreeMap<MessageKey, Status>,
     times: BTreeSet<(Timestamp, MessageKey)>,
-    places: BTreeMap<MessageId, MessageKey>,
+    places: BTreeSet<(MessageId, MessageKey)>,
     stages: BTreeMap<StageId, Vec<u32>>,
     /// Work of stages and of prepared branches.
     work: Vec<Work>,
@@ -144,6 +144,10 @@ impl State {
             broken(!in_use || self.queues.named(&record.name) == Some(record.id), &|| format!("{} lost", record.name))?;
             let in_doubt = self.branches.in_doubt_on(record.id);
             broken(in_use || in_doubt == 0, &|| format!("{} goes with {in_doubt} in doubt", record.name))?;
+        }
+        for (queue, remote) in self.return_queues.all() {
+            let is_there = self.queues.open_for_use(queue).is_some() && self.remote(remote).is_some();
+            broken(is_there, &|| format!("{queue:?} is still open to {remote}"))?;
         }
         for key in contents.messages.keys() {
             broken(self.queues.get(key.queue).is_some(), &|| format!("{key:?} has no queue"))?;
@@ -313,7 +317,10 @@ impl Contents {
                 self.times.insert((*time, *at));
             }
             Key::Place(id) => {
-                self.places.insert(*id, codec::decode_message_key(value).map_err(unreadable)?);
+                self.places.insert((*id, codec::decode_message_key(value).map_err(unreadable)?));
+            }
+            Key::PlaceAt(id, at) => {
+                self.places.insert((*id, *at));
             }
             Key::Branch(_) => self.work.push(codec::decode_branch(&bytes).map_err(unreadable)?.work),
             Key::Stage(stage, part) => {
@@ -345,6 +352,7 @@ impl Contents {
             | Key::Outgoing(_)
             | Key::Stream(_)
             | Key::Refusal(..)
+            | Key::ReturnQueue(..)
             | Key::Group(_)
             | Key::Meta
             | Key::Generated
@@ -400,13 +408,12 @@ fn check_bodies(contents: &Contents) -> Result<(), Violation> {
 }
 
 fn check_places(contents: &Contents) -> Result<(), Violation> {
-    let mut expected = BTreeMap::new();
+    let mut expected = BTreeSet::new();
     for (key, message) in &contents.messages {
         let belongs = message.dead_letter.is_some() || key.queue != QueueId::DEAD_LETTER;
         hold(belongs, Invariant::Places, || format!("{key:?} is {message:?}"))?;
         if is_found_by_id(key.queue, message.dead_letter.is_some()) {
-            let other = expected.insert(message.id, *key);
-            hold(other.is_none(), Invariant::Places, || format!("{} has two places", message.id))?;
+            expected.insert((message.id, *key));
         }
     }
     hold(contents.places == expected, Invariant::Places, || {

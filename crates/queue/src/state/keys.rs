@@ -9,17 +9,19 @@
 //! | State | 22 Counters | queue u32 | next sequences, heads, counts | with its queue |
 //! | State | 23 Status | message key | `Status` | from the first failed receive until the message leaves |
 //! | State | 24 Time | time u64, message key | - | with a message that expires, is due in `+later`, or blocks its key until a retry |
-//! | State | 25 Place | manager 16 bytes, ordinal u64 | message key | with its message in the dead-letter queue or in `+later` |
+//! | State | 25 Place | manager 16 bytes, ordinal u64 | message key | with its message in the dead-letter queue or in `+later`; before level 11 |
+//! | State | 25 PlaceAt | as Place, message key | - | the same from level 11 on, where two messages may have one id |
 //! | State | 26 Branch | format u32, gtrid and bqual with length bytes | time, work | from prepare to phase two |
 //! | State | 27 Held | as Branch | runs of message keys | from a held commit to its release (P10) |
 //! | State | 28 Stage | stage u64, part u32 | work | until its transaction commits, or the epoch ends (P26) |
 //! | State | 29 StagedBody | body u64 | length | until something owns the body, or the epoch ends (P26) |
 //! | State | 2a Producer | name | epoch, next and oldest sequence, last use, mark | until evicted (P24) |
 //! | State | 2c Leadership | - | id of the leadership, number of the last outgoing queue | permanent |
-//! | State | 2c Remote | name | address, id, pause | until it is removed |
+//! | State | 2c Remote | name | address, id, pause, user, claim | until it is removed |
 //! | State | 2d Outgoing | queue u32 | remote, destination queue, watermarks per priority level (P34) | with its remote |
 //! | State | 2e Stream | source 16 bytes, priority u8, queue | last sequences (P35) | permanent |
 //! | State | 2f Refusal | source 16 bytes, priority u8, queue with length bytes, number u64 | reason, text | see P37 |
+//! | State | 30 ReturnQueue | queue u32, name of a remote | - | until the queue or the remote is removed (P87) |
 //! | State | 34 Generated | - | number of message ids that apply has made | permanent |
 //! | State | 35 HeldKeys | as Branch | queues and key hashes | from a held commit to its release (Q27) |
 //! | State | 39 Group | group u64 | a group of dead letters | while it has dead letters |
@@ -53,6 +55,7 @@ pub(crate) enum Key {
     Status(MessageKey),
     Time(Timestamp, MessageKey),
     Place(MessageId),
+    PlaceAt(MessageId, MessageKey),
     Branch(Xid),
     Held(Xid),
     Stage(StageId, u32),
@@ -64,6 +67,7 @@ pub(crate) enum Key {
     Outgoing(QueueId),
     Stream(StreamKey),
     Refusal(StreamKey, u64),
+    ReturnQueue(QueueId, RemoteName),
     Generated,
     HeldKeys(Xid),
     Group(GroupId),
@@ -94,6 +98,7 @@ pub(crate) enum KeyKind {
     Outgoing = 0x2d,
     Stream = 0x2e,
     Refusal = 0x2f,
+    ReturnQueue = 0x30,
     Generated = 0x34,
     HeldKeys = 0x35,
     Group = 0x39,
@@ -121,6 +126,7 @@ impl KeyKind {
         KeyKind::Outgoing,
         KeyKind::Stream,
         KeyKind::Refusal,
+        KeyKind::ReturnQueue,
         KeyKind::Generated,
         KeyKind::HeldKeys,
         KeyKind::Group,
@@ -147,6 +153,7 @@ impl Key {
             | Key::Status(_)
             | Key::Time(..)
             | Key::Place(_)
+            | Key::PlaceAt(..)
             | Key::Branch(_)
             | Key::Held(_)
             | Key::Stage(..)
@@ -158,6 +165,7 @@ impl Key {
             | Key::Outgoing(_)
             | Key::Stream(_)
             | Key::Refusal(..)
+            | Key::ReturnQueue(..)
             | Key::Generated
             | Key::HeldKeys(_)
             | Key::Group(_)
@@ -192,6 +200,10 @@ impl Key {
                 put(&mut bytes, KeyKind::Place, id.manager.as_bytes());
                 bytes.put_u64(id.ordinal);
             }
+            Key::PlaceAt(id, key) => {
+                bytes.put_slice(&Key::Place(*id).encode());
+                put_message_key(&mut bytes, key);
+            }
             Key::Branch(xid) => put_xid(&mut bytes, KeyKind::Branch, xid),
             Key::Held(xid) => put_xid(&mut bytes, KeyKind::Held, xid),
             Key::Stage(stage, part) => {
@@ -212,6 +224,10 @@ impl Key {
             Key::Refusal(stream, number) => {
                 put_stream(&mut bytes, KeyKind::Refusal, stream);
                 bytes.put_u64(*number);
+            }
+            Key::ReturnQueue(queue, remote) => {
+                put(&mut bytes, KeyKind::ReturnQueue, &queue.0.to_be_bytes());
+                bytes.put_slice(remote.as_str().as_bytes());
             }
             Key::Group(group) => put(&mut bytes, KeyKind::Group, &group.0.to_be_bytes()),
             Key::Generated => bytes.put_u8(KeyKind::Generated as u8),
@@ -255,7 +271,8 @@ fn decode_state(rest: &mut Rest<'_>) -> Option<Key> {
         KeyKind::Status => Key::Status(rest.message_key()?),
         KeyKind::Time => Key::Time(Timestamp(rest.u64()?), rest.message_key()?),
         KeyKind::Place => {
-            Key::Place(MessageId { manager: Uuid::from_slice(rest.take(16)?).ok()?, ordinal: rest.u64()? })
+            let id = MessageId { manager: Uuid::from_slice(rest.take(16)?).ok()?, ordinal: rest.u64()? };
+            if rest.0.is_empty() { Key::Place(id) } else { Key::PlaceAt(id, rest.message_key()?) }
         }
         KeyKind::Branch => Key::Branch(rest.xid()?),
         KeyKind::Held => Key::Held(rest.xid()?),
@@ -265,10 +282,11 @@ fn decode_state(rest: &mut Rest<'_>) -> Option<Key> {
         KeyKind::ProducerResult => Key::ProducerResult(producer_name(rest.sized()?)?, rest.u64()?),
         // No remote has an empty name.
         KeyKind::Remote if rest.0.is_empty() => Key::Leadership,
-        KeyKind::Remote => Key::Remote(RemoteName::new(std::str::from_utf8(rest.take(rest.0.len())?).ok()?).ok()?),
+        KeyKind::Remote => Key::Remote(rest.remote_name()?),
         KeyKind::Outgoing => Key::Outgoing(QueueId(rest.u32()?)),
         KeyKind::Stream => Key::Stream(rest.stream()?),
         KeyKind::Refusal => Key::Refusal(rest.stream()?, rest.u64()?),
+        KeyKind::ReturnQueue => Key::ReturnQueue(QueueId(rest.u32()?), rest.remote_name()?),
         KeyKind::Group => Key::Group(GroupId(rest.u64()?)),
         KeyKind::Generated => Key::Generated,
         KeyKind::HeldKeys => Key::HeldKeys(rest.xid()?),
@@ -356,6 +374,10 @@ impl<'a> Rest<'a> {
         (key.priority_level < PRIORITY_LEVELS).then_some(key)
     }
 
+    fn remote_name(&mut self) -> Option<RemoteName> {
+        RemoteName::new(std::str::from_utf8(self.take(self.0.len())?).ok()?).ok()
+    }
+
     fn stream(&mut self) -> Option<StreamKey> {
         let (source, priority_level) = (
             Uuid::from_slice(self.take(16)?).ok()?,
@@ -426,7 +448,10 @@ mod tests {
             any::<u32>().prop_map(|queue| Key::Counters(QueueId(queue))),
             message_keys().prop_map(Key::Status),
             (any::<u64>(), message_keys()).prop_map(|(time, key)| Key::Time(Timestamp(time), key)),
-            ids.prop_map(Key::Place),
+            (ids, prop::option::of(message_keys()))
+                .prop_map(|(id, key)| key.map_or(Key::Place(id), |key| Key::PlaceAt(id, key))),
+            (any::<u32>(), "[a-z]{1,48}")
+                .prop_map(|(queue, name)| Key::ReturnQueue(QueueId(queue), RemoteName::new(name).unwrap())),
             xids().prop_map(Key::Branch),
             xids().prop_map(Key::Held),
             any::<(u64, u32)>().prop_map(|(stage, part)| Key::Stage(StageId(stage), part)),

@@ -140,14 +140,17 @@ impl State {
         message: &StoredMessage,
     ) -> Result<MessageKey, StoreError> {
         let (key, order) = self.queues.arrive(queue, priority_in(queue, message), message.size());
-        let leaving = queue.is_outgoing().then(|| self.leaving(&key, message));
+        let leaving = queue.is_outgoing().then(|| {
+            self.open_return_queues(overlay, queue, message);
+            self.leaving(&key, message)
+        });
         let message = leaving.as_ref().unwrap_or(message);
         records::put(overlay, &Key::Message(key), codec::encode_message(message));
         if let Some(time) = time_of(&key, message) {
             self.put_time(overlay, time, key);
         }
         if is_found_by_id(queue, message.dead_letter.is_some()) {
-            records::put(overlay, &Key::Place(message.id), codec::encode_message_key(&key));
+            self.index_place(overlay, message.id, key);
         }
         if let Some(dead_letter) = &message.dead_letter {
             self.groups.add(overlay, &key, dead_letter, message.grouping());
@@ -163,7 +166,9 @@ impl State {
     fn leaving(&mut self, key: &MessageKey, message: &StoredMessage) -> StoredMessage {
         let mut leaving = message.clone();
         let more = leaving.more.get_or_insert_default();
-        more.departure = Some(self.outgoing.depart(key));
+        // A transaction can reject more messages than a bundle holds.
+        let is_alone = more.letter_route.is_some() && message.dead_letter.is_some();
+        more.departure = Some(self.outgoing.depart(key, is_alone));
         let default = self.queues.settings_of(key.queue).and_then(|settings| settings.ttrq);
         let limit = &mut more.options.time_to_reach_queue;
         *limit = limit.or(default.filter(|_| more.class.is_none()));
@@ -188,7 +193,7 @@ impl State {
             records::delete(overlay, &Key::Time(*time, *key));
         }
         if is_found_by_id(key.queue, group.is_some()) {
-            records::delete(overlay, &Key::Place(*id));
+            self.forget_place(overlay, *id, *key)?;
         }
         if let Some(group) = group {
             self.groups.take(overlay, key, *group);
@@ -229,7 +234,7 @@ impl State {
         self.acknowledge_failure(now, key, &message, reason, &status.error);
         let entry = self.queues.get(key.queue).expect("the message was counted in it just above");
         let queue = entry.record.name.whole().into_owned();
-        let to = self.dead_letter_target(key.queue, &message);
+        let to = self.route_to_source(&message).or_else(|| self.dead_letter_target(key.queue, &message));
         let grouping = self.grouping();
         let dead_letter_key = self.shift(overlay, key, message, to.unwrap_or(QueueId::DEAD_LETTER), |message| {
             if message.dead_letter.is_none() {
@@ -253,7 +258,7 @@ impl State {
 
     /// The dead-letter queue for a message in `queue`, or `None` if the configured one no longer exists. In that case,
     /// and when a message is dead-lettered a second time, the default dead-letter queue is used (Q10).
-    fn dead_letter_target(&mut self, queue: QueueId, message: &StoredMessage) -> Option<QueueId> {
+    pub(super) fn dead_letter_target(&mut self, queue: QueueId, message: &StoredMessage) -> Option<QueueId> {
         let settings = self.queues.settings_of(queue).expect("a message dies in a queue that is there");
         if settings.dead_letter.is_none() || message.dead_letter.is_some() {
             return Some(QueueId::DEAD_LETTER);

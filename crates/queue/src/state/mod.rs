@@ -26,11 +26,14 @@ mod masking;
 mod messages;
 mod order;
 mod outgoing;
+mod places;
 mod producers;
 mod queues;
 mod reads;
 mod recent;
 mod records;
+mod return_queues;
+mod returned_letters;
 mod returns;
 mod reverse_scan;
 mod scheduled;
@@ -69,6 +72,7 @@ use outgoing::OutgoingQueues;
 use producers::Producers;
 use queues::Queues;
 use recent::Recent;
+use return_queues::ReturnQueues;
 use staging::Staging;
 use sweep::Step;
 
@@ -89,6 +93,7 @@ pub struct State {
     once: IdempotencyKeys,
     outgoing: OutgoingQueues,
     arrivals: Arrivals,
+    return_queues: ReturnQueues,
     recent: Recent,
     /// Custom dead-letter queues that have received dead letters since startup.
     dead_letter_queues: Aside<BTreeSet<QueueId>>,
@@ -121,6 +126,7 @@ impl State {
             once,
             outgoing,
             arrivals,
+            return_queues: ReturnQueues::open(&overlay)?,
             recent,
             dead_letter_queues,
             first_time,
@@ -216,7 +222,8 @@ impl State {
         command: RemoteCommand,
     ) -> Result<Result<Done, Refused>, StoreError> {
         Ok(match command {
-            RemoteCommand::Add { name, address } => self.apply_add_remote(overlay, name, address),
+            RemoteCommand::Add { name, address, user } => self.apply_add_remote(overlay, name, address, user),
+            RemoteCommand::Claim { name, claim } => self.apply_claim(overlay, name, claim),
             RemoteCommand::Change { name, change } => self.apply_change_remote(overlay, name, change),
             RemoteCommand::Remove { name } => self.apply_remove_remote(overlay, name),
             RemoteCommand::Open { queue, name, principal } => {
@@ -324,6 +331,7 @@ impl State {
         self.validate_delete_queue(queue)?;
         if self.queues.open_for_use(queue).is_some() {
             self.queues.begin_delete(overlay, queue, fate);
+            self.close_return_queue(overlay, queue);
         }
         Ok(Done::Deleting)
     }

@@ -1,11 +1,11 @@
 //! Remotes and their outgoing queues. The watermarks stored here determine which messages may be in flight, and
 //! therefore must not be removed locally (P32).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::{DeliveryPlace, QueueName, QueuePart, RemoteName, SettingsInForce, Timestamp};
+use handfast_protocol::{DeliveryPlace, QueueName, QueuePart, RemoteName, SettingsInForce, Timestamp, UserId};
 use handfast_store::{Overlay, Store, StoreError};
 use std::sync::Arc;
 use uuid::Uuid;
@@ -14,8 +14,8 @@ use super::State;
 use super::keys::{Key, KeyKind};
 use super::records;
 use crate::codec;
-use crate::limits::{CLEARED_AHEAD, QUEUES_MAX, REMOTES_MAX};
-use crate::remote::{Clear, Departure, OutgoingQueue, Remote, RemoteChange};
+use crate::limits::{CLEARED_AHEAD, QUEUES_MAX, REMOTES_MAX, WAY_BACK_LEVEL};
+use crate::remote::{Claim, Clear, Departure, OutgoingQueue, Remote, RemoteChange};
 use crate::{Done, MessageKey, QueueId, Refused, StoredMessage};
 
 /// The mirror of all remotes and outgoing queues.
@@ -25,6 +25,8 @@ pub(super) struct OutgoingQueues {
     /// The number of the most recently created outgoing queue.
     last: u32,
     remotes: BTreeMap<RemoteName, Remote>,
+    /// The names of the remotes, by [`Remote::manager_id`].
+    names: BTreeMap<Uuid, BTreeSet<RemoteName>>,
     queues: BTreeMap<QueueId, OutgoingQueue>,
     /// The first sequence of each bundle, while a transaction's sends are being enqueued.
     bundles: Option<BTreeMap<(QueueId, u8), u64>>,
@@ -46,7 +48,7 @@ impl OutgoingQueues {
         for (key, value) in records::all(overlay, KeyKind::Remote)? {
             let unreadable = |cause| records::unreadable(&key, &cause);
             if let Key::Remote(name) = &key {
-                outgoing.remotes.insert(name.clone(), codec::decode_remote(&value).map_err(unreadable)?);
+                outgoing.mirror_remote(name.clone(), codec::decode_remote(&value).map_err(unreadable)?);
             }
         }
         for (key, value) in records::all(overlay, KeyKind::Outgoing)? {
@@ -55,6 +57,26 @@ impl OutgoingQueues {
             outgoing.queues.insert(id, queue);
         }
         Ok(outgoing)
+    }
+
+    fn mirror_remote(&mut self, name: RemoteName, remote: Remote) {
+        self.forget_remote(&name);
+        if let Some(manager) = remote.manager_id() {
+            self.names.entry(manager).or_default().insert(name.clone());
+        }
+        self.remotes.insert(name, remote);
+    }
+
+    fn forget_remote(&mut self, name: &RemoteName) {
+        let Some(manager) = self.remotes.remove(name).and_then(|remote| remote.manager_id()) else { return };
+        if self.names.get_mut(&manager).is_some_and(|names| names.remove(name) && names.is_empty()) {
+            self.names.remove(&manager);
+        }
+    }
+
+    fn write_remote(&mut self, overlay: &mut Overlay<'_>, name: RemoteName, remote: Remote) {
+        records::put(overlay, &Key::Remote(name.clone()), codec::encode_remote(&remote));
+        self.mirror_remote(name, remote);
     }
 
     fn write(&self, overlay: &mut Overlay<'_>, queue: QueueId) {
@@ -68,8 +90,8 @@ impl OutgoingQueues {
     }
 
     /// Returns the bundle of the message that is being enqueued.
-    pub(super) fn depart(&mut self, key: &MessageKey) -> Departure {
-        let bundle = match &mut self.bundles {
+    pub(super) fn depart(&mut self, key: &MessageKey, is_alone: bool) -> Departure {
+        let bundle = match self.bundles.as_mut().filter(|_| !is_alone) {
             Some(bundles) => *bundles.entry((key.queue, key.priority_level)).or_insert(key.sequence),
             None => key.sequence,
         };
@@ -108,6 +130,11 @@ impl State {
 
     pub fn remote(&self, name: &RemoteName) -> Option<&Remote> {
         self.outgoing.remotes.get(name)
+    }
+
+    /// The name under which this queue manager knows another one.
+    pub fn remote_of(&self, manager: Uuid) -> Option<&RemoteName> {
+        self.outgoing.names.get(&manager)?.first()
     }
 
     /// Whether `name` has the form `QUEUE@REMOTE` with a registered remote.
@@ -189,25 +216,45 @@ impl State {
         Ok(departing)
     }
 
+    /// Whether a remote may have this name.
+    pub fn validate_remote(&self, name: &RemoteName) -> Result<(), Refused> {
+        let is_of_remote =
+            |record: &&crate::QueueRecord| record.name.at_remote().is_some_and(|(_, remote)| remote == *name);
+        if let Some(local) = self.queues.in_use().filter(|record| !record.id.is_outgoing()).find(is_of_remote) {
+            return Err(Refused::LocalQueue { queue: local.name.clone(), name: name.clone() });
+        }
+        let count = self.outgoing.remotes.len();
+        if self.remote(name).is_none() && count >= REMOTES_MAX {
+            return Err(Refused::TooManyRemotes { count });
+        }
+        Ok(())
+    }
+
     pub(super) fn apply_add_remote(
         &mut self,
         overlay: &mut Overlay<'_>,
         name: RemoteName,
         address: String,
+        user: Option<UserId>,
     ) -> Result<Done, Refused> {
-        let is_of_remote =
-            |record: &&crate::QueueRecord| record.name.at_remote().is_some_and(|(_, remote)| remote == name);
-        if let Some(local) = self.queues.in_use().filter(|record| !record.id.is_outgoing()).find(is_of_remote) {
-            return Err(Refused::LocalQueue { queue: local.name.clone(), name });
+        self.validate_remote(&name)?;
+        let remote = Remote { address, user, ..self.remote(&name).cloned().unwrap_or_default() };
+        self.outgoing.write_remote(overlay, name, remote);
+        Ok(Done::Remote)
+    }
+
+    /// A claim has no effect if the source has got another name meanwhile, or the name another queue manager.
+    pub(super) fn apply_claim(
+        &mut self,
+        overlay: &mut Overlay<'_>,
+        name: RemoteName,
+        claim: Claim,
+    ) -> Result<Done, Refused> {
+        self.validate_remote(&name)?;
+        let known = self.remote(&name).cloned().unwrap_or_default();
+        if known.manager_id().is_none() && self.remote_of(claim.manager).is_none() {
+            self.outgoing.write_remote(overlay, name, Remote { claim: Some(claim), ..known });
         }
-        let count = self.outgoing.remotes.len();
-        let known = self.outgoing.remotes.get(&name).cloned();
-        if known.is_none() && count >= REMOTES_MAX {
-            return Err(Refused::TooManyRemotes { count });
-        }
-        let remote = Remote { address, ..known.unwrap_or_default() };
-        records::put(overlay, &Key::Remote(name.clone()), codec::encode_remote(&remote));
-        self.outgoing.remotes.insert(name, remote);
         Ok(Done::Remote)
     }
 
@@ -217,13 +264,18 @@ impl State {
         name: RemoteName,
         change: RemoteChange,
     ) -> Result<Done, Refused> {
-        let Some(remote) = self.outgoing.remotes.get_mut(&name) else { return Err(Refused::NoRemote { name }) };
+        let Some(mut remote) = self.remote(&name).cloned() else { return Err(Refused::NoRemote { name }) };
         match change {
             RemoteChange::Pause(paused) => remote.paused = paused,
-            RemoteChange::Met(manager) => (remote.manager, remote.adopt) = (Some(manager), false),
-            RemoteChange::Adopt => (remote.manager, remote.adopt) = (None, true),
+            RemoteChange::Met(manager) => {
+                (remote.manager, remote.adopt) = (Some(manager), false);
+                remote.claim = remote.claim.filter(|claim| claim.manager == manager);
+            }
+            // Only its id identifies a remote without an address (P86).
+            RemoteChange::Adopt if remote.fetches() && self.level >= WAY_BACK_LEVEL => remote.adopt = true,
+            RemoteChange::Adopt => (remote.manager, remote.claim, remote.adopt) = (None, None, true),
         }
-        records::put(overlay, &Key::Remote(name.clone()), codec::encode_remote(remote));
+        self.outgoing.write_remote(overlay, name.clone(), remote);
         if change == RemoteChange::Adopt {
             for id in self.outgoing_of(&name) {
                 let queue = self.outgoing.queues.get_mut(&id).expect("it was listed above");
@@ -259,10 +311,12 @@ impl State {
                 self.queues.remove(overlay, emptied);
             }
             self.outgoing.queues.remove(&id);
+            self.close_return_queue(overlay, id);
             records::delete(overlay, &Key::Outgoing(id));
         }
         records::delete(overlay, &Key::Remote(name.clone()));
-        self.outgoing.remotes.remove(&name);
+        self.outgoing.forget_remote(&name);
+        self.close_return_queues_of(overlay, &name);
         Ok(Done::Remote)
     }
 

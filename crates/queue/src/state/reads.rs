@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::{MessageId, ProducerName, QueueName, Timestamp, Xid};
+use handfast_protocol::{ProducerName, QueueName, Timestamp, Xid};
 use handfast_store::{Family, Overlay, Store, StoreError};
 
 use super::branches::PreparedBranch;
@@ -31,6 +31,11 @@ impl State {
     /// Returns the queues in name order, excluding parts and queues that are being deleted.
     pub fn queues(&self) -> impl Iterator<Item = &QueueRecord> {
         self.queues.in_use()
+    }
+
+    /// The number of queues that count toward their limit.
+    pub fn queue_count(&self) -> usize {
+        self.queues.len()
     }
 
     /// Returns the lowercase names of the queues that [`State::queues`] returns.
@@ -147,15 +152,6 @@ impl State {
     pub fn body_part(&self, store: &dyn Store, body: BodyId, part: u32) -> Result<Option<Bytes>, StoreError> {
         let key = Key::BodyPart(body, part);
         store.get(key.family(), &key.encode())
-    }
-
-    pub fn dead_letter_key(&self, store: &dyn Store, id: MessageId) -> Result<Option<MessageKey>, StoreError> {
-        Ok(self.place_of(store, id)?.filter(|key| key.queue.part().is_none()))
-    }
-
-    /// Looks up the key of a dead letter or of a message in `+later`.
-    pub fn place_of(&self, store: &dyn Store, id: MessageId) -> Result<Option<MessageKey>, StoreError> {
-        records::get(&Overlay::new(store), &Key::Place(id), |bytes| codec::decode_message_key(bytes))
     }
 
     /// The custom dead-letter queues that may have received dead letters.

@@ -292,7 +292,7 @@ fn write_foreign(page: &mut Page, branches: &[ForeignBranch]) {
     );
 }
 
-const OF_REMOTES: [(MetricKind, Series<RemoteView>); 7] = [
+const OF_REMOTES: [(MetricKind, Series<RemoteView>); 8] = [
     (
         MetricKind::Gauge,
         ("handfast_remote_connected", "1 while the remote is connected and answers", |remote| {
@@ -308,6 +308,12 @@ const OF_REMOTES: [(MetricKind, Series<RemoteView>); 7] = [
     (
         MetricKind::Gauge,
         ("handfast_remote_paused", "1 while an operator has paused delivery", |remote| remote.is_paused().into()),
+    ),
+    (
+        MetricKind::Gauge,
+        ("handfast_remote_quiet", "1 while a remote without an address does not fetch", |remote| {
+            remote.is_quiet().into()
+        }),
     ),
     (
         MetricKind::Gauge,

@@ -57,6 +57,7 @@ fn of_queue(command: &queue::Command) -> &'static str {
 fn of_remote(command: &RemoteCommand) -> &'static str {
     match command {
         RemoteCommand::Add { .. } => "add-remote",
+        RemoteCommand::Claim { .. } => "claim-remote",
         RemoteCommand::Change { .. } => "change-remote",
         RemoteCommand::Remove { .. } => "remove-remote",
         RemoteCommand::Open { .. } => "open-outgoing",

@@ -224,10 +224,13 @@ impl Core {
         self.read(|state| state.coordinator.resources().cloned().collect()).await
     }
 
-    /// The name and the address of each remote, also at a follower.
+    /// The name and the address of each remote that has one, also at a follower.
     pub async fn remote_addresses(&self) -> Result<Vec<(RemoteName, String)>, Stopped> {
-        self.read(|state| state.queue.remotes().map(|(name, remote)| (name.clone(), remote.address.clone())).collect())
-            .await
+        self.read(|state| {
+            let addressed = state.queue.remotes().filter(|(_, remote)| !remote.fetches());
+            addressed.map(|(name, remote)| (name.clone(), remote.address.clone())).collect()
+        })
+        .await
     }
 
     /// Makes a request as the local administrator.

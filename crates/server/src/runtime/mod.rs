@@ -8,6 +8,7 @@ pub mod core_thread;
 pub mod health_checks;
 pub mod proposer;
 pub mod remote_examination;
+mod remote_fetches;
 pub mod remote_links;
 pub mod resource_calls;
 pub mod role;

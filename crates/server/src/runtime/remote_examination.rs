@@ -14,9 +14,10 @@ use handfast_wire::v1;
 use handfast_wire::v1::delivery_probed::Obstacle;
 
 use super::core_thread::Core;
-use super::remote_links::{attach_request, attached, in_time, key_of, malformed_key};
+use super::remote_links::{in_time, key_of, malformed_key};
 use super::wall_clock::wall_clock;
 use crate::limits::CLOCK_OFF_REPORTED;
+use crate::rpc::convert::deliveries::{attached, encode_attach};
 
 const CORRECT_KEY: &str = "correct the key on this server's host";
 
@@ -36,12 +37,14 @@ pub async fn examine_remote(
     let view = view(core, name).await?;
     let secrets = Secrets::from_environment();
     let mut examination = Examination { name, address: &view.address, secrets, findings: Vec::new() };
-    if let Some(session) = examination.connect().await {
+    if view.address.is_empty() {
+        examination.findings.extend(fetching(&view));
+    } else if let Some(session) = examination.connect().await {
         let check = RemoteRequest::CheckDestination { name: name.clone(), manager: session.manager_id() };
         match ask(core, check).await? {
             RemoteResponse::Destination(Ok((identity, approach))) => {
                 examination.findings.push(recognized(approach, session.version()));
-                examination.probe(&session, attach_request(identity, approach), queue).await;
+                examination.probe(&session, encode_attach(identity, approach, None), queue).await;
             }
             RemoteResponse::Destination(Err(cause)) => examination.findings.push(stops(cause)),
             other => unreachable!("the check of a destination answers Destination, not {other:?}"),
@@ -57,6 +60,19 @@ pub async fn examine_remote(
         findings.push(Finding::bad(what, format!("if that is no longer true: handfast remote retry {name}")));
     }
     Ok(findings)
+}
+
+/// This server cannot connect to a remote without an address, so it can only report whether the remote fetches.
+fn fetching(view: &RemoteView) -> Option<Finding> {
+    let name = &view.name;
+    if view.is_paused() || view.is_stopped() {
+        return None;
+    }
+    if view.is_connected() {
+        return Some(Finding::good(format!("{name} has no address, and fetches its messages over its own connection")));
+    }
+    let what = view.line.problem.clone().unwrap_or_else(|| format!("{name} has no address, and does not fetch now"));
+    Some(Finding::bad(what, format!("on {name}, test its remote for this server: handfast remote test NAME")))
 }
 
 async fn view(core: &Core, name: &RemoteName) -> Result<RemoteView, NotExamined> {
@@ -221,7 +237,9 @@ fn conclusions(name: &RemoteName, probed: &v1::DeliveryProbed, queue: Option<&Qu
     let outcome = match attached(probed.attach()).map(|attached| StopCause::of_attach(name, attached)) {
         Ok(None) => queue.map(|queue| at_queue(name, queue, probed.obstacle.as_ref())),
         Ok(Some(cause)) => Some(stops(cause)),
-        Err(unknown) => Some(Finding::bad(unknown, "upgrade this server")),
+        Err(_) => {
+            Some(Finding::bad("the remote sent a response that this version does not support", "upgrade this server"))
+        }
     };
     std::iter::once(user).chain(outcome).collect()
 }

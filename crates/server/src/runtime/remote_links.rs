@@ -3,25 +3,24 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt;
+use futures_util::future::OptionFuture;
 use futures_util::stream::FuturesOrdered;
 use handfast_client::{ConnectError, DeliverySession, RefusalCode, RequestError};
 use handfast_drivers::{Secrets, service_key};
-use handfast_protocol::{DeliveryPlace, Identity, Incarnation, Properties, QueueName, RemoteName, ResourceName};
-use handfast_queue::remote::{BundleRefused, Gap, Refusal};
-use handfast_queue::{Body, BodyId, leader};
-use handfast_state_machine::{
-    Approach, Attached, Attachment, Event, LinkAction, LinkEvent, Outbound, OutboundMessage, Request, Response,
-};
+use handfast_protocol::{RemoteName, ResourceName};
+use handfast_queue::{BodyId, leader};
+use handfast_state_machine::limits::WAY_BACK_VERSION;
+use handfast_state_machine::{Attached, Event, LinkAction, LinkEvent, Outbound, Request, Response};
 use handfast_wire::v1;
-use handfast_wire::v1::source_attached::Result as AttachResult;
 use tokio::sync::mpsc;
 
 use super::core_thread::Core;
+use super::remote_fetches::Fetcher;
 use crate::limits::REMOTE_CONNECT_WITHIN;
+use crate::rpc::convert::deliveries::{answered, attached, encode_attach, encode_delivery, large_bodies};
 
 /// A command from the state machine for one link.
 #[derive(Debug)]
@@ -85,98 +84,68 @@ impl Link {
         mut orders: mpsc::UnboundedReceiver<LinkAction>,
     ) -> Result<(), String> {
         let session = connect(&self.remote, address, secrets).await?;
-        self.say(LinkEvent::Met { manager: session.manager_id() }).await;
+        self.say(LinkEvent::Met { manager: session.manager_id(), version: session.version() }).await;
+        let Some(LinkAction::Attach { coordinator_identity, approach }) = orders.recv().await else { return Ok(()) };
+        let attach = encode_attach(coordinator_identity, approach, self.name.as_ref());
+        let attached = attached(in_time(session.attach(attach)).await?.map_err(text)?).map_err(text)?;
+        self.say(LinkEvent::Attached(attached)).await;
+        let fetches = attached == Attached::Recorded && session.version() >= WAY_BACK_VERSION;
+        let fetcher = fetches.then(|| Fetcher::new(&self.core, &session, &self.remote, self.link));
+        let fetching = fetcher.as_ref().map(|fetcher| fetcher.run(coordinator_identity.coordinator.0));
+        let ended = tokio::select! {
+            ended = self.forward(&session, orders) => ended,
+            Some(ended) = OptionFuture::from(fetching) => ended,
+        };
+        OptionFuture::from(fetcher.as_ref().map(Fetcher::detach)).await;
+        ended
+    }
+
+    async fn forward(
+        &self,
+        session: &DeliverySession,
+        mut orders: mpsc::UnboundedReceiver<LinkAction>,
+    ) -> Result<(), String> {
         let mut in_flight = FuturesOrdered::new();
         loop {
             tokio::select! {
                 biased;
                 Some(response) = in_flight.next() => {
                     let response: Result<v1::Delivered, RequestError> = response;
-                    self.say(answered(response.map_err(text)?)?).await;
+                    self.say(answered(response.map_err(text)?).map_err(text)?).await;
                 }
-                order = orders.recv() => match order {
-                    Some(LinkAction::Attach { coordinator_identity, approach }) => {
-                        let attach = attach_request(coordinator_identity, approach);
-                        let attached = attached(in_time(session.attach(attach)).await?.map_err(text)?)?;
-                        self.say(LinkEvent::Attached(attached)).await;
-                    }
-                    Some(LinkAction::Deliver(outbound)) => {
-                        let deliver = self.deliver(&session, *outbound).await?;
-                        in_flight.push_back(session.deliver(deliver).await.map_err(text)?);
-                    }
-                    Some(LinkAction::Connect { .. } | LinkAction::Leave) | None => return Ok(()),
-                },
+                order = orders.recv() => {
+                    let Some(LinkAction::Deliver(outbound)) = order else { return Ok(()) };
+                    let deliver = self.stage(session, *outbound).await?;
+                    in_flight.push_back(session.deliver(deliver).await.map_err(text)?);
+                }
                 () = session.lost() => return Err("the connection was lost".to_owned()),
             }
         }
     }
 
-    async fn deliver(&self, session: &DeliverySession, outbound: Outbound) -> Result<v1::Deliver, String> {
-        let mut bundles = Vec::with_capacity(outbound.bundles.len());
-        for bundle in outbound.bundles {
-            let mut messages = Vec::with_capacity(bundle.messages.len());
-            for message in bundle.messages {
-                messages.push(self.message(session, message).await?);
-            }
-            bundles.push(v1::DeliveryBundle { first: bundle.first, last: bundle.last, messages });
+    /// Uploads the large bodies of a delivery, and returns its request.
+    async fn stage(&self, session: &DeliverySession, mut outbound: Outbound) -> Result<v1::Deliver, String> {
+        if session.version() < WAY_BACK_VERSION {
+            self.complete_response_queues(&mut outbound);
         }
-        Ok(v1::Deliver {
-            manager_id: outbound.source.into_bytes().to_vec().into(),
-            queue: outbound.queue.as_str().to_owned(),
-            band: u32::from(outbound.priority_level),
-            leadership: outbound.leadership.into_bytes().to_vec().into(),
-            follows: outbound.follows.map(place),
-            written: outbound.written.map(place),
-            bundles,
-            version: handfast_wire::VERSION,
-        })
-    }
-
-    async fn message(
-        &self,
-        session: &DeliverySession,
-        message: OutboundMessage,
-    ) -> Result<v1::DeliveredMessage, String> {
-        use v1::new_message::Content;
-        let OutboundMessage { id, mut properties, body, age, deliver_in, order_key, options, class, since_commit } =
-            message;
-        self.complete(&mut properties);
-        let (content, too_large) = match body {
-            Body::Inline(bytes) => (Content::Body(bytes), 0),
-            Body::Apart { body, length } => match session.stage(self.read(body, length).await?).await {
-                Ok(staged) => (Content::StagedBody(staged), 0),
-                // Send only the length, so that the remote refuses this message in its response.
-                Err(error) if error.code() == Some(RefusalCode::TooLarge) => (Content::Body(Bytes::new()), length),
+        let mut deliver = encode_delivery(outbound);
+        for body in large_bodies(&mut deliver) {
+            match session.stage(self.read(BodyId(body.id), body.length).await?).await {
+                Ok(staged) => body.staged_as(Some(staged)),
+                Err(error) if error.code() == Some(RefusalCode::TooLarge) => body.staged_as(None),
                 Err(error) => return Err(text(error)),
-            },
-        };
-        let (properties, content, order_key) = (Some(properties.into()), Some(content), order_key.unwrap_or_default());
-        let options = handfast_wire::encode_options(options.as_deref());
-        let message =
-            Some(v1::NewMessage { queue: String::new(), properties, content, deliver: None, order_key, options });
-        let milliseconds = |span: Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
-        let (age_ms, deliver_in_ms) = (milliseconds(age), deliver_in.map_or(0, milliseconds));
-        let (since_commit_ms, acknowledgment_class) = (milliseconds(since_commit), handfast_wire::encode_class(class));
-        Ok(v1::DeliveredMessage {
-            id: id.to_string(),
-            message,
-            age_ms,
-            too_large,
-            deliver_in_ms,
-            since_commit_ms,
-            acknowledgment_class,
-        })
+            }
+        }
+        Ok(deliver)
     }
 
-    /// Rewrites the name of the response queue so that it is valid at the remote.
-    fn complete(&self, properties: &mut Properties) {
-        let Some(queue) = &properties.response_queue else { return };
-        let there = match queue.at_remote() {
-            Some((queue, remote)) if remote == self.remote => Some(queue),
-            Some(_) => None,
-            None => self.name.as_ref().and_then(|name| QueueName::new(format!("{queue}@{name}")).ok()),
-        };
-        properties.response_queue = there.or_else(|| Some(queue.clone()));
+    /// An older destination does not name its sources, and expects the name that this server gives itself.
+    fn complete_response_queues(&self, outbound: &mut Outbound) {
+        let messages = outbound.bundles.iter_mut().flat_map(|bundle| &mut bundle.messages);
+        for message in messages.filter(|message| message.path.response_at_source) {
+            let queue = &mut message.properties.response_queue;
+            *queue = queue.as_ref().zip(self.name.as_ref()).and_then(|(queue, name)| queue.at(name)).or(queue.take());
+        }
     }
 
     /// Reads a large body from the store. The body is kept until the remote has responded for its message.
@@ -220,51 +189,10 @@ pub(super) async fn connect(remote: &RemoteName, address: &str, secrets: &Secret
     }
 }
 
-pub(super) fn attach_request(identity: Identity, approach: Approach) -> v1::AttachSource {
-    let approach = match approach {
-        Approach::First => v1::attach_source::Approach::First,
-        Approach::Again => v1::attach_source::Approach::Again,
-        Approach::Adopt => v1::attach_source::Approach::Adopt,
-    };
-    v1::AttachSource {
-        manager_id: identity.coordinator.0.into_bytes().to_vec().into(),
-        incarnation: identity.incarnation.0,
-        epoch: identity.epoch,
-        approach: approach.into(),
-    }
-}
-
 pub(super) async fn in_time<T>(request: impl Future<Output = T>) -> Result<T, String> {
     tokio::time::timeout(REMOTE_CONNECT_WITHIN, request).await.map_err(|_| "no answer in time".to_owned())
 }
 
-fn text(error: impl std::fmt::Display) -> String {
+pub(super) fn text(error: impl std::fmt::Display) -> String {
     error.to_string()
-}
-
-fn place(place: DeliveryPlace) -> v1::DeliveryPlace {
-    v1::DeliveryPlace { leadership: place.leadership.into_bytes().to_vec().into(), sequence: place.sequence }
-}
-
-pub(super) fn attached(result: AttachResult) -> Result<Attached, String> {
-    match result {
-        AttachResult::Recorded => Ok(Attached::Recorded),
-        AttachResult::Ahead => Ok(Attached::Ahead(Attachment { incarnation: Incarnation(0), epoch: 0 })),
-        AttachResult::Unknown => Ok(Attached::Unknown),
-        AttachResult::TooMany => Ok(Attached::TooMany),
-        AttachResult::Unspecified => Err("the remote sent a response that this version does not support".to_owned()),
-    }
-}
-
-fn answered(wire: v1::Delivered) -> Result<LinkEvent, String> {
-    let refused = |wire: v1::BundleRefused| {
-        let refusal = Refusal { reason: wire.reason.parse().map_err(text)?, text: wire.text };
-        Ok(BundleRefused { bundle: wire.bundle, refusal })
-    };
-    Ok(LinkEvent::Answered {
-        through: wire.through,
-        refused: wire.refused.into_iter().map(refused).collect::<Result<_, String>>()?,
-        gap: wire.gap.then_some(Gap { reached: wire.reached }),
-        waits: (!wire.waits.is_empty()).then_some(wire.waits),
-    })
 }

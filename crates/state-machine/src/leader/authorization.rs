@@ -11,6 +11,7 @@ use handfast_protocol::{
     Caller, CoordinatorId, GlobalId, MessageId, QueueName, QueuePart, Rights, SENDER_HEADER, Timestamp, UserId, Xid,
 };
 use handfast_queue::leader::{self, QueueSearch, RequestRefused};
+use handfast_queue::limits::WAY_BACK_LEVEL;
 use handfast_queue::{QueueId, QueueRecord};
 use handfast_store::StoreError;
 
@@ -213,7 +214,7 @@ impl Leader {
 
 /// Sets the sender header of each message to the user's name, replacing any value from the client. The local
 /// administrator's messages get no sender. Its producer names are moved to a separate namespace, so that no user can
-/// take them over (S11).
+/// take them over (S11). Also marks the messages to whose response queue the user may send.
 fn name_sender(context: StepContext<'_>, user: UserId, req: &mut Request) {
     let messages = match req {
         Request::Queue(leader::Request::Send { producer, messages, .. }) => {
@@ -242,6 +243,7 @@ fn name_sender(context: StepContext<'_>, user: UserId, req: &mut Request) {
     };
     let name = (user != UserId::ADMINISTRATOR).then(|| context.state.access.name_of(user));
     for message in messages {
+        message.may_reply = may_reply(context, user, message.properties.response_queue.as_ref());
         let headers = &mut message.properties.extension;
         if !headers.is_empty() {
             headers.retain(|(header, _)| header != SENDER_HEADER);
@@ -250,6 +252,17 @@ fn name_sender(context: StepContext<'_>, user: UserId, req: &mut Request) {
             headers.push((SENDER_HEADER.to_owned(), Bytes::copy_from_slice(name.as_str().as_bytes())));
         }
     }
+}
+
+/// A queue that does not exist yet may later belong to another user, so it is not marked (P87).
+fn may_reply(context: StepContext<'_>, user: UserId, responses: Option<&QueueName>) -> bool {
+    let queues = &context.state.queue;
+    responses.is_some_and(|name| {
+        let exists = queues.queue_named(name).is_some_and(|queue| queue.id != QueueId::DEAD_LETTER);
+        queues.level() >= WAY_BACK_LEVEL
+            && (exists || queues.is_of_remote(name))
+            && authorize_target(context, user, Some(name)).is_ok()
+    })
 }
 
 /// Whether the user is the sender of this scheduled message.

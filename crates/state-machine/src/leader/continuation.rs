@@ -4,6 +4,7 @@ use handfast_coordinator as coordinator;
 use handfast_protocol::{RemoteName, RequestId, Xid};
 use handfast_queue as queue;
 use handfast_queue::{QueueId, leader};
+use uuid::Uuid;
 
 /// The part of the leader that gets the result of a command, once it is applied.
 #[derive(Debug, Clone)]
@@ -45,6 +46,8 @@ pub(super) enum RemoteContinuation {
     Marked { queue: QueueId },
     /// A remote was added, changed or removed.
     Changed { name: RemoteName, request: Option<RequestId> },
+    /// A source has got its name, unless the name was taken meanwhile.
+    Claimed { name: RemoteName, source: Uuid },
     /// The remote's queue manager id was recorded. No further action is needed.
     Met,
 }

@@ -23,6 +23,10 @@ impl Leader {
     pub(super) fn view_remote(&self, context: StepContext<'_>, name: &RemoteName) -> Result<RemoteView, StoreError> {
         let state = &context.state.queue;
         let mut line = self.forwarder.view(name).expect("the forwarder has every remote");
+        let remote = state.remote(name).cloned().unwrap_or_default();
+        if remote.fetches() && matches!(line.phase, Phase::Away(_)) {
+            line.phase = Phase::Quiet;
+        }
         let (mut queues, mut delivered, mut refused) = (Vec::new(), 0, 0);
         for id in outgoing_of(context, name) {
             let (Some(record), Some(outgoing)) = (state.queue(id), state.outgoing(id)) else { continue };
@@ -49,13 +53,14 @@ impl Leader {
             Phase::Connected => line.problem.clone(),
             Phase::Paused => Some("delivery is paused".to_owned()),
             Phase::Stopped => Some("delivery is stopped".to_owned()),
+            Phase::Quiet => Some("the remote has no address, and does not fetch its messages now".to_owned()),
             Phase::Away(_) | Phase::Connecting => Some("the remote is not connected".to_owned()),
         };
         for queue in &mut queues {
             queue.reason = of_all.clone().or(queue.reason.take()).filter(|_| queue.waiting > 0);
         }
-        let address = state.remote(name).map(|remote| remote.address.clone()).unwrap_or_default();
-        Ok(RemoteView { name: name.clone(), address, line, queues, delivered, refused })
+        let user = remote.user.map(|user| context.state.access.name_of(user));
+        Ok(RemoteView { name: name.clone(), address: remote.address, user, line, queues, delivered, refused })
     }
 }
 

@@ -1,32 +1,27 @@
-//! Store-and-forward in the leader. For outgoing messages, this module connects the forwarder to the queues and to the
-//! runtime's links. For incoming messages, it attaches the source queue manager and authorizes its deliveries.
+//! Store-and-forward in the leader: the requests about remotes, and the connection of the forwarder to the queues and to
+//! the runtime's links.
 
-use std::time::Duration;
-
+use handfast_access as access;
 use handfast_coordinator as coordinator;
-use handfast_forwarder::{DeliveryResponse, NextDelivery, SentDelivery};
+use handfast_forwarder::{DeliveryResponse, NextDelivery, Peer, SentDelivery};
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::limits::ERROR_TEXT_BYTES_MAX;
-use handfast_protocol::{
-    Caller, DeadLetterReason, DeliveryPlace, QueueName, RemoteName, Rights, SENDER_HEADER, UserId, UserName,
-};
+use handfast_protocol::{Caller, DeliveryPlace, RemoteName, UserId, UserName};
 use handfast_queue as queue;
 use handfast_queue::QueueId;
-use handfast_queue::leader::{self, Incoming, RequestRefused};
-use handfast_queue::limits::CLEARED_AHEAD;
-use handfast_queue::remote::{Clear, Departure, Refusal as DeliveryRefusal, RemoteChange, RemoteCommand};
+use handfast_queue::leader::RequestRefused;
+use handfast_queue::limits::{CLEARED_AHEAD, WAY_BACK_LEVEL};
+use handfast_queue::remote::{Clear, RemoteChange, RemoteCommand};
 use handfast_store::StoreError;
 use uuid::Uuid;
 
 use super::Leader;
-use super::authorization::authorize_queue;
 use super::continuation::{Continuation, RemoteContinuation};
+use super::outbound::{bundles, withhold_newer};
 use crate::attachment::{Approach, Attached};
 use crate::command::Command;
 use crate::event::Action;
-use crate::remotes::{
-    LinkAction, LinkEvent, Outbound, OutboundBundle, OutboundMessage, Probed, RemoteRequest, RemoteResponse, StopCause,
-};
+use crate::remotes::{LinkAction, LinkEvent, Outbound, RemoteRequest, RemoteResponse, StopCause};
 use crate::request::{Refusal, Response};
 use crate::step_context::StepContext;
 
@@ -40,11 +35,17 @@ impl Leader {
     ) -> Result<(), StoreError> {
         let request = caller.request;
         let change = match req {
-            RemoteRequest::Attach { coordinator_identity, approach } => {
-                self.attach_source(context, caller, coordinator_identity, approach, out);
+            RemoteRequest::Attach { coordinator_identity, approach, name } => {
+                self.attach_source(context, caller, (coordinator_identity, approach), name, out);
                 return Ok(());
             }
-            RemoteRequest::TakeIn(incoming) => return self.take_in(context, caller, *incoming, out),
+            RemoteRequest::TakeIn(incoming) => return self.take_in(context, caller, *incoming, None, out),
+            RemoteRequest::Fetch { source, version, result } => {
+                return self.fetch(context, caller, (source, version), result, out);
+            }
+            RemoteRequest::TakeFetched { remote, link, request } => {
+                return self.take_fetched(context, caller, (&remote, link), request, out);
+            }
             RemoteRequest::Probe { coordinator_identity, approach, queue } => {
                 let probed = Box::new(self.probe(context, caller, coordinator_identity, approach, queue));
                 out.push(Action::Response { request, response: Ok(Response::Remote(RemoteResponse::Probed(probed))) });
@@ -78,7 +79,13 @@ impl Leader {
                 }
                 (name.clone(), RemoteCommand::Change { name, change: RemoteChange::Pause(true) })
             }
-            RemoteRequest::Add { name, address } => (name.clone(), RemoteCommand::Add { name, address }),
+            RemoteRequest::Add { name, address, user } => match validate_add(context, &address, user) {
+                Ok(user) => (name.clone(), RemoteCommand::Add { name, address, user }),
+                Err(refusal) => {
+                    out.push(Action::Response { request, response: Err(refusal) });
+                    return Ok(());
+                }
+            },
             RemoteRequest::Remove { name } => {
                 self.remote_removal = self.entries.open_number();
                 (name.clone(), RemoteCommand::Remove { name })
@@ -95,7 +102,7 @@ impl Leader {
         Ok(())
     }
 
-    fn command(
+    pub(super) fn command(
         &mut self,
         context: StepContext<'_>,
         command: RemoteCommand,
@@ -116,6 +123,13 @@ impl Leader {
     ) {
         match followed {
             RemoteContinuation::Met => {}
+            RemoteContinuation::Claimed { name, source } => {
+                self.sources.claim_applied(source);
+                if context.state.queue.remote(&name).is_some() && self.forwarder.view(&name).is_none() {
+                    self.keep_remote(context, &name, false, out);
+                }
+                self.forwarder.wake(context.now, &name);
+            }
             RemoteContinuation::Marked { queue } => {
                 let has_dead = matches!(&result, Ok(queue::Done::Removed(dead)) if !dead.is_empty());
                 self.manager.marks_moved(&context.state.queue, queue, has_dead);
@@ -131,8 +145,9 @@ impl Leader {
                     Some(remote) if result.is_ok() => self.keep_remote(context, &name, remote.paused, out),
                     Some(_) => {}
                     None => {
-                        let link = self.forwarder.forget(&name).filter(|link| *link > 0);
-                        out.extend(link.map(|link| leave(&name, link)));
+                        if let Some(link) = self.forwarder.forget(&name).filter(|link| *link > 0) {
+                            self.order(&name, link, LinkAction::Leave, out);
+                        }
                     }
                 }
                 let response = result.map(|_| Response::Remote(RemoteResponse::Done));
@@ -151,13 +166,20 @@ impl Leader {
         out: &mut Vec<Action>,
     ) {
         if let Some((link, closed)) = self.forwarder.keep(context.now, name, paused) {
-            out.extend((link > 0).then(|| leave(name, link)));
+            if link > 0 {
+                self.order(name, link, LinkAction::Leave, out);
+            }
             self.close_queues(context, closed, out);
         }
     }
 
     /// Returns the messages that were not sent to this server's control (P34).
-    fn close_queues(&mut self, context: StepContext<'_>, closed: Vec<(u32, [u64; 8])>, out: &mut Vec<Action>) {
+    pub(super) fn close_queues(
+        &mut self,
+        context: StepContext<'_>,
+        closed: Vec<(u32, [u64; 8])>,
+        out: &mut Vec<Action>,
+    ) {
         for (id, left) in closed {
             let command = RemoteCommand::Clear { queue: QueueId(id), clear: Clear::Close(left) };
             self.command(context, command, RemoteContinuation::Marked { queue: QueueId(id) }, out);
@@ -189,11 +211,12 @@ impl Leader {
         for id in self.manager.take_departures() {
             self.schedule_queue(context, id, out);
         }
-        for (remote, link) in self.forwarder.due(context.now) {
-            let Some(address) = context.state.queue.remote(&remote).map(|remote| remote.address.clone()) else {
-                continue;
-            };
-            out.push(Action::Remote { remote, link, order: LinkAction::Connect { address } });
+        for (name, link) in self.forwarder.due(context.now) {
+            match context.state.queue.remote(&name) {
+                Some(remote) if remote.fetches() => self.link_over_fetches(context, (&name, remote), link, out),
+                Some(remote) => self.order(&name, link, LinkAction::Connect { address: remote.address.clone() }, out),
+                None => {}
+            }
         }
         for id in self.forwarder.waited(context.now) {
             self.open_queue(context, QueueId(id), out);
@@ -230,7 +253,7 @@ impl Leader {
             return Ok(());
         }
         let limits = (delivery.messages_max, delivery.bytes_max);
-        let departing = queues.departing(context.store, id, priority_level, delivery.from, limits)?;
+        let mut departing = queues.departing(context.store, id, priority_level, delivery.from, limits)?;
         if let Some(uncleared) = departing.uncleared
             && self.forwarder.is_answered(&delivery.remote, delivery.stream)
         {
@@ -239,6 +262,11 @@ impl Leader {
             limit[usize::from(priority_level)] = uncleared.saturating_add(CLEARED_AHEAD);
             let command = RemoteCommand::Clear { queue: id, clear: Clear::Open(limit) };
             self.command(context, command, RemoteContinuation::Marked { queue: id }, out);
+        }
+        let version = self.forwarder.peer(&delivery.remote).map_or(0, |peer| peer.version);
+        if let Some(reason) = withhold_newer(&mut departing.messages, &delivery.remote, version) {
+            let closed = self.forwarder.hold(context.now, &delivery, reason);
+            self.close_queues(context, closed, out);
         }
         let Some((last, leadership)) = departing
             .messages
@@ -256,11 +284,10 @@ impl Leader {
             leadership,
             follows: delivery.follows,
             written: outgoing.reached[usize::from(priority_level)],
-            bundles: bundles(context, departing.messages),
+            bundles: bundles(context, outgoing, departing.messages),
         };
         self.forwarder.sent(&delivery, sent);
-        let order = LinkAction::Deliver(Box::new(outbound));
-        out.push(Action::Remote { remote: delivery.remote, link: delivery.link, order });
+        self.order(&delivery.remote, delivery.link, LinkAction::Deliver(Box::new(outbound)), out);
         Ok(())
     }
 
@@ -276,17 +303,7 @@ impl Leader {
             return Ok(());
         }
         match word {
-            LinkEvent::Met { manager } => match self.check_destination(context, &remote, manager) {
-                Ok((coordinator_identity, approach)) => {
-                    self.meeting.insert(link, manager);
-                    out.push(Action::Remote {
-                        remote,
-                        link,
-                        order: LinkAction::Attach { coordinator_identity, approach },
-                    });
-                }
-                Err(cause) => self.stop_remote(context, &remote, link, cause.to_string(), out),
-            },
+            LinkEvent::Met { manager, version } => self.met(context, &remote, link, Peer { manager, version }, out),
             LinkEvent::Attached(attached) => self.attached_at(context, &remote, link, attached, out),
             LinkEvent::Answered { through, refused, gap, waits } => {
                 let response = DeliveryResponse { through, gap: gap.is_some(), waits: waits.is_some() };
@@ -312,12 +329,29 @@ impl Leader {
                 }
             }
             LinkEvent::Lost { problem } => {
-                self.meeting.remove(&link);
+                self.sources.unlink(link);
                 let closed = self.forwarder.lost(context.now, &remote, problem);
                 self.close_queues(context, closed, out);
             }
         }
         self.drive(context, out)
+    }
+
+    pub(super) fn met(
+        &mut self,
+        context: StepContext<'_>,
+        remote: &RemoteName,
+        link: u64,
+        peer: Peer,
+        out: &mut Vec<Action>,
+    ) {
+        match self.check_destination(context, remote, peer.manager) {
+            Ok((coordinator_identity, approach)) => {
+                self.forwarder.met(remote, peer);
+                self.order(remote, link, LinkAction::Attach { coordinator_identity, approach }, out);
+            }
+            Err(cause) => self.stop_remote(context, remote, link, cause.to_string(), out),
+        }
     }
 
     fn check_destination(
@@ -331,17 +365,22 @@ impl Leader {
             let remedy = "send to its queues by their names".to_owned();
             return Err(StopCause { what: format!("{remote} is this server itself"), remedy });
         }
-        if let Some((other, _)) =
-            queues.remotes().find(|(name, other)| *name != remote && other.manager == Some(manager))
-        {
-            let remedy = format!("send to QUEUE@{other}, or correct the address: handfast remote add {remote} URL");
+        let known = queues.remote(remote).cloned().unwrap_or_default();
+        if let Some(other) = self.name_of_manager(context, manager).filter(|other| *other != remote) {
+            let remedy = match queues.remote(other) {
+                Some(found) if !found.fetches() => {
+                    format!("send to QUEUE@{other}, or correct the address: handfast remote add {remote} URL")
+                }
+                _ => format!(
+                    "send to QUEUE@{other}, or free the id: handfast remote remove {other}, then handfast remote retry {remote}"
+                ),
+            };
             return Err(StopCause { what: format!("the queue manager there is known as {other}"), remedy });
         }
-        let known = queues.remote(remote).cloned().unwrap_or_default();
-        let approach = match known.manager {
+        let approach = match known.manager_id() {
             _ if known.adopt => Approach::Adopt,
             None => Approach::First,
-            Some(known) if known == manager => Approach::Again,
+            Some(id) if id == manager => known.manager.map_or(Approach::First, |_| Approach::Again),
             Some(_) => {
                 return Err(StopCause {
                     what: "the address now belongs to a different queue manager".to_owned(),
@@ -366,7 +405,7 @@ impl Leader {
         }
         self.forwarder.attached(context.now, remote);
         let known = context.state.queue.remote(remote);
-        if let Some(manager) = self.meeting.remove(&link)
+        if let Some(Peer { manager, .. }) = self.forwarder.peer(remote)
             && known.is_some_and(|known| known.adopt || known.manager != Some(manager))
         {
             let command = RemoteCommand::Change { name: remote.clone(), change: RemoteChange::Met(manager) };
@@ -386,116 +425,28 @@ impl Leader {
         out: &mut Vec<Action>,
     ) {
         let closed = self.forwarder.stop(context.now, remote, problem);
-        out.push(leave(remote, link));
+        self.order(remote, link, LinkAction::Leave, out);
         self.close_queues(context, closed, out);
     }
-
-    /// Makes this connection the only one from which the source queue manager's deliveries are accepted. The attach
-    /// goes through the log, so its response follows all deliveries from older connections (P40).
-    fn attach_source(
-        &mut self,
-        context: StepContext<'_>,
-        caller: Caller,
-        coordinator_identity: coordinator::Identity,
-        approach: Approach,
-        out: &mut Vec<Action>,
-    ) {
-        let request = caller.request;
-        if Some(coordinator_identity.coordinator.0) == context.state.manager_id() {
-            out.push(Action::Response { request, response: Err(Refusal::OwnCoordinator) });
-            return;
-        }
-        match context.state.attachments.check(coordinator_identity, approach) {
-            Attached::Recorded => {
-                self.sources.insert(coordinator_identity.coordinator.0, caller.connection);
-                self.propose(
-                    context,
-                    Command::Attach { coordinator_identity, approach },
-                    Continuation::Attach { request },
-                    out,
-                );
-            }
-            checked => out.push(Action::Response { request, response: Ok(Response::Attached(checked)) }),
-        }
-    }
-
-    fn take_in(
-        &mut self,
-        context: StepContext<'_>,
-        caller: Caller,
-        mut incoming: Incoming,
-        out: &mut Vec<Action>,
-    ) -> Result<(), StoreError> {
-        let is_attached = self.sources.get(&incoming.source) == Some(&caller.connection);
-        if !is_attached {
-            out.push(Action::Response { request: caller.request, response: Err(Refusal::NotAttached) });
-            return Ok(());
-        }
-        let denied = authorize_delivery(context, caller.user, &incoming.queue);
-        let name = sender_name(context, caller.user);
-        for message in incoming.bundles.iter_mut().flat_map(|bundle| &mut bundle.messages) {
-            let headers = &mut message.properties.extension;
-            headers.retain(|(header, _)| header != SENDER_HEADER);
-            headers
-                .extend(name.iter().map(|name| (SENDER_HEADER.to_owned(), name.as_str().as_bytes().to_vec().into())));
-        }
-        let req = leader::Request::TakeIn { incoming: Box::new(incoming), denied };
-        self.submit_to_queues(context, caller, req, out)
-    }
-
-    /// Makes the checks of an attach and of a delivery. The source's own connection stays attached.
-    fn probe(
-        &mut self,
-        context: StepContext<'_>,
-        caller: Caller,
-        source: coordinator::Identity,
-        approach: Approach,
-        queue: Option<QueueName>,
-    ) -> Probed {
-        let attached = context.state.attachments.check(source, approach);
-        let obstacle = queue.filter(|_| attached == Attached::Recorded).and_then(|queue| {
-            let denied = authorize_delivery(context, caller.user, &queue);
-            let step = (&context.state.queue, context.store, context.now);
-            self.manager.probe_delivery(step, caller.connection, (source.coordinator.0, queue), denied.as_ref())
-        });
-        Probed { attached, user: sender_name(context, caller.user), obstacle }
-    }
 }
 
-/// `None` for the local administrator.
-fn sender_name(context: StepContext<'_>, user: UserId) -> Option<UserName> {
-    (user != UserId::ADMINISTRATOR).then(|| context.state.access.name_of(user))
-}
-
-/// Returns a refusal if the user may not send to the queue. A missing queue and a queue on which the user has no
-/// permission get the same text (S7), so the text names both causes.
-fn authorize_delivery(context: StepContext<'_>, user: UserId, queue: &QueueName) -> Option<DeliveryRefusal> {
-    if user == UserId::ADMINISTRATOR || context.state.access.is_administrator(user) {
-        return None;
-    }
-    let exists = context.state.queue.queue_named(&queue.whole()).is_some();
-    let (reason, text) = match exists.then(|| authorize_queue(context, user, queue, Rights::WRITE_MESSAGE, "send to")) {
-        Some(Ok(())) => return None,
-        None | Some(Err(Refusal::Queue(RequestRefused::QueueNotFound { .. }))) => {
-            let user = context.state.access.name_of(user);
-            let text = format!(
-                "queue {queue} does not exist at the remote, or user {user} lacks the permission WriteMessage on it; create it \
-                 there if need be, and run there: handfast queue grant {queue} {user} WriteMessage"
-            );
-            (DeadLetterReason::BadDestinationQueue, text)
-        }
-        Some(Err(refusal)) => (DeadLetterReason::AccessDenied, refusal.to_string()),
-    };
-    Some(DeliveryRefusal { reason, text: shortened(text) })
-}
-
-fn shortened(mut text: String) -> String {
+pub(super) fn shortened(mut text: String) -> String {
     text.truncate(text.floor_char_boundary(ERROR_TEXT_BYTES_MAX));
     text
 }
 
-fn leave(remote: &RemoteName, link: u64) -> Action {
-    Action::Remote { remote: remote.clone(), link, order: LinkAction::Leave }
+/// Returns the id of the remote's user.
+fn validate_add(context: StepContext<'_>, address: &str, user: Option<UserName>) -> Result<Option<UserId>, Refusal> {
+    if (address.is_empty() || user.is_some()) && context.state.level() < WAY_BACK_LEVEL {
+        return Err(RequestRefused::NeedsLevel { level: WAY_BACK_LEVEL }.into());
+    }
+    let Some(name) = user else { return Ok(None) };
+    let access = &context.state.access;
+    match access.id_of(&name) {
+        Some(id) if access.knows(id) => Ok(Some(id)),
+        Some(_) => Err(access::Refused::NotAUser { name }.into()),
+        None => Err(access::Refused::Unknown { name }.into()),
+    }
 }
 
 pub(super) fn outgoing_of(context: StepContext<'_>, remote: &RemoteName) -> Vec<QueueId> {
@@ -511,39 +462,6 @@ fn starts(context: StepContext<'_>, id: QueueId) -> [(u64, Option<DeliveryPlace>
         let head = record.map_or(0, |record| record.head[priority_level]);
         (reached.map_or(0, |place| place.sequence + 1).max(head), reached)
     })
-}
-
-/// Groups the messages that were sent in the same transaction.
-fn bundles(context: StepContext<'_>, messages: Vec<(u64, queue::StoredMessage)>) -> Vec<OutboundBundle> {
-    let mut bundles: Vec<OutboundBundle> = Vec::new();
-    let mut current: Option<Departure> = None;
-    for (sequence, message) in messages {
-        let departure = message.departure();
-        let deliver_at = message.deliver_at();
-        // The time to live starts when the message becomes receivable (Q12).
-        let begins = deliver_at.filter(|at| *at <= context.now).map_or(message.sent_at, |at| at.max(message.sent_at));
-        let age = context.now.since(begins);
-        let deliver_in = deliver_at.map(|at| at.since(context.now)).filter(|span| !span.is_zero());
-        let since_commit = message.reach_deadline().map_or(Duration::ZERO, |_| context.now.since(message.arrived_at));
-        let queue::StoredMessage { id, properties, body, more, .. } = message;
-        let queue::More { order_key, mut options, class, .. } = more.map(|more| *more).unwrap_or_default();
-        (options.journal, options.await_reached) = (false, false);
-        let options = options.boxed();
-        let outbound =
-            OutboundMessage { id, properties, body, age, deliver_in, order_key, options, class, since_commit };
-        match bundles.last_mut().filter(|_| departure == current) {
-            Some(bundle) => {
-                bundle.last = sequence;
-                bundle.messages.push(outbound);
-            }
-            None => {
-                let first = departure.map_or(sequence, |departure| departure.bundle);
-                bundles.push(OutboundBundle { first, last: sequence, messages: vec![outbound] });
-            }
-        }
-        current = departure;
-    }
-    bundles
 }
 
 /// Describes the loss of messages that the remote had confirmed (P42).

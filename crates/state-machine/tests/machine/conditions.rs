@@ -16,6 +16,7 @@ fn send(bytes: usize) -> leader::Request {
         deliver: None,
         order_key: None,
         options: None,
+        may_reply: false,
     };
     leader::Request::Send { xid: None, producer: None, messages: vec![message] }
 }

@@ -310,5 +310,6 @@ pub fn message(name: &str, body: &str) -> NewMessage {
         deliver: None,
         order_key: None,
         options: None,
+        may_reply: false,
     }
 }

@@ -254,9 +254,18 @@ fn member() -> v1::MemberDescription {
 
 fn asks_about_remotes() -> Vec<(&'static str, Ask)> {
     let queue = Some("Orders".to_owned());
-    let source = v1::AttachSource { manager_id: Bytes::from_static(&[7; 16]), incarnation: 2, epoch: 3, approach: 1 };
+    let source = v1::AttachSource {
+        manager_id: Bytes::from_static(&[7; 16]),
+        incarnation: 2,
+        epoch: 3,
+        approach: 1,
+        name: String::new(),
+    };
+    let result = Some(v1::fetch::Result::Delivered(v1::Delivered { through: Some(9), ..v1::Delivered::default() }));
+    let fetch = v1::Fetch { manager_id: source.manager_id.clone(), version: 10, link: 4, result };
     vec![
         ("test_remote", Ask::TestRemote(v1::TestRemote { name: "berlin".to_owned(), queue: queue.clone() })),
+        ("fetch", Ask::Fetch(fetch)),
         ("probe", Ask::ProbeDelivery(v1::ProbeDelivery { source: Some(source), queue })),
     ]
 }

@@ -45,17 +45,23 @@ pub(super) fn number(message: &StoredMessage) -> u64 {
 }
 
 impl TwoServers {
+    /// The messages that `berlin`'s consumers have received, then those in its queue.
     fn numbers(&self) -> Vec<u64> {
-        self.berlin.messages("shipments").iter().map(number).collect()
+        ["shipments+journal", "shipments"]
+            .iter()
+            .flat_map(|name| self.berlin.messages(name))
+            .map(|message| number(&message))
+            .collect()
     }
 
-    /// A32: a reader sees all messages of a transaction or none. These runs consume no messages.
+    /// A32: a reader sees all messages of a transaction or none. Consumers take the first of them first.
     pub(super) fn check_in_flight(&self) -> Result<(), Violation> {
-        let there = self.numbers();
+        let there: Vec<u64> = self.berlin.messages("shipments").iter().map(number).collect();
         self.sent.iter().filter(|sent| sent.count > 1).try_for_each(|sent| {
-            let found = there.iter().filter(|at| (sent.first..sent.first + sent.count).contains(at)).count() as u64;
-            let fact = || format!("{found} of the {} messages from {} on can be seen", sent.count, sent.first);
-            hold(found.is_multiple_of(sent.count), "A32", fact)
+            let end = sent.first + sent.count;
+            let found: Vec<u64> = there.iter().copied().filter(|at| (sent.first..end).contains(at)).collect();
+            let fact = || format!("of the {} messages from {} on, {found:?} can be seen", sent.count, sent.first);
+            hold(found.last().is_none_or(|last| last + 1 == end), "A32", fact)
         })
     }
 
@@ -82,7 +88,13 @@ impl TwoServers {
         };
         let kept: Vec<u64> = there.iter().copied().filter(|at| !is_undone(at)).collect();
         hold(kept.is_sorted(), "A31", || format!("they came in the order {kept:?}"))?;
-        let known = [DeadLetterReason::BadDestinationQueue, DeadLetterReason::ReceiveTimeout, DeadLetterReason::Purged];
+        let known = [
+            DeadLetterReason::BadDestinationQueue,
+            DeadLetterReason::ReceiveTimeout,
+            DeadLetterReason::Purged,
+            DeadLetterReason::ReachQueueTimeout,
+            DeadLetterReason::Rejected,
+        ];
         let reasons = || dead.iter().filter_map(|letter| letter.dead_letter.as_ref()).map(|letter| letter.reason);
         hold(reasons().all(|reason| known.contains(&reason)), "A33", || {
             format!("{:?}", reasons().collect::<Vec<_>>())
@@ -99,7 +111,10 @@ impl TwoServers {
     /// Reports a violation of A34: messages are still undelivered after the last fault.
     pub(super) fn stuck(&self) -> Violation {
         let waiting: Vec<u64> = self.plant.messages("shipments@berlin").iter().map(number).collect();
-        let remotes = format!("{:?}", self.plant.node.state().queue.outgoing_queues().collect::<Vec<_>>());
-        Violation { property: "A34", fact: format!("{waiting:?} are still at plant; {remotes}") }
+        let remotes = format!(
+            "{:?}",
+            [&self.plant, &self.berlin].map(|member| member.node.state().queue.outgoing_queues().collect::<Vec<_>>())
+        );
+        Violation { property: "A34", fact: format!("{waiting:?} are still at plant, or others at berlin; {remotes}") }
     }
 }

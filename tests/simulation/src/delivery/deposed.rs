@@ -39,8 +39,9 @@ impl TwoServers {
         self.deposed_plant.take().into_iter().for_each(|deposed| self.plant.take_back(deposed));
     }
 
-    /// A25: the deposed leader has had no quorum, so it has answered nothing. Its connections end with its epoch.
+    /// A25: the deposed leader has had no quorum, so it has answered only fetches. Its connections end with its epoch.
     pub(super) fn berlin_learns(&mut self) -> Result<(), Violation> {
+        self.carry_answers();
         let Some(mut deposed) = self.deposed_berlin.take() else { return Ok(()) };
         let early = std::mem::take(&mut deposed.responses);
         hold(early.is_empty(), "A25", || format!("the deposed leader of berlin has answered {early:?}"))?;
@@ -48,7 +49,7 @@ impl TwoServers {
         self.berlin.take_back(deposed);
         let misled: Vec<u64> = self.wires.iter().filter(|(_, wire)| wire.is_misled).map(|(link, _)| *link).collect();
         for link in misled {
-            self.open.retain(|_, open| *open != link);
+            self.open.retain(|_, (open, _)| *open != link);
             self.wires.insert(link, super::Wire::default());
             self.lose(link);
         }

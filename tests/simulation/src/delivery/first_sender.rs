@@ -1,12 +1,11 @@
 //! Checks that a user without grants gains no permissions by being the first to send to a remote queue (S25, A50).
 
-use bytes::Bytes;
 use handfast_access as access;
-use handfast_protocol::{ConnectionId, Properties, UserId, UserName};
-use handfast_queue::leader::{self, NewBody, NewMessage};
+use handfast_protocol::{ConnectionId, UserId, UserName};
+use handfast_queue::leader;
 use handfast_state_machine::Request;
 
-use super::{TwoServers, Violation, queue};
+use super::{TwoServers, Violation, message, queue};
 
 impl TwoServers {
     pub(super) fn check_first_sender(&mut self) -> Result<(), Violation> {
@@ -16,9 +15,7 @@ impl TwoServers {
         let guest = self.plant.node.state().access.id_of(&name).expect("it was added");
         let payroll = || queue("payroll@berlin");
         let send = || {
-            let (properties, body) = (Properties::default(), NewBody::Inline(Bytes::new()));
-            let messages =
-                vec![NewMessage { queue: payroll(), properties, body, deliver: None, order_key: None, options: None }];
+            let messages = vec![message("payroll@berlin", 0)];
             Request::Queue(leader::Request::Send { xid: None, producer: None, messages })
         };
         let first = self.is_accepted(guest, send());

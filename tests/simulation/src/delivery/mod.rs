@@ -2,41 +2,35 @@
 //! flight, both servers crash, messages expire or are purged, the destination queue is created late or applies
 //! backpressure, and `plant` is restored from a snapshot. Where both are clusters, their leaders are also deposed.
 //!
-//! Each message is a number, assigned in commit order.
+//! `berlin` has no address for `plant`, which fetches its acknowledgments and dead letters. Each message is a number,
+//! assigned in commit order.
 
 mod checks;
 mod deposed;
 mod first_sender;
+mod impostor;
+mod way_back;
+mod wire;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
 use handfast_protocol::{Bqual, ConnectionId, Gtrid, Properties, QueueName, RemoteName, RequestId};
 use handfast_protocol::{Settings, SettingsInForce, Timestamp, Xid};
-use handfast_queue::Body;
-use handfast_queue::leader::{self, Incoming, IncomingBundle, IncomingMessage, NewBody, NewMessage, Taken};
-use handfast_state_machine::{Event, LinkAction, LinkEvent, RemoteRequest, Request, Response};
-use uuid::Uuid;
+use handfast_queue::leader::{self, NewBody, NewMessage};
+use handfast_state_machine::{Event, RemoteRequest, Request};
 
 use crate::member::Member;
 use checks::Sent;
 pub use checks::Violation;
+use way_back::WayBack;
+use wire::Wire;
 
 /// Steps of a run before its faults stop.
 const STEPS: u64 = 400;
 /// After that, everything has to arrive within so many rounds.
 const ROUNDS: u64 = 4_000;
-
-/// A connection. `berlin` may read its words after `plant` has given it up.
-#[derive(Debug, Clone, Default)]
-struct Wire {
-    is_open: bool,
-    /// The connection ends at the deposed leader of `berlin`.
-    is_misled: bool,
-    to_berlin: VecDeque<RemoteRequest>,
-    to_plant: VecDeque<LinkEvent>,
-}
 
 #[allow(missing_debug_implementations, reason = "a store has no useful debug form")]
 pub struct TwoServers {
@@ -46,8 +40,8 @@ pub struct TwoServers {
     deposed_berlin: Option<Member>,
     now: Timestamp,
     wires: BTreeMap<u64, Wire>,
-    /// Requests at `berlin`, each with its connection.
-    open: BTreeMap<RequestId, u64>,
+    /// Requests at `berlin`, each with its connection and whether it is a fetch.
+    open: BTreeMap<RequestId, (u64, bool)>,
     sent: Vec<Sent>,
     /// With the sends that were certain then.
     snapshot: Option<(Member, Vec<bool>)>,
@@ -56,6 +50,8 @@ pub struct TwoServers {
     crashes: u64,
     purges: u64,
     set_backs: u64,
+    /// `None` in a run where `plant` is set back, which loses and repeats acknowledgments.
+    way_back: Option<WayBack>,
 }
 
 /// Plays the run of this seed, and returns the first fault.
@@ -76,6 +72,20 @@ fn queue(name: &str) -> QueueName {
     QueueName::new(name).expect("it is a name")
 }
 
+fn journal() -> Settings {
+    Settings::new().set("journal", "1d").expect("it is a setting")
+}
+
+fn message(name: &str, number: u64) -> NewMessage {
+    let (properties, body) = (Properties::default(), NewBody::Inline(Bytes::from(number.to_be_bytes().to_vec())));
+    NewMessage { queue: queue(name), properties, body, deliver: None, order_key: None, options: None, may_reply: false }
+}
+
+fn xid(number: u64) -> Xid {
+    let gtrid = Gtrid::new(number.to_be_bytes().to_vec()).expect("8 bytes");
+    Xid { format_id: 9, gtrid, bqual: Bqual::new(vec![1]).expect("one byte") }
+}
+
 impl TwoServers {
     fn new(seed: u64, start: impl Fn(u128, Timestamp) -> Member) -> TwoServers {
         let now = Timestamp(1_000_000);
@@ -94,10 +104,14 @@ impl TwoServers {
             crashes: seed % 4,
             purges: seed / 4 % 3,
             set_backs: u64::from(seed % 5 == 4),
+            way_back: None,
         };
-        let add = RemoteRequest::Add { name: berlin(), address: String::new() };
+        let add = RemoteRequest::Add { name: berlin(), address: "berlin".to_owned(), user: None };
         world.plant.send_request(now, ConnectionId(1), Request::Remote(add));
         while world.plant.commit(now) {}
+        if world.set_backs == 0 {
+            world.begin_way_back();
+        }
         if !seed.is_multiple_of(3) {
             world.create_queue();
         }
@@ -105,15 +119,22 @@ impl TwoServers {
     }
 
     fn play(mut self) -> Result<(), Violation> {
-        for _ in 0..STEPS {
+        for step in 0..STEPS {
             self.step();
             self.change_leaders()?;
             self.check_in_flight()?;
+            if step.is_multiple_of(16) {
+                self.check_no_early_acknowledgment()?;
+            }
         }
         self.plant_learns();
         self.berlin_learns()?;
-        self.settle()?;
+        let settled = self.settle();
+        self.check_no_early_acknowledgment()?;
+        settled?;
         self.check_final_state()?;
+        self.check_way_back()?;
+        self.check_impostors()?;
         self.check_first_sender()?;
         self.check_followers()
     }
@@ -127,7 +148,7 @@ impl TwoServers {
     }
 
     fn create_queue(&mut self) {
-        let settings = SettingsInForce::default().into();
+        let settings = SettingsInForce::default().changed(&journal()).expect("it is a setting").into();
         self.berlin.queues(self.now, leader::Request::CreateQueue { name: queue("shipments"), settings });
     }
 
@@ -138,7 +159,7 @@ impl TwoServers {
     }
 
     fn step(&mut self) {
-        match self.draw(40) {
+        match self.draw(44) {
             0..=3 => self.send(1),
             4 => self.send(3),
             5..=12 => drop(self.plant.commit(self.now)),
@@ -163,6 +184,9 @@ impl TwoServers {
                 1 => self.set_queue("closed", "none"),
                 _ => self.set_queue("quota-messages", "5"),
             },
+            40 | 41 => self.consume(),
+            42 => self.disturb_way_back(),
+            43 => self.hang_up(),
             _ => {}
         }
         self.carry_orders();
@@ -176,26 +200,14 @@ impl TwoServers {
         }
         let first = self.sent.iter().map(|sent| sent.count).sum();
         let expires = count == 1 && self.draw(4) == 0;
-        let message = |number: u64| {
-            let time_to_be_received = expires.then_some(Duration::from_millis(100));
-            let properties = Properties { time_to_be_received, ..Properties::default() };
-            let body = NewBody::Inline(Bytes::from(number.to_be_bytes().to_vec()));
-            NewMessage {
-                queue: queue("shipments@berlin"),
-                properties,
-                body,
-                deliver: None,
-                order_key: None,
-                options: None,
-            }
-        };
-        let messages: Vec<_> = (first..first + count).map(message).collect();
+        let mut messages: Vec<_> = (first..first + count).map(|number| message("shipments@berlin", number)).collect();
+        messages[0].properties.time_to_be_received = expires.then_some(Duration::from_millis(100));
+        self.add_options(&mut messages, first);
         let now = self.now;
         let request = if count == 1 {
             self.plant.queues(now, leader::Request::Send { xid: None, producer: None, messages })
         } else {
-            let gtrid = Gtrid::new(first.to_be_bytes().to_vec()).expect("8 bytes");
-            let xid = Xid { format_id: 9, gtrid, bqual: Bqual::new(vec![1]).expect("one byte") };
+            let xid = xid(first);
             self.plant.queues(now, leader::Request::Start { xid: xid.clone(), timeout: Duration::from_secs(60) });
             self.plant.queues(now, leader::Request::Send { xid: Some(xid.clone()), producer: None, messages });
             self.plant.queues(now, leader::Request::End { xid: xid.clone() });
@@ -243,32 +255,6 @@ impl TwoServers {
         self.sent.iter_mut().for_each(|sent| sent.request = None);
     }
 
-    fn lose_all(&mut self) {
-        let open: Vec<u64> = self.wires.iter().filter(|(_, wire)| wire.is_open).map(|(link, _)| *link).collect();
-        open.into_iter().for_each(|link| self.lose(link));
-    }
-
-    fn lose_wire(&mut self) {
-        if let Some(link) = self.pick(|wire| wire.is_open) {
-            self.lose(link);
-        }
-    }
-
-    fn lose(&mut self, link: u64) {
-        if let Some(wire) = self.wires.get_mut(&link) {
-            wire.is_open = false;
-        }
-        self.say(link, LinkEvent::Lost { problem: "lost".to_owned() });
-    }
-
-    fn say(&mut self, link: u64, word: LinkEvent) {
-        // Each leader ignores the links of the other.
-        if let Some(deposed) = &mut self.deposed_plant {
-            deposed.step(self.now, Event::Remote { remote: berlin(), link, word: word.clone() });
-        }
-        self.plant.step(self.now, Event::Remote { remote: berlin(), link, word });
-    }
-
     /// Keeps a state of `plant`, or sets it back to the one that was kept.
     fn set_back(&mut self) {
         self.plant_learns();
@@ -290,74 +276,6 @@ impl TwoServers {
         self.wires.values_mut().for_each(|wire| wire.is_open = false);
     }
 
-    fn pick(&mut self, is_it: impl Fn(&Wire) -> bool) -> Option<u64> {
-        let found: Vec<u64> = self.wires.iter().filter(|(_, wire)| is_it(wire)).map(|(link, _)| *link).collect();
-        let at = if found.is_empty() { return None } else { self.draw(found.len() as u64) };
-        found.get(at as usize).copied()
-    }
-
-    /// `berlin` reads the next words of any connection, also of one that `plant` has given up.
-    fn read_at_berlin(&mut self) {
-        let Some(link) = self.pick(|wire| !wire.to_berlin.is_empty()) else { return };
-        let req = self.wires.get_mut(&link).and_then(|wire| wire.to_berlin.pop_front());
-        if let Some(req) = req {
-            let deposed = self.deposed_berlin.as_mut().filter(|_| self.wires[&link].is_misled);
-            let request = deposed.unwrap_or(&mut self.berlin).send_request(
-                self.now,
-                ConnectionId(1_000 + link),
-                Request::Remote(req),
-            );
-            self.open.insert(request, link);
-        }
-    }
-
-    fn read_at_plant(&mut self) {
-        let Some(link) = self.pick(|wire| wire.is_open && !wire.to_plant.is_empty()) else { return };
-        let word = self.wires.get_mut(&link).and_then(|wire| wire.to_plant.pop_front());
-        word.into_iter().for_each(|word| self.say(link, word));
-    }
-
-    fn carry_orders(&mut self) {
-        let of_deposed = self.deposed_plant.as_mut().map(|deposed| std::mem::take(&mut deposed.orders));
-        for (link, order) in std::mem::take(&mut self.plant.orders).into_iter().chain(of_deposed.unwrap_or_default()) {
-            let is_misled = self.deposed_berlin.is_some() && self.draw(2) == 0;
-            let wire = self.wires.entry(link).or_default();
-            match order {
-                LinkAction::Connect { .. } => {
-                    (wire.is_open, wire.is_misled) = (true, is_misled);
-                    wire.to_plant.push_back(LinkEvent::Met { manager: Uuid::from_u128(2) });
-                }
-                LinkAction::Attach { coordinator_identity, approach } => {
-                    wire.to_berlin.push_back(RemoteRequest::Attach { coordinator_identity, approach });
-                }
-                LinkAction::Deliver(outbound) => {
-                    wire.to_berlin.push_back(RemoteRequest::TakeIn(Box::new(incoming(*outbound))));
-                }
-                LinkAction::Leave => wire.is_open = false,
-            }
-        }
-    }
-
-    fn carry_answers(&mut self) {
-        for (request, response) in std::mem::take(&mut self.berlin.responses) {
-            let Some(wire) = self.open.remove(&request).and_then(|link| self.wires.get_mut(&link)) else { continue };
-            wire.to_plant.push_back(match response {
-                Ok(Response::Attached(attached)) => LinkEvent::Attached(attached),
-                Ok(Response::Queue(leader::Response::Taken(taken))) => {
-                    let Taken { arrived, waits } = *taken;
-                    let (through, refused, gap) = (arrived.through, arrived.refused, arrived.gap);
-                    LinkEvent::Answered { through, refused, gap, waits }
-                }
-                Ok(other) => unreachable!("no remote asks for {other:?}"),
-                Err(refusal) => LinkEvent::Lost { problem: refusal.to_string() },
-            });
-        }
-        for sent in &mut self.sent {
-            let response = sent.request.and_then(|request| self.plant.answer(request));
-            sent.is_certain |= matches!(response, Some(Ok(_)));
-        }
-    }
-
     /// The faults have stopped. An operator adopts what is stopped, and everything has to arrive.
     fn settle(&mut self) -> Result<(), Violation> {
         self.create_queue();
@@ -371,11 +289,10 @@ impl TwoServers {
             self.read_at_berlin();
             self.read_at_plant();
             let is_busy = self.plant.commit(self.now) | self.berlin.commit(self.now);
-            let words = |wire: &Wire| wire.to_berlin.len() + if wire.is_open { wire.to_plant.len() } else { 0 };
-            if is_busy || self.wires.values().map(words).sum::<usize>() > 0 || !self.plant.orders.is_empty() {
+            if is_busy || self.wires.values().any(Wire::is_busy) || !self.plant.orders.is_empty() {
                 continue;
             }
-            if self.plant.messages("shipments@berlin").is_empty() {
+            if [&self.plant, &self.berlin].into_iter().all(has_forwarded_all) {
                 return Ok(());
             }
             if self.is_stopped() {
@@ -394,36 +311,7 @@ impl TwoServers {
     }
 }
 
-fn incoming(outbound: handfast_state_machine::Outbound) -> Incoming {
-    let message = |message: handfast_state_machine::OutboundMessage| {
-        let Body::Inline(bytes) = message.body else { unreachable!("all bodies are small here") };
-        let (id, properties, age) = (message.id, message.properties, message.age);
-        IncomingMessage {
-            id,
-            properties,
-            body: NewBody::Inline(bytes),
-            age,
-            deliver_in: message.deliver_in,
-            order_key: message.order_key,
-            options: message.options,
-            class: message.class,
-            since_commit: message.since_commit,
-            too_large: 0,
-        }
-    };
-    let bundle = |bundle: handfast_state_machine::OutboundBundle| IncomingBundle {
-        first: bundle.first,
-        last: bundle.last,
-        messages: bundle.messages.into_iter().map(message).collect(),
-    };
-    Incoming {
-        knows_full_refusal: true,
-        source: outbound.source,
-        queue: outbound.queue,
-        priority_level: outbound.priority_level,
-        leadership: outbound.leadership,
-        follows: outbound.follows,
-        written: outbound.written,
-        bundles: outbound.bundles.into_iter().map(bundle).collect(),
-    }
+fn has_forwarded_all(member: &Member) -> bool {
+    let state = &member.node.state().queue;
+    state.outgoing_queues().all(|(id, _)| state.queue(id).is_none_or(|record| record.messages == 0))
 }

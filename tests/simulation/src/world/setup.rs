@@ -189,6 +189,7 @@ impl World {
             deliver: None,
             order_key: None,
             options: None,
+            may_reply: false,
         };
         let taken = [1, 2, 1].map(|count| {
             let req = leader::Request::SendPipelined { line: 1, messages: vec![message.clone(); count] };
@@ -270,7 +271,7 @@ fn new_order(scenario: &Scenario, order: u32, expires: bool) -> NewMessage {
         properties.correlation_id = order_key.take().unwrap_or_default().into();
     }
     let body = NewBody::Inline(Bytes::from(payload::body(order, scenario.is_poison(order), scenario.padding)));
-    NewMessage { queue: names::orders(), properties, body, deliver: None, order_key, options: None }
+    NewMessage { queue: names::orders(), properties, body, deliver: None, order_key, options: None, may_reply: false }
 }
 
 /// The queues of every scenario, in the order in which messages go through them.

@@ -29,7 +29,7 @@ mod mutants {
     use super::*;
 
     /// Each mutant, with the property that notices it.
-    const EXPECTED: [(Mutant, &str); 9] = [
+    const EXPECTED: [(Mutant, &str); 15] = [
         (Mutant::GivesOutgoingToSender, "A50"),
         (Mutant::ExpiresInFlight, "A30"),
         (Mutant::NumbersWithoutLeadership, "A30"),
@@ -39,6 +39,12 @@ mod mutants {
         (Mutant::TakesDeliveredForNew, "A30"),
         (Mutant::ForgetsRefusals, "A30"),
         (Mutant::SplitsBundles, "A32"),
+        (Mutant::AcknowledgesInTwo, "A43"),
+        (Mutant::AcknowledgesAcknowledgments, "A43"),
+        (Mutant::ExpiresHalfBundle, "A35"),
+        (Mutant::RefusesLateRepetition, "A30"),
+        (Mutant::TrustsSourceName, "A50"),
+        (Mutant::FetchesAnywhere, "A50"),
     ];
 
     #[test]

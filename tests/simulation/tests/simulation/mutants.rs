@@ -116,7 +116,7 @@ const IN_CLUSTERS: [(&str, &str); 6] = [
 ];
 
 /// These mutants are covered by `cluster.rs`, `delivery.rs`, `express.rs`, `times.rs` and `impostors.rs`.
-const OF_OTHERS: [&str; 18] = [
+const OF_OTHERS: [&str; 24] = [
     "express-ignores-delete",
     "express-ignores-removal",
     "express-while-stopping",
@@ -133,6 +133,12 @@ const OF_OTHERS: [&str; 18] = [
     "takes-delivered-for-new",
     "forgets-refusals",
     "splits-bundles",
+    "acknowledges-in-two",
+    "acknowledges-acknowledgments",
+    "expires-half-bundle",
+    "refuses-late-repetition",
+    "trusts-source-name",
+    "fetches-anywhere",
     "delivers-cancelled",
     "remembers-refusals",
 ];

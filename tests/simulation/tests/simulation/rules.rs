@@ -7,7 +7,7 @@ use std::fs;
 use handfast_simulation::plan::Mutant;
 
 /// The rule, the fault that it prevents, and the mutants that cause this fault, or tests as `FILE::FUNCTION`.
-const RULES: [(&str, &str, &[&str]); 64] = [
+const RULES: [(&str, &str, &[&str]); 70] = [
     ("P1", "a delayed message about an old transaction ends a new transaction", &["reuses-transaction-ids"]),
     (
         "P2",
@@ -188,6 +188,20 @@ const RULES: [(&str, &str, &[&str]); 64] = [
         "the destination queue has capacity for half of an order, and a consumer processes that half",
         &["splits-bundles"],
     ),
+    (
+        "P45",
+        "a crash comes between a receive and its acknowledgment, and the sender waits forever",
+        &["acknowledges-in-two"],
+    ),
+    ("P45", "two servers acknowledge each other's acknowledgments forever", &["acknowledges-acknowledgments"]),
+    ("P85", "the connection returns between two steps of expiry, and half an order arrives", &["expires-half-bundle"]),
+    (
+        "P85",
+        "a response is lost, the repetition is late, and the message is both delivered and dead-lettered",
+        &["refuses-late-repetition"],
+    ),
+    ("P86", "any user attaches as `plant`, and reads plant's responses", &["trusts-source-name"]),
+    ("P87", "the operator of a remote can write to every queue of all servers that send to it", &["fetches-anywhere"]),
     (
         "P60",
         "the leader's heartbeats arrive and the answers do not, so nobody is elected and nothing commits",

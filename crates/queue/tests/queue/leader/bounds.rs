@@ -63,6 +63,7 @@ impl Fixture {
             deliver: None,
             order_key: None,
             options: None,
+            may_reply: false,
         };
         let messages = vec![message; count];
         self.send_request(Request::Send { xid: branch.map(xid), producer: None, messages })
@@ -208,7 +209,15 @@ fn expired_messages_at_the_head_are_removed_in_batches() {
     let mut fixture = Fixture::new();
     let properties = Properties { time_to_be_received: Some(Duration::from_millis(10)), ..Properties::default() };
     let body = NewBody::Inline(Bytes::new());
-    let message = NewMessage { queue: orders(), properties, body, deliver: None, order_key: None, options: None };
+    let message = NewMessage {
+        queue: orders(),
+        properties,
+        body,
+        deliver: None,
+        order_key: None,
+        options: None,
+        may_reply: false,
+    };
     fixture.send_request(Request::Send { xid: None, producer: None, messages: vec![message; 1_000] });
     fixture.send(None, 1, 8);
     fixture.apply_all();
@@ -307,6 +316,7 @@ fn a_refused_send_leaves_no_body() {
             deliver: None,
             order_key: None,
             options: None,
+            may_reply: false,
         };
         let refused = fixture.send_request(Request::Send { xid, producer: None, messages: vec![message] });
         assert_eq!(refused, vec![Err(RequestRefused::QueueNotFound { name: nowhere.clone() })]);

@@ -105,6 +105,7 @@ impl Oracle {
                     deliver: after.map(|after| Deliver::After(Duration::from_millis(after))),
                     order_key: key.map(|key| key.to_string()),
                     options: None,
+                    may_reply: false,
                 };
                 self.request(Request::Send { xid: None, producer: None, messages: vec![message] });
             }

@@ -393,6 +393,7 @@ fn message(queue: &str, priority: u8, lives: Option<u64>) -> NewMessage {
         deliver: None,
         order_key: None,
         options: None,
+        may_reply: false,
     }
 }
 

@@ -7,7 +7,7 @@ use handfast_protocol::{Caller, ConnectionId, DeliveryPlace, MessageId, Properti
 use handfast_queue::leader::{
     Action, Event, Incoming, IncomingBundle, IncomingMessage, NewBody, Request, RequestRefused,
 };
-use handfast_queue::remote::{BundleRefused, Clear, Refusal, RemoteCommand};
+use handfast_queue::remote::{BundleRefused, Clear, Refusal, RemoteCommand, ReturnPath};
 use handfast_queue::{Body, Command, Done, OutgoingMessage, QueueId, Refused, Work};
 use uuid::Uuid;
 
@@ -23,7 +23,7 @@ impl World {
         let (name, queue) = (RemoteName::new("berlin").unwrap(), QUEUE);
         let sequence = |word: &str| (1 << 33) + word.parse::<u64>().unwrap();
         let command = match *words {
-            ["add"] => RemoteCommand::Add { name, address: "http://127.0.0.1:1811".to_owned() },
+            ["add"] => RemoteCommand::Add { name, address: "http://127.0.0.1:1811".to_owned(), user: None },
             ["remove"] => RemoteCommand::Remove { name },
             ["clear", end] => RemoteCommand::Clear { queue, clear: Clear::Open([sequence(end); 8]) },
             ["take-back"] => RemoteCommand::Clear { queue, clear: Clear::TakeBack },
@@ -75,7 +75,7 @@ fn p43_a_held_send_keeps_those_behind_it() {
     let berlin = RemoteName::new("berlin").unwrap();
     let name = QueueName::new("shipments@berlin").unwrap();
     for command in [
-        RemoteCommand::Add { name: berlin, address: "http://127.0.0.1:1811".to_owned() },
+        RemoteCommand::Add { name: berlin, address: "http://127.0.0.1:1811".to_owned(), user: None },
         RemoteCommand::Open { queue: QUEUE, name, principal: String::new() },
     ] {
         world.apply_command(Command::Remote(command)).unwrap();
@@ -99,7 +99,7 @@ fn outgoing_queue_numbers_may_have_gaps() {
         world.apply_command(Command::Remote(RemoteCommand::Open { queue, name, principal: String::new() }))
     };
     assert!(open(1, "a@berlin").is_err());
-    let add = RemoteCommand::Add { name: RemoteName::new("berlin").unwrap(), address: String::new() };
+    let add = RemoteCommand::Add { name: RemoteName::new("berlin").unwrap(), address: String::new(), user: None };
     world.apply_command(Command::Remote(add)).unwrap();
     let mut open = |number, name: &str| {
         let (queue, name) = (QueueId::outgoing(number), QueueName::new(name).unwrap());
@@ -123,6 +123,7 @@ fn a_delivery_is_bounded() {
         options: None,
         class: None,
         since_commit: Duration::ZERO,
+        path: ReturnPath::default(),
         too_large: 0,
     };
     let incoming = Incoming {
@@ -135,7 +136,7 @@ fn a_delivery_is_bounded() {
         knows_full_refusal: true,
         bundles: vec![IncomingBundle { first: 0, last: 139, messages: (0..140).map(message).collect() }],
     };
-    let request = Request::TakeIn { incoming: Box::new(incoming), denied: None };
+    let request = Request::TakeIn { incoming: Box::new(incoming), denied: None, source_name: None };
     let caller = Caller::administrator(RequestId(1), ConnectionId(1));
     let actions = world.step(Event::Request { caller, request });
     let refused = |response: &Result<_, RequestRefused>| matches!(response, Err(RequestRefused::SendTooLarge { .. }));

@@ -378,6 +378,7 @@ fn new_message(words: &[&str]) -> NewMessage {
         deliver,
         order_key: option("key").map(str::to_owned),
         options: options.boxed(),
+        may_reply: false,
     }
 }
 

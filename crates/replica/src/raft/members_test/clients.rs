@@ -166,6 +166,7 @@ fn request_of(step: &Step) -> Request {
             deliver: None,
             order_key: None,
             options: None,
+            may_reply: false,
         };
         leader::Request::Send { xid, producer: None, messages: vec![message] }
     };

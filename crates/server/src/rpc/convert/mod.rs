@@ -7,6 +7,7 @@
 mod access;
 mod branches;
 mod dead_letters;
+pub(crate) mod deliveries;
 mod older;
 mod queues;
 mod receiving;

@@ -51,6 +51,7 @@ fn queue_refusal_code(refused: &leader::RequestRefused) -> Code {
     use leader::RequestRefused;
     match refused {
         RequestRefused::QueueNotFound { .. } | RequestRefused::PartUnused { .. } => Code::QueueNotFound,
+        RequestRefused::NoWayBack { .. } => Code::TooMuch,
         RequestRefused::NoRemote { .. } => Code::QueueNotFound,
         RequestRefused::SentOn { .. } | RequestRefused::CreatedThere { .. } | RequestRefused::GoesWithRemote { .. } => {
             Code::Invalid

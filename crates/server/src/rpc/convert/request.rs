@@ -9,7 +9,7 @@ use handfast_state_machine::{RemoteRequest, Request};
 use handfast_wire::v1::request::Ask;
 use handfast_wire::{Malformed, v1};
 
-use super::{access, branches, dead_letters, queues, receiving, remotes, resources, sending, transactions};
+use super::{access, branches, dead_letters, deliveries, queues, receiving, remotes, resources, sending, transactions};
 use crate::auth::keys::KeyRequest;
 
 /// A decoded request. Most requests go to the state machine, and the server handles the others itself.
@@ -134,8 +134,9 @@ pub fn request(wire: v1::Request) -> Result<Decoded, Malformed> {
         Ask::AdoptResource(wire) => Request::Coordinator(resources::adopt(wire)?),
         Ask::ListResources(_) => Request::Coordinator(coordinator::Request::ListResources),
 
-        Ask::AttachSource(wire) => Request::Remote(remotes::attach(&wire)?),
-        Ask::Deliver(wire) => Request::Remote(remotes::deliver(wire)?),
+        Ask::AttachSource(wire) => Request::Remote(deliveries::attach(wire)?),
+        Ask::Deliver(wire) => Request::Remote(RemoteRequest::TakeIn(deliveries::incoming(wire)?)),
+        Ask::Fetch(wire) => Request::Remote(deliveries::fetch(wire)?),
         Ask::AddRemote(wire) => Request::Remote(remotes::add(wire)?),
         Ask::ChangeRemote(wire) => Request::Remote(remotes::change(wire)?),
         Ask::RemoveRemote(wire) => Request::Remote(remotes::remove(wire)?),

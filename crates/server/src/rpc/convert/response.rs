@@ -10,7 +10,7 @@ use super::dead_letters::encode_group;
 use super::queues::encode_queue;
 use super::receiving::{encode_batch, encode_key_view, encode_received};
 use super::transactions::{encode_begun, encode_foreign};
-use super::{access, branches, remotes, sending, transactions};
+use super::{access, branches, deliveries, remotes, sending, transactions};
 
 /// Encodes a response from the state machine.
 pub fn reply(response: Response) -> v1::Reply {
@@ -29,7 +29,7 @@ pub fn reply(response: Response) -> v1::Reply {
         Response::Foreign(branches) => {
             Wire::Transactions(v1::Transactions { transactions: branches.iter().map(encode_foreign).collect() })
         }
-        Response::Attached(attached) => remotes::encode_attached(attached),
+        Response::Attached(attached) => Wire::SourceAttached(deliveries::encode_attached(attached)),
         Response::Remote(response) => remotes::encode_response(response),
     };
     v1::Reply { answer: Some(response) }
@@ -68,6 +68,6 @@ fn encode_queue_response(response: leader::Response) -> Wire {
         Response::BodyPart(bytes) => Wire::BodyPart(v1::BodyPart { bytes }),
         Response::Voted(vote) => Wire::Voted(v1::Voted { vote: v1::PrepareVote::from(vote).into() }),
         Response::Branches(xids) => Wire::Branches(branches::encode_xids(&xids)),
-        Response::Taken(taken) => remotes::encode_delivered(*taken),
+        Response::Taken(taken) => Wire::Delivered(deliveries::encode_delivered(*taken)),
     }
 }

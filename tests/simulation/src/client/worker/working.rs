@@ -188,6 +188,7 @@ impl Worker {
                 deliver: None,
                 order_key: order.order_key.clone(),
                 options: None,
+                may_reply: false,
             }));
         }
         messages

@@ -1,0 +1,119 @@
+//! Turns the messages of an outgoing queue into the bundles of a delivery, with names that are valid at the destination.
+
+use std::time::Duration;
+
+use handfast_protocol::{Acknowledge, DeliveryOptions, QueueName, RemoteName};
+use handfast_queue::remote::{Departure, OutgoingQueue, ReturnPath, ReturnedLetter};
+use handfast_queue::{More, StoredMessage};
+
+use crate::limits::{KEYS_VERSION, WAY_BACK_VERSION};
+use crate::remotes::{OutboundBundle, OutboundMessage};
+use crate::step_context::StepContext;
+
+/// Removes the first bundle with a property that the destination would drop, and all later ones (P88). Returns the
+/// reason if no message remains.
+pub(super) fn withhold_newer(
+    messages: &mut Vec<(u64, StoredMessage)>,
+    remote: &RemoteName,
+    version: u32,
+) -> Option<String> {
+    let newer = |(_, message): &(u64, StoredMessage)| {
+        let (_, property) = required_version(message).filter(|(since, _)| *since > version)?;
+        Some((message.departure(), property))
+    };
+    let (bundle, property) = messages.iter().find_map(newer)?;
+    messages.truncate(messages.iter().take_while(|(_, message)| message.departure() != bundle).count());
+    let reason = || format!("the next message {property}, which {remote} is too old to support; upgrade {remote}");
+    messages.is_empty().then(reason)
+}
+
+/// The wire version that the destination needs for the message, and the property that needs it.
+fn required_version(message: &StoredMessage) -> Option<(u32, &'static str)> {
+    let more = message.more.as_deref()?;
+    let options = Some(&more.options).filter(|_| message.dead_letter.is_none());
+    let has = |is_set: fn(&DeliveryOptions) -> bool| options.is_some_and(is_set);
+    let properties = [
+        (has(needs_destination), WAY_BACK_VERSION, "asks for acknowledgments"),
+        (has(|options| options.time_to_reach_queue.is_some()), WAY_BACK_VERSION, "has a time to reach its queue"),
+        (has(|options| options.dead_letter_at_source), WAY_BACK_VERSION, "returns if it is dead-lettered"),
+        (more.class.is_some(), WAY_BACK_VERSION, "is an acknowledgment"),
+        (more.letter_route.is_some() && options.is_none(), WAY_BACK_VERSION, "is a dead letter that returns"),
+        (more.order_key.is_some(), KEYS_VERSION, "has a key"),
+    ];
+    properties.into_iter().find(|(is_set, ..)| *is_set).map(|(_, since, property)| (since, property))
+}
+
+/// The source itself acknowledges that a message has reached its queue.
+fn needs_destination(options: &DeliveryOptions) -> bool {
+    options.acknowledge != Acknowledge::NONE && options.acknowledge != Acknowledge::REACH
+}
+
+/// Groups the messages that were sent in the same transaction.
+pub(super) fn bundles(
+    context: StepContext<'_>,
+    outgoing: &OutgoingQueue,
+    messages: Vec<(u64, StoredMessage)>,
+) -> Vec<OutboundBundle> {
+    let mut bundles: Vec<OutboundBundle> = Vec::new();
+    let mut current: Option<Departure> = None;
+    for (sequence, message) in messages {
+        let departure = message.departure();
+        let outbound = outbound_message(context, outgoing, message);
+        match bundles.last_mut().filter(|_| departure == current) {
+            Some(bundle) => {
+                bundle.last = sequence;
+                bundle.messages.push(outbound);
+            }
+            None => {
+                let first = departure.map_or(sequence, |departure| departure.bundle);
+                bundles.push(OutboundBundle { first, last: sequence, messages: vec![outbound] });
+            }
+        }
+        current = departure;
+    }
+    bundles
+}
+
+fn outbound_message(context: StepContext<'_>, outgoing: &OutgoingQueue, message: StoredMessage) -> OutboundMessage {
+    let deliver_at = message.deliver_at();
+    // The time to live starts when the message becomes receivable (Q12).
+    let begins = deliver_at.filter(|at| *at <= context.now).map_or(message.sent_at, |at| at.max(message.sent_at));
+    let age = context.now.since(begins);
+    let deliver_in = deliver_at.map(|at| at.since(context.now)).filter(|span| !span.is_zero());
+    let since_commit = message.reach_deadline().map_or(Duration::ZERO, |_| context.now.since(message.arrived_at));
+    let StoredMessage { id, mut properties, body, more, dead_letter, dead_attempts, dead_abandoned, .. } = message;
+    let More { order_key, mut options, class, may_reply, letter_route, .. } =
+        more.map(|more| *more).unwrap_or_default();
+    let mut path = ReturnPath { may_reply, ..ReturnPath::default() };
+    match (dead_letter, letter_route.filter(|_| outgoing.name == QueueName::dead_letter())) {
+        (None, _) => {}
+        (Some(letter), Some(route)) => {
+            options.time_to_reach_queue = route.time_to_reach_queue;
+            let (queue, reason, error) = (route.first_queue, letter.reason, letter.error);
+            let (attempts, abandoned) = (dead_attempts, dead_abandoned);
+            path.letter = Some(Box::new(ReturnedLetter { queue, reason, error, attempts, abandoned }));
+        }
+        // The remote queue serves as a dead-letter queue. The letter's failure has been reported here.
+        (Some(_), None) => options = DeliveryOptions::default(),
+    }
+    (options.journal, options.await_reached) = (false, false);
+    if !needs_destination(&options) && !options.dead_letter_at_source {
+        (options.acknowledge, options.acknowledge_to) = (Acknowledge::NONE, None);
+    }
+    if let Some(queue) = &mut options.acknowledge_to {
+        path.acknowledge_at_destination = strip_remote(queue, &outgoing.remote);
+    }
+    if let Some(queue) = &mut properties.response_queue {
+        let is_local = context.state.queue.queue_named(queue).is_some_and(|record| !record.id.is_outgoing());
+        path.response_at_source = is_local || queue.at_remote().is_none();
+        strip_remote(queue, &outgoing.remote);
+    }
+    let options = options.boxed();
+    OutboundMessage { id, properties, body, age, deliver_in, order_key, options, class, since_commit, path }
+}
+
+/// Turns `QUEUE@REMOTE` into `QUEUE`, and returns whether the name had that form.
+fn strip_remote(name: &mut QueueName, remote: &RemoteName) -> bool {
+    let there = name.at_remote().filter(|(_, found)| found == remote);
+    there.map(|(queue, _)| *name = queue).is_some()
+}

@@ -1,0 +1,382 @@
+//! The way back: `plant` has a remote `berlin`, which has no address for it. Responses, acknowledgments and dead letters
+//! return over `plant`'s own connection.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::process::Command;
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use handfast_client::{Acknowledge, Blame, Handfast, Message, ReceiveOptions, SendOptions};
+use handfast_protocol::QueueName;
+use rustix::process::Signal;
+use serde_json::{Value, json};
+use tokio::runtime::Runtime;
+
+use crate::cli::tls::TlsFixture;
+use crate::harness::{Launcher, Program, Run, Server, free_port, handfast, program, until};
+
+const ALL: [&str; 4] = ["--acknowledge", "all", "--acknowledge-to", "acks"];
+
+fn launch(launcher: Launcher, flags: &[&str], variables: Vec<(String, String)>, queues: &[&str]) -> Server {
+    let program = Program { launcher, flags: flags.iter().map(ToString::to_string).collect(), variables };
+    let server = Server::launch(program, tempfile::tempdir().unwrap(), &format!("127.0.0.1:{}", free_port()), None);
+    for queue in queues {
+        server.run(&["queue", "create", queue]).done();
+    }
+    server
+}
+
+fn start_berlin() -> Server {
+    launch(handfast, &["--name", "berlin"], Vec::new(), &["shipments"])
+}
+
+fn start_plant(berlin: &Server) -> Server {
+    let plant = launch(handfast, &["--name", "plant"], Vec::new(), &["acks", "answers", "payroll"]);
+    plant.run(&["remote", "add", "berlin", &berlin.url()]).done();
+    plant
+}
+
+fn remote(server: &Server, name: &str) -> Value {
+    server.run(&["remote", "show", name, "--output", "json"]).json()
+}
+
+/// Waits until the queue has so many messages, and returns them.
+#[track_caller]
+fn arrived(server: &Server, queue: &str, count: usize) -> Vec<Value> {
+    until(&format!("{queue} has {count} messages"), || server.queue(queue)["messages"] == count);
+    server.run(&["peek", queue, "--count", "100", "--output", "json"]).json().as_array().unwrap().clone()
+}
+
+fn sorted(messages: &[Value], field: &str) -> Vec<String> {
+    let mut values: Vec<String> = messages.iter().map(|message| message[field].as_str().unwrap().to_owned()).collect();
+    values.sort();
+    values
+}
+
+fn reject_next(server: &Server) {
+    Runtime::new().unwrap().block_on(async {
+        let handfast = Handfast::connect(&server.url()).await.unwrap();
+        let (transaction, _) = handfast.begin_receive("shipments", Duration::from_secs(60)).await.unwrap().unwrap();
+        transaction.rollback(Blame::Reject { error: "no such article".to_owned() }).await.unwrap();
+    });
+}
+
+#[test]
+fn p86_p89_each_source_gets_its_own_answers_without_setup() {
+    let berlin = start_berlin();
+    let (mut plant, other) = (start_plant(&berlin), start_plant(&berlin));
+    plant.run(&["send", "shipments@berlin", "plain", "--wait-reached", "60s"]).done();
+    assert_eq!(berlin.run(&["remote", "list", "--output", "json"]).json(), json!([]));
+    for source in [&plant, &other] {
+        source.run(&["send", "shipments@berlin", "x", "--response-queue", "answers", "--wait-reached", "60s"]).done();
+    }
+    let requests = arrived(&berlin, "shipments", 3);
+    let second = requests[2]["response_queue"].as_str().unwrap();
+    let manager = requests[2]["id"].as_str().unwrap();
+    assert_eq!(
+        (&requests[1]["response_queue"], second),
+        (&json!("answers@plant"), &*format!("answers@plant-{}", &manager[24..32]))
+    );
+
+    let large = "0123456789".repeat(60_000);
+    berlin.run_with(&["send", "answers@plant"], large.as_bytes()).done();
+    berlin.run(&["send", second, "for the other"]).done();
+    assert!(plant.run(&["receive", "answers", "--wait", "60s"]).done().trim_end() == large);
+    assert_eq!(arrived(&other, "answers", 1)[0]["body"], "for the other");
+    let shown = remote(&berlin, "plant");
+    assert_eq!((&shown["state"], &shown["address"]), (&json!("connected"), &json!("")));
+    assert!(berlin.run(&["remote", "test", "plant"]).done().contains("fetches its messages"));
+
+    plant.kill();
+    until("plant is quiet", || remote(&berlin, "plant")["state"] == "quiet");
+    assert!(berlin.run(&["send", "answers@plant", "later"]).stderr.contains("plant is quiet"));
+    assert!(remote(&berlin, "plant")["queues"][0]["reason"].as_str().unwrap().contains("does not fetch"));
+    assert_eq!(berlin.run(&["remote", "test", "plant"]).code, Some(1));
+    plant.start_again();
+    assert_eq!(arrived(&plant, "answers", 1)[0]["body"], "later");
+
+    // With a URL, berlin connects by itself, and goes on where the fetches had ended.
+    berlin.run(&["remote", "add", "plant", &plant.url()]).done();
+    berlin.run(&["send", "answers@plant", "direct"]).done();
+    assert_eq!(sorted(&arrived(&plant, "answers", 2), "body"), ["direct", "later"]);
+
+    // The acknowledgment and the dead letter have nowhere to go once the remote is removed.
+    berlin.run(&["queue", "purge", "shipments"]).done();
+    other
+        .run(
+            &[&["send", "shipments@berlin", "x", "--dead-letter-at-source", "--wait-reached", "60s"], &ALL[..]]
+                .concat(),
+        )
+        .done();
+    until("the answer is confirmed", || remote(&berlin, &second["answers@".len()..])["waiting"] == 0);
+    berlin.run(&["remote", "remove", &second["answers@".len()..]]).done();
+    reject_next(&berlin);
+    assert_eq!(arrived(&berlin, "dead-letter", 1)[0]["body"], "x");
+    assert_eq!(sorted(&arrived(&other, "acks", 1), "class"), ["ReachQueue"]);
+}
+
+#[test]
+fn p87_over_tls_a_remote_delivers_only_to_what_senders_have_opened() {
+    let fixture = TlsFixture::new();
+    fixture.issue("own", "/CN=berlin", "ca", "subjectAltName=IP:127.0.0.1");
+    let path = |name: &str| fixture.directory.path().join(name).display().to_string();
+    let flags = ["--certificate", &path("own.pem"), "--certificate-key", &path("own.key")];
+    let berlin = launch(handfast, &flags, Vec::new(), &["shipments"]);
+    let key = |server: &Server, name| {
+        server.run(&["user", "add", name, "--output", "json"]).json()["key"].as_str().unwrap().to_owned()
+    };
+    fixture.shell(&format!("umask 077; echo '{}:*:*:{}' >keys", berlin.address(), key(&berlin, "plant")));
+    berlin.run(&["queue", "grant", "shipments", "plant", "WriteMessage"]).done();
+    berlin.run(&["remote", "add", "plant"]).done();
+    let variables = [("PGPASSFILE", "keys"), ("SSL_CERT_FILE", "ca.pem")].map(|(name, file)| (name.into(), path(file)));
+    let plant =
+        launch(handfast, &["--name", "plant", "--max-body", "200KiB"], variables.into(), &["answers", "payroll"]);
+    let url = format!("https://{}", berlin.address());
+    plant.run(&["remote", "add", "berlin", &url]).done();
+    until("plant fetches", || remote(&berlin, "plant")["state"] == "connected");
+
+    let shop = key(&plant, "shop");
+    let as_shop = |args: &[&str]| Run::of(plant.command(args).env("HANDFAST_KEY", &shop));
+    plant.run(&["queue", "grant", "answers", "shop", "WriteMessage"]).done();
+    for queue in ["answers", "payroll"] {
+        as_shop(&["send", "shipments@berlin", "x", "--response-queue", queue, "--wait-reached", "60s"]).done();
+    }
+    assert_eq!(
+        as_shop(&["send", "shipments@berlin", "x", "--acknowledge", "all", "--acknowledge-to", "payroll"]).code,
+        Some(1)
+    );
+    for queue in ["payroll@plant", "absent@plant", "dead-letter@plant"] {
+        berlin.run(&["send", queue, "x"]).done();
+    }
+    for size in [300_000, 100_000] {
+        berlin.run_with(&["send", "answers@plant"], &vec![b'x'; size]).done();
+    }
+    assert_eq!(arrived(&plant, "answers", 1)[0]["headers"][0]["value"], "@berlin");
+    let letters = arrived(&berlin, "dead-letter", 4);
+    assert_eq!(
+        sorted(&letters, "reason"),
+        ["BadDestinationQueue", "BadDestinationQueue", "BadDestinationQueue", "BodyTooLarge"]
+    );
+    assert_eq!(letters.iter().filter(|letter| letter["error"].as_str().unwrap().contains("--as USER")).count(), 2);
+
+    assert!(plant.run(&["remote", "add", "berlin", &url, "--as", "nobody"]).refused(1).contains("no user"));
+    plant.run(&["user", "grant", "shop", "SetProperties"]).done();
+    assert!(as_shop(&["remote", "add", "berlin", &url, "--as", "shop"]).refused(1).contains("only an administrator"));
+    plant.run(&["queue", "grant", "payroll", "shop", "WriteMessage"]).done();
+    plant.run(&["remote", "add", "berlin", &url, "--as", "shop"]).done();
+    assert_eq!(remote(&plant, "berlin")["user"], "shop");
+    berlin.run(&["send", "payroll@plant", "x"]).done();
+    assert_eq!(arrived(&plant, "payroll", 1)[0]["headers"][0]["value"], "shop");
+}
+
+#[test]
+fn a_dead_letter_returns_to_its_source_and_from_there_to_its_queue() {
+    let berlin = start_berlin();
+    let plant = start_plant(&berlin);
+    let flags =
+        ["send", "shipments@berlin", "x", "--dead-letter-at-source", "--ttrq", "1h", "--response-queue", "answers"];
+    let id = plant.run(&[&flags[..], &ALL[..]].concat()).done().trim().to_owned();
+    reject_next(&berlin);
+    let letter = &arrived(&plant, "dead-letter", 1)[0];
+    let told = ["id", "reason", "error", "queue", "response_queue"].map(|field| letter[field].as_str().unwrap());
+    assert_eq!(told, [&id, "Rejected", "no such article", "shipments@berlin", "answers"]);
+    assert_eq!((&letter["attempts"], &letter["time_to_reach_queue_ms"]), (&json!(1), &json!(3_600_000)));
+    assert_eq!(berlin.queue("dead-letter")["messages"], 0);
+
+    // A full return queue holds up only the acknowledgments that are fetched.
+    arrived(&plant, "acks", 2);
+    plant.run(&["queue", "set", "acks", "--quota-messages", "2"]).done();
+    plant.run(&["dead-letter", "return", &id]).done();
+    assert_eq!(berlin.run(&["receive", "shipments", "--wait", "60s"]).done(), "x\n");
+    until("the acknowledgment waits", || remote(&berlin, "plant")["queues"].to_string().contains("is full"));
+    arrived(&plant, "acks", 3);
+    plant.run(&["queue", "set", "acks", "--quota-messages", "none"]).done();
+    assert_eq!(sorted(&arrived(&plant, "acks", 4), "class"), ["ReachQueue", "ReachQueue", "Receive", "Rejected"]);
+}
+
+#[test]
+fn a_returned_dead_letter_does_not_hide_the_resolved_one_with_its_id() {
+    let mut berlin = start_berlin();
+    let plant = start_plant(&berlin);
+    berlin.start_again_to_crash("applied/arrive");
+    let id = plant.run(&["send", "shipments@berlin", "x", "--dead-letter-at-source"]).done().trim().to_owned();
+    berlin.wait_for_crash("applied/arrive");
+    plant.run(&["remote", "resolve", "berlin", "dead-letter"]).done();
+    berlin.start_again();
+    reject_next(&berlin);
+    plant.run(&["remote", "resume", "berlin"]).done();
+    assert_eq!(sorted(&arrived(&plant, "dead-letter", 2), "reason"), ["Purged", "Rejected"]);
+    for _ in 0..2 {
+        plant.run(&["dead-letter", "return", &id, "--to", "payroll"]).done();
+    }
+    assert_eq!(sorted(&arrived(&plant, "payroll", 2), "id"), [id.clone(), id]);
+}
+
+#[test]
+fn p85_a_late_message_ends_at_one_side() {
+    let mut berlin = start_berlin();
+    let plant = start_plant(&berlin);
+    let (limit, pause) = if is_nightly() { ("2s", 5_000) } else { ("200ms", 500) };
+    let send =
+        |body| plant.run(&[&["send", "shipments@berlin", body, "--ttrq", limit], &ALL[..]].concat()).done().to_owned();
+    berlin.kill();
+    until("berlin is away", || remote(&plant, "berlin")["state"] == "away");
+    send("never");
+    assert_eq!(sorted(&arrived(&plant, "dead-letter", 1), "reason"), ["ReachQueueTimeout"]);
+    assert_eq!(sorted(&arrived(&plant, "acks", 1), "class"), ["ReachQueueTimeout"]);
+    berlin.start_again();
+    plant.run(&["remote", "retry", "berlin"]).done();
+    plant.run(&["send", "shipments@berlin", "first", "--wait-reached", "60s"]).done();
+
+    berlin.signal(Signal::STOP);
+    send("once");
+    std::thread::sleep(Duration::from_millis(pause));
+    berlin.signal(Signal::CONT);
+    arrived(&plant, "acks", 2);
+    let mut found = [berlin.bodies("shipments"), plant.bodies("dead-letter")].concat();
+    found.sort();
+    assert_eq!(found, ["first", "never", "once"]);
+}
+
+fn is_nightly() -> bool {
+    std::env::var_os("HANDFAST_NIGHTLY").is_some()
+}
+
+/// Sends messages to `shipments@berlin` that a consumer receives and rejects in turn, and calls `fault` with the number
+/// of each round while they travel. Then each event has one acknowledgment, and each message is in the journal once.
+pub fn acknowledge_over_faults(plant: &str, berlin: &str, mut fault: impl FnMut(u64)) {
+    let (messages, faults) = if is_nightly() { (10_000, 40) } else { (200, 2) };
+    let runtime = Runtime::new().unwrap();
+    let [plant, berlin] = [plant, berlin].map(|url| runtime.block_on(Handfast::connect(url)).unwrap());
+    let producer = runtime.block_on(plant.producer("plant")).unwrap();
+    let consumer = runtime.spawn(async move {
+        loop {
+            let Ok(Some((transaction, message))) = berlin.begin_receive("shipments", Duration::from_secs(1)).await
+            else {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+                continue;
+            };
+            match message.text().unwrap().parse::<u64>().unwrap() % 2 {
+                0 => drop(transaction.commit().await),
+                _ => drop(transaction.rollback(Blame::Reject { error: "odd".to_owned() }).await),
+            }
+        }
+    });
+    let count = |queue| runtime.block_on(plant.queue(queue)).map_or(0, |view| view.messages);
+    let mut expected = BTreeMap::new();
+    for round in 0..faults {
+        let numbers = round * messages / faults..(round + 1) * messages / faults;
+        let options = SendOptions::new().acknowledge(Acknowledge::ALL, QueueName::new("acks").unwrap()).journal();
+        let batch = numbers.clone().map(|number| Message::text(number.to_string())).collect();
+        let sent =
+            runtime.block_on(producer.send_as_with(numbers.start, 0, "shipments@berlin", batch, options)).unwrap();
+        for (number, id) in numbers.clone().zip(sent.ids) {
+            let end = if number % 2 == 0 { "Receive" } else { "Rejected" };
+            expected.extend(["ReachQueue", end].map(|class| ((id.to_string(), class.to_owned()), 1)));
+        }
+        until("the acknowledgments of this round begin", || count("acks") > numbers.start * 2 + messages / faults);
+        fault(round);
+    }
+    until("all acknowledgments have arrived", || count("acks") >= messages * 2);
+    consumer.abort();
+    let drain = |queue| {
+        runtime.block_on(async {
+            let (mut all, options) = (Vec::new(), ReceiveOptions::new().max(1_000).wait(Duration::ZERO));
+            while let Some((transaction, batch)) = plant.begin_receive_with(queue, options.clone()).await.unwrap() {
+                all.extend(batch);
+                transaction.commit().await.into_result().unwrap();
+            }
+            all
+        })
+    };
+    let mut found = BTreeMap::new();
+    for acknowledgment in drain("acks") {
+        let id = String::from_utf8(acknowledgment.properties.correlation_id.to_vec()).unwrap();
+        *found.entry((id, acknowledgment.properties.label.clone())).or_insert(0) += 1;
+    }
+    assert_eq!(found, expected);
+    let journaled = drain("shipments@berlin+journal");
+    assert!(journaled.iter().map(|message| message.text().unwrap().parse::<u64>().unwrap()).eq(0..messages));
+}
+
+#[test]
+fn a42_a43_acknowledgments_and_the_journal_are_exact_over_kills() {
+    let mut berlin = start_berlin();
+    let mut plant = start_plant(&berlin);
+    plant.run(&["queue", "set", "shipments@berlin", "--journal", "1d"]).done();
+    acknowledge_over_faults(&plant.url(), &berlin.url(), |round| {
+        let victim = if round % 2 == 0 { &mut berlin } else { &mut plant };
+        victim.kill();
+        victim.start_again();
+    });
+}
+
+/// The program of commit 61d1deb, built from the repository's history, or the older one that `HANDFAST_OLDER` names.
+fn older(args: &[&str]) -> Command {
+    static PATH: OnceLock<String> = OnceLock::new();
+    let build = || {
+        let checkout = Path::new(env!("CARGO_TARGET_TMPDIR")).join("61d1deb");
+        std::fs::create_dir_all(&checkout).unwrap();
+        Run::of(Command::new("git").args(["archive", "61d1deb", "--output"]).arg(checkout.join("source.tar"))).done();
+        Run::of(Command::new("tar").args(["-xf", "source.tar"]).current_dir(&checkout)).done();
+        let mut cargo = Command::new(env!("CARGO"));
+        cargo.args(["build", "--locked", "--bin", "handfast", "--target-dir", "target"]);
+        assert!(cargo.env("CARGO_PROFILE_DEV_OPT_LEVEL", "0").current_dir(&checkout).status().unwrap().success());
+        checkout.join("target/debug/handfast").display().to_string()
+    };
+    program(PATH.get_or_init(|| std::env::var("HANDFAST_OLDER").unwrap_or_else(|_| build())), args)
+}
+
+#[test]
+#[ignore = "nightly: it builds an older release"]
+fn nightly_p88_an_older_server_exchanges_plain_messages_and_gets_no_newer_ones() {
+    let berlin = launch(older, &["--name", "berlin"], Vec::new(), &["shipments"]);
+    let plant = start_plant(&berlin);
+    berlin.run(&["remote", "add", "plant", &plant.url()]).done();
+    plant
+        .run(&[
+            "send",
+            "shipments@berlin",
+            "1",
+            "--response-queue",
+            "answers",
+            "--acknowledge",
+            "reach",
+            "--acknowledge-to",
+            "acks",
+        ])
+        .done();
+    assert_eq!(arrived(&berlin, "shipments", 1)[0]["response_queue"], "answers@plant");
+    assert_eq!(sorted(&arrived(&plant, "acks", 1), "class"), ["ReachQueue"]);
+    berlin.run(&["send", "answers@plant", "2", "--response-queue", "shipments"]).done();
+    assert_eq!(arrived(&plant, "answers", 1)[0]["response_queue"], "shipments@berlin");
+    assert!(
+        plant
+            .command(&["remote", "add", "paris"])
+            .env("HANDFAST_SERVER", berlin.url())
+            .output()
+            .unwrap()
+            .stderr
+            .starts_with(b"error: this server is too old")
+    );
+
+    let newer: [(&[&str], &str); 2] =
+        [(&ALL, "asks for acknowledgments"), (&["--dead-letter-at-source"], "dead-lettered")];
+    for (flags, why) in newer {
+        plant.run(&[&["send", "shipments@berlin", "3"], flags].concat()).done();
+        until("the reason is shown", || {
+            remote(&plant, "berlin")["queues"][0]["reason"].as_str().unwrap().contains(why)
+        });
+        until("it is purged between two attempts", || {
+            plant.run(&["queue", "purge", "shipments@berlin"]).done();
+            remote(&plant, "berlin")["waiting"] == 0
+        });
+    }
+    plant.run(&["send", "shipments@berlin", "4", "--ttrq", "500ms"]).done();
+    plant.run(&["send", "shipments@berlin", "5", "--wait-reached", "60s"]).done();
+    assert_eq!(
+        (berlin.bodies("shipments"), plant.bodies("dead-letter")),
+        (vec!["1".into(), "5".into()], vec!["4".into()])
+    );
+}
