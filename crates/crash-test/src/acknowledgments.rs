@@ -49,11 +49,25 @@ pub async fn audit(
     sent: usize,
     moved_to: Option<&QueueName>,
 ) -> Result<Vec<String>, CrashTestError> {
+    let found = classes(handfast, &queue()).await?;
+    Ok(compare(events, sent, &ends(handfast, moved_to).await?, found))
+}
+
+/// Returns the classes of the acknowledgments in a queue, by the id of their message.
+pub async fn classes(handfast: &Handfast, queue: &QueueName) -> Result<BTreeMap<String, Vec<String>>, CrashTestError> {
     let mut found: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for (peeked, _) in audit::messages(handfast, &queue()).await? {
+    for (peeked, _) in audit::messages(handfast, queue).await? {
         let of = String::from_utf8_lossy(&peeked.message.properties.correlation_id).into_owned();
         found.entry(of).or_default().extend(peeked.message.acknowledgment_class.map(|class| class.to_string()));
     }
+    Ok(found)
+}
+
+/// Returns the ids of the dead letters with their reasons, and those of the messages in `moved_to`.
+pub async fn ends(
+    handfast: &Handfast,
+    moved_to: Option<&QueueName>,
+) -> Result<BTreeMap<String, Option<String>>, CrashTestError> {
     let mut ends = BTreeMap::new();
     for queue in [Some(&QueueName::dead_letter()), moved_to].into_iter().flatten() {
         for (peeked, _) in audit::messages(handfast, queue).await? {
@@ -61,12 +75,12 @@ pub async fn audit(
             ends.insert(peeked.message.id.to_string(), reason);
         }
     }
-    Ok(compare(events, sent, &ends, found))
+    Ok(ends)
 }
 
 /// `ends` has the messages that were not received, each with its reason if it is a dead letter. `found` has the classes
 /// of each acknowledged message.
-fn compare(
+pub fn compare(
     events: Acknowledge,
     sent: usize,
     ends: &BTreeMap<String, Option<String>>,

@@ -38,6 +38,7 @@ mod run;
 mod sender;
 mod settings;
 mod supervisor;
+mod way_back;
 pub mod worker_recorder;
 
 pub use database::Database;

@@ -32,6 +32,7 @@ use crate::report::Report;
 use crate::sender::{Input, send_all};
 use crate::settings::{Settings, Work};
 use crate::supervisor::{DATABASE, SERVER, Servers, Supervisor, TriggerProcess, Victim, Worker};
+use crate::way_back::WayBack;
 use crate::worker_recorder::{by_hand, now};
 
 /// The dead-letter reason of a message that the trigger failed to process.
@@ -144,6 +145,10 @@ impl Run {
                 orders: self.database.orders().to_owned(),
             }),
         };
+        let way_back = match self.settings.acknowledge.zip(remote.as_ref()) {
+            Some((events, remote)) => Some(WayBack::start(&handfast, remote, events, sent.clone()).await?),
+            None => None,
+        };
         let crash_database = self.settings.crash_database.clone();
         let mut supervisor = Supervisor::start(program, servers, remote, recorder, process, crash_database)?;
         let kill_phase = KillPhase {
@@ -164,7 +169,12 @@ impl Run {
             result = kill_phase.run(allow, sending) => result,
             never = watch => never,
         };
-        if let Some(what) = early {
+        let mut broken = Vec::from_iter(early);
+        if let Some(mut way_back) = way_back.filter(|_| result.is_ok()) {
+            let sent = way_back.finish().await?;
+            broken.extend(self.repeated(async || way_back.audit(sent).await).await?);
+        }
+        for what in broken {
             supervisor.recorder.record(SERVER, EventKind::Audit(Finding::Broken { what }));
         }
         supervisor.recorder.add(std::iter::from_fn(|| steps.try_recv().ok()).collect());

@@ -95,7 +95,7 @@ fn sqlite_with_several_workers() {
 #[test]
 fn a_second_server_crashes_too() {
     let dir = memory_directory();
-    let args = ["--remote", "--journal", "--kills", "40", "--seed", "1"];
+    let args = ["--remote", "--journal", "--acknowledge", "all", "--kills", "40", "--seed", "1"];
     let (code, report) = crash_test(dir.path(), &args);
     assert_eq!((code, wrong(&report)), (Some(0), Vec::new()), "{report:#}");
     assert!(report["kills"]["remote"].as_u64().unwrap() > 0);
