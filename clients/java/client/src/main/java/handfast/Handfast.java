@@ -56,6 +56,11 @@ public final class Handfast implements AutoCloseable {
         return value == null || value.isBlank() ? otherwise : value.strip();
     }
 
+    /** Connects now, so that a wrong address or key fails here and not at the first use. */
+    public void checkConnection() {
+        server.keep(server.session());
+    }
+
     /** Creates a transaction with a timeout of 60 seconds. It begins with its first call. */
     public Transaction begin() {
         return begin(TIMEOUT);

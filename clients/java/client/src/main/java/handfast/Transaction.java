@@ -74,6 +74,11 @@ public final class Transaction extends QueueOperations implements AutoCloseable 
         work.sendWithCommit(Objects.requireNonNull(queue, "queue"), Objects.requireNonNull(message, "message"));
     }
 
+    /** Sends now what {@link #sendWithCommit} has kept. After a refusal the transaction can only be rolled back. */
+    public void flush() {
+        work.flushNow();
+    }
+
     /**
      * Commits, and returns once that is durable.
      *

@@ -180,6 +180,18 @@ final class Work {
         });
     }
 
+    void flushNow() {
+        inTurn(() -> {
+            enter();
+            return mustSucceed("a send", () -> {
+                if (!lastSends.isEmpty()) {
+                    flush();
+                }
+                return null;
+            });
+        });
+    }
+
     private void flush() {
         session.ask(Ask.SEND, new Encoder().message(1, name).messages(3, lastSends));
         lastSends.clear();
