@@ -15,6 +15,7 @@
 
   <modules>
     <module>client</module>
+    <module>jms</module>
   </modules>
 
   <properties>

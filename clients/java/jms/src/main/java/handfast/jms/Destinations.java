@@ -1,0 +1,218 @@
+package handfast.jms;
+
+import handfast.Handfast;
+import handfast.HandfastException;
+import handfast.QueueInfo;
+import handfast.RefusedException;
+import jakarta.jms.Destination;
+import jakarta.jms.IllegalStateException;
+import jakarta.jms.InvalidDestinationException;
+import jakarta.jms.JMSException;
+import jakarta.jms.Queue;
+import jakarta.jms.Topic;
+import java.util.Collections;
+import java.util.LinkedHashSet;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.regex.Pattern;
+
+/** Checks the destinations of one connection at the server, and owns its temporary ones. */
+final class Destinations {
+    private static final Pattern TEMPORARY = Pattern.compile("tmp\\.[0-9a-f]{32}(@.+)?");
+    private static final Map<String, String> BY_CORRELATION = Map.of("order", "correlation");
+    private static final int REMEMBERED_MAX = 10_000;
+
+    private final Handfast client;
+    private final Set<JmsSession> sessions;
+    private final Map<String, handfast.TemporaryQueue> temporary = new ConcurrentHashMap<>();
+    /** The temporary queues that have not been used for replies yet. */
+    private final Set<String> unordered = ConcurrentHashMap.newKeySet();
+    private final Set<String> deleted = Collections.synchronizedSet(new LinkedHashSet<>());
+    /** The names that have been checked for sending, and whether each is a topic. */
+    private final Map<String, Boolean> known = new ConcurrentHashMap<>();
+    private volatile boolean closed;
+
+    Destinations(Handfast client, Set<JmsSession> sessions) {
+        this.client = client;
+        this.sessions = sessions;
+    }
+
+    static String checkName(String name) throws InvalidDestinationException {
+        if (name == null || name.isEmpty()) {
+            throw new InvalidDestinationException("a destination needs a name");
+        }
+        return name;
+    }
+
+    /** Also accepts the destinations of other providers. */
+    static String nameOf(Destination destination) throws JMSException {
+        if (destination instanceof Queue queue) {
+            return checkName(queue.getQueueName());
+        }
+        if (destination instanceof Topic topic) {
+            return checkName(topic.getTopicName());
+        }
+        throw new InvalidDestinationException("the destination must be a queue or a topic, not " + destination);
+    }
+
+    static boolean isTopic(Destination destination) {
+        return destination instanceof Topic && !(destination instanceof Queue);
+    }
+
+    private static boolean isTopic(QueueInfo info) {
+        return "true".equals(info.settings().get("topic"));
+    }
+
+    static boolean isTemporary(String name) {
+        return name.startsWith("tmp.") && TEMPORARY.matcher(name).matches();
+    }
+
+    Destination named(String name, boolean topic) {
+        if (isTemporary(name)) {
+            return topic ? new JmsTemporaryTopic(name, this) : new JmsTemporaryQueue(name, this);
+        }
+        return topic ? new HandfastTopic(name) : new HandfastQueue(name);
+    }
+
+    /** Returns whether the destination is a topic. The server drops a send to a temporary queue that is gone (Q26). */
+    boolean checkForSending(Destination destination) throws JMSException {
+        String name = nameOf(destination);
+        if (isTemporary(name)) {
+            checkNotDeleted(name);
+            return isTopic(destination);
+        }
+        Boolean topic = known.get(name);
+        if (topic == null) {
+            QueueInfo info = show(name);
+            topic = info != null && isTopic(info);
+            if (known.size() < REMEMBERED_MAX) {
+                known.put(name, topic);
+            }
+        }
+        return topic || isTopic(destination);
+    }
+
+    /** Returns null if the destination cannot be inspected. */
+    QueueInfo checkForReceiving(Destination destination) throws JMSException {
+        String name = nameOf(destination);
+        checkNotDeleted(name);
+        if (isTemporary(name) && !temporary.containsKey(name)) {
+            throw new InvalidDestinationException("only the connection that has created " + name + " receives from it");
+        }
+        QueueInfo info = show(name);
+        if (info != null && isTopic(info) != isTopic(destination)) {
+            throw new InvalidDestinationException(isTopic(info) ? name + " is a topic; name it with createTopic"
+                    : name + " is not a topic; name it with createQueue, or create it with --topic");
+        }
+        return info;
+    }
+
+    private void checkNotDeleted(String name) throws InvalidDestinationException {
+        if (deleted.contains(name)) {
+            throw new InvalidDestinationException("the temporary destination " + name + " has been deleted");
+        }
+    }
+
+    /** Returns null for a queue of a remote, and for a user who may use the queue but not see its settings. */
+    private QueueInfo show(String name) throws JMSException {
+        try {
+            return client.queue(name);
+        } catch (HandfastException error) {
+            if (Errors.isRefusal(error, RefusedException.ACCESS_DENIED)
+                    || name.contains("@") && Errors.isRefusal(error, RefusedException.QUEUE_NOT_FOUND)) {
+                return null;
+            }
+            throw invalidDestination(error);
+        }
+    }
+
+    /** Translates the failure of a request in which only a destination can be invalid. */
+    static JMSException invalidDestination(HandfastException error) {
+        return Errors.isRefusal(error, RefusedException.INVALID)
+                ? Errors.linked(new InvalidDestinationException(error.getMessage()), error) : Errors.translate(error);
+    }
+
+    /** Returns the source for a consumer of a queue. */
+    Source source(Destination queue, String selector) throws JMSException {
+        String name = nameOf(queue);
+        String correlationId = Selector.correlationId(selector);
+        if (correlationId != null) {
+            orderByCorrelation(name);
+        }
+        QueueInfo info = checkForReceiving(queue);
+        if (correlationId != null && info != null && !"correlation".equals(info.settings().get("order"))) {
+            throw Selector.refused(selector, name + " is not ordered by correlation id");
+        }
+        return new Source(name, correlationId == null ? null : CorrelationIds.toNative(correlationId), () -> {});
+    }
+
+    /**
+     * Orders a temporary queue by correlation id before the first reply can arrive, because a selector may follow. A
+     * queue that already has a consumer keeps its priorities.
+     */
+    void prepareForReplies(Destination replyTo) throws JMSException {
+        if (replyTo instanceof JmsTemporaryQueue queue && unordered.contains(queue.getQueueName())
+                && !hasConsumer(queue.getQueueName())) {
+            orderByCorrelation(queue.getQueueName());
+        }
+    }
+
+    private void orderByCorrelation(String name) throws JMSException {
+        try {
+            if (unordered.contains(name)) {
+                client.setQueue(name, BY_CORRELATION);
+                unordered.remove(name);
+            }
+        } catch (RefusedException notEmpty) {
+            Errors.LOG.log(System.Logger.Level.DEBUG, notEmpty.getMessage());
+        } catch (HandfastException error) {
+            throw Errors.translate(error);
+        }
+    }
+
+    private boolean hasConsumer(String name) throws JMSException {
+        for (JmsSession session : sessions) {
+            if (session.consumesFrom(name)) {
+                return true;
+            }
+        }
+        return false;
+    }
+
+    Destination createTemporary(boolean topic) throws JMSException {
+        handfast.TemporaryQueue queue =
+                Errors.checked(() -> client.createTemporaryQueue(topic ? Map.of("topic", "true") : Map.of()));
+        temporary.put(queue.name(), queue);
+        if (!topic) {
+            unordered.add(queue.name());
+        }
+        return named(queue.name(), topic);
+    }
+
+    /** Does nothing if the destination has been deleted before, also by closing its connection. */
+    void deleteTemporary(String name) throws JMSException {
+        if (closed || deleted.contains(name)) {
+            return;
+        }
+        if (hasConsumer(name)) {
+            throw new IllegalStateException(name + " still has consumers; close them first");
+        }
+        handfast.TemporaryQueue queue = temporary.remove(name);
+        if (queue == null) {
+            throw new JMSException("only the connection that has created " + name + " deletes it");
+        }
+        queue.close();
+        unordered.remove(name);
+        synchronized (deleted) {
+            if (deleted.add(name) && deleted.size() > REMEMBERED_MAX) {
+                deleted.remove(deleted.iterator().next());
+            }
+        }
+    }
+
+    void close() {
+        closed = true;
+        temporary.values().forEach(handfast.TemporaryQueue::close);
+    }
+}

@@ -1,0 +1,132 @@
+package handfast.jms;
+
+import jakarta.jms.JMSException;
+import jakarta.jms.MessageListener;
+import java.util.HashSet;
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Set;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.FutureTask;
+
+/**
+ * The thread that calls the message listeners of one session, one at a time. Nothing is prefetched, so with several
+ * listeners it waits on each queue in turn. It is no daemon: a program that only listens keeps running.
+ */
+final class Dispatcher {
+    private static final ThreadLocal<JmsSession> CURRENT = new ThreadLocal<>();
+    /** The time in which an idle session with several listeners asks all their queues. */
+    private static final long ROUND_MS = 50;
+    private static final long PAUSE_AFTER_FAILURE_MS = 500;
+
+    private final JmsSession session;
+    private final Set<JmsConsumer> listening = new LinkedHashSet<>();
+    private boolean running;
+
+    // Only the dispatching thread uses these.
+    private final Set<JmsConsumer> failing = new HashSet<>();
+    private boolean recovered;
+
+    Dispatcher(JmsSession session) {
+        this.session = session;
+    }
+
+    /** Returns the session whose listener the current thread is running, or null. */
+    static JmsSession current() {
+        return CURRENT.get();
+    }
+
+    synchronized void add(JmsConsumer consumer) {
+        listening.add(consumer);
+        if (!running) {
+            running = true;
+            Thread thread = new Thread(this::run, "handfast-jms-listener");
+            thread.setDaemon(false);
+            thread.start();
+        }
+    }
+
+    synchronized void remove(JmsConsumer consumer) {
+        listening.remove(consumer);
+    }
+
+    /** Makes the running listener's message come again, in a session that acknowledges automatically. */
+    void recoverCurrent() {
+        if (current() == session) {
+            recovered = true;
+        }
+    }
+
+    private synchronized int count() {
+        return listening.size();
+    }
+
+    private synchronized List<JmsConsumer> nextRound() {
+        running = !listening.isEmpty() && !session.turns().isClosing();
+        return running ? List.copyOf(listening) : List.of();
+    }
+
+    private void run() {
+        CURRENT.set(session);
+        boolean idle = false;
+        for (List<JmsConsumer> round = nextRound(); !round.isEmpty(); round = nextRound()) {
+            boolean delivered = false;
+            try {
+                for (JmsConsumer consumer : round) {
+                    delivered |= serve(consumer, idle && !delivered);
+                }
+                if (failing.containsAll(round)) {
+                    session.turns().pause(Deadline.in(PAUSE_AFTER_FAILURE_MS));
+                }
+            } catch (InterruptedException interrupt) {
+                Errors.LOG.log(System.Logger.Level.DEBUG, "a listener's thread ends only with its session");
+            }
+            idle = !delivered;
+        }
+    }
+
+    /** Returns whether there was a message. A failure is reported once, and the consumer is tried again. */
+    private boolean serve(JmsConsumer consumer, boolean idle) throws InterruptedException {
+        try (Turns.Turn turn = session.turns().take(consumer, Deadline.never(), false)) {
+            MessageListener listener = consumer.listener();
+            if (turn == null || listener == null) {
+                return false;
+            }
+            // A listener that is added from now on ends this turn's wait.
+            int count = count();
+            Deadline deadline = count <= 1 ? Deadline.never() : Deadline.in(idle ? 1 + ROUND_MS / count : 0);
+            Delivery delivery = consumer.take(deadline, turn.stop());
+            if (delivery != null) {
+                turn.enterListener();
+                deliver(delivery, consumer.decode(delivery), listener);
+            }
+            failing.remove(consumer);
+            return delivery != null;
+        } catch (JMSException error) {
+            if (!Thread.interrupted() && failing.add(consumer)) {
+                session.connection().reportListenerFailure(error);
+            }
+            return false;
+        }
+    }
+
+    private void deliver(Delivery delivery, JmsMessage message, MessageListener listener) throws JMSException {
+        recovered = false;
+        // The task catches whatever the listener throws, also errors and undeclared checked exceptions.
+        FutureTask<Void> call = new FutureTask<>(() -> listener.onMessage(message), null);
+        call.run();
+        Thread.interrupted();
+        try {
+            call.get();
+        } catch (ExecutionException | InterruptedException error) {
+            Errors.LOG.log(System.Logger.Level.WARNING, "the listener has failed on " + message, error.getCause());
+            delivery.abandon(String.valueOf(error.getCause()));
+            return;
+        }
+        if (recovered) {
+            delivery.abandon(Work.RECOVERED);
+        } else {
+            delivery.acknowledge();
+        }
+    }
+}

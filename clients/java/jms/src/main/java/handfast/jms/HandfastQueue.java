@@ -1,0 +1,44 @@
+package handfast.jms;
+
+import jakarta.jms.Queue;
+import java.io.Serializable;
+import java.util.Objects;
+import javax.naming.Reference;
+import javax.naming.Referenceable;
+
+/** The name of a queue, as a destination. {@code orders@berlin} names a queue of a remote. */
+public sealed class HandfastQueue implements Queue, Serializable, Referenceable permits JmsTemporaryQueue {
+    private static final long serialVersionUID = 1;
+
+    private final String name;
+
+    /** Names a queue without creating it. */
+    public HandfastQueue(String name) {
+        this.name = Objects.requireNonNull(name, "name");
+    }
+
+    @Override
+    public String getQueueName() {
+        return name;
+    }
+
+    @Override
+    public Reference getReference() {
+        return HandfastObjectFactory.reference(HandfastQueue.class, "name", name);
+    }
+
+    @Override
+    public boolean equals(Object other) {
+        return other instanceof HandfastQueue queue && name.equals(queue.name);
+    }
+
+    @Override
+    public int hashCode() {
+        return name.hashCode();
+    }
+
+    @Override
+    public String toString() {
+        return name;
+    }
+}

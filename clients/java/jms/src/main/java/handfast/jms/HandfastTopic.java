@@ -1,0 +1,44 @@
+package handfast.jms;
+
+import jakarta.jms.Topic;
+import java.io.Serializable;
+import java.util.Objects;
+import javax.naming.Reference;
+import javax.naming.Referenceable;
+
+/** The name of a topic, as a destination. */
+public sealed class HandfastTopic implements Topic, Serializable, Referenceable permits JmsTemporaryTopic {
+    private static final long serialVersionUID = 1;
+
+    private final String name;
+
+    /** Names a topic without creating it. */
+    public HandfastTopic(String name) {
+        this.name = Objects.requireNonNull(name, "name");
+    }
+
+    @Override
+    public String getTopicName() {
+        return name;
+    }
+
+    @Override
+    public Reference getReference() {
+        return HandfastObjectFactory.reference(HandfastTopic.class, "name", name);
+    }
+
+    @Override
+    public boolean equals(Object other) {
+        return other instanceof HandfastTopic topic && name.equals(topic.name);
+    }
+
+    @Override
+    public int hashCode() {
+        return name.hashCode();
+    }
+
+    @Override
+    public String toString() {
+        return name;
+    }
+}

@@ -1,0 +1,166 @@
+package handfast.jms;
+
+import handfast.Stop;
+import jakarta.jms.Destination;
+import jakarta.jms.IllegalStateException;
+import jakarta.jms.JMSException;
+import jakarta.jms.Message;
+import jakarta.jms.MessageListener;
+import jakarta.jms.Queue;
+import jakarta.jms.QueueReceiver;
+import jakarta.jms.Topic;
+import jakarta.jms.TopicSubscriber;
+import java.util.concurrent.atomic.AtomicBoolean;
+
+/** A consumer of the classic API. It receives from a queue, which for a topic is that of its subscription. */
+final class JmsConsumer implements QueueReceiver, TopicSubscriber {
+    /** Makes the result of a receive. If it fails, a message that would be acknowledged automatically stays. */
+    interface Reader<T> {
+        T read(Message message) throws JMSException;
+    }
+
+    private final JmsSession session;
+    private final Destination destination;
+    private final String selector;
+    private final Source source;
+    private final AtomicBoolean closed = new AtomicBoolean();
+    private volatile MessageListener listener;
+
+    JmsConsumer(JmsSession session, Destination destination, String selector, Source source) {
+        this.session = session;
+        this.destination = destination;
+        this.selector = Selector.normalize(selector);
+        this.source = source;
+    }
+
+    boolean isClosed() {
+        return closed.get();
+    }
+
+    MessageListener listener() {
+        return listener;
+    }
+
+    boolean consumesFrom(String name) throws JMSException {
+        return Destinations.nameOf(destination).equals(name);
+    }
+
+    private void checkOpen() throws IllegalStateException {
+        session.checkOpen();
+        if (isClosed()) {
+            throw new IllegalStateException("the consumer is closed");
+        }
+    }
+
+    /** Returns null if there is no message, which may be before the deadline. */
+    Delivery take(Deadline deadline, Stop stop) throws JMSException {
+        return session.work().receive(source, deadline.left(), stop);
+    }
+
+    JmsMessage decode(Delivery delivery) {
+        JmsMessage message = MessageMapping.decode(delivery.received(), destination, session.connection());
+        message.delivered(session);
+        return message;
+    }
+
+    <T> T receive(Deadline deadline, Reader<T> reader) throws JMSException {
+        checkOpen();
+        if (listener != null) {
+            throw new IllegalStateException("a consumer with a message listener cannot also receive");
+        }
+        do {
+            try (Turns.Turn turn = session.turns().take(this, deadline, session.connection().isInListener())) {
+                if (turn == null) {
+                    return null;
+                }
+                Delivery delivery = take(deadline, turn.stop());
+                if (delivery != null) {
+                    return read(delivery, reader);
+                }
+            } catch (InterruptedException interrupt) {
+                throw Errors.interrupted(interrupt);
+            }
+        } while (!deadline.hasPassed());
+        return null;
+    }
+
+    private <T> T read(Delivery delivery, Reader<T> reader) throws JMSException {
+        T result;
+        try {
+            result = reader.read(decode(delivery));
+        } catch (JMSException | RuntimeException unreadable) {
+            delivery.release();
+            throw unreadable;
+        }
+        delivery.acknowledge();
+        return result;
+    }
+
+    @Override
+    public Message receive() throws JMSException {
+        return receive(0);
+    }
+
+    @Override
+    public Message receive(long timeout) throws JMSException {
+        return receive(Deadline.ofTimeout(timeout), message -> message);
+    }
+
+    @Override
+    public Message receiveNoWait() throws JMSException {
+        return receive(-1);
+    }
+
+    @Override
+    public MessageListener getMessageListener() throws JMSException {
+        checkOpen();
+        return listener;
+    }
+
+    @Override
+    public void setMessageListener(MessageListener value) throws JMSException {
+        checkOpen();
+        listener = value;
+        if (value == null) {
+            session.dispatcher().remove(this);
+        } else {
+            session.dispatcher().add(this);
+        }
+        session.turns().restart();
+    }
+
+    @Override
+    public String getMessageSelector() throws JMSException {
+        checkOpen();
+        return selector;
+    }
+
+    @Override
+    public Queue getQueue() throws JMSException {
+        checkOpen();
+        return destination instanceof Queue queue ? queue : null;
+    }
+
+    @Override
+    public Topic getTopic() throws JMSException {
+        checkOpen();
+        return destination instanceof Topic topic ? topic : null;
+    }
+
+    @Override
+    public boolean getNoLocal() throws JMSException {
+        checkOpen();
+        return false;
+    }
+
+    @Override
+    public void close() {
+        boolean first = closed.compareAndSet(false, true);
+        session.dispatcher().remove(this);
+        session.turns().finish(this);
+        if (first) {
+            session.forget(this);
+            source.release().run();
+        }
+    }
+}

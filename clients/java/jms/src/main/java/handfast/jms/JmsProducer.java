@@ -1,0 +1,275 @@
+package handfast.jms;
+
+import jakarta.jms.CompletionListener;
+import jakarta.jms.Destination;
+import jakarta.jms.IllegalStateException;
+import jakarta.jms.JMSException;
+import jakarta.jms.Message;
+import jakarta.jms.MessageFormatException;
+import jakarta.jms.Queue;
+import jakarta.jms.QueueSender;
+import jakarta.jms.Topic;
+import jakarta.jms.TopicPublisher;
+
+/** A producer of the classic API, for queues and topics. */
+final class JmsProducer implements QueueSender, TopicPublisher {
+    private final JmsSession session;
+    /** Null if each send names its destination. */
+    private final Destination destination;
+    private boolean disableMessageId;
+    private boolean disableTimestamp;
+    private int deliveryMode = Message.DEFAULT_DELIVERY_MODE;
+    private int priority = Message.DEFAULT_PRIORITY;
+    private long timeToLive = Message.DEFAULT_TIME_TO_LIVE;
+    private long deliveryDelay = Message.DEFAULT_DELIVERY_DELAY;
+    private volatile boolean closed;
+
+    JmsProducer(JmsSession session, Destination destination) {
+        this.session = session;
+        this.destination = destination;
+    }
+
+    JmsSession session() {
+        return session;
+    }
+
+    private void checkOpen() throws IllegalStateException {
+        session.checkOpen();
+        if (closed) {
+            throw new IllegalStateException("the producer is closed");
+        }
+    }
+
+    private Destination own() throws JMSException {
+        checkOpen();
+        if (destination == null) {
+            throw new UnsupportedOperationException("this producer has no destination; name one in the send");
+        }
+        return destination;
+    }
+
+    private Destination given(Destination given) throws JMSException {
+        checkOpen();
+        if (destination != null) {
+            throw new UnsupportedOperationException("this producer sends only to " + destination);
+        }
+        return given;
+    }
+
+    private CompletionListener required(CompletionListener listener) {
+        if (listener == null) {
+            throw new IllegalArgumentException("the completion listener must not be null");
+        }
+        return listener;
+    }
+
+    /** Sends synchronously if the listener is null. */
+    private void transmit(Destination to, Message message, int mode, int level, long life, CompletionListener listener)
+            throws JMSException {
+        if (message == null) {
+            throw new MessageFormatException("the message must not be null");
+        }
+        Envelope envelope =
+                new Envelope(Envelope.checkDeliveryMode(mode), Envelope.checkPriority(level), life, deliveryDelay);
+        JmsConnection connection = session.connection();
+        String queue = Destinations.nameOf(to);
+        boolean copied = connection.destinations().checkForSending(to);
+        Work work = session.work();
+        JmsMessage own = ForeignMessages.adopt(message);
+        connection.destinations().prepareForReplies(own.getJMSReplyTo());
+
+        // A topic's copies get new ids, and a transaction may keep the message until its commit.
+        String id = copied || work.defersSends() ? connection.newMessageId() : null;
+        long now = System.currentTimeMillis();
+        envelope.stamp(own, to, id, now);
+        if (own != message) {
+            envelope.stamp(message, to, id, now);
+        }
+        handfast.Message encoded = Errors.checked(() -> MessageMapping.encode(own, envelope));
+
+        AsyncSends async = session.asyncSends();
+        if (listener != null && !work.sendsInTransaction()) {
+            async.send(new AsyncSends.Pending(this, queue, encoded, message, listener));
+            return;
+        }
+        async.awaitSent();
+        String assigned = work.send(queue, encoded, envelope.isTimed());
+        if (id == null) {
+            message.setJMSMessageID(CorrelationIds.ID + assigned);
+        }
+        if (listener != null) {
+            async.sentInTransaction(new AsyncSends.Pending(this, queue, encoded, message, listener));
+        }
+    }
+
+    @Override
+    public void send(Message message) throws JMSException {
+        send(message, deliveryMode, priority, timeToLive);
+    }
+
+    @Override
+    public void send(Message message, int mode, int level, long life) throws JMSException {
+        transmit(own(), message, mode, level, life, null);
+    }
+
+    @Override
+    public void send(Destination to, Message message) throws JMSException {
+        send(to, message, deliveryMode, priority, timeToLive);
+    }
+
+    @Override
+    public void send(Destination to, Message message, int mode, int level, long life) throws JMSException {
+        transmit(given(to), message, mode, level, life, null);
+    }
+
+    @Override
+    public void send(Message message, CompletionListener listener) throws JMSException {
+        send(message, deliveryMode, priority, timeToLive, listener);
+    }
+
+    @Override
+    public void send(Message message, int mode, int level, long life, CompletionListener listener) throws JMSException {
+        transmit(own(), message, mode, level, life, required(listener));
+    }
+
+    @Override
+    public void send(Destination to, Message message, CompletionListener listener) throws JMSException {
+        send(to, message, deliveryMode, priority, timeToLive, listener);
+    }
+
+    @Override
+    public void send(Destination to, Message message, int mode, int level, long life, CompletionListener listener)
+            throws JMSException {
+        transmit(given(to), message, mode, level, life, required(listener));
+    }
+
+    @Override
+    public void send(Queue queue, Message message) throws JMSException {
+        send((Destination) queue, message);
+    }
+
+    @Override
+    public void send(Queue queue, Message message, int mode, int level, long life) throws JMSException {
+        send((Destination) queue, message, mode, level, life);
+    }
+
+    @Override
+    public void publish(Message message) throws JMSException {
+        send(message);
+    }
+
+    @Override
+    public void publish(Message message, int mode, int level, long life) throws JMSException {
+        send(message, mode, level, life);
+    }
+
+    @Override
+    public void publish(Topic topic, Message message) throws JMSException {
+        send(topic, message);
+    }
+
+    @Override
+    public void publish(Topic topic, Message message, int mode, int level, long life) throws JMSException {
+        send(topic, message, mode, level, life);
+    }
+
+    @Override
+    public void close() throws JMSException {
+        JmsProducer notified = AsyncSends.current();
+        if (notified == this) {
+            throw new IllegalStateException("a completion listener must not close its own producer");
+        }
+        if (notified == null || notified.session != session) {
+            session.asyncSends().awaitListeners();
+        }
+        closed = true;
+    }
+
+    @Override
+    public Destination getDestination() throws JMSException {
+        checkOpen();
+        return destination;
+    }
+
+    @Override
+    public Queue getQueue() throws JMSException {
+        return getDestination() instanceof Queue queue ? queue : null;
+    }
+
+    @Override
+    public Topic getTopic() throws JMSException {
+        return getDestination() instanceof Topic topic ? topic : null;
+    }
+
+    @Override
+    public boolean getDisableMessageID() throws JMSException {
+        checkOpen();
+        return disableMessageId;
+    }
+
+    @Override
+    public void setDisableMessageID(boolean value) throws JMSException {
+        checkOpen();
+        disableMessageId = value;
+    }
+
+    @Override
+    public boolean getDisableMessageTimestamp() throws JMSException {
+        checkOpen();
+        return disableTimestamp;
+    }
+
+    @Override
+    public void setDisableMessageTimestamp(boolean value) throws JMSException {
+        checkOpen();
+        disableTimestamp = value;
+    }
+
+    @Override
+    public int getDeliveryMode() throws JMSException {
+        checkOpen();
+        return deliveryMode;
+    }
+
+    @Override
+    public void setDeliveryMode(int value) throws JMSException {
+        checkOpen();
+        deliveryMode = Envelope.checkDeliveryMode(value);
+    }
+
+    @Override
+    public int getPriority() throws JMSException {
+        checkOpen();
+        return priority;
+    }
+
+    @Override
+    public void setPriority(int value) throws JMSException {
+        checkOpen();
+        priority = Envelope.checkPriority(value);
+    }
+
+    @Override
+    public long getTimeToLive() throws JMSException {
+        checkOpen();
+        return timeToLive;
+    }
+
+    @Override
+    public void setTimeToLive(long value) throws JMSException {
+        checkOpen();
+        timeToLive = value;
+    }
+
+    @Override
+    public long getDeliveryDelay() throws JMSException {
+        checkOpen();
+        return deliveryDelay;
+    }
+
+    @Override
+    public void setDeliveryDelay(long value) throws JMSException {
+        checkOpen();
+        deliveryDelay = value;
+    }
+}

@@ -1,0 +1,162 @@
+package handfast.jms;
+
+import handfast.Blame;
+import handfast.Handfast;
+import handfast.HandfastException;
+import handfast.ReceiveOptions;
+import handfast.Received;
+import handfast.Stop;
+import handfast.Transaction;
+import handfast.WaitInterruptedException;
+import jakarta.jms.JMSException;
+import jakarta.jms.TransactionRolledBackException;
+import java.time.Duration;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.locks.ReentrantLock;
+
+/**
+ * The one transaction of a transacted session, or of the receives of a session with CLIENT_ACKNOWLEDGE. Programs often
+ * commit or send while a listener's thread waits for a message, so these calls end that wait first.
+ */
+final class LocalWork extends Work {
+    /** A receive of another thread gets its turn after this time. */
+    private static final Duration WAIT_MAX = Duration.ofSeconds(1);
+
+    private final boolean transacted;
+    private final ReentrantLock lock = new ReentrantLock(true);
+    /** The number of calls that are about to take the lock from a receive. */
+    private final AtomicInteger urgent = new AtomicInteger();
+    private volatile Stop waiting;
+    private Transaction transaction;
+    private boolean hasWork;
+    /** Why work has been lost since the last commit or rollback. Later work must then not commit without it. */
+    private RuntimeException lost;
+
+    LocalWork(Handfast client, boolean transacted) {
+        super(client);
+        this.transacted = transacted;
+    }
+
+    private Transaction transaction() {
+        if (transaction == null) {
+            transaction = begin();
+        }
+        return transaction;
+    }
+
+    @Override
+    Delivery receive(Source source, Duration wait, Stop stop) throws JMSException {
+        lock.lock();
+        try {
+            waiting = stop;
+            if (urgent.get() > 0) {
+                return null;
+            }
+            ReceiveOptions options = source.options(wait.compareTo(WAIT_MAX) < 0 ? wait : WAIT_MAX, stop);
+            Received received = transaction().receive(source.queue(), options);
+            hasWork |= received != null;
+            return received == null ? null : new Delivery(received, null);
+        } catch (WaitInterruptedException interrupted) {
+            throw Errors.translate(interrupted);
+        } catch (HandfastException error) {
+            throw lose(error);
+        } finally {
+            waiting = null;
+            lock.unlock();
+        }
+    }
+
+    @Override
+    boolean sendsInTransaction() {
+        return transacted;
+    }
+
+    @Override
+    boolean defersSends() {
+        return transacted;
+    }
+
+    @Override
+    String send(String queue, handfast.Message message, boolean timed) throws JMSException {
+        if (!transacted) {
+            return super.send(queue, message, timed);
+        }
+        lockUrgently();
+        try {
+            transaction().sendWithCommit(queue, message);
+            if (timed) {
+                transaction.flush();
+            }
+            hasWork = true;
+            return null;
+        } catch (HandfastException error) {
+            throw lose(error);
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    @Override
+    void commit() throws JMSException {
+        lockUrgently();
+        try {
+            RuntimeException cause = lost;
+            if (cause != null) {
+                rollback("an earlier part of the JMS transaction has failed: " + cause.getMessage());
+                throw Errors.linked(new TransactionRolledBackException("rolled back: " + cause.getMessage()), cause);
+            }
+            if (hasWork) {
+                Errors.runChecked(transaction::commit);
+            }
+        } finally {
+            discard();
+            lock.unlock();
+        }
+    }
+
+    @Override
+    void rollback(String reason) {
+        lockUrgently();
+        try {
+            lost = null;
+            if (transaction != null) {
+                transaction.rollback(Blame.UNKNOWN, reason);
+            }
+        } finally {
+            discard();
+            lock.unlock();
+        }
+    }
+
+    @Override
+    void close() {
+        rollback("the JMS session was closed");
+    }
+
+    /** Gives up a transaction that has failed. The session goes on in a new one, so that listeners keep running. */
+    private JMSException lose(HandfastException error) {
+        if (hasWork && lost == null) {
+            lost = error;
+        }
+        discard();
+        return Errors.translate(error);
+    }
+
+    private void discard() {
+        if (transaction != null) {
+            transaction.close();
+        }
+        transaction = null;
+        hasWork = false;
+    }
+
+    private void lockUrgently() {
+        urgent.incrementAndGet();
+        Stop receive = waiting;
+        if (receive != null) {
+            receive.stop();
+        }
+        lock.lock();
+        urgent.decrementAndGet();
+    }
+}

@@ -1,0 +1,214 @@
+package handfast.jms;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import handfast.Received;
+import jakarta.jms.DeliveryMode;
+import jakarta.jms.Destination;
+import jakarta.jms.JMSException;
+import java.time.Duration;
+import java.util.Arrays;
+import java.util.HashMap;
+import java.util.LinkedHashMap;
+import java.util.Map;
+
+/**
+ * Maps JMS messages to native ones and back. A header field goes to its native property, and what has none or does
+ * not fit goes to the JSON header {@code handfast-jms}. Reading never fails, whatever a native sender has written.
+ */
+final class MessageMapping {
+    static final String RESERVED = "handfast-";
+    static final String GROUP_ID = "JMSXGroupID";
+    static final String DELIVERY_COUNT = "JMSXDeliveryCount";
+    static final String USER_ID = "JMSXUserID";
+
+    private static final String TYPES = RESERVED + "types";
+    private static final String FIELDS = RESERVED + "jms";
+    private static final String SENDER = RESERVED + "sender";
+    private static final int LABEL_MAX = 249;
+    private static final int[] NATIVE_PRIORITY = {0, 0, 1, 2, 3, 4, 5, 6, 7, 7};
+    private static final int[] JMS_PRIORITY = {0, 2, 3, 4, 5, 6, 7, 9};
+
+    private MessageMapping() {}
+
+    /** The message's JMSMessageID travels with it. If that is null, receivers see the id that the server assigns. */
+    static handfast.Message encode(JmsMessage message, Envelope envelope) throws JMSException {
+        Map<String, String> headers = new LinkedHashMap<>();
+        String key = encodeProperties(message, headers);
+        handfast.Message result = handfast.Message.bytes(BodyMapping.encode(message, headers))
+                .withPriority(NATIVE_PRIORITY[envelope.priority()]);
+        Map<String, Object> fields = new LinkedHashMap<>();
+        fields.put("timestamp", message.getJMSTimestamp());
+        if (message.getJMSMessageID() != null) {
+            fields.put("id", message.getJMSMessageID());
+        }
+        if (JMS_PRIORITY[NATIVE_PRIORITY[envelope.priority()]] != envelope.priority()) {
+            fields.put("priority", envelope.priority());
+        }
+        if (envelope.deliveryMode() != DeliveryMode.PERSISTENT) {
+            fields.put("deliveryMode", envelope.deliveryMode());
+        }
+        if (envelope.delay() > 0) {
+            result = result.withDelay(Duration.ofMillis(envelope.delay()));
+            fields.put("deliveryTime", message.getJMSDeliveryTime());
+        }
+        if (envelope.timeToLive() > 0) {
+            fields.put("expiration", message.getJMSExpiration());
+        }
+        if (envelope.expires()) {
+            // The native time begins when the message is due (Q12).
+            long left = Math.max(0, envelope.timeToLive() - envelope.delay());
+            result = result.withTimeToBeReceived(Duration.ofMillis(left));
+        }
+        result = encodeApplicationFields(message, result, fields);
+        headers.put(FIELDS, FlatJson.write(fields));
+        Map<String, byte[]> encoded = new LinkedHashMap<>();
+        headers.forEach((name, value) -> encoded.put(name, value.getBytes(UTF_8)));
+        return result.withHeaders(encoded).withKey(key);
+    }
+
+    /** Returns the order key, or null. */
+    private static String encodeProperties(JmsMessage message, Map<String, String> headers) throws JMSException {
+        String key = null;
+        Map<String, String> types = new LinkedHashMap<>();
+        for (Map.Entry<String, Object> property : message.properties().entrySet()) {
+            String name = property.getKey();
+            ValueType type = ValueType.of(property.getValue());
+            String text = type.format(property.getValue());
+            if (name.equals(GROUP_ID) && !text.isEmpty()) {
+                key = text;
+            } else if (!name.equals(DELIVERY_COUNT) && !name.equals(USER_ID)) {
+                headers.put(name, text);
+                if (type != ValueType.STRING) {
+                    types.put(name, type.toString());
+                }
+            }
+        }
+        if (!types.isEmpty()) {
+            headers.put(TYPES, FlatJson.write(types));
+        }
+        return key;
+    }
+
+    private static handfast.Message encodeApplicationFields(
+            JmsMessage message, handfast.Message plain, Map<String, Object> fields) throws JMSException {
+        handfast.Message result = plain;
+        String correlationId = message.getJMSCorrelationID();
+        if (correlationId != null) {
+            byte[] mapped = CorrelationIds.toNative(correlationId);
+            result = result.withCorrelationId(mapped);
+            if (!correlationId.equals(CorrelationIds.fromNative(mapped))) {
+                fields.put("correlationId", correlationId);
+            }
+        }
+        String type = message.getJMSType();
+        if (type != null) {
+            String label = Texts.truncate(type, LABEL_MAX);
+            result = result.withLabel(label);
+            if (label.isEmpty() || !label.equals(type)) {
+                fields.put("type", type);
+            }
+        }
+        Destination replyTo = message.getJMSReplyTo();
+        if (replyTo != null) {
+            result = result.withResponseQueue(Destinations.nameOf(replyTo));
+            if (Destinations.isTopic(replyTo)) {
+                fields.put("replyToTopic", true);
+            }
+        }
+        return result;
+    }
+
+    /** Returns a message that is still writable. */
+    static JmsMessage decode(Received received, Destination from, JmsConnection connection) {
+        Map<String, String> headers = new LinkedHashMap<>();
+        received.headers().forEach((name, value) -> headers.put(name, new String(value, UTF_8)));
+        JmsMessage message = BodyMapping.decode(received.body(), headers, connection.trusted());
+        Map<String, String> fields = object(headers.get(FIELDS));
+
+        message.setJMSDestination(from);
+        message.setJMSMessageID(fields.getOrDefault("id", CorrelationIds.ID + received.id()));
+        message.setJMSTimestamp(number(fields, "timestamp", received.sentAt().toEpochMilli()));
+        long due = received.deliverAt() == null ? message.getJMSTimestamp() : received.deliverAt().toEpochMilli();
+        message.setJMSDeliveryTime(number(fields, "deliveryTime", due));
+        Duration life = received.timeToBeReceived();
+        message.setJMSExpiration(number(fields, "expiration", life == null ? 0 : Envelope.sum(due, life.toMillis())));
+        if (number(fields, "deliveryMode", 0) == DeliveryMode.NON_PERSISTENT) {
+            message.setJMSDeliveryMode(DeliveryMode.NON_PERSISTENT);
+        }
+        if (received.responseQueue() != null) {
+            boolean topic = fields.containsKey("replyToTopic");
+            message.setJMSReplyTo(connection.destinations().named(received.responseQueue(), topic));
+        }
+        decodeShortenedFields(received, fields, message);
+        decodeProperties(received, headers, message);
+        return message;
+    }
+
+    /** A native program may forward the header with other properties, and then those apply. */
+    private static void decodeShortenedFields(Received received, Map<String, String> fields, JmsMessage message) {
+        int priority = (int) number(fields, "priority", -1);
+        boolean fits = priority >= 0 && priority < NATIVE_PRIORITY.length
+                && NATIVE_PRIORITY[priority] == received.priority();
+        message.setJMSPriority(fits ? priority : JMS_PRIORITY[received.priority()]);
+
+        String id = fields.get("correlationId");
+        fits = id != null && Arrays.equals(CorrelationIds.toNative(id), received.correlationId());
+        message.setJMSCorrelationID(fits ? id : CorrelationIds.fromNative(received.correlationId()));
+
+        String type = fields.get("type");
+        if (type != null && Texts.truncate(type, LABEL_MAX).equals(received.label())) {
+            message.setJMSType(type);
+        } else if (!received.label().isEmpty()) {
+            message.setJMSType(received.label());
+        }
+    }
+
+    private static void decodeProperties(Received received, Map<String, String> headers, JmsMessage message) {
+        Map<String, Object> properties = message.properties();
+        Map<String, String> types = object(headers.get(TYPES));
+        headers.forEach((name, text) -> {
+            if (!name.isEmpty() && !name.startsWith(RESERVED) && !name.equals(USER_ID)) {
+                properties.put(name, typed(text, types.get(name)));
+            }
+        });
+        if (received.key() != null) {
+            properties.put(GROUP_ID, received.key());
+        }
+        if (headers.containsKey(SENDER)) {
+            properties.put(USER_ID, headers.get(SENDER));
+        }
+        int failures = received.attempts() + received.abandoned();
+        properties.put(DELIVERY_COUNT, failures + 1);
+        message.setJMSRedelivered(failures > 0);
+    }
+
+    private static Object typed(String text, String typeName) {
+        try {
+            ValueType type = typeName == null ? ValueType.STRING : ValueType.ofName(typeName);
+            return type == ValueType.CHAR || type == ValueType.BYTES ? text : type.parse(text);
+        } catch (IllegalArgumentException malformed) {
+            return text;
+        }
+    }
+
+    private static Map<String, String> object(String json) {
+        Map<String, String> members = new HashMap<>();
+        try {
+            if (json != null) {
+                FlatJson.readObject(json).forEach((name, value) -> members.put(name, value.text()));
+            }
+            return members;
+        } catch (IllegalArgumentException malformed) {
+            return Map.of();
+        }
+    }
+
+    private static long number(Map<String, String> fields, String name, long otherwise) {
+        try {
+            return fields.containsKey(name) ? Long.parseLong(fields.get(name)) : otherwise;
+        } catch (NumberFormatException malformed) {
+            return otherwise;
+        }
+    }
+}

@@ -1,0 +1,181 @@
+package handfast.jms;
+
+import handfast.Handfast;
+import handfast.HandfastException;
+import handfast.QueueInfo;
+import handfast.RefusedException;
+import jakarta.jms.IllegalStateException;
+import jakarta.jms.InvalidDestinationException;
+import jakarta.jms.JMSException;
+import jakarta.jms.Topic;
+import java.util.List;
+import java.util.Locale;
+import java.util.Map;
+import java.util.regex.Pattern;
+import java.util.stream.Stream;
+
+/**
+ * Maps the subscriptions of the specification to queues that are subscribed to a topic. A named one is found by its
+ * queue's type, which identifies the client ID and the name. The queue's label identifies the topic and the selector.
+ */
+final class Subscriptions {
+    /** The kinds of named subscription. */
+    enum Kind { DURABLE, SHARED_DURABLE, SHARED }
+
+    private static final int NAME_MAX = 124;
+    private static final int HASH_DIGITS = 12;
+    private static final Pattern NOT_IN_NAMES = Pattern.compile("[\\p{Cc}\\s\\\\;+,\"@*]");
+    /** The consumers of one process open and close a subscription in turn. */
+    private static final Object[] LOCKS = Stream.generate(Object::new).limit(64).toArray();
+
+    private record Identity(boolean durable, String clientId, String name) {
+        String hash() {
+            return Texts.hash(Boolean.toString(durable), clientId, name);
+        }
+
+        String queueType() {
+            return "jms subscription " + hash();
+        }
+
+        String claimType() {
+            return "jms consumer " + hash();
+        }
+
+        Object lock() {
+            return LOCKS[Math.floorMod(hashCode(), LOCKS.length)];
+        }
+    }
+
+    private final Handfast client;
+    private final Destinations destinations;
+
+    Subscriptions(Handfast client, Destinations destinations) {
+        this.client = client;
+        this.destinations = destinations;
+    }
+
+    /** Subscribes a temporary queue, which ends with its consumer. */
+    Source unnamed(Topic topic, String selector) throws JMSException {
+        List<String> conditions = Selector.conditions(selector);
+        destinations.checkForReceiving(topic);
+        handfast.TemporaryQueue queue = Errors.checked(() -> client.createTemporaryQueue(Map.of()));
+        try {
+            client.subscribe(topic.getTopicName(), queue.name(), conditions.toArray(String[]::new));
+            return new Source(queue.name(), null, queue::close);
+        } catch (HandfastException error) {
+            queue.close();
+            throw Destinations.invalidDestination(error);
+        }
+    }
+
+    Source named(Kind kind, Topic topic, String clientId, String name, String selector) throws JMSException {
+        String topicName = Destinations.nameOf(topic);
+        if (kind == Kind.DURABLE && clientId == null) {
+            throw new IllegalStateException("an unshared durable subscription needs a client ID; call setClientID");
+        }
+        if (kind != Kind.SHARED && Destinations.isTemporary(topicName)) {
+            throw new InvalidDestinationException("a temporary topic cannot have a durable subscription");
+        }
+        Identity identity = new Identity(kind != Kind.SHARED, clientId, checkName(name));
+        List<String> conditions = Selector.conditions(selector);
+        destinations.checkForReceiving(topic);
+        synchronized (identity.lock()) {
+            Claim claim = Errors.checked(() -> Claim.make(client, identity.claimType()));
+            try {
+                String queue = Errors.checked(() -> open(kind, identity, claim, topicName, conditions));
+                return new Source(queue, null, identity.durable() ? claim::release : leave(identity, claim, queue));
+            } catch (JMSException error) {
+                claim.release();
+                throw error;
+            }
+        }
+    }
+
+    private String open(Kind kind, Identity identity, Claim claim, String topic, List<String> conditions)
+            throws JMSException {
+        String sharing = kind == Kind.DURABLE ? "unshared " : "shared ";
+        String label = sharing + Texts.hash(topic.toLowerCase(Locale.ROOT), FlatJson.write(conditions));
+        QueueInfo existing = Claim.find(claim.queues(), identity.queueType()).orElse(null);
+        String oldLabel = existing == null ? label : existing.settings().getOrDefault("label", "");
+        String subscription = "the subscription " + identity.name();
+        if (!oldLabel.startsWith(sharing)) {
+            throw new JMSException(subscription + " exists and is not " + sharing.strip() + "; unsubscribe first");
+        }
+        if (claim.isContested() && kind == Kind.DURABLE) {
+            throw new IllegalStateException(subscription + " already has a consumer; use createSharedDurableConsumer");
+        }
+        if (claim.isContested() && !oldLabel.equals(label)) {
+            throw new IllegalStateException(subscription + " has consumers with another topic or selector");
+        }
+        // A subscription that is not durable and has no consumer was left by a process that was killed.
+        if (existing != null && !claim.isContested() && !(identity.durable() && oldLabel.equals(label))) {
+            client.deleteQueue(existing.name(), true);
+            existing = null;
+        }
+        String queue = existing != null ? existing.name() : create(identity, topic, label);
+        // The same request again changes nothing, and it completes a creation that was interrupted.
+        client.subscribe(topic, queue, conditions.toArray(String[]::new));
+        return queue;
+    }
+
+    /** Names the queue TOPIC.CLIENT.NAME, with a hash at the end if that is not possible or is taken. */
+    private String create(Identity identity, String topic, String label) throws JMSException {
+        String plain = topic + "." + (identity.clientId() == null ? "" : identity.clientId() + ".") + identity.name();
+        String allowed = Texts.truncate(NOT_IN_NAMES.matcher(plain).replaceAll("_"), NAME_MAX - HASH_DIGITS - 1);
+        String hashed = allowed + "." + identity.hash().substring(0, HASH_DIGITS);
+        for (String queue : identity.durable() && allowed.equals(plain) ? List.of(plain, hashed) : List.of(hashed)) {
+            try {
+                client.createQueue(queue, Map.of("type", identity.queueType(), "label", label));
+                return queue;
+            } catch (RefusedException error) {
+                if (error.code() != RefusedException.QUEUE_EXISTS) {
+                    throw error;
+                }
+            }
+            // Another process may have created the same subscription just now.
+            Map<String, String> settings = client.queue(queue).settings();
+            if (identity.queueType().equals(settings.get("type")) && label.equals(settings.get("label"))) {
+                return queue;
+            }
+        }
+        throw new JMSException("the subscription " + identity.name() + " needs the queue " + hashed + ", which exists");
+    }
+
+    /** Returns what ends a consumer of a shared subscription that is not durable. The last one deletes the queue. */
+    private Runnable leave(Identity identity, Claim claim, String queue) {
+        return () -> {
+            synchronized (identity.lock()) {
+                claim.release();
+                try {
+                    if (Claim.find(client.queues(), identity.claimType()).isEmpty()) {
+                        client.deleteQueue(queue, true);
+                    }
+                } catch (HandfastException error) {
+                    Errors.LOG.log(System.Logger.Level.WARNING, queue + " was not deleted: " + error.getMessage());
+                }
+            }
+        };
+    }
+
+    void unsubscribe(String clientId, String name) throws JMSException {
+        Identity identity = new Identity(true, clientId, checkName(name));
+        synchronized (identity.lock()) {
+            List<QueueInfo> queues = Errors.checked(client::queues);
+            QueueInfo queue = Claim.find(queues, identity.queueType()).orElseThrow(() ->
+                    new InvalidDestinationException("there is no durable subscription " + name + " with "
+                            + (clientId == null ? "no client ID" : "the client ID " + clientId)));
+            if (Claim.find(queues, identity.claimType()).isPresent() || queue.locked() + queue.inDoubt() > 0) {
+                throw new IllegalStateException("the subscription " + name
+                        + " has a consumer, or a message that is not acknowledged or committed yet");
+            }
+            Errors.runChecked(() -> client.deleteQueue(queue.name(), true));
+        }
+    }
+
+    private static String checkName(String name) throws InvalidDestinationException {
+        if (name == null || name.isEmpty()) {
+            throw new InvalidDestinationException("a subscription needs a name");
+        }
+        return name;
+    }
+}

@@ -1,0 +1,69 @@
+package handfast.jms;
+
+import handfast.Handfast;
+import handfast.Received;
+import handfast.Stop;
+import handfast.Transaction;
+import jakarta.jms.JMSException;
+import java.time.Duration;
+
+/**
+ * The transactions of a session that acknowledges automatically: each received message has its own, and sends have
+ * none. The subclasses serve the other kinds of session.
+ */
+class Work {
+    /** The specification has no timeout, so a transaction gets the longest that the server allows. */
+    static final Duration TIMEOUT = Duration.ofHours(24);
+    static final String RECOVERED = "the JMS session was recovered";
+
+    private final Handfast client;
+
+    Work(Handfast client) {
+        this.client = client;
+    }
+
+    final Transaction begin() {
+        return client.begin(TIMEOUT);
+    }
+
+    /** Returns null if there is no message, which may be before the wait is over. */
+    Delivery receive(Source source, Duration wait, Stop stop) throws JMSException {
+        Transaction own = begin();
+        Received received = null;
+        try {
+            received = Errors.checked(() -> own.receive(source.queue(), source.options(wait, stop)));
+            return received == null ? null : new Delivery(received, own);
+        } finally {
+            if (received == null) {
+                own.close();
+            }
+        }
+    }
+
+    boolean sendsInTransaction() {
+        return false;
+    }
+
+    /** Returns whether {@link #send} may keep a message until the commit, and then returns null for its id. */
+    boolean defersSends() {
+        return false;
+    }
+
+    /** Returns the id that the server has assigned. The times of a {@code timed} message begin with this call. */
+    String send(String queue, handfast.Message message, boolean timed) throws JMSException {
+        return Errors.checked(() -> client.send(queue, message));
+    }
+
+    /** Commits or acknowledges what the session has done. */
+    void commit() throws JMSException {
+        // Each message has been acknowledged by itself.
+    }
+
+    void rollback(String reason) throws JMSException {
+        // No message waits for its acknowledgment.
+    }
+
+    void close() {
+        // Nothing outlasts a call.
+    }
+}
