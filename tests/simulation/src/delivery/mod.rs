@@ -244,7 +244,8 @@ impl TwoServers {
             self.forget_requests();
             self.wires.values_mut().for_each(|wire| wire.is_open = false);
         } else {
-            self.open.clear();
+            // A deposed leader may still answer a fetch.
+            self.open.retain(|_, (_, is_fetch)| *is_fetch);
             self.wires.values_mut().for_each(|wire| wire.to_berlin.clear());
             self.lose_all();
         }
