@@ -72,7 +72,8 @@ impl DeliverySession {
         Ok(async move { expect_response!(session, answer.await?, Delivered, "deliver") })
     }
 
-    /// Asks for the destination's next request, and returns a future for it. Responses arrive in the order of the calls.
+    /// Asks for the destination's next request, and returns a future for it. Responses arrive in the order of the
+    /// calls.
     pub async fn fetch(
         &self,
         fetch: v1::Fetch,

@@ -36,8 +36,9 @@ enum Action {
         /// Name of the remote
         #[arg(value_parser = remote_name)]
         name: RemoteName,
-        /// URL of the remote, such as http://127.0.0.1:1811; for a cluster, a list such as https://alpha:1801,beta:1801.
-        /// Without a URL, the remote fetches its messages over its own connection to this server
+        /// URL of the remote, such as http://127.0.0.1:1811; for a cluster, a list such as
+        /// https://alpha:1801,beta:1801. Without a URL, the remote fetches its messages over its own connection to this
+        /// server
         #[arg(value_parser = url)]
         url: Option<String>,
         /// Give the messages that this server fetches from the remote the permissions of this local user [default:

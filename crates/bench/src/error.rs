@@ -54,7 +54,7 @@ pub enum BenchError {
     File { path: PathBuf, cause: std::io::Error },
     #[error(transparent)]
     Connect(#[from] ConnectError),
-    #[error("there is no remote {remote}; add it with: handfast remote add {remote} URL")]
+    #[error("there is no remote {remote} with a URL; add it with: handfast remote add {remote} URL")]
     NoRemote { remote: String },
     #[error("interrupted before anything was measured")]
     Interrupted,

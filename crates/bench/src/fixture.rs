@@ -65,7 +65,7 @@ impl Fixture {
             }
             Kind::Deliver { remote } => {
                 let remotes = self.handfast.remotes().await?;
-                let view = remotes.into_iter().find(|view| view.name == remote);
+                let view = remotes.into_iter().find(|view| view.name == remote && !view.address.is_empty());
                 let there =
                     Handfast::connect(&view.ok_or(BenchError::NoRemote { remote: remote.clone() })?.address).await?;
                 let from = self.name("to");

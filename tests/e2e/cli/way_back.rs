@@ -1,5 +1,5 @@
-//! The way back: `plant` has a remote `berlin`, which has no address for it. Responses, acknowledgments and dead letters
-//! return over `plant`'s own connection.
+//! The way back: `plant` has a remote `berlin`, which has no address for it. Responses, acknowledgments and dead
+//! letters return over `plant`'s own connection.
 
 use std::collections::BTreeMap;
 use std::path::Path;

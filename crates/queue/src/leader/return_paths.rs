@@ -107,7 +107,8 @@ impl Manager {
         more
     }
 
-    /// Returns the outgoing queue of this name, and proposes it if there is none. Its remote may itself be only proposed.
+    /// Returns the outgoing queue of this name, and proposes it if there is none. Its remote may itself be only
+    /// proposed.
     fn outgoing_ahead(&mut self, cx: &mut StepContext<'_>, name: &QueueName) -> QueueId {
         self.outgoing_id(cx, name).unwrap_or_else(|| self.propose_outgoing(cx, UserId::ADMINISTRATOR, name))
     }

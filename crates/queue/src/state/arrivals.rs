@@ -200,7 +200,8 @@ impl State {
     }
 
     /// Returns the named queue, or the reason why it cannot accept the messages. The dead-letter queue accepts only
-    /// returned dead letters. An outgoing queue accepts only acknowledgments, for a message that was moved on from here.
+    /// returned dead letters. An outgoing queue accepts only acknowledgments, for a message that was moved on from
+    /// here.
     fn target_of(&self, name: &QueueName, messages: &[OutgoingMessage]) -> Result<QueueId, Refusal> {
         let all = |is_it: fn(&More) -> bool| {
             !messages.is_empty() && messages.iter().all(|message| message.more.as_deref().is_some_and(is_it))

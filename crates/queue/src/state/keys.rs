@@ -9,8 +9,8 @@
 //! | State | 22 Counters | queue u32 | next sequences, heads, counts | with its queue |
 //! | State | 23 Status | message key | `Status` | from the first failed receive until the message leaves |
 //! | State | 24 Time | time u64, message key | - | with a message that expires, is due in `+later`, or blocks its key until a retry |
-//! | State | 25 Place | manager 16 bytes, ordinal u64 | message key | with its message in the dead-letter queue or in `+later`; before level 11 |
-//! | State | 25 PlaceAt | as Place, message key | - | the same from level 11 on, where two messages may have one id |
+//! | State | 25 Place | manager 16 bytes, ordinal u64 | message key | with its dead letter, or its message in `+later` |
+//! | State | 25 PlaceAt | as Place, message key | - | as Place, which it replaces from level 11 on |
 //! | State | 26 Branch | format u32, gtrid and bqual with length bytes | time, work | from prepare to phase two |
 //! | State | 27 Held | as Branch | runs of message keys | from a held commit to its release (P10) |
 //! | State | 28 Stage | stage u64, part u32 | work | until its transaction commits, or the epoch ends (P26) |

@@ -9,6 +9,7 @@ use handfast_protocol::limits::CHUNK_BYTES_MAX;
 use handfast_protocol::{ConnectionId, RemoteName, UserId};
 use handfast_queue::leader::{self, RequestRefused};
 use handfast_state_machine::{Event, Fetched, Refusal, RemoteRequest, Request, Response};
+use handfast_wire::v1::fetch::Result::Failed;
 use handfast_wire::v1::{fetch, fetched};
 use handfast_wire::{Malformed, v1};
 use tokio::sync::oneshot;
@@ -55,7 +56,7 @@ impl<'a> Fetcher<'a> {
                     if started.is_err() {
                         self.detach().await;
                     }
-                    results.push_back(async move { (link, result(started).await.unwrap_or_else(fetch::Result::Failed)) });
+                    results.push_back(async move { (link, result(started).await.unwrap_or_else(Failed)) });
                 }
             }
         }

@@ -94,9 +94,7 @@ impl Sender<'_> {
         }
         let text = match self.user {
             _ if id == Some(QueueId::DEAD_LETTER) => {
-                format!(
-                    "there is no queue {queue} for messages; only dead letters return there, with --dead-letter-at-source"
-                )
+                format!("there is no queue {queue} for messages; see: handfast send --dead-letter-at-source")
             }
             Some(user) => return authorize_delivery(context, user, queue),
             None if is(Mutant::FetchesAnywhere) => return None,
@@ -155,8 +153,8 @@ fn authorize_delivery(context: StepContext<'_>, user: UserId, queue: &QueueName)
         None | Some(Err(Refusal::Queue(RequestRefused::QueueNotFound { .. }))) => {
             let user = context.state.access.name_of(user);
             let text = format!(
-                "queue {queue} does not exist at the remote, or user {user} lacks the permission WriteMessage on it; create it \
-                 there if need be, and run there: handfast queue grant {queue} {user} WriteMessage"
+                "queue {queue} does not exist at the remote, or user {user} lacks the permission WriteMessage on it; \
+                 create it there if need be, and run there: handfast queue grant {queue} {user} WriteMessage"
             );
             (DeadLetterReason::BadDestinationQueue, text)
         }

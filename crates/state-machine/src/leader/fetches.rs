@@ -123,8 +123,8 @@ impl Leader {
         out.push(Action::Response { request, response });
     }
 
-    /// Handles a request that this server has fetched as if the remote had sent it, but with the permissions of P87. The
-    /// remote can speak only for itself.
+    /// Handles a request that this server has fetched as if the remote had sent it, but with the permissions of P87.
+    /// The remote can speak only for itself.
     pub(super) fn take_fetched(
         &mut self,
         context: StepContext<'_>,

@@ -1,4 +1,5 @@
-//! Turns the messages of an outgoing queue into the bundles of a delivery, with names that are valid at the destination.
+//! Turns the messages of an outgoing queue into the bundles of a delivery, with names that are valid at the
+//! destination.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! Store-and-forward in the leader: the requests about remotes, and the connection of the forwarder to the queues and to
-//! the runtime's links.
+//! Store-and-forward in the leader: the requests about remotes, and the connection of the forwarder to the queues and
+//! to the runtime's links.
 
 use handfast_access as access;
 use handfast_coordinator as coordinator;
@@ -222,7 +222,7 @@ impl Leader {
             self.open_queue(context, QueueId(id), out);
         }
         while let Some(delivery) = self.forwarder.next_delivery() {
-            self.deliver(context, delivery, out)?;
+            self.deliver(context, &delivery, out)?;
         }
         Ok(())
     }
@@ -243,7 +243,7 @@ impl Leader {
     fn deliver(
         &mut self,
         context: StepContext<'_>,
-        delivery: NextDelivery,
+        delivery: &NextDelivery,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         let (id, priority_level) = (QueueId(delivery.stream.queue), delivery.stream.priority_level);
@@ -265,7 +265,7 @@ impl Leader {
         }
         let version = self.forwarder.peer(&delivery.remote).map_or(0, |peer| peer.version);
         if let Some(reason) = withhold_newer(&mut departing.messages, &delivery.remote, version) {
-            let closed = self.forwarder.hold(context.now, &delivery, reason);
+            let closed = self.forwarder.hold(context.now, delivery, reason);
             self.close_queues(context, closed, out);
         }
         let Some((last, leadership)) = departing
@@ -286,7 +286,7 @@ impl Leader {
             written: outgoing.reached[usize::from(priority_level)],
             bundles: bundles(context, outgoing, departing.messages),
         };
-        self.forwarder.sent(&delivery, sent);
+        self.forwarder.sent(delivery, sent);
         self.order(&delivery.remote, delivery.link, LinkAction::Deliver(Box::new(outbound)), out);
         Ok(())
     }
@@ -372,7 +372,8 @@ impl Leader {
                     format!("send to QUEUE@{other}, or correct the address: handfast remote add {remote} URL")
                 }
                 _ => format!(
-                    "send to QUEUE@{other}, or free the id: handfast remote remove {other}, then handfast remote retry {remote}"
+                    "send to QUEUE@{other}, or free the id: handfast remote remove {other}, \
+                     then handfast remote retry {remote}"
                 ),
             };
             return Err(StopCause { what: format!("the queue manager there is known as {other}"), remedy });

@@ -1,5 +1,5 @@
-//! Time limits, acknowledgments, the source journal and returned dead letters: what causes them, and the properties A35,
-//! A42, A43 and A50.
+//! Time limits, acknowledgments, the source journal and returned dead letters: what causes them, and the properties
+//! A35, A42, A43 and A50.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
