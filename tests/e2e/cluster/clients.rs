@@ -120,7 +120,8 @@ fn a_cluster_forwards_to_a_cluster() {
 }
 
 #[test]
-fn a_cluster_fetches_its_acknowledgments_from_a_cluster() {
+#[ignore = "nightly: it starts two more clusters, and the simulation fetches between clusters too"]
+fn nightly_a_cluster_fetches_its_acknowledgments_from_a_cluster() {
     let mut clusters = [Cluster::start(), Cluster::start()];
     let [plant, berlin] = &clusters;
     berlin.run(&["queue", "create", "shipments"]).ok();
