@@ -30,7 +30,7 @@ use crate::unread::Unread;
 #[derive(Debug, Clone)]
 pub struct Handfast {
     pub(crate) session: Session,
-    pool: Arc<Pool>,
+    pub(crate) pool: Arc<Pool>,
 }
 
 impl Handfast {

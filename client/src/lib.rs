@@ -32,6 +32,7 @@
 //! - [`Transaction`] groups queue operations with work in PostgreSQL, MariaDB, MySQL or SQLite.
 //! - [`CommitOutcome`] is the result of a commit. Handle every variant: after a connection failure, the outcome can be
 //!   unknown until the client queries it again.
+//! - [`Handfast::request`] sends a message and waits for the reply, which [`Transaction::reply`] sends.
 //! - [`Sender`] pipelines and batches sends for throughput.
 //! - [`Producer`] numbers its sends, so that the server can deduplicate retries.
 //!
@@ -69,6 +70,9 @@ mod reach;
 mod receive;
 mod receive_options;
 mod remotes;
+mod replies;
+mod reply_queue;
+mod requests;
 mod send;
 mod send_options;
 mod sender;
@@ -99,6 +103,7 @@ pub use reach::Reach;
 pub use receive::ReceiveError;
 pub use receive_options::ReceiveOptions;
 pub use remotes::{QueuePurge, RemoteChange, RemoteOptions, RemoteQueueView, RemoteView};
+pub use requests::{ReplyError, RequestOptions};
 pub use send::{SendError, Sent};
 pub use send_options::{SendOptions, WhenFull};
 pub use sender::{Receipt, Sender};

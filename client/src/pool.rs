@@ -1,5 +1,5 @@
-//! State shared by the clones of a client: database connection pools, sessions with other queue managers, and messages
-//! from cancelled calls.
+//! State shared by the clones of a client: database connection pools, sessions with other queue managers, the queue
+//! for replies, and messages from cancelled calls.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,6 +9,7 @@ use handfast_protocol::{Resource, ResourceName};
 
 use crate::dropped::DroppedMessages;
 use crate::limits::{POOLED_QUEUE_MANAGERS_MAX, POOLED_RESOURCES_MAX};
+use crate::reply_queue::ReplyQueues;
 use crate::session::Session;
 use crate::unclaimed::Unclaimed;
 
@@ -20,6 +21,7 @@ pub struct Pool {
     queue_managers: Mutex<BTreeMap<String, Session>>,
     pub dropped: DroppedMessages,
     pub unclaimed: Unclaimed,
+    pub reply_queues: ReplyQueues,
 }
 
 #[derive(Debug, Default)]

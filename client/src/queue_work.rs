@@ -11,12 +11,13 @@ use tokio::time::Instant;
 use crate::admin::{OLDER_THAN_MOVES, or_older};
 use crate::error::RequestError;
 use crate::limits::WAITS_END_AHEAD;
-use crate::message::Received;
+use crate::message::{Message, Received};
 use crate::position::QueuePosition;
 use crate::receive::{self, ReceiveError};
 use crate::receive_options::ReceiveOptions;
+use crate::replies;
 use crate::send::{self, Envelope, Outgoing, SendError, Sent};
-use crate::send_options::OLDER_THAN_TIMES;
+use crate::send_options::{OLDER_THAN_TIMES, SendOptions, WhenFull};
 use crate::session::{Ask, Session, expect_response};
 use crate::unread::Unread;
 
@@ -122,6 +123,23 @@ impl QueueWork {
             Ok(messages) => send::send(&self.session, envelope, messages).await,
             Err(error) => Err(error),
         };
+        self.leave();
+        if let Err(SendError::Request(error)) = &result {
+            self.refused(error);
+        }
+        result
+    }
+
+    pub async fn reply(
+        &mut self,
+        request: &Received,
+        message: Message,
+        options: &SendOptions,
+    ) -> Result<Option<MessageId>, SendError> {
+        // A reply never waits for capacity.
+        let reply = options.clone().when_full(WhenFull::Refuse).in_transaction(self, "", vec![message]).await?;
+        self.enter("a reply").map_err(SendError::RollbackOnly)?;
+        let result = replies::send(&self.session, self.transaction.clone(), request, reply).await;
         self.leave();
         if let Err(SendError::Request(error)) = &result {
             self.refused(error);

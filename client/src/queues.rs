@@ -113,6 +113,11 @@ impl QueuesBranch {
         send::single(&self.work.session, &sent.ids)
     }
 
+    /// See [`Transaction::reply`](crate::Transaction::reply).
+    pub async fn reply(&mut self, request: &Received, message: Message) -> Result<Option<MessageId>, SendError> {
+        self.work.reply(request, message, &SendOptions::new()).await
+    }
+
     /// Cancels a scheduled message in `queue` when the transaction commits. After a rollback, it is delivered as
     /// scheduled.
     pub async fn cancel(&mut self, queue: &str, id: MessageId) -> Result<(), SendError> {

@@ -192,7 +192,7 @@ impl Outgoing {
     }
 
     /// Stages the large bodies. The messages must then be sent on the same connection, whose generation is returned.
-    async fn staged(self, session: &Session) -> Result<(Vec<v1::NewMessage>, Option<u64>), SendError> {
+    pub async fn staged(self, session: &Session) -> Result<(Vec<v1::NewMessage>, Option<u64>), SendError> {
         let Outgoing { mut wire, apart } = self;
         let connection = session.connection().await?;
         for (index, body) in apart {

@@ -301,6 +301,24 @@ impl SendOptions {
         !self.delivery.is_empty() || !self.each_delivery.is_empty()
     }
 
+    /// Returns why these options do not suit a request.
+    pub(crate) fn check_for_request(&self, has_reply_to: bool) -> Result<(), &'static str> {
+        if self.express {
+            return Err("an express request could be lost without a failure; send it durably");
+        }
+        if self.delivery.acknowledge_to.is_some() || !self.each_delivery.is_empty() {
+            return Err("a request asks for acknowledgments itself; omit them");
+        }
+        if !self.once.is_empty() && !has_reply_to {
+            return Err("the reply to a repeated request cannot come to a temporary queue; name a queue for it");
+        }
+        Ok(())
+    }
+
+    pub(crate) fn time_limit(&self) -> Option<Duration> {
+        self.delivery.time_to_reach_queue
+    }
+
     /// Gives the messages their delivery times, keys and delivery options.
     pub(crate) fn apply(&self, messages: Outgoing) -> Result<Outgoing, SendError> {
         let messages = messages.deliver(&self.deliver).keys(&self.keys)?;

@@ -26,6 +26,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 use crate::error::{Cause, ConnectError, RequestError, Unreadable};
 use crate::express::ExpressConnection;
 use crate::limits::REQUESTS_QUEUED_MAX;
+use crate::reply_queue::delete_request;
 use crate::session::servers::Servers;
 
 pub use entry_key::EntryKey;
@@ -251,12 +252,13 @@ impl Drop for Pending {
     }
 }
 
-/// Returns the request that rolls back the transaction begun by an unread response, if any.
+/// Returns the request that ends the transaction or the temporary queue of an unread response, if any.
 fn unheard(answer: &Answer) -> Option<Ask> {
     let begun = match answer {
         Answer::Received(received) => received.begun.as_ref()?,
         Answer::ReceivedMany(batch) => batch.begun.as_ref()?,
         Answer::Begun(begun) => begun,
+        Answer::TemporaryQueue(queue) => return Some(delete_request(&queue.name)),
         _ => return None,
     };
     Some(Ask::Rollback(v1::Rollback { gtrid: begun.gtrid.clone(), blame: Some(Blame::None.into()) }))

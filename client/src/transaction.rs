@@ -205,6 +205,26 @@ impl Transaction {
         send::single(&self.own.session, &sent.ids)
     }
 
+    /// Replies to a message that this transaction has received. Returns the id of the reply, or `None` if the request
+    /// has no response queue, in which case nothing is sent.
+    ///
+    /// The reply gets the request's correlation id, or else the request's id, and needs only the requester's permission
+    /// on the response queue. If that queue cannot take it, the transaction commits all the same: the reply is dropped if
+    /// the queue is temporary, and dead-lettered otherwise.
+    pub async fn reply(&mut self, request: &Received, message: Message) -> Result<Option<MessageId>, SendError> {
+        self.reply_with(request, message, SendOptions::new()).await
+    }
+
+    /// Like [`Self::reply`], with options.
+    pub async fn reply_with(
+        &mut self,
+        request: &Received,
+        message: Message,
+        options: SendOptions,
+    ) -> Result<Option<MessageId>, SendError> {
+        self.own.reply(request, message, &options).await
+    }
+
     /// Cancels a scheduled message in `queue` when the transaction commits. After a rollback, it is delivered as
     /// scheduled.
     pub async fn cancel(&mut self, queue: &str, id: MessageId) -> Result<(), SendError> {

@@ -34,6 +34,7 @@ mod resource;
 mod rights;
 mod server_list;
 pub mod settings;
+mod temporary;
 mod text;
 mod timestamp;
 mod xid;

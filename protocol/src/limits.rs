@@ -53,6 +53,12 @@ pub const CHUNK_BYTES_MAX: usize = 256 << 10;
 /// The maximum length of the error text stored with a message. Longer text is truncated at a character boundary.
 pub const ERROR_TEXT_BYTES_MAX: usize = 2 << 10;
 
+/// The most temporary queues of one connection. They need no permission, and a client needs one for all its requests.
+pub const TEMPORARY_QUEUES_MAX: usize = 100;
+
+/// The largest quota of a temporary queue, and its default: one body of the maximum size.
+pub const TEMPORARY_QUOTA_MAX: u64 = 64 << 20;
+
 /// Addresses in a list of servers. A client connects to all of them at once, and a cluster has at most seven voters.
 pub const SERVERS_MAX: usize = 16;
 

@@ -4,7 +4,7 @@ use std::io;
 use std::time::Duration;
 
 use handfast_bench::BenchError;
-use handfast_client::{ConnectError, NotCommitted, ProducerError, ReceiveError, RequestError, SendError};
+use handfast_client::{ConnectError, NotCommitted, ProducerError, ReceiveError, ReplyError, RequestError, SendError};
 use handfast_protocol::{GlobalId, QueueName, RemoteName, RemoteNameError, ResourceName, Xid};
 use handfast_tls::SubjectError;
 use handfast_trigger::runner::TriggerError;
@@ -31,6 +31,8 @@ pub enum CommandError {
     Receive(ReceiveError),
     #[error(transparent)]
     Producer(ProducerError),
+    #[error(transparent)]
+    Reply(ReplyError),
     /// The last messages were printed, but may be received again.
     #[error("the last printed messages may be redelivered: {0}")]
     NotCommitted(#[from] NotCommitted),
@@ -128,6 +130,7 @@ impl CommandError {
             CommandError::Request(error) => error.is_retryable(),
             CommandError::Connect(ConnectError::Request(error)) => error.is_retryable(),
             CommandError::Producer(ProducerError::Request(error)) => error.is_retryable(),
+            CommandError::Reply(ReplyError::Receive { cause, .. }) => cause.is_retryable(),
             _ => false,
         }
     }
@@ -190,6 +193,15 @@ impl From<ReceiveError> for CommandError {
         match error {
             ReceiveError::Request(error) => error.into(),
             error => CommandError::Receive(error),
+        }
+    }
+}
+
+impl From<ReplyError> for CommandError {
+    fn from(error: ReplyError) -> CommandError {
+        match error {
+            ReplyError::Send(error) => error.into(),
+            error => CommandError::Reply(error),
         }
     }
 }

@@ -37,6 +37,7 @@ mod progress;
 mod queue;
 mod receive;
 mod remote;
+mod request;
 mod resource;
 mod rights;
 mod send;
@@ -70,7 +71,7 @@ Examples:
   handfast send orders --csv --producer orders-2026 < orders.csv
   handfast receive orders --wait 5s
 
-Exit codes: 0 success, 1 failure, 2 usage error, 3 no message (receive, peek --wait).";
+Exit codes: 0 success, 1 failure, 2 usage error, 3 no message (receive, request, peek --wait).";
 
 /// A transactional message queue and two-phase-commit coordinator
 #[derive(Debug, Parser)]
@@ -91,6 +92,8 @@ enum Command {
     Queue(queue::Args),
     /// Send messages to a queue
     Send(send::Args),
+    /// Send a request and print its reply
+    Request(request::Args),
     /// Cancel a scheduled message
     Cancel(cancel::Args),
     /// Print messages and remove them from their queue
@@ -137,6 +140,7 @@ impl Command {
             Command::Serve(args) => args.run(options),
             Command::Queue(args) => options.block_on(args.run(options)),
             Command::Send(args) => options.block_on(args.run(options)),
+            Command::Request(args) => options.block_on(args.run(options)),
             Command::Cancel(args) => options.block_on(args.run(options)),
             Command::Receive(args) => options.block_on(args.run(options)),
             Command::Peek(args) => options.block_on(args.run(options)),

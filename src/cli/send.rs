@@ -125,9 +125,9 @@ struct Properties {
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not of the form NAME=VALUE")]
-struct HeaderError(String);
+pub struct HeaderError(String);
 
-fn header(text: &str) -> Result<(String, Bytes), HeaderError> {
+pub fn header(text: &str) -> Result<(String, Bytes), HeaderError> {
     match text.split_once('=') {
         Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), Bytes::from(value.to_owned()))),
         Some(_) | None => Err(HeaderError(text.to_owned())),
@@ -295,14 +295,14 @@ async fn warn_if_remote_unavailable(handfast: &Handfast, queue: &QueueName) {
 }
 
 /// On a terminal, tells the user that the command is waiting for input.
-fn prompt_for_input(what: &str) {
+pub fn prompt_for_input(what: &str) {
     if terminal::is_interactive() {
         eprintln!("enter {what}; press Ctrl-D on an empty line to finish, or Ctrl-C to cancel");
     }
 }
 
 /// All of standard input. Fails if it is larger than a message's body may be.
-fn read_body() -> Result<Bytes, CommandError> {
+pub fn read_body() -> Result<Bytes, CommandError> {
     let mut body = Vec::new();
     let input = std::io::stdin().lock();
     input.take(BODY_BYTES_MAX as u64 + 1).read_to_end(&mut body).map_err(CommandError::Input)?;

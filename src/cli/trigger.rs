@@ -47,6 +47,10 @@ then share now(), SET LOCAL, deferred constraints and NOTIFY. A bad message cost
 A single worker preserves message order. In a queue with --order key, several workers preserve the order of each key. \
 [send] passes the key on; key = \":customer\" there sets a new one.
 
+With [reply], the trigger replies to each message that has a response queue: with the first row of the last statement \
+as a JSON object, or with all rows as an array if [reply] has rows = \"all\". Without statements, it replies with the \
+message's own body.
+
 On SIGTERM or Ctrl-C, the trigger finishes the current transaction and exits.")]
     Run {
         /// Path of the trigger file

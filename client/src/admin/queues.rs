@@ -6,6 +6,7 @@ use handfast_wire::v1;
 use super::or_older;
 use crate::error::RequestError;
 use crate::handfast::Handfast;
+use crate::reply_queue::create_temporary;
 use crate::send_options::OLDER_THAN_KEYS;
 use crate::session::{Ask, expect_response};
 use crate::view::{KeyPage, KeyView, QueueView};
@@ -53,6 +54,16 @@ impl Handfast {
             return self.create_queue(name, QueueSettings { max_attempts, max_abandoned }).await;
         }
         self.change_queue(name, &settings, true).await
+    }
+
+    /// Creates a temporary queue and returns its random name. This needs no permission. Any user may send to the queue,
+    /// and only this user receives from it.
+    ///
+    /// The queue is deleted with its messages when the client's connection ends, which includes a restart of the server
+    /// and a failover. A connection can have 100, each with a quota of 64 MiB. A send to a temporary queue that is full
+    /// or gone succeeds, and its message is dropped.
+    pub async fn create_temporary_queue(&self, settings: Settings) -> Result<String, RequestError> {
+        create_temporary(&self.session, &settings, None).await
     }
 
     /// Changes the given settings of a queue and leaves the others unchanged.

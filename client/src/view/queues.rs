@@ -42,6 +42,8 @@ pub struct QueueView {
     pub scheduled: u64,
     /// The number of messages in the queue's journal. Not included in `messages`.
     pub journaled: u64,
+    /// Whether the queue is deleted with the connection that created it.
+    pub is_temporary: bool,
 }
 
 /// Decodes a queue's settings, ignoring any that this client version does not know.
@@ -64,6 +66,7 @@ impl From<v1::Queue> for QueueView {
             is_full: wire.full,
             scheduled: wire.scheduled,
             journaled: wire.journaled,
+            is_temporary: wire.temporary,
             name: wire.name,
             messages: wire.messages,
             bytes: wire.bytes,

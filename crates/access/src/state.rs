@@ -126,7 +126,7 @@ impl State {
         self.lines(on).find(|(_, line)| line.owns).map(|(member, _)| member)
     }
 
-    /// A counter that changes whenever the state changes.
+    /// A counter that changes whenever the state changes, except for the grants on temporary queues.
     pub fn revision(&self) -> u64 {
         self.revision.0
     }

@@ -45,6 +45,7 @@ struct ColumnHead {
 struct QueueRow {
     name: String,
     is_full: bool,
+    is_temporary: bool,
     messages: String,
     scheduled: String,
     journaled: String,
@@ -119,6 +120,7 @@ fn row(console: &Console, queue: &QueueView) -> QueueRow {
     QueueRow {
         name: queue.name.to_string(),
         is_full: queue.full,
+        is_temporary: queue.temporary,
         messages: grouped(queue.messages),
         scheduled: grouped(queue.scheduled),
         journaled: grouped(queue.journaled),

@@ -20,6 +20,7 @@ use uuid::Uuid;
 
 use crate::fault::Fault;
 use crate::rollback::BranchFailure;
+use crate::rows::JsonRows;
 use crate::sql::Statement;
 use crate::value::Value;
 
@@ -67,6 +68,9 @@ pub trait DatabaseBranch: Any + Debug + Send + Sync {
     async fn run_batch(&mut self, statements: &[Bound<'_>], time: Time) -> Result<(), Stopped> {
         self.run(statements, time).await
     }
+
+    /// Like [`Self::run`], but adds the rows of the last statement to `rows`.
+    async fn run_for_rows(&mut self, statements: &[Bound<'_>], time: Time, rows: &mut JsonRows) -> Result<(), Stopped>;
 
     /// How many statements of the last run are known to have succeeded. After a cancellation, the next one was running.
     fn finished(&self) -> usize;

@@ -13,6 +13,7 @@
 //! lent              connections that the application lends to a transaction
 //! admin             plain connections for crash tests and the demo
 //! sql, value        statements with named parameters, and their values
+//! rows              the result of a query as JSON
 //!
 //! driver            the coordinator's requests to a resource
 //! sessions          the coordinator's connection pool
@@ -47,6 +48,7 @@ mod panics;
 mod recipe;
 mod registration;
 mod rollback;
+mod rows;
 mod secrets;
 mod service_key;
 mod sessions;
@@ -71,6 +73,7 @@ pub use panics::{DriverPanic, catch_panic};
 pub use recipe::{fill, recipe};
 pub use registration::{InstallError, Installed, Registration, adopt_note, tables_note};
 pub use rollback::{BranchFailure, DatabaseRefusal, RollbackCause};
+pub use rows::{Field, JsonRows, Wanted};
 pub use secrets::{
     IgnoredBecause, Password, PasswordElsewhere, PasswordFileIgnored, Secrets, in_parentheses, read_password_file,
 };

@@ -17,7 +17,7 @@ use url::form_urlencoded;
 use super::body::Content;
 use super::caller::Caller;
 use super::messages::IDEMPOTENCY_KEY;
-use super::properties::{EXPRESS, HEADER, ORDER_KEY, OWN};
+use super::properties::{EXPRESS, HEADER, ORDER_KEY, OWN, TRANSACTION};
 use super::{Gateway, Problem, ROOT};
 
 /// The parameters of the routes that send.
@@ -115,6 +115,11 @@ impl Accepted {
         }
         if *name == EXPRESS {
             return Problem::express_without_effect();
+        }
+        if *name == TRANSACTION && self.parameters.iter().any(|known| known == "reply_to") {
+            return Problem::malformed(
+                "a request in a transaction would never leave, because it is sent only by the commit; omit the header",
+            );
         }
         let option = if *name == ORDER_KEY { Some("key") } else { name.as_str().strip_prefix(OWN) };
         let as_parameter = self.parameters.iter().find(|known| option == Some(known.as_str()));

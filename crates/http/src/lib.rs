@@ -26,6 +26,7 @@ mod queue_settings;
 mod queues;
 mod receive;
 mod remotes;
+mod requests;
 mod session_permits;
 mod transactions;
 
@@ -111,10 +112,12 @@ fn described_routes() -> OpenApiRouter<Gateway> {
         .routes(routes!(messages::peek, messages::send))
         .routes(routes!(transactions::cancel))
         .routes(routes!(receive::receive))
+        .routes(routes!(requests::request))
         .routes(routes!(order_keys::list))
         .routes(routes!(operation::transactions, transactions::begin))
         .routes(routes!(transactions::outcome, transactions::roll_back))
         .routes(routes!(transactions::send))
+        .routes(routes!(requests::reply))
         .routes(routes!(transactions::commit))
         .routes(routes!(operation::resolve))
         .routes(routes!(dead_letters::list))

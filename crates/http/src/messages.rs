@@ -122,7 +122,7 @@ pub fn sent(queue: &QueueName, count: usize, ids: &[MessageId]) -> Response {
 }
 
 /// Returns the idempotency key, which is equivalent to `handfast send --once`.
-fn idempotency_key(headers: &HeaderMap) -> Result<Option<String>, Problem> {
+pub fn idempotency_key(headers: &HeaderMap) -> Result<Option<String>, Problem> {
     let Some(key) = headers.get(IDEMPOTENCY_KEY) else { return Ok(None) };
     let text = header_text(key).map_err(|reason| Problem::malformed(format!("Idempotency-Key: {reason}")))?;
     let text = text.trim();

@@ -85,6 +85,7 @@ pub async fn receive(
     if let Some(id) = table.named(&headers, None, user)? {
         let mut in_use = table.take(id, user).map_err(|reason| not_open(id, reason))?;
         let received = in_use.transaction().receive_with(queue.as_str(), options).await;
+        in_use.note_received(received.as_deref().unwrap_or_default());
         in_use.put_back();
         return Ok(respond(&received.map_err(|error| caller.or_unauthenticated(error.into()))?));
     }
@@ -94,7 +95,7 @@ pub async fn receive(
     let begun = client.begin_receive_with(queue.as_str(), options).await;
     Ok(match begun.map_err(|error| caller.or_unauthenticated(error.into()))? {
         Some((transaction, messages)) => {
-            (table.keep(user, transaction, session, permit), respond(&messages)).into_response()
+            (table.keep(user, transaction, &messages, session, permit), respond(&messages)).into_response()
         }
         None => respond(&[]),
     })
@@ -112,7 +113,7 @@ impl AsRef<[u8]> for ReservedJson {
     }
 }
 
-fn response(budget: &MemoryBudget, user: UserId, messages: &[Received], as_array: bool) -> Response {
+pub fn response(budget: &MemoryBudget, user: UserId, messages: &[Received], as_array: bool) -> Response {
     let mut headers = HeaderMap::from_iter([(header::CONTENT_TYPE, HeaderValue::from_static("application/json"))]);
     let records = match messages {
         [] => return StatusCode::NO_CONTENT.into_response(),

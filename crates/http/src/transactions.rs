@@ -8,7 +8,9 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
-use handfast_client::{Blame, CommitOutcome, KnownOutcome, RefusalCode, SendOptions, Transaction};
+use handfast_client::{
+    Blame, CommitOutcome, KnownOutcome, Properties, Received, RefusalCode, SendOptions, Transaction,
+};
 use handfast_json::{MessageCancelled, MessageSent, TransactionOutcome};
 use handfast_protocol::{GlobalId, QueueName, UserId};
 use serde::{Deserialize, Serialize};
@@ -29,6 +31,8 @@ use handfast_server::runtime::wall_clock::wall_clock;
 #[derive(Debug)]
 struct Held {
     transaction: Transaction,
+    /// The message that it received last, without its body.
+    last_received: Option<Received>,
     session: SessionWatch,
     _permit: SessionPermit,
 }
@@ -89,11 +93,17 @@ impl TransactionTable {
         &self,
         user: UserId,
         transaction: Transaction,
+        received: &[Received],
         session: SessionWatch,
         permit: SessionPermit,
     ) -> [(HeaderName, HeaderValue); 2] {
         let (id, ends) = (transaction.id(), wall_clock().after(transaction.time_left()));
-        self.open().add(id, user, ends, Held { transaction, session, _permit: permit });
+        self.open().add(
+            id,
+            user,
+            ends,
+            Held { transaction, last_received: last_of(received), session, _permit: permit },
+        );
         let value = |text: String| HeaderValue::try_from(text).expect("an id and a time are ASCII");
         [(TRANSACTION, value(id.to_string())), (DEADLINE, value(ends.to_string()))]
     }
@@ -133,6 +143,16 @@ impl InUse<'_> {
         &mut self.held.as_mut().expect("the transaction is held until the request ends").transaction
     }
 
+    pub fn note_received(&mut self, received: &[Received]) {
+        if let Some((held, last)) = self.held.as_mut().zip(last_of(received)) {
+            held.last_received = Some(last);
+        }
+    }
+
+    pub fn last_received(&self) -> Option<Received> {
+        self.held.as_ref()?.last_received.clone()
+    }
+
     /// The request is done, and the transaction stays open.
     pub fn put_back(mut self) {
         let late = self.held.take().and_then(|held| self.table.open().put_back(self.id, held));
@@ -153,6 +173,15 @@ impl Drop for InUse<'_> {
             self.table.open().remove(self.id);
         }
     }
+}
+
+/// What a reply needs of the last message. Its other parts would keep the whole response in memory.
+fn last_of(received: &[Received]) -> Option<Received> {
+    let mut last = received.last()?.clone();
+    let response_queue = last.message.properties.response_queue.take();
+    last.message.properties = Properties { response_queue, ..Properties::default() };
+    last.message.body = Default::default();
+    Some(last)
 }
 
 /// Builds the error for a request whose transaction is not available.
@@ -211,7 +240,7 @@ pub async fn begin(
         None => client.begin().await?,
     };
     let record = TransactionOutcome::new(transaction.id(), &active());
-    let headers = gateway.transactions.keep(caller.user(), transaction, session, permit);
+    let headers = gateway.transactions.keep(caller.user(), transaction, &[], session, permit);
     Ok((StatusCode::CREATED, headers, Json(record)).into_response())
 }
 

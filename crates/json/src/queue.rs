@@ -31,6 +31,8 @@ pub struct QueueRecord {
     arrived: u64,
     oldest_at: Option<String>,
     full: bool,
+    /// The queue is deleted with the connection that created it.
+    temporary: bool,
     #[serde(flatten)]
     settings: SettingFields,
 }
@@ -95,6 +97,7 @@ impl From<QueueView> for QueueRecord {
             arrived: view.arrived,
             oldest_at: view.oldest_at.map(|at| at.to_string()),
             full: view.is_full,
+            temporary: view.is_temporary,
             settings: SettingFields(view.settings),
         }
     }

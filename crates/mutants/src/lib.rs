@@ -172,6 +172,13 @@ mutants! {
     /// A server that is stopping still acknowledges express sends before they are durable (Q21).
     ExpressWhileStopping = "express-while-stopping",
 
+    /// A transaction is rolled back if it replies to a temporary queue that is gone (Q26).
+    RefusesLateReplies = "refuses-late-replies",
+    /// A reply to an ordinary queue that is gone or closed is dropped (Q26).
+    DropsUndeliverableReplies = "drops-undeliverable-replies",
+    /// A reply is sent although its requester may not send to the response queue (Q29).
+    RepliesAnywhere = "replies-anywhere",
+
     // Delivery to other queue managers.
     /// A message may expire or be purged while it is in flight (P32).
     ExpiresInFlight = "expires-in-flight",

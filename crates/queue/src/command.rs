@@ -89,6 +89,8 @@ pub enum Command {
     /// this idempotency key
     SendOnce { once: Once, sends: Vec<OutgoingMessage> },
 
+    /// Creates a queue that the next epoch deletes. -> [`Done::Created`]
+    CreateTemporaryQueue { name: QueueName, settings: Arc<SettingsInForce>, principal: String },
     /// Delivery between queue managers. -> [`Done::Remote`], [`Done::Arrived`] or [`Done::Removed`]
     Remote(RemoteCommand),
 }

@@ -4,7 +4,7 @@ use std::fmt;
 
 use handfast_protocol::{Priority, QueuePart};
 
-/// A queue's permanent id. Ids are not reused after a delete.
+/// A queue's permanent id. Ids are not reused after a delete, except those of temporary queues after 2^28 others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct QueueId(pub u32);
 
@@ -18,6 +18,15 @@ impl QueueId {
 
     /// The first id of outgoing queues. The leader allocates these ids, so it can accept sends before the queue exists.
     const OUTGOING: u32 = 1 << 29;
+
+    /// No queue has this id. It stands for a temporary queue that is gone or full, so a send to it is dropped (Q26).
+    /// The ids of ordinary queues are below it, and those of temporary queues follow it.
+    pub const NOWHERE: QueueId = QueueId(1 << 28);
+
+    /// Whether the id is that of a temporary queue or of its part, whether or not the queue still exists.
+    pub fn is_temporary(self) -> bool {
+        self.whole().0 / QueueId::NOWHERE.0 == 1
+    }
 
     pub const fn outgoing(number: u32) -> QueueId {
         QueueId(QueueId::OUTGOING | number)

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use handfast_protocol::{
-    AcknowledgmentClass, DeadLetter, DeliveryOptions, MessageId, Order, Properties, QueueName, SettingsInForce,
-    Timestamp,
+    AcknowledgmentClass, DeadLetter, DeadLetterReason, DeliveryOptions, MessageId, Order, Properties, QueueName,
+    SettingsInForce, Timestamp,
 };
 
 use crate::command::RemovalFate;
@@ -83,13 +83,18 @@ pub struct More {
     pub grouping: Grouping,
     /// The key that the sender gave. It stays with the message in every queue, and orders it in a keyed one.
     pub order_key: Option<String>,
+    /// The queue that the message was sent to, if it is placed elsewhere: a temporary queue of a remote, or the response
+    /// queue of an undeliverable reply.
+    pub addressee: Option<QueueName>,
+    /// Why a reply becomes a dead letter when its transaction commits (Q26, Q29). No stored message has it.
+    pub undeliverable: Option<DeadLetterReason>,
     pub options: DeliveryOptions,
     /// The queue that `options.acknowledge_to` named when the message was accepted. A later queue of that name may have
     /// other permissions, and gets no acknowledgments.
     pub acknowledge_queue: Option<QueueId>,
     /// Set if the message is an acknowledgment.
     pub class: Option<AcknowledgmentClass>,
-    /// The sender had the permission WriteMessage on the response queue (P87).
+    /// The sender had the permission WriteMessage on the response queue (P87, Q29).
     pub may_reply: bool,
     /// Set on a delivered message whose dead letter returns to its source.
     pub letter_route: Option<Box<LetterRoute>>,

@@ -177,6 +177,7 @@ fn queue_permissions(request: &leader::Request) -> Requirements<'_> {
     match request {
         Request::CreateQueue { settings, .. } => sets(None, settings.dead_letter_queue()),
         Request::SetQueue { name, changes } => sets(Some(name), changes.dead_letter_queue()),
+        Request::CreateTemporaryQueue { .. } => ANY_USER,
         Request::DeleteQueue { name, .. } => queue(name, Rights::DELETE_QUEUE, "delete"),
         Request::Purge { name, .. } => queue(name, Rights::RECEIVE_MESSAGE, "purge"),
         Request::MoveQueue { name, to, .. } => moves(Some(name), Some(to)),
@@ -197,6 +198,11 @@ fn queue_permissions(request: &leader::Request) -> Requirements<'_> {
         Request::Send { xid, messages, .. } => {
             Requirements { permission: Permission::Send(messages), ownership: branch(xid.as_ref()) }
         }
+        // The message names no queue yet. The queue leader checks the requester's permission on it (Q29).
+        Request::SendReply(reply) => Requirements {
+            permission: Permission::Send(std::slice::from_ref(&reply.message)),
+            ownership: Ownership::Branch(&reply.xid),
+        },
         // Staged bodies are scoped to their connection, and producer names to their user (S11).
         Request::StageBody { .. } | Request::ShowProducer { .. } => ANY_USER,
         Request::Receive { xid, queue: name, .. } => {
@@ -307,9 +313,11 @@ pub(crate) fn holds_memory(request: &Request) -> bool {
             | leader::Request::MoveReceived { .. }
             | leader::Request::PeekNext { .. }
             | leader::Request::Start { .. }
+            | leader::Request::SendReply(_)
             | leader::Request::StageBody { .. } => true,
             leader::Request::Send { xid, .. } => xid.is_some(),
             leader::Request::CreateQueue { .. }
+            | leader::Request::CreateTemporaryQueue { .. }
             | leader::Request::SetQueue { .. }
             | leader::Request::DeleteQueue { .. }
             | leader::Request::Purge { .. }
@@ -443,7 +451,7 @@ fn queue_effect(request: &leader::Request) -> Effect {
     match request {
         Request::Start { .. }
         | Request::End { .. }
-        | Request::Send { xid: Some(_), .. }
+        | Request::Send { xid: Some(_), .. } | Request::SendReply(_)
         | Request::Receive { xid: Some(_), .. }
         | Request::ReceiveMany { .. }
         | Request::ReceiveAt { .. }
@@ -471,7 +479,7 @@ fn queue_effect(request: &leader::Request) -> Effect {
         | Request::Recover { .. }
         | Request::Forget { .. } => Effect::None,
         Request::CreateQueue { .. }
-        | Request::SetQueue { .. }
+        | Request::CreateTemporaryQueue { .. } | Request::SetQueue { .. }
         | Request::DeleteQueue { .. }
         | Request::Purge { .. }
         | Request::MoveQueue { .. }
@@ -564,6 +572,8 @@ pub fn response_size(request: &Request) -> ResponseSize {
             | leader::Request::Commit { .. }
             | leader::Request::Forget { .. }
             | leader::Request::Rollback { .. }
+            | leader::Request::CreateTemporaryQueue { .. }
+            | leader::Request::SendReply(_)
             | leader::Request::ReturnDeadLetters { .. } => ResponseSize::Small,
         },
         Request::Coordinator(request) => match request {
@@ -620,8 +630,9 @@ pub fn response_size(request: &Request) -> ResponseSize {
     }
 }
 
-/// Whether the request uses state that ends with its session: a transaction, a staged body, an exclusive reader, the order
-/// of pipelined sends, a capacity reservation or the attachment of a remote. A unary call has no session.
+/// Whether the request uses state that ends with its session: a transaction, a staged body, an exclusive reader, a
+/// temporary queue, the order of pipelined sends, a capacity reservation or the attachment of a remote. A unary call has
+/// no session.
 pub fn requires_session(request: &Request) -> bool {
     match request {
         Request::Queue(request) => match request {
@@ -631,6 +642,7 @@ pub fn requires_session(request: &Request) -> bool {
             | leader::Request::ReserveCapacity { .. }
             | leader::Request::AwaitReached { .. }
             | leader::Request::OpenExclusive { .. }
+            | leader::Request::CreateTemporaryQueue { .. }
             | leader::Request::CloseExclusive { .. } => true,
             leader::Request::CreateQueue { .. }
             | leader::Request::SetQueue { .. }
@@ -645,6 +657,7 @@ pub fn requires_session(request: &Request) -> bool {
             | leader::Request::SendExpress { .. }
             | leader::Request::Send { .. }
             | leader::Request::ShowProducer { .. }
+            | leader::Request::SendReply(_)
             | leader::Request::Receive { .. }
             | leader::Request::ReceiveMany { .. }
             | leader::Request::ReceiveAt { .. }

@@ -233,6 +233,8 @@ pub struct OutboundMessage {
     pub class: Option<AcknowledgmentClass>,
     pub since_commit: Duration,
     pub path: ReturnPath,
+    /// The temporary queue that it is for.
+    pub addressee: Option<QueueName>,
 }
 
 /// A response from a remote, or a change in the state of its connection.

@@ -215,7 +215,9 @@ impl State {
         command: queue::Command,
     ) -> Result<Result<queue::Done, queue::Refused>, StoreError> {
         let (creator, deleted) = match &command {
-            queue::Command::CreateQueue { principal, .. } => (principal.parse().ok().map(UserId), None),
+            queue::Command::CreateQueue { principal, .. } | queue::Command::CreateTemporaryQueue { principal, .. } => {
+                (principal.parse().ok().map(UserId), None)
+            }
             queue::Command::Remote(RemoteCommand::Open { principal, .. }) => (principal.parse().ok().map(UserId), None),
             queue::Command::DeleteQueue { queue, .. } => (None, Some(*queue)),
             _ => return self.queue.apply(overlay, now, command),
@@ -227,9 +229,13 @@ impl State {
             (Ok(queue::Done::Created(queue)), sender, _) if queue.is_outgoing() && administrators_own => {
                 self.access.outgoing_queue_created(overlay, On(queue.0), sender);
             }
+            (Ok(queue::Done::Created(queue)), creator, _) if queue.is_temporary() => {
+                self.access.temporary_queue_created(overlay, On(queue.0), creator);
+            }
             (Ok(queue::Done::Created(queue)), Some(creator), _) => {
                 self.access.queue_created(overlay, On(queue.0), creator);
             }
+            (Ok(_), _, Some(queue)) if queue.is_temporary() => self.access.remove_grants(overlay, On(queue.0)),
             (Ok(_), _, Some(queue)) => self.access.queue_deleted(overlay, On(queue.0)),
             _ => {}
         }
@@ -242,6 +248,7 @@ impl State {
         self.identity = Some(identity);
         self.queue.set_level(identity.level);
         self.queue.set_manager(identity.manager_id);
+        self.queue.temporary_queues().for_each(|queue| self.access.remove_grants(overlay, On(queue.0)));
         self.queue.begin_epoch(overlay, identity.now)?;
         self.coordinator.begin_epoch(overlay, identity.coordinator())
     }

@@ -1,5 +1,5 @@
-//! Parses trigger files. A trigger file names the source queue, the SQL statements and their database, and the queue
-//! that each message goes to next.
+//! Parses trigger files. A trigger file names the source queue, the SQL statements and their database, the queue that
+//! each message goes to next, and whether the trigger replies.
 //!
 //! The file does not state the database type. The runner gets it from the server at startup, and only then parses the
 //! statements ([`Statement::parse`]).
@@ -9,6 +9,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use handfast_db::Wanted;
 use handfast_db::sql::{Dialect, Parameter, Statement, StatementError};
 use handfast_protocol::{QueueName, ResourceName, parse_duration};
 use serde::Deserialize;
@@ -32,6 +33,8 @@ pub struct TriggerFile {
     pub send_key: Option<Parameter>,
     /// The queue that the message itself moves to.
     pub move_to: Option<QueueName>,
+    /// Set if the trigger replies: with these rows of its last statement, or without statements with the request's body.
+    pub reply: Option<Wanted>,
 }
 
 /// The database must be registered, even if the trigger runs no statement there.
@@ -78,6 +81,13 @@ struct Content {
     send: Option<SendContent>,
     #[serde(rename = "move")]
     move_to: Option<MoveContent>,
+    reply: Option<ReplyContent>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ReplyContent {
+    rows: Option<Spanned<Wanted>>,
 }
 
 #[derive(Deserialize)]
@@ -145,6 +155,14 @@ impl TriggerFile {
             check_target(&name, &source).map_err(|what| wrong(offset, what)).map(|()| name)
         };
         let timeout = |text: Spanned<String>| limit(text.get_ref()).map_err(|what| wrong(text.span().start, what));
+        let has_statements = content.database.as_ref().is_some_and(|database| database.statements.is_some());
+        let reply = content.reply.map(|reply| match reply.rows {
+            Some(rows) if !has_statements => {
+                let what = "rows refers to the last statement, but there is none; add one, or remove rows";
+                Err(wrong(rows.span().start, what.to_owned()))
+            }
+            rows => Ok(rows.map(Spanned::into_inner).unwrap_or_default()),
+        });
         let database = content.database.map(|database| {
             let resource = ResourceName::new(database.resource.get_ref().as_str())
                 .map_err(|error| wrong(database.resource.span().start, error.to_string()))?;
@@ -172,6 +190,7 @@ impl TriggerFile {
             database: database.transpose()?,
             send: content.send.map(|send| target(send.queue)).transpose()?,
             move_to: content.move_to.map(|to| target(to.queue)).transpose()?,
+            reply: reply.transpose()?,
             queue: source,
         })
     }
@@ -258,7 +277,8 @@ mod tests {
                 database: None,
                 send: None,
                 send_key: None,
-                move_to: None
+                move_to: None,
+                reply: None
             }
         );
         let file = parse("queue = 'orders'\n[database]\nresource = 'ledger'").unwrap();
@@ -290,6 +310,8 @@ mod tests {
             ("queue = 'a'\n[move]\nqueue = 'b'\nkey = ':c'", "a.toml:4: unknown field `key`, expected `queue`"),
             ("queue = 'a'\n[send]\nqueue = 'b'\nkey = 'c'", "a.toml:4: key \"c\" is not a field of the message; write"),
             ("queue = 'a'\n[send]\nqueue = 'b'\nkey = ':c || :d'", "a.toml:4: key \":c || :d\" is not a field"),
+            ("queue = 'a'\n[reply]\nrows = 'all'", "a.toml:3: rows refers to the last statement, but there is none"),
+            ("queue = 'a'\n[reply]\nrows = 'some'", "a.toml:3: unknown variant `some`, expected `first` or `all`"),
             ("queue = 'a'\nbatch = 0", "a.toml:2: batch must be a whole number from 1 to 1000; write batch = 100"),
             ("queue = 'a'\nbatch = 1001", "a.toml:2: batch must be"),
             ("queue = 'a'\nbatch = 65537", "a.toml:2: batch must be"),

@@ -18,6 +18,7 @@ mod outgoing;
 mod queue;
 mod remote;
 pub mod remote_examination;
+pub mod request;
 mod resource;
 mod resource_at_terminal;
 mod scheduled;

@@ -10,9 +10,11 @@ fn queue(name: &str, messages: u64, bytes: u64, max_attempts: Option<u32>) -> se
     json!({
         "name": name, "messages": messages, "bytes": bytes, "locked": 0, "in_doubt": 0, "max_attempts": max_attempts,
         "max_abandoned": max_abandoned, "scheduled": 0, "journaled": 0, "waiting_receives": 0, "exclusive_reader": false, "created_at": "TIME",
-        "modified_at": "TIME", "arrived": messages, "oldest_at": null, "full": false, "quota": null, "quota_messages": null,
+        "modified_at": "TIME", "arrived": messages, "oldest_at": null, "full": false, "temporary": false,
+        "quota": null, "quota_messages": null,
         "max_body": null, "retry": "100ms*4..60s", "label": "", "type": "", "closed": null, "ttbr_ms": null, "dead_letter": "dead-letter",
-        "journal_ms": null, "journal_quota": 1 << 30, "base_priority": 0, "order": "queue", "form": null,
+        "journal_ms": null, "journal_quota": 1 << 30, "base_priority": 0, "order": "queue", "form": null, "ttrq_ms": null,
+        "when_full": "wait",
         "form_values": null,
     })
 }

@@ -14,6 +14,7 @@ fn help_and_version_are_there_for_every_command() {
         "queue",
         "send",
         "receive",
+        "request",
         "peek",
         "remote",
         "member",

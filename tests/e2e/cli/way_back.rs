@@ -27,11 +27,11 @@ fn launch(launcher: Launcher, flags: &[&str], variables: Vec<(String, String)>, 
     server
 }
 
-fn start_berlin() -> Server {
+pub fn start_berlin() -> Server {
     launch(handfast, &["--name", "berlin"], Vec::new(), &["shipments"])
 }
 
-fn start_plant(berlin: &Server) -> Server {
+pub fn start_plant(berlin: &Server) -> Server {
     let plant = launch(handfast, &["--name", "plant"], Vec::new(), &["acks", "answers", "payroll"]);
     plant.run(&["remote", "add", "berlin", &berlin.url()]).done();
     plant
@@ -239,7 +239,7 @@ fn p85_a_late_message_ends_at_one_side() {
     assert_eq!(found, ["first", "never", "once"]);
 }
 
-fn is_nightly() -> bool {
+pub fn is_nightly() -> bool {
     std::env::var_os("HANDFAST_NIGHTLY").is_some()
 }
 
@@ -313,7 +313,7 @@ fn a42_a43_acknowledgments_and_the_journal_are_exact_over_kills() {
 }
 
 /// The program of commit 61d1deb, built from the repository's history, or the older one that `HANDFAST_OLDER` names.
-fn older(args: &[&str]) -> Command {
+pub fn older(args: &[&str]) -> Command {
     static PATH: OnceLock<String> = OnceLock::new();
     let build = || {
         let checkout = Path::new(env!("CARGO_TARGET_TMPDIR")).join("61d1deb");

@@ -14,9 +14,10 @@ use handfast_wire::v1::{self, reply::Answer, request::Ask};
 use tokio::runtime::Runtime;
 
 use super::Cluster;
+use crate::cli::request::{ECHO, request_over_faults};
 use crate::cli::way_back::acknowledge_over_faults;
 use crate::harness::session::Session;
-use crate::harness::{Run, Server, handfast_coordinator, until};
+use crate::harness::{Run, Running, Server, handfast_coordinator, until};
 
 /// One message takes no longer than this, including a failover on a busy host.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -134,6 +135,33 @@ fn nightly_a_cluster_fetches_its_acknowledgments_from_a_cluster() {
         cluster[leader].kill();
         cluster[leader].start_again();
     });
+}
+
+#[test]
+fn each_request_has_one_reply_and_a_failover_ends_temporary_queues() {
+    let mut cluster = Cluster::start();
+    cluster.run(&["queue", "create", "prices", "--max-abandoned", "1000"]).ok();
+    cluster.run(&["queue", "create", "replies", "--order", "correlation"]).ok();
+    let (directory, url) = (tempfile::tempdir().unwrap(), cluster.url());
+    std::fs::write(directory.path().join("echo.toml"), ECHO).unwrap();
+    let command = |args: &[&str]| {
+        Running::start(crate::harness::handfast(args).env("HANDFAST_SERVER", &url).current_dir(&directory))
+    };
+    let _responder = command(&["trigger", "run", "echo.toml"]);
+    let has_temporary = |cluster: &Cluster| cluster.run(&["queue", "list"]).done().contains("tmp.");
+    cluster.run(&["queue", "create", "unheard"]).ok();
+    let unanswered = command(&["request", "unheard", "x", "--wait", "10m"]);
+    until("the request has arrived", || cluster.run(&["peek", "unheard"]).code == Some(0));
+    assert!(has_temporary(&cluster));
+
+    let requests = request_over_faults(&url, "prices", |_| {
+        cluster.wait_until_one_may_fail();
+        let leader = cluster.leader();
+        cluster[leader].kill();
+        cluster[leader].start_again();
+    });
+    assert_eq!(cluster.run(&["queue", "show", "replies", "--output", "json"]).json()["arrived"], requests);
+    assert!(unanswered.finish().code != Some(0) && !has_temporary(&cluster));
 }
 
 /// Moves a message from north to south, and writes it to a database by marker or in two phases.

@@ -11,6 +11,7 @@ mod keys;
 mod literals;
 mod mariadb;
 mod postgres;
+mod replies;
 mod snapshot;
 mod sqlite;
 mod statement_errors;

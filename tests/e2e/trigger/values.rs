@@ -52,7 +52,7 @@ fn assert_the_column_decides(server: &Server, query: impl Fn(&str) -> String) {
     assert_eq!([ids("stock where pieces = 11"), ids("stock where id < 99")], ["7", "0 7 8 10"]);
 }
 
-fn with_mariadb(schema: &str) -> (Server, MariadbServer) {
+pub fn with_mariadb(schema: &str) -> (Server, MariadbServer) {
     let (server, database) = (with_queues("1"), MariadbServer::start(&[]).unwrap());
     database.sql(schema).unwrap();
     server.run(&["resource", "add", "ledger", "--database", &database.url()]).done();

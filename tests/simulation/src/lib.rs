@@ -9,6 +9,7 @@
 //! - [`delivery`]: forwarding between two queue managers.
 //! - [`times`]: scheduled messages, cancellation and idempotent sends.
 //! - [`express`]: express sends, with power failures and clean stops.
+//! - [`replies`]: replies to queues that come and go.
 //! - [`throughput`]: simulated crash recoveries per second.
 //! - [`fixture`]: the data directories that upgrade tests keep.
 //! - [`reduce`]: shrinks a failing plan.
@@ -34,6 +35,7 @@ pub mod plan;
 pub mod probes;
 pub mod reduce;
 mod replicated_log;
+pub mod replies;
 mod server;
 #[allow(clippy::disallowed_methods, reason = "runs are spread over the processors; each is on one thread")]
 pub mod swarm;

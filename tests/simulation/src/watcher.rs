@@ -173,6 +173,7 @@ fn of_queue(command: &queue::Command) -> Option<(String, Stage)> {
         }
         queue::Command::RollbackPrepared { xid } => Some((transaction(xid), Stage::RolledBack)),
         queue::Command::CreateQueue { .. }
+        | queue::Command::CreateTemporaryQueue { .. }
         | queue::Command::SetQueue { .. }
         | queue::Command::DeleteQueue { .. }
         | queue::Command::Sweep { .. }

@@ -71,13 +71,28 @@ impl State {
         }
     }
 
-    /// Removes all grants on a deleted queue. Queue ids are never reused.
+    /// Lets everybody send to a temporary queue, and its creator use it. It has no owner, so it never keeps a user from
+    /// being removed. The revision stays, because such queues come and go with single requests.
+    pub fn temporary_queue_created(&mut self, overlay: &mut Overlay<'_>, on: On, creator: Option<UserId>) {
+        self.set_grant(overlay, on, UserId::EVERYONE, Grant { rights: Rights::WRITE_MESSAGE, owns: false });
+        if let Some(creator) = creator.filter(|creator| self.living(*creator).is_some()) {
+            let rights = Rights::FULL_CONTROL & !(Rights::CHANGE_QUEUE_PERMISSIONS | Rights::TAKE_QUEUE_OWNERSHIP);
+            self.set_grant(overlay, on, creator, Grant { rights, owns: false });
+        }
+    }
+
+    /// Removes all grants on a deleted queue.
     pub fn queue_deleted(&mut self, overlay: &mut Overlay<'_>, on: On) {
+        self.remove_grants(overlay, on);
+        self.revision.0 += 1;
+    }
+
+    /// Like [`Self::queue_deleted`], but the revision stays.
+    pub fn remove_grants(&mut self, overlay: &mut Overlay<'_>, on: On) {
         let members: Vec<UserId> = self.lines(on).map(|(member, _)| member).collect();
         for member in members {
             self.set_grant(overlay, on, member, Grant::default());
         }
-        self.revision.0 += 1;
     }
 
     fn add(

@@ -141,6 +141,9 @@ impl<'h> Analysis<'h> {
             | Fact::SessionLost
             | Fact::Express { .. }
             | Fact::StoppedCleanly
+            | Fact::Replied { .. }
+            | Fact::ReplyRefused { .. }
+            | Fact::ReplySeen { .. }
             | Fact::Corrupted
             | Fact::Repaired
             | Fact::Leads { .. }

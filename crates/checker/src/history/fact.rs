@@ -50,6 +50,13 @@ pub enum Fact {
     Express { message: String },
     /// The client's connection has ended with a clean stop of its server.
     StoppedCleanly,
+    /// A transaction has committed the receive of this request, and one reply to `queue`. `allowed`: the requester may
+    /// send there. `vanished`: it was a temporary queue, and is gone.
+    Replied { request: String, queue: String, allowed: bool, vanished: bool },
+    /// The reply to this request, or its transaction, was refused because of the response queue.
+    ReplyRefused { request: String },
+    /// A reply to this request was seen for the first time, in `queue` or among the dead letters.
+    ReplySeen { request: String, queue: Option<String> },
     /// The coordinator gave the transaction up because of its timeout.
     TimedOut { transaction: String },
     /// A member of the cluster has begun this epoch, and serves.

@@ -30,6 +30,7 @@ mod a27_failover;
 mod a40_quotas;
 mod a41_keys;
 mod a42_journals;
+mod a44_replies;
 mod a45_express;
 mod a50_permissions;
 mod substance;
@@ -49,7 +50,7 @@ const fn property(id: &'static str, name: &'static str, check: fn(&Analysis<'_>,
     Property { id, name, check }
 }
 
-const PROPERTIES: [Property; 32] = [
+const PROPERTIES: [Property; 33] = [
     property("S", "substance", substance::check),
     property("A1", "atomicity", a01_atomicity::check),
     property("A2", "votes", a02_votes::check),
@@ -80,6 +81,7 @@ const PROPERTIES: [Property; 32] = [
     property("A40", "quotas", a40_quotas::check),
     property("A41", "keys", a41_keys::check),
     property("A42", "journals", a42_journals::check),
+    property("A44", "replies", a44_replies::check),
     property("A45", "express", a45_express::check),
     property("A50", "rights", a50_permissions::check),
 ];

@@ -1,6 +1,7 @@
 //! A transaction's branch in MariaDB or MySQL. Its statements cannot begin or end the transaction; [`super::end`] does
 //! that at commit.
 
+mod rows;
 mod run;
 
 use std::sync::Arc;
@@ -9,7 +10,7 @@ use async_trait::async_trait;
 use handfast_db::limits::DATABASE_HEARD_WITHIN;
 use handfast_db::sql::{Dialect, Nature, TransactionControl, check};
 use handfast_db::{
-    Bound, BranchFailure, DatabaseBranch, Fault, Finished, JoinError, LockWaits, RollbackCause, Stopped, Time,
+    Bound, BranchFailure, DatabaseBranch, Fault, Finished, JoinError, JsonRows, LockWaits, RollbackCause, Stopped, Time,
 };
 use handfast_protocol::{Blame, GlobalId, Resource, ResourceName};
 use mysql_async::prelude::{FromRow, Queryable};
@@ -220,7 +221,11 @@ impl DatabaseBranch for MysqlBranch {
     }
 
     async fn run(&mut self, statements: &[Bound<'_>], time: Time) -> Result<(), Stopped> {
-        if time.is_careful { self.run_carefully(statements, time).await } else { self.run_all(statements, time).await }
+        self.run_alone(statements, time).await.map(drop)
+    }
+
+    async fn run_for_rows(&mut self, statements: &[Bound<'_>], time: Time, rows: &mut JsonRows) -> Result<(), Stopped> {
+        self.run_alone(statements, time).await.map(|found| rows::convert(found, rows))
     }
 
     async fn run_batch(&mut self, statements: &[Bound<'_>], time: Time) -> Result<(), Stopped> {

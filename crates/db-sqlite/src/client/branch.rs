@@ -8,7 +8,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use async_trait::async_trait;
 use handfast_db::sql::{Dialect, Nature, TransactionControl, check};
-use handfast_db::{Bound, BranchFailure, DatabaseBranch, Fault, Finished, JoinError, RollbackCause, Stopped, Time};
+use handfast_db::{
+    Bound, BranchFailure, DatabaseBranch, Fault, Finished, JoinError, JsonRows, RollbackCause, Stopped, Time,
+};
 use handfast_protocol::{Blame, GlobalId, Resource, ResourceName};
 use rusqlite::ToSql;
 use rusqlite::types::{FromSql, FromSqlError, ToSqlOutput, Value, ValueRef};
@@ -202,6 +204,21 @@ impl SqliteBranch {
         self.failure.as_ref()?.refused.as_ref().map(|refused| refused.fault)
     }
 
+    async fn run_classified(&mut self, statements: &[Bound<'_>], rows: Option<&mut JsonRows>) -> Result<(), Stopped> {
+        self.finished.store(0, Ordering::Relaxed);
+        let Err(error) = self.run_all(statements, rows).await else { return Ok(()) };
+        let (index, error) = (self.finished(), error.words());
+        let fault = match (self.fault().unwrap_or(Fault::World), statements.get(index)) {
+            (Fault::Message, Some(bound))
+                if is_statement_error(&mut self.connection, bound.statement, &error).await =>
+            {
+                Fault::Statement
+            }
+            (fault, _) => fault,
+        };
+        Err(Stopped::new(Some(index), fault, error))
+    }
+
     fn first_failure(&self) -> Option<BranchFailure> {
         let cancelled = || BranchFailure::cancelled(self.connection.resource(), Fault::Cut);
         self.failure.clone().or_else(|| self.is_running.then(cancelled))
@@ -238,18 +255,11 @@ impl DatabaseBranch for SqliteBranch {
     }
 
     async fn run(&mut self, statements: &[Bound<'_>], _: Time) -> Result<(), Stopped> {
-        self.finished.store(0, Ordering::Relaxed);
-        let Err(error) = self.run_all(statements).await else { return Ok(()) };
-        let (index, error) = (self.finished(), error.words());
-        let fault = match (self.fault().unwrap_or(Fault::World), statements.get(index)) {
-            (Fault::Message, Some(bound))
-                if is_statement_error(&mut self.connection, bound.statement, &error).await =>
-            {
-                Fault::Statement
-            }
-            (fault, _) => fault,
-        };
-        Err(Stopped::new(Some(index), fault, error))
+        self.run_classified(statements, None).await
+    }
+
+    async fn run_for_rows(&mut self, statements: &[Bound<'_>], _: Time, rows: &mut JsonRows) -> Result<(), Stopped> {
+        self.run_classified(statements, Some(rows)).await
     }
 
     fn finished(&self) -> usize {

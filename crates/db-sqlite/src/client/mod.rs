@@ -4,6 +4,7 @@ mod branch;
 mod connection;
 mod fault;
 mod pool;
+mod rows;
 mod statement_errors;
 mod thread;
 

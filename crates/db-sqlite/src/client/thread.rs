@@ -10,13 +10,13 @@ use std::{fmt, thread};
 
 use handfast_crash_points::{CrashPoint, reach};
 use handfast_db::limits::STATEMENTS_KEPT_MAX;
-use handfast_db::{BranchFailure, Decision, Fault, JoinError};
+use handfast_db::{BranchFailure, Decision, Fault, JoinError, JsonRows};
 use handfast_protocol::{GlobalId, Resource, marker};
 use rusqlite::types::Value;
 use rusqlite::{Connection, ErrorCode, InterruptHandle, OpenFlags, OptionalExtension, params_from_iter};
 use tokio::sync::{mpsc, oneshot};
 
-use super::fault;
+use super::{fault, rows};
 use crate::file_identity::FileIdentity;
 use crate::limits::{SQLITE_BUSY_TIMEOUT, SQLITE_COMMANDS_MAX, SQLITE_COMMIT_ATTEMPTS};
 use crate::recipe::RECIPE;
@@ -31,6 +31,7 @@ pub enum Command {
     Execute { sql: String, params: Vec<Value>, reply: Reply<Result<usize, Refused>> },
     Query { sql: String, params: Vec<Value>, reply: Reply<Result<Rows, Refused>> },
     Run { statements: Vec<(String, Vec<Value>)>, finished: Arc<AtomicUsize>, reply: Reply<Result<(), Refused>> },
+    Collect { sql: String, params: Vec<Value>, rows: JsonRows, reply: Reply<Result<JsonRows, Refused>> },
     DeclaredType { query: String, reply: Reply<Option<String>> },
     Commit { id: GlobalId, go: oneshot::Receiver<()>, reply: Reply<Decision> },
     Rollback { reply: Reply<rusqlite::Result<()>> },
@@ -225,6 +226,10 @@ impl Worker {
                             Ok(())
                         });
                     drop(reply.send(done));
+                }
+                Command::Collect { sql, params, rows, reply } => {
+                    let collected = rows::collect(&self.connection, &sql, params, rows);
+                    drop(reply.send(collected.map_err(|cause| self.refused(&sql, cause))));
                 }
                 Command::DeclaredType { query, reply } => drop(reply.send(self.declared_type(&query))),
                 Command::Commit { id, go, reply } => {

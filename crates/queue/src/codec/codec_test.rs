@@ -154,6 +154,10 @@ fn commands() -> Vec<(&'static str, Command)> {
             "send once",
             Command::SendOnce { once: Once { id: ProducerName::new("a").unwrap(), digest: 7_000 }, sends: Vec::new() },
         ),
+        (
+            "create temporary queue",
+            Command::CreateTemporaryQueue { name: name(), settings: Arc::new(limited()), principal: "7".to_owned() },
+        ),
     ]
 }
 
@@ -343,6 +347,7 @@ const FIXTURES: &[(&str, &str)] = &[
     ("due", "011102030401030402"),
     ("set aside", "011201030401"),
     ("send once", "01130161fb581b00"),
+    ("create temporary queue", "0115064f726465727302010133030a313037333734313832340137"),
     ("meta", "01fb2c01"),
     ("queue", "01064f72646572730514fbe80308736f6d65626f6479010103"),
     ("queue that was set", "02064f726465727302010133030a31303733373431383234fbe803fbd00708736f6d65626f6479010103"),

@@ -116,6 +116,11 @@ pub(super) enum CommandRecord<'a> {
         sends: Vec<OutgoingRecord<'a>>,
     },
     Remote(#[serde(borrow)] RemoteRecord<'a>),
+    CreateTemporaryQueue {
+        name: &'a str,
+        settings: SettingPairs,
+        principal: &'a str,
+    },
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -218,6 +223,11 @@ impl<'a> From<&'a Command> for CommandRecord<'a> {
                 R::SendOnce { id: id.as_str(), digest: *digest, sends: outgoing_records(sends) }
             }
             Command::Remote(command) => R::Remote(command.into()),
+            Command::CreateTemporaryQueue { name, settings, principal } => R::CreateTemporaryQueue {
+                name: name.as_str(),
+                settings: setting_pairs(&settings.differences()),
+                principal,
+            },
         }
     }
 }
@@ -280,6 +290,11 @@ impl CommandRecord<'_> {
                 let id = ProducerName::stored(id).map_err(Unreadable::malformed)?;
                 Command::SendOnce { once: Once { id, digest }, sends: outgoing_messages(sends, source)? }
             }
+            R::CreateTemporaryQueue { name, settings, principal } => Command::CreateTemporaryQueue {
+                name: queue_name(name)?,
+                settings: Arc::new(settings_in_force(settings)?),
+                principal: principal.to_owned(),
+            },
             R::Remote(record) => Command::Remote(record.into_command(source)?),
         })
     }

@@ -1,7 +1,7 @@
 //! Serialization of a message's optional properties as tag-value pairs. A new property needs only a new tag, not a new
 //! message format.
 
-use handfast_protocol::{Acknowledge, DeliveryOptions, QueueName, Timestamp};
+use handfast_protocol::{Acknowledge, DeadLetterReason, DeliveryOptions, QueueName, Timestamp};
 use serde::Serialize;
 use uuid::Uuid;
 
@@ -22,6 +22,8 @@ const ORDER_KEY: u32 = 6;
 const ACKNOWLEDGE: u32 = 7;
 const ACKNOWLEDGE_QUEUE: u32 = 8;
 const CLASS: u32 = 9;
+const ADDRESSEE: u32 = 10;
+const UNDELIVERABLE: u32 = 11;
 const DEPARTURE: u32 = 16;
 const TIME_TO_REACH_QUEUE: u32 = 17;
 const JOURNAL: u32 = 18;
@@ -46,6 +48,8 @@ pub(super) fn more_pairs(more: &More) -> MorePairs {
         may_reply,
         letter_route,
         returned,
+        addressee,
+        undeliverable,
     } = more;
     let mut pairs = Vec::new();
     add(&mut pairs, DELIVER_AT, deliver_at.map(|at| at.0).as_ref());
@@ -54,6 +58,8 @@ pub(super) fn more_pairs(more: &More) -> MorePairs {
     add(&mut pairs, TRANSACTION, transaction.as_ref());
     add(&mut pairs, GROUPED_BY_VALUES, (*grouping == Grouping::Values).then_some(&()));
     add(&mut pairs, ORDER_KEY, order_key.as_ref());
+    add(&mut pairs, ADDRESSEE, addressee.as_ref().map(QueueName::as_str).as_ref());
+    add(&mut pairs, UNDELIVERABLE, undeliverable.map(DeadLetterReason::as_str).as_ref());
     let departure = departure.map(|Departure { leadership, bundle }| (leadership.into_bytes(), bundle));
     add(&mut pairs, DEPARTURE, departure.as_ref());
     add(&mut pairs, ACKNOWLEDGE_QUEUE, acknowledge_queue.map(|queue| queue.0).as_ref());
@@ -89,6 +95,10 @@ pub(super) fn more_of(pairs: MorePairs) -> Result<Option<Box<More>>, Unreadable>
             TRANSACTION => more.transaction = Some(read_form::<&str>(&value)?.to_owned()),
             GROUPED_BY_VALUES => more.grouping = read_form(&value).map(|()| Grouping::Values)?,
             ORDER_KEY => more.order_key = Some(read_form::<&str>(&value)?.to_owned()),
+            ADDRESSEE => more.addressee = Some(queue_name(read_form(&value)?)?),
+            UNDELIVERABLE => {
+                more.undeliverable = Some(read_form::<&str>(&value)?.parse().map_err(Unreadable::malformed)?)
+            }
             DEPARTURE => {
                 let (leadership, bundle): ([u8; 16], u64) = read_form(&value)?;
                 more.departure = Some(Departure { leadership: Uuid::from_bytes(leadership), bundle });
@@ -147,6 +157,14 @@ mod tests {
             Some(Box::new(LetterRoute { outgoing: QueueId(7), first_queue: queue(), time_to_reach_queue: None }));
         let more = More { may_reply: true, letter_route, returned: Some(Box::new(letter)), ..More::default() };
         assert_eq!(more_pairs(&more), [(21, vec![]), (22, vec![7, 1, b'q', 0]), (23, vec![1, b'q', 5, 1, b'e', 2, 1])]);
+        assert_eq!(more_of(more_pairs(&more)), Ok(more.boxed()));
+    }
+
+    #[test]
+    fn the_stored_form_of_an_undeliverable_reply_stays() {
+        let (addressee, undeliverable) = (QueueName::new("q").ok(), Some(DeadLetterReason::AccessDenied));
+        let more = More { addressee, undeliverable, ..More::default() };
+        assert_eq!(more_pairs(&more), [(10, b"\x01q".to_vec()), (11, b"\x0cAccessDenied".to_vec())]);
         assert_eq!(more_of(more_pairs(&more)), Ok(more.boxed()));
     }
 

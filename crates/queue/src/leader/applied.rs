@@ -31,6 +31,7 @@ impl Manager {
             Continuation::Create { request } => {
                 cx.respond(request, result.map(|_| Response::Done).map_err(RequestRefused::Refused));
             }
+            Continuation::CreateTemporary { request, name } => self.temporary_created(cx, request, name, result),
             Continuation::SetQueue { request, queue } => {
                 self.dirty_queues.insert(queue);
                 self.recheck_journal(queue);

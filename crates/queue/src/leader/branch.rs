@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use handfast_protocol::{ConnectionId, Timestamp, UserId, Xid};
+use handfast_protocol::{ConnectionId, QueueName, Timestamp, UserId, Xid};
 
 use super::keyed::BranchKeys;
 use super::limits::{
@@ -64,6 +64,8 @@ pub(super) struct LiveBranch {
     pub taken: Loads,
     /// The branch's sends to the queues of remotes.
     pub outgoing_load: Loads,
+    /// The response queues of the marked messages that it has received (Q29).
+    pub marked: BTreeSet<QueueName>,
     /// Received messages that the branch moves to other queues (Q9).
     pub moved: BTreeSet<MessageKey>,
     sends: Vec<OutgoingMessage>,
@@ -123,6 +125,7 @@ impl LiveBranch {
             sent: Loads::default(),
             taken: Loads::default(),
             outgoing_load: Loads::default(),
+            marked: BTreeSet::new(),
             moved: BTreeSet::new(),
             sends: Vec::new(),
             sends_bytes: 0,
@@ -259,7 +262,8 @@ pub(super) fn send_bytes(message: &OutgoingMessage) -> usize {
         (None, Body::Apart { .. }) => 0,
     };
     let more = message.more.as_ref().map(|more| more.order_key.as_ref().map_or(0, String::len) + more.options.size());
-    envelope_bytes(&message.properties) + more.unwrap_or(0) + inline
+    let addressee = message.more.as_ref().and_then(|more| more.addressee.as_ref());
+    envelope_bytes(&message.properties) + more.unwrap_or(0) + addressee.map_or(0, |name| name.as_str().len()) + inline
 }
 
 /// The size of a send without its body.

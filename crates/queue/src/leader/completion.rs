@@ -171,6 +171,7 @@ impl Manager {
             self.release_exclusive(cx, queue);
         }
         self.exclusive.forget_lost(id, None);
+        connection.temporary_queues.iter().for_each(|name| self.abandon_temporary(cx, name));
         Ok(())
     }
 

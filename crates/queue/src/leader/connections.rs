@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use handfast_protocol::ConnectionId;
+use handfast_protocol::{ConnectionId, QueueName};
 
 use super::RequestRefused;
 use super::branch::BranchId;
@@ -24,6 +24,7 @@ pub(super) struct Connection {
     pub bodies: BTreeSet<BodyId>,
     /// The connection's pending requests for capacity in a full queue.
     pub senders: BTreeSet<(QueueId, WaitId)>,
+    pub temporary_queues: BTreeSet<QueueName>,
     /// Pipelines in which a send was refused, with the refusal (Q5). Clients number their pipelines in ascending order,
     /// so the oldest is first.
     refused_pipelines: BTreeMap<u64, RequestRefused>,
@@ -64,9 +65,13 @@ impl Connections {
 
 impl Connection {
     fn is_idle(&self) -> bool {
-        let Connection { branches, waits, peeks, openers, bodies, senders, refused_pipelines } = self;
+        let Connection { branches, waits, peeks, openers, bodies, senders, refused_pipelines, temporary_queues } = self;
         let is_quiet = branches.is_empty() && waits.is_empty() && openers.is_empty() && bodies.is_empty();
-        is_quiet && peeks.is_empty() && senders.is_empty() && refused_pipelines.is_empty()
+        is_quiet
+            && peeks.is_empty()
+            && senders.is_empty()
+            && refused_pipelines.is_empty()
+            && temporary_queues.is_empty()
     }
 
     /// The refusal of an earlier send in this pipeline.

@@ -11,6 +11,7 @@ use super::branch::Phase;
 use super::completion::RespondTo;
 use super::context::StepContext;
 use super::locks::Owner;
+use super::replies::SendKind;
 use super::window::WindowEntry;
 use super::{Action, Manager, NewMessage, RequestRefused, Resolved};
 use crate::state::State;
@@ -65,7 +66,7 @@ impl Manager {
     ) -> Result<Result<(), RequestRefused>, StoreError> {
         let mut cx = StepContext { state, store, now, out };
         self.resume_deletes(&mut cx);
-        let sent = self.send_in_branch(&mut cx, connection, xid, messages);
+        let sent = self.send_in_branch(&mut cx, connection, xid, messages, SendKind::Plain);
         self.finish_step(&mut cx)?;
         Ok(sent.map(drop))
     }

@@ -17,6 +17,10 @@ pub(super) enum Continuation {
     Create {
         request: RequestId,
     },
+    CreateTemporary {
+        request: RequestId,
+        name: QueueName,
+    },
     SetQueue {
         request: RequestId,
         queue: QueueId,
@@ -133,6 +137,7 @@ impl Continuation {
     pub fn request(&self) -> Option<RequestId> {
         match self {
             Continuation::Create { request }
+            | Continuation::CreateTemporary { request, .. }
             | Continuation::SetQueue { request, .. }
             | Continuation::Send { reply: SendReply::Pending(request), .. }
             | Continuation::CommitBranch { request, .. }

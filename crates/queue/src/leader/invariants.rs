@@ -84,6 +84,7 @@ impl Manager {
             ("a waiting receive", self.waiting.is_empty()),
             ("a waiting peek", self.peeks.len() == 0),
             ("a connection", self.connections.is_empty()),
+            ("a temporary queue", self.temporary_owners.is_empty()),
             ("a staged body", self.bodies.is_empty()),
             ("a capacity reservation", self.capacity.is_empty()),
             ("a purge or delete", self.removals.is_empty()),

@@ -194,3 +194,9 @@ const _: () = assert!(REQUEST_INLINE_BYTES_MAX + REQUEST_ENVELOPES_BYTES_MAX <= 
 const _: () =
     assert!(2 * WORK_BYTES_MAX + PART_SLACK_BYTES < COMMAND_BYTES_MAX, "a part: sends, and the last receives");
 const _: () = assert!(SWEEP_LOCKED_MAX >= REMOVE_BATCH && SWEEP_LOCKED_MAX >= MOVE_BATCH);
+
+/// How often the delete of a temporary queue checks whether its last messages are still in doubt. Nobody waits for it.
+pub const DELETE_RECHECK: Duration = Duration::from_secs(1);
+
+/// The most response queues whose marks one transaction passes on (Q29). It covers a full batch.
+pub const MARKS_MAX: usize = 1_000;

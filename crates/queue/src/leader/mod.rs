@@ -58,6 +58,7 @@ mod receive_at;
 mod receives;
 mod remotes;
 mod removals;
+mod replies;
 pub mod request;
 mod return_paths;
 mod scheduled;
@@ -66,6 +67,7 @@ mod sends;
 mod sizes;
 mod staging;
 mod step;
+mod temporary;
 mod timers;
 mod waiting;
 mod window;
@@ -73,7 +75,7 @@ mod xa;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use handfast_protocol::{QueueName, Xid};
+use handfast_protocol::{ConnectionId, QueueName, Xid};
 use uuid::Uuid;
 
 pub use batches::Batch;
@@ -82,6 +84,7 @@ pub use invariants::Leak;
 pub use key_list::{Blocked, KeyView};
 pub use moves::MoveTarget;
 pub use remotes::{Incoming, IncomingBundle, IncomingMessage, Obstacle, Taken};
+pub use replies::NewReply;
 pub use request::{Deliver, NewBody, NewMessage, QueueLimit, QueueView, Received, Request, RequestRefused, Response};
 pub use return_paths::SourceName;
 pub use search::{QueueOrder, QueueSearch};
@@ -139,6 +142,8 @@ pub struct Manager {
     sizes: Sizes,
     /// Queues that changed in this step. Their waiting receives and senders are served when the step ends.
     dirty_queues: BTreeSet<QueueId>,
+    /// The connection of each temporary queue, including those that are being created.
+    temporary_owners: BTreeMap<QueueName, ConnectionId>,
     /// Outgoing queues that changed.
     departures: BTreeSet<QueueId>,
     /// Outgoing queues that are being created, and the number of the most recent one.
@@ -179,6 +184,7 @@ impl Manager {
             space: Space::default(),
             sizes,
             dirty_queues: BTreeSet::new(),
+            temporary_owners: BTreeMap::new(),
             departures: BTreeSet::new(),
             opening: BTreeMap::new(),
             last_opened: 0,

@@ -8,10 +8,11 @@ use handfast_store::StoreError;
 use super::completion::RespondTo;
 use super::context::{Reply, StepContext};
 use super::in_flight::Continuation;
-use super::limits::{MOVE_BATCH, REMOVALS_PER_QUEUE_MAX, REMOVE_BATCH, SWEEP_LOCKED_MAX};
+use super::limits::{DELETE_RECHECK, MOVE_BATCH, REMOVALS_PER_QUEUE_MAX, REMOVE_BATCH, SWEEP_LOCKED_MAX};
 use super::locks::Owner;
 use super::queues::named;
 use super::removals::{Kind, Removal};
+use super::timers::Timer;
 use super::window::Window;
 use super::{Manager, RequestRefused, Response};
 use crate::command::RemovalFate;
@@ -58,6 +59,7 @@ impl Manager {
         if received > 0 && !journal {
             return Err(RequestRefused::HasJournal { name: name.with(QueuePart::Journal), messages: received }.into());
         }
+        let discard = discard || queue.is_temporary();
         let fate = if discard { RemovalFate::Discard } else { RemovalFate::DeadLetter(DeadLetterReason::QueueDeleted) };
         self.enqueue_removal(cx, name, queue, Removal::delete(queue, caller.request, fate))
     }
@@ -73,6 +75,16 @@ impl Manager {
             self.removals.push(queue, Removal::resumed_delete(queue, fate));
             self.next_sweep(cx, queue);
         }
+    }
+
+    /// Removes a temporary queue whose delete has left messages that were in doubt, once none is.
+    pub(super) fn recheck_delete(&mut self, cx: &mut StepContext<'_>, queue: QueueId) {
+        let Some(fate) = cx.state.queue(queue).and_then(|record| record.deleting) else { return };
+        if cx.state.in_doubt_on(queue) > 0 || self.removals.has(queue) {
+            return self.timers.set(cx.now.after(DELETE_RECHECK), Timer::Delete(queue));
+        }
+        self.removals.push(queue, Removal::resumed_delete(queue, fate));
+        self.next_sweep(cx, queue);
     }
 
     pub(super) fn enqueue_removal(
@@ -118,6 +130,9 @@ impl Manager {
         }
         let name = &cx.state.queue(queue).expect("a queue that is being deleted is there until its last sweep").name;
         let refused = RequestRefused::QueueNotFound { name: name.clone() };
+        if queue.is_temporary() {
+            self.disown_temporary(name);
+        }
         self.end_exclusive(cx, queue, &refused);
         self.end_waits(cx, queue, |_| true, &refused);
         self.end_peeks(cx, queue, &refused);
@@ -254,6 +269,9 @@ impl Manager {
         }
         if gone {
             self.fail_removals(cx, queue);
+            if queue.is_temporary() && cx.state.queue(queue).is_some() {
+                self.timers.set(cx.now.after(DELETE_RECHECK), Timer::Delete(queue));
+            }
         } else {
             self.start_first_removal(cx, queue);
         }

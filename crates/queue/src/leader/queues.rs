@@ -13,6 +13,7 @@ use super::branch::envelope_bytes;
 use super::context::{Reply, StepContext};
 use super::in_flight::Continuation;
 use super::limits::{BACK_BATCH, OTHERS_MAX, PEEK_BYTES_MAX, PEEK_MESSAGES_MAX, REFILL_BYTES_MAX};
+use super::temporary::temporary_settings;
 use super::window::Reading;
 use super::{Manager, QueueView, Received, RequestRefused, Response};
 use crate::limits::ACKNOWLEDGMENTS_LEVEL;
@@ -70,6 +71,9 @@ impl Manager {
             return Err(RequestRefused::DeadLetterQuota.into());
         }
         require_level_of(cx, &changes, queue.is_outgoing())?;
+        if let Some(record) = cx.state.queue(queue).filter(|_| queue.is_temporary()) {
+            temporary_settings(&record.settings, &changes)?;
+        }
         let sets_keys = SettingsInForce::default().changed(&changes).is_ok_and(|after| after.order.is_keyed());
         if sets_keys && (queue.is_outgoing() || queue == QueueId::DEAD_LETTER) {
             return Err(RequestRefused::NeverKeyed { name: name.clone() }.into());
@@ -123,6 +127,7 @@ impl Manager {
             in_doubt: cx.state.in_doubt_on(record.id),
             waiting_receives: self.waiting.count(record.id) as u64,
             exclusive_reader: self.exclusive.reader(record.id).is_some(),
+            temporary: record.id.is_temporary(),
             tally: cx.state.tally_of(record.id),
         }
     }
@@ -268,7 +273,8 @@ fn validate_dead_letter_queue(
     dead_letter_queue: Option<QueueName>,
 ) -> Result<(), RequestRefused> {
     let Some(to) = dead_letter_queue else { return Ok(()) };
-    if to == *name || *name == QueueName::dead_letter() {
+    let is_temporary = cx.state.queue_named(&to).is_some_and(|record| record.id.is_temporary());
+    if to == *name || *name == QueueName::dead_letter() || is_temporary {
         return Err(RequestRefused::InvalidDeadLetterQueue { name: name.clone(), to });
     }
     named(cx, &to).map(|_| ())
@@ -292,6 +298,7 @@ fn unused(cx: &StepContext<'_>, name: &QueueName) -> Response {
         in_doubt: 0,
         waiting_receives: 0,
         exclusive_reader: false,
+        temporary: false,
         tally: Tally::default(),
     }))
 }

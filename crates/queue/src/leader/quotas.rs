@@ -162,6 +162,11 @@ impl Manager {
         load: Load,
         wait: Duration,
     ) -> Reply {
+        // A send to a temporary queue is dropped instead of waiting (Q26).
+        let is_temporary = cx.state.queue_named(name).map_or(name.looks_temporary(), |record| record.id.is_temporary());
+        if is_temporary || cx.state.remote_temporary(name).is_some() {
+            return Ok(Some(Response::Done));
+        }
         // An outgoing queue that does not exist yet has no quota.
         if self.opening.contains_key(name) || self.open_outgoing(cx, caller.user, name) {
             return Ok(Some(Response::Done));

@@ -58,6 +58,8 @@ pub struct IncomingMessage {
     /// The time since the message's commit, which its time to reach the queue limits.
     pub since_commit: Duration,
     pub path: ReturnPath,
+    /// The temporary queue that it is for.
+    pub addressee: Option<QueueName>,
     /// If nonzero, the length of a body that was refused during its upload and is therefore missing.
     pub too_large: usize,
 }
@@ -211,6 +213,7 @@ impl Manager {
             class: None,
             since_commit: Duration::ZERO,
             path: ReturnPath::default(),
+            addressee: None,
             too_large: 0,
         };
         let delivery = Delivery {
@@ -273,12 +276,17 @@ impl Manager {
         let refuses_when_full =
             source.knows_full_refusal && queue.is_some_and(|record| record.settings.when_full == FullQueue::Refuse);
         for IncomingBundle { first, last, messages } in incoming {
+            let is_temporary = Manager::is_for_temporary(cx, &delivery.queue, &messages);
             // A bundle that has arrived before keeps its first response when the command is applied (P85).
-            let refused = denied.cloned().or_else(|| messages.iter().any(IncomingMessage::is_late).then(late));
+            let refused = denied
+                .filter(|_| !is_temporary)
+                .cloned()
+                .or_else(|| messages.iter().any(IncomingMessage::is_late).then(late));
             let mut bundle = Bundle { first, last, messages: Vec::new(), refused };
-            let is_newer = messages
-                .iter()
-                .any(|message| message.options.is_some() || message.class.is_some() || message.path.letter.is_some());
+            let is_newer = is_temporary
+                || messages.iter().any(|message| {
+                    message.options.is_some() || message.class.is_some() || message.path.letter.is_some()
+                });
             let is_known = cx.state.has_reached(delivery, &bundle);
             let mut capacity = Loads::default();
             let result = match validated.waits {
@@ -317,8 +325,15 @@ impl Manager {
             // A queue that is missing now may exist when the command is applied.
             let is_accepted = !is_known && bundle.refused.is_none();
             let name = source.name.and_then(|name| name.as_ref().ok()).filter(|_| is_accepted);
-            let arriving = |message| self.arriving(cx, (&delivery.queue, name), message);
-            bundle.messages = messages.into_iter().map(arriving).collect();
+            let target = |message| match (is_temporary, is_accepted) {
+                // Applying the command looks the queue up by name.
+                (false, _) => QueueId::DEAD_LETTER,
+                (true, false) => QueueId::NOWHERE,
+                (true, true) => self.arrival_target(cx, connection, message, &mut validated.capacity),
+            };
+            let targets: Vec<QueueId> = messages.iter().map(target).collect();
+            let arriving = |(message, target)| self.arriving(cx, (&delivery.queue, name), target, message);
+            bundle.messages = messages.into_iter().zip(targets).map(arriving).collect();
             validated.bundles.push(bundle);
         }
         validated
@@ -367,6 +382,7 @@ impl Manager {
         &mut self,
         cx: &mut StepContext<'_>,
         (queue, source): (&QueueName, Option<&RemoteName>),
+        target: QueueId,
         mut message: IncomingMessage,
     ) -> OutgoingMessage {
         let path = self.open_return_path(cx, (queue, source), &mut message);
@@ -387,8 +403,7 @@ impl Manager {
                 body
             }
         };
-        // Applying the command looks the queue up by name.
-        OutgoingMessage { queue: QueueId::DEAD_LETTER, id, properties, body, sent_at, moved: None, more }
+        OutgoingMessage { queue: target, id, properties, body, sent_at, moved: None, more }
     }
 
     pub(super) fn arrive_applied(

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use handfast_protocol::limits::DELAY_MAX;
+use handfast_protocol::limits::{DELAY_MAX, TEMPORARY_QUEUES_MAX, TEMPORARY_QUOTA_MAX};
 use handfast_protocol::{
     AcknowledgmentClass, DeadLetterReason, DeliveryOptions, Message, MessageId, PrepareVote, Priority, ProducerName,
     ProducerSequence, Properties, QueueName, RemoteName, RollbackReason, Settings, Timestamp, Xid, exact_byte_count,
@@ -18,6 +18,7 @@ use super::key_list::KeyView;
 use super::limits::STAGED_RECORD_BYTES;
 use super::moves::MoveTarget;
 use super::remotes::{Incoming, Taken};
+use super::replies::NewReply;
 use super::return_paths::SourceName;
 use super::search::QueueSearch;
 use crate::remote::Refusal;
@@ -29,6 +30,11 @@ pub enum Request {
     CreateQueue {
         name: QueueName,
         settings: Arc<SettingsInForce>,
+    },
+    /// Creates a queue that is deleted with the connection. `name` is random. -> [`Response::TemporaryQueue`]
+    CreateTemporaryQueue {
+        name: QueueName,
+        changes: Settings,
     },
     /// Changes the settings that `changes` names.
     SetQueue {
@@ -85,6 +91,9 @@ pub enum Request {
     SendExpress {
         messages: Vec<NewMessage>,
     },
+    /// Replies to a message that the branch has received. -> [`Response::Sent`], without an id if that message has no
+    /// response queue
+    SendReply(Box<NewReply>),
     /// Waits until the queue has capacity for `load`, and reserves it briefly for a send on the same connection.
     /// Refused as full if `wait` elapses first.
     ReserveCapacity {
@@ -324,6 +333,7 @@ pub enum Response {
         page: Vec<QueueView>,
     },
     Queue(Box<QueueView>),
+    TemporaryQueue(QueueName),
     /// `on_their_way` counts messages that were in flight to a remote and may still arrive.
     Purged {
         removed: u64,
@@ -415,6 +425,7 @@ pub struct QueueView {
     pub in_doubt: u64,
     pub waiting_receives: u64,
     pub exclusive_reader: bool,
+    pub temporary: bool,
     /// Counters since the start of the epoch.
     pub tally: Tally,
 }
@@ -597,6 +608,14 @@ pub enum RequestRefused {
     MovedAlready { id: MessageId },
     #[error("message {id} is already a dead letter and cannot be rejected; move it or consume it")]
     AlreadyDeadLetter { id: MessageId },
+    #[error("the connection has {TEMPORARY_QUEUES_MAX} temporary queues; delete one first")]
+    TooManyTemporary,
+    #[error(
+        "a temporary queue has a quota of at most {}, and no journal, dead-letter queue or form; create an ordinary \
+         queue for these settings",
+        exact_byte_count(TEMPORARY_QUOTA_MAX)
+    )]
+    NotForTemporary,
     #[error("the source and the destination are both {name}")]
     ThereAlready { name: QueueName },
     #[error("the dead-letter queue accepts every dead letter and cannot have a quota")]

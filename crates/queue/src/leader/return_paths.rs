@@ -51,6 +51,7 @@ impl Manager {
                 let text = format!("the name of return queue {queue} is too long for the suffix @{source}");
                 return Ok(Some(Refusal { reason: DeadLetterReason::BadDestinationQueue, text }));
             };
+            let name = cx.state.storing_queue(&name).into_owned();
             if self.outgoing_id(cx, &name).is_none() {
                 missing.insert(name);
             }
@@ -91,7 +92,8 @@ impl Manager {
                 }
                 Some(name) => {
                     if let Some(completed) = complete(name) {
-                        more.acknowledge_queue = Some(self.outgoing_ahead(cx, &completed));
+                        let outgoing = cx.state.storing_queue(&completed).into_owned();
+                        more.acknowledge_queue = Some(self.outgoing_ahead(cx, &outgoing));
                         *name = completed;
                     }
                 }

@@ -7,8 +7,8 @@ use std::time::Duration;
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::limits::DELAY_MAX;
 use handfast_protocol::{
-    Caller, ConnectionId, DeliveryOptions, ProducerName, ProducerSequence, Properties, QueueName, Timestamp, UserId,
-    Xid, check_order_key,
+    Caller, ConnectionId, DeadLetterReason, DeliveryOptions, ProducerName, ProducerSequence, Properties, QueueName,
+    Timestamp, UserId, Xid, check_order_key,
 };
 use handfast_store::StoreError;
 
@@ -20,6 +20,7 @@ use super::limits::{
     REQUEST_ENVELOPES_BYTES_MAX, REQUEST_INLINE_BYTES_MAX, REQUEST_MESSAGES_MAX, TRANSACTION_BYTES_MAX,
 };
 use super::queues::named;
+use super::replies::SendKind;
 use super::{Deliver, Manager, NewBody, NewMessage, RequestRefused, Response, Space, bodies};
 use crate::digest::Digest;
 use crate::limits::{ACKNOWLEDGMENTS_LEVEL, INLINE_BODY_BYTES_MAX};
@@ -27,19 +28,37 @@ use crate::{Body, BodyId, Command, Load, Loads, More, Once, OutgoingMessage, Que
 
 /// The user, connection and branch that a send comes from.
 #[derive(Clone, Copy)]
-struct Origin {
-    connection: ConnectionId,
+pub(super) struct Origin {
+    pub connection: ConnectionId,
     user: UserId,
-    branch: Option<BranchId>,
+    pub branch: Option<BranchId>,
+    pub kind: SendKind,
     /// The send is a retry of one that was already accepted, so no limit applies.
-    is_repeated: bool,
+    pub is_repeated: bool,
 }
 
 /// A message's target queue, and the time-to-be-received that applies if the message specifies none (Q6).
-struct Target {
+pub(super) struct Target {
     queue: QueueId,
     time_to_be_received: Option<Duration>,
     acknowledge_queue: Option<QueueId>,
+    addressee: Option<QueueName>,
+    undeliverable: Option<DeadLetterReason>,
+}
+
+impl Target {
+    pub(super) fn to(queue: QueueId) -> Target {
+        Target { queue, time_to_be_received: None, acknowledge_queue: None, addressee: None, undeliverable: None }
+    }
+
+    pub(super) fn of(record: &QueueRecord) -> Target {
+        Target { time_to_be_received: record.settings.ttbr, ..Target::to(record.id) }
+    }
+
+    /// The target of a reply that its queue cannot take.
+    pub(super) fn dead_letters(addressee: QueueName, reason: DeadLetterReason) -> Target {
+        Target { addressee: Some(addressee), undeliverable: Some(reason), ..Target::to(QueueId::DEAD_LETTER) }
+    }
 }
 
 /// No queue ever has this id.
@@ -64,7 +83,9 @@ impl Manager {
     ) -> Reply {
         match (xid, producer) {
             (Some(xid), Some(_)) => Err(RequestRefused::ProducerInTransaction { xid }.into()),
-            (Some(xid), None) => Ok(Some(self.send_in_branch(cx, caller.connection, &xid, messages)?)),
+            (Some(xid), None) => {
+                Ok(Some(self.send_in_branch(cx, caller.connection, &xid, messages, SendKind::Plain)?))
+            }
             (None, producer) => {
                 let own = |at: ProducerSequence| ProducerSequence { producer: at.producer.of(caller.user), ..at };
                 self.send_outside(cx, caller, producer.map(|at| SendName::Producer(own(at))), messages)
@@ -132,9 +153,10 @@ impl Manager {
         connection: ConnectionId,
         xid: &Xid,
         messages: Vec<NewMessage>,
+        kind: SendKind,
     ) -> Result<Response, RequestRefused> {
         let bodies = staged_bodies(&messages);
-        let sent = self.add_to_branch(cx, connection, xid, messages);
+        let sent = self.add_to_branch(cx, connection, xid, messages, kind);
         if let Err(refused) = &sent {
             self.forget_bodies(cx, connection, &bodies);
             self.capacity.refused += u64::from(refused.is_full());
@@ -148,19 +170,22 @@ impl Manager {
         cx: &mut StepContext<'_>,
         connection: ConnectionId,
         xid: &Xid,
-        messages: Vec<NewMessage>,
+        mut messages: Vec<NewMessage>,
+        kind: SendKind,
     ) -> Result<Response, RequestRefused> {
         let (id, branch) = self.branches.active(xid)?;
+        branch.pass_on_marks(&mut messages);
         if messages.iter().any(is_awaited) {
             return Err(RequestRefused::AwaitCombined);
         }
-        let sizes: Vec<usize> = messages.iter().map(entry_bytes).collect();
+        let origin = Origin { connection, user: branch.user, branch: Some(id), kind, is_repeated: false };
+        let (targets, capacity) = self.validate_opening_outgoing(cx, origin, &messages)?;
+        let sizes: Vec<usize> = messages.iter().zip(&targets).map(entry_bytes).collect();
         let bytes = sizes.iter().sum();
-        if branch.size_with(bytes) > TRANSACTION_BYTES_MAX {
+        if self.branches.get(id).expect("it was found active above").size_with(bytes) > TRANSACTION_BYTES_MAX {
             return Err(RequestRefused::TransactionTooLarge { xid: xid.clone(), limit: TRANSACTION_BYTES_MAX });
         }
-        let origin = Origin { connection, user: branch.user, branch: Some(id), is_repeated: false };
-        let (targets, capacity) = self.validate_opening_outgoing(cx, origin, &messages)?;
+
         let outgoing_load = self.validate_outgoing_load(id, &targets, &sizes)?;
         let staged = sizes.iter().map(|bytes| super::branch::staged_bytes(*bytes)).sum();
         self.charge(bytes, staged)?;
@@ -202,7 +227,13 @@ impl Manager {
             None => false,
             Some(name) => is_known(cx, name)?,
         };
-        let origin = Origin { connection: caller.connection, user: caller.user, branch: None, is_repeated };
+        let origin = Origin {
+            connection: caller.connection,
+            user: caller.user,
+            branch: None,
+            kind: SendKind::Plain,
+            is_repeated,
+        };
         // The original send may still be in flight and may have taken the last capacity.
         let is_in_flight = name.as_ref().is_some_and(|name| self.in_flight.has_send(name));
         let (targets, capacity) = match self.validate_opening_outgoing(cx, origin, &messages) {
@@ -255,9 +286,14 @@ impl Manager {
         origin: Origin,
         messages: &[NewMessage],
     ) -> Result<(Vec<Target>, Loads), RequestRefused> {
+        // A responder gains no right to the outgoing queue, and nobody needs one to reach temporary queues.
+        let creator = |name: &QueueName| {
+            let is_shared = name.at_remote().is_some_and(|(queue, _)| queue.is_all_temporary());
+            if is_shared || origin.kind != SendKind::Plain { UserId::ADMINISTRATOR } else { origin.user }
+        };
         loop {
             match self.validate(cx, origin, messages) {
-                Err(RequestRefused::QueueNotFound { name }) if self.open_outgoing(cx, origin.user, &name) => {}
+                Err(RequestRefused::QueueNotFound { name }) if self.open_outgoing(cx, creator(&name), &name) => {}
                 validated => return validated,
             }
         }
@@ -286,7 +322,7 @@ impl Manager {
         origin: Origin,
         messages: &[NewMessage],
     ) -> Result<(Vec<Target>, Loads), RequestRefused> {
-        let Origin { connection, user: _, branch, is_repeated } = origin;
+        let Origin { connection, branch, is_repeated, .. } = origin;
         if self.space == Space::Low {
             return Err(RequestRefused::NoSpace { reserve: self.sizes.reserve_bytes });
         }
@@ -314,30 +350,7 @@ impl Manager {
                 Some(options) => self.validate_options(cx, &message.queue, options, is_repeated)?,
                 None => None,
             };
-            let target = |queue, time_to_be_received| Target { queue, time_to_be_received, acknowledge_queue };
-            let found = named(cx, &message.queue);
-            let opening = if found.is_err() { self.opening.get(&message.queue) } else { None };
-            let is_leaving = opening.is_some() || found.as_ref().is_ok_and(|record| record.id.is_outgoing());
-            if is_leaving && self.space == Space::Scarce {
-                return Err(RequestRefused::NoSpaceForRemotes { reserve: self.sizes.reserve_bytes });
-            }
-            if let Some(queue) = opening {
-                return Ok(target(*queue, None));
-            }
-            let record = match found {
-                Ok(record) => record,
-                // The queue may have been deleted since the first send. Applying checks the idempotency key before the
-                // queue (Q20).
-                Err(_) if is_repeated => return Ok(target(NO_QUEUE, None)),
-                Err(refused) => return Err(refused),
-            };
-            if record.id == QueueId::DEAD_LETTER {
-                return Err(Refused::DeadLetterQueue.into());
-            }
-            if self.has_limits(record) && !is_repeated {
-                self.validate_against_settings(record, connection, message, &mut capacity)?;
-            }
-            Ok(target(record.id, record.settings.ttbr))
+            Ok(Target { acknowledge_queue, ..self.validate_queue(cx, origin, message, &mut capacity)? })
         };
         let targets = messages.iter().map(validate).collect::<Result<_, _>>()?;
         if !capacity.is_empty() {
@@ -362,6 +375,7 @@ impl Manager {
         if cx.state.is_of_remote(name) && cx.state.is_of_remote(queue) || *name == QueueName::dead_letter() {
             return Err(RequestRefused::NoAcknowledgmentQueue { name: name.clone() });
         }
+        let name = &*cx.state.storing_queue(name);
         match named(cx, name) {
             Ok(record) => Ok(Some(record.id)),
             Err(_) if is_repeated => Ok(None),
@@ -369,19 +383,73 @@ impl Manager {
         }
     }
 
+    /// Finds the queue that stores a message here, and adds the message to the capacity that is needed.
+    fn validate_queue(
+        &self,
+        cx: &StepContext<'_>,
+        origin: Origin,
+        message: &NewMessage,
+        capacity: &mut Loads,
+    ) -> Result<Target, RequestRefused> {
+        let (addressee, shared) = cx.state.remote_temporary(&message.queue).unzip();
+        let name = shared.as_ref().unwrap_or(&message.queue);
+        let record = cx.state.queue_named(name);
+        let target = match self.lenient_target(cx, origin, (name, record), message, capacity)? {
+            Some(target) => target,
+            None => self.strict_target(cx, origin, name, message, capacity)?,
+        };
+        if !target.queue.is_outgoing() {
+            return Ok(target);
+        }
+        if self.space == Space::Scarce {
+            return Err(RequestRefused::NoSpaceForRemotes { reserve: self.sizes.reserve_bytes });
+        }
+        Ok(Target { addressee, ..target })
+    }
+
+    fn strict_target(
+        &self,
+        cx: &StepContext<'_>,
+        origin: Origin,
+        name: &QueueName,
+        message: &NewMessage,
+        capacity: &mut Loads,
+    ) -> Result<Target, RequestRefused> {
+        let record = match named(cx, name) {
+            Ok(record) => record,
+            Err(refused) => {
+                // The queue of a repeated send may have been deleted since. Applying checks the idempotency key before
+                // the queue (Q20).
+                let queue = self.opening.get(name).copied().or(origin.is_repeated.then_some(NO_QUEUE));
+                return queue.map(Target::to).ok_or(refused);
+            }
+        };
+        if record.id == QueueId::DEAD_LETTER {
+            return Err(Refused::DeadLetterQueue.into());
+        }
+        if self.has_limits(record) && !origin.is_repeated {
+            self.validate_against_settings(record, origin.connection, message, capacity)?;
+        }
+        Ok(Target::of(record))
+    }
+
     /// Validates a message against its queue's settings, except the quota, which is checked for the whole request.
-    fn validate_against_settings(
+    pub(super) fn validate_against_settings(
         &self,
         record: &QueueRecord,
         connection: ConnectionId,
         message: &NewMessage,
         capacity: &mut Loads,
     ) -> Result<(), RequestRefused> {
-        let bytes = match &message.body {
+        let bytes = self.body_bytes(connection, &message.body);
+        self.validate_size(record, bytes, message.properties.size() + bytes, capacity)
+    }
+
+    pub(super) fn body_bytes(&self, connection: ConnectionId, body: &NewBody) -> u64 {
+        match body {
             NewBody::Inline(bytes) => bytes.len() as u64,
             NewBody::Staged(body) => self.bodies.get(*body, connection).map_or(0, |staged| staged.length as u64),
-        };
-        self.validate_size(record, bytes, message.properties.size() + bytes, capacity)
+        }
     }
 
     /// Like [`Manager::validate_against_settings`], for a message with a body of `bytes` and a total of `size`.
@@ -431,7 +499,7 @@ impl Manager {
         let mut rest = targets.into_iter().zip(places);
         for NewMessage { queue: _, mut properties, body, deliver, order_key, options, may_reply } in messages {
             let (target, (id, is_out_of_line)) = rest.next().expect("both lists have an entry for each message");
-            let Target { queue, time_to_be_received, acknowledge_queue } = target;
+            let Target { queue, time_to_be_received, acknowledge_queue, addressee, undeliverable } = target;
             properties.time_to_be_received = properties.time_to_be_received.or(time_to_be_received);
             let body = match body {
                 NewBody::Inline(bytes) if is_out_of_line => self.store_out_of_line(cx, BodyId(id.ordinal), &bytes),
@@ -448,10 +516,20 @@ impl Manager {
             let deliver_at = deliver.and_then(|deliver| deliver.future_time(cx.now));
             let expires = properties.time_to_be_received.map(|duration| cx.now.after(duration));
             outgoing.expires = earlier(outgoing.expires, deliver_at.or(expires));
-            let has_more = deliver_at.is_some() || order_key.is_some() || options.is_some() || may_reply;
+            let has_more =
+                deliver_at.is_some() || order_key.is_some() || options.is_some() || addressee.is_some() || may_reply;
             let more = has_more.then(|| {
                 let options = options.map(|options| *options).unwrap_or_default();
-                Box::new(More { deliver_at, order_key, options, acknowledge_queue, may_reply, ..More::default() })
+                Box::new(More {
+                    deliver_at,
+                    order_key,
+                    options,
+                    acknowledge_queue,
+                    addressee,
+                    undeliverable,
+                    may_reply,
+                    ..More::default()
+                })
             });
             outgoing.messages.push(OutgoingMessage { queue, id, properties, body, sent_at: cx.now, moved: None, more });
         }
@@ -553,10 +631,10 @@ fn is_stored_inline(length: usize) -> bool {
 }
 
 /// The size of a branch's message in a log entry: its envelope, plus its body if that is stored inline.
-fn entry_bytes(message: &NewMessage) -> usize {
+fn entry_bytes((message, target): (&NewMessage, &Target)) -> usize {
     let inline = match &message.body {
         NewBody::Inline(bytes) if is_stored_inline(bytes.len()) => bytes.len(),
         NewBody::Inline(_) | NewBody::Staged(_) => 0,
     };
-    message.envelope_bytes() + inline
+    message.envelope_bytes() + target.addressee.as_ref().map_or(0, |name| name.as_str().len()) + inline
 }

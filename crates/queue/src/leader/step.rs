@@ -69,6 +69,7 @@ impl Manager {
     fn request(&mut self, cx: &mut StepContext<'_>, caller: &Caller, req: Request) -> Result<(), StoreError> {
         let reply = match req {
             Request::CreateQueue { name, settings } => self.create_queue(cx, caller, name, settings),
+            Request::CreateTemporaryQueue { name, changes } => self.create_temporary(cx, caller, name, &changes),
             Request::SetQueue { name, changes } => self.set_queue(cx, caller, &name, changes),
             Request::DeleteQueue { name, discard, journal } => self.delete_queue(cx, caller, &name, discard, journal),
             Request::Purge { name, to_dead_letter } => self.purge(cx, caller, &name, to_dead_letter),
@@ -82,6 +83,7 @@ impl Manager {
             Request::Send { xid, producer, messages } => self.send(cx, caller, xid, producer, messages),
             Request::SendPipelined { line, messages } => self.send_pipelined(cx, caller, line, messages),
             Request::SendOnce { id, messages } => self.send_idempotent(cx, caller, id, messages),
+            Request::SendReply(reply) => self.send_reply(cx, caller, *reply),
             Request::SendExpress { messages } => self.send_express(cx, caller, messages),
             Request::ReserveCapacity { queue, load, wait } => self.wait_for_capacity(cx, caller, &queue, load, wait),
             Request::AwaitReached { id, wait } => self.await_reached(cx, caller, id, wait),
@@ -152,6 +154,7 @@ impl Manager {
                 Timer::Body(body) => self.forget_body(cx, body),
                 Timer::Sender(queue, wait) => self.time_out_sender(cx, queue, wait),
                 Timer::Reservation(connection, queue) => self.cancel_reservation(connection, queue),
+                Timer::Delete(queue) => self.recheck_delete(cx, queue),
                 Timer::Queue(queue) => {
                     self.ready.touch(queue, |window| window.wake = None);
                     self.dirty_queues.insert(queue);

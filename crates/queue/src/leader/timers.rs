@@ -29,6 +29,8 @@ pub(super) enum Timer {
     Sender(QueueId, WaitId),
     /// A connection's capacity reservation expires.
     Reservation(ConnectionId, QueueId),
+    /// The delete of a temporary queue checks again whether messages are in doubt there.
+    Delete(QueueId),
     /// A delayed message becomes receivable, or a search resumes.
     Queue(QueueId),
 }

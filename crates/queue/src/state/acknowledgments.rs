@@ -2,7 +2,9 @@
 
 use bytes::Bytes;
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::{AcknowledgmentClass, DeadLetterReason, MessageId, Properties, QueuePart, Timestamp};
+use handfast_protocol::{
+    AcknowledgmentClass, DeadLetterReason, MessageId, Properties, QueueName, QueuePart, Timestamp,
+};
 
 use super::State;
 use crate::{Body, MessageKey, More, OutgoingMessage, StoredMessage};
@@ -18,11 +20,16 @@ pub struct Settled {
 }
 
 impl State {
-    /// Reports a committed send. A message to a local queue has reached it with the commit.
+    /// Reports a committed send. A message to a local queue has reached it with the commit, unless Q26 applies.
     pub(super) fn acknowledge_send(&mut self, now: Timestamp, send: &OutgoingMessage) {
         if let Some(more) = send.more.as_deref().filter(|_| !send.queue.is_outgoing()) {
-            self.settle_wait(send.id, more, AcknowledgmentClass::ReachQueue, "");
-            self.write_acknowledgment(now, send.id, more, AcknowledgmentClass::ReachQueue);
+            let class = match more.undeliverable {
+                Some(reason) => class_of(reason, false),
+                None if self.is_gone_temporary(send.queue) => AcknowledgmentClass::BadDestinationQueue,
+                None => AcknowledgmentClass::ReachQueue,
+            };
+            self.settle_wait(send.id, more, class, "");
+            self.write_acknowledgment(now, send.id, more, class);
         }
     }
 
@@ -83,6 +90,9 @@ impl State {
         }
         let Some(queue) = more.acknowledge_queue else { return self.queues.count_dropped() };
         let inherited = if is(Mutant::AcknowledgesAcknowledgments) { more.clone() } else { More::default() };
+        let at_remote =
+            more.options.acknowledge_to.as_ref().filter(|_| queue.is_outgoing()).and_then(QueueName::at_remote);
+        let addressee = at_remote.map(|(name, _)| name).filter(QueueName::looks_temporary);
         let (label, correlation_id) = (class.as_str().to_owned(), of.to_string().into());
         let acknowledgment = StoredMessage {
             id: self.generated_id(),
@@ -93,7 +103,7 @@ impl State {
             dead_letter: None,
             dead_attempts: 0,
             dead_abandoned: 0,
-            more: More { class: Some(class), ..inherited }.boxed(),
+            more: More { class: Some(class), addressee, ..inherited }.boxed(),
         };
         self.generate(queue, acknowledgment);
     }

@@ -159,9 +159,10 @@ impl State {
             match self.unless_refused(self.target_of(&delivery.queue, &messages), refused) {
                 Ok(queue) => {
                     for mut message in messages {
-                        arrived.places.push(match message.more.as_mut().and_then(|more| more.returned.take()) {
-                            None => self.place_send(overlay, now, OutgoingMessage { queue, ..message })?,
-                            Some(letter) => self.place_returned(overlay, now, message, *letter)?,
+                        arrived.places.extend(match message.more.as_mut().and_then(|more| more.returned.take()) {
+                            None if queue == QueueId::NOWHERE => self.place_or_drop(overlay, now, message)?,
+                            None => Some(self.place_send(overlay, now, OutgoingMessage { queue, ..message })?),
+                            Some(letter) => Some(self.place_returned(overlay, now, message, *letter)?),
                         });
                     }
                 }
@@ -206,6 +207,10 @@ impl State {
         let all = |is_it: fn(&More) -> bool| {
             !messages.is_empty() && messages.iter().all(|message| message.more.as_deref().is_some_and(is_it))
         };
+        // The leader has chosen a queue for each message.
+        if !messages.is_empty() && messages.iter().all(|message| message.queue.is_temporary()) {
+            return Ok(QueueId::NOWHERE);
+        }
         let found = self.queues.named(name).filter(|id| match *id {
             QueueId::DEAD_LETTER => all(|more| more.returned.is_some()),
             id => !id.is_outgoing() || all(|more| more.class.is_some()),

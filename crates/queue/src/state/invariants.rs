@@ -34,7 +34,8 @@ pub enum Invariant {
     /// I6: the `Place` index lists exactly the dead letters and the messages in `+later` parts. Every message in the
     /// dead-letter queue has a dead-letter reason.
     Places,
-    /// I7: the messages that a prepared branch received exist, and the queues that it sends to are open.
+    /// I7: the messages that a prepared branch received exist, and the queues that it sends to are open or
+    /// temporary.
     Prepared,
     /// I8: every held message exists and has exactly one holder.
     Held,
@@ -42,8 +43,9 @@ pub enum Invariant {
     Stages,
     /// I10: the results of a producer cover its window without a gap.
     Producers,
-    /// I11: queue ids and names are unique, every message's queue exists, and nothing is in doubt on a queue that is
-    /// being deleted. A part's queue exists unless the part is being deleted. A return queue and its remote exist.
+    /// I11: queue ids and names are unique, every message's queue exists, and nothing is in doubt on an ordinary
+    /// queue that is being deleted. A part's queue exists unless the part is being deleted. A return queue and its
+    /// remote exist.
     Queues,
     /// I13: in a keyed queue, the first message of each key is in the `First` index unless it has a retry delay, all
     /// later ones are followers, and the record of the key matches them.
@@ -134,7 +136,7 @@ impl State {
                 record.id.whole() <= QueueId::outgoing(self.last_outgoing())
                     && self.outgoing(record.id.whole()).is_some()
             } else {
-                record.id.whole().0 < self.queues.next_id()
+                record.id.is_temporary() || record.id.whole().0 < self.queues.next_id()
             };
             broken(is_given, &|| format!("{:?} will be given again", record.id))?;
             let in_use = record.deleting.is_none();
@@ -143,7 +145,8 @@ impl State {
             broken(!in_use || names.insert(&record.name), &|| format!("{} twice", record.name))?;
             broken(!in_use || self.queues.named(&record.name) == Some(record.id), &|| format!("{} lost", record.name))?;
             let in_doubt = self.branches.in_doubt_on(record.id);
-            broken(in_use || in_doubt == 0, &|| format!("{} goes with {in_doubt} in doubt", record.name))?;
+            let may_go = in_doubt == 0 || record.id.is_temporary();
+            broken(in_use || may_go, &|| format!("{} goes with {in_doubt} in doubt", record.name))?;
         }
         for (queue, remote) in self.return_queues.all() {
             let is_there = self.queues.open_for_use(queue).is_some() && self.remote(remote).is_some();
@@ -228,7 +231,7 @@ impl State {
                 let is_there = contents.messages.contains_key(key) && self.branches.holder(key) == Some(xid);
                 hold(is_there, Invariant::Prepared, || format!("{xid} lost its {key:?}"))?;
             }
-            for queue in branch.targets() {
+            for queue in branch.targets().filter(|queue| !queue.is_temporary()) {
                 let is_open = self.queues.open_for_use(queue).is_some();
                 hold(is_open, Invariant::Prepared, || format!("{xid} sends to {queue:?}, which is gone"))?;
             }
@@ -360,6 +363,7 @@ impl Contents {
             | Key::Counters(_)
             | Key::Held(_)
             | Key::HeldKeys(_)
+            | Key::Temporary
             | Key::Producer(_)
             | Key::ProducerResult(..) => {}
         }

@@ -24,6 +24,7 @@
 //! | State | 30 ReturnQueue | queue u32, name of a remote | - | until the queue or the remote is removed (P87) |
 //! | State | 34 Generated | - | number of message ids that apply has made | permanent |
 //! | State | 35 HeldKeys | as Branch | queues and key hashes | from a held commit to its release (Q27) |
+//! | State | 36 Temporary | - | id of the last temporary queue | permanent |
 //! | State | 39 Group | group u64 | a group of dead letters | while it has dead letters |
 //! | State | 3a Front | queue u32, key hash 16 bytes | first sequence, count | while the key has messages |
 //! | State | 3a Follower | as Front, sequence u64 | - | while the message is behind another one of its key |
@@ -70,6 +71,7 @@ pub(crate) enum Key {
     ReturnQueue(QueueId, RemoteName),
     Generated,
     HeldKeys(Xid),
+    Temporary,
     Group(GroupId),
     Front(QueueKey),
     Follower(QueueKey, u64),
@@ -101,6 +103,7 @@ pub(crate) enum KeyKind {
     ReturnQueue = 0x30,
     Generated = 0x34,
     HeldKeys = 0x35,
+    Temporary = 0x36,
     Group = 0x39,
     Front = 0x3a,
     First = 0x3b,
@@ -129,6 +132,7 @@ impl KeyKind {
         KeyKind::ReturnQueue,
         KeyKind::Generated,
         KeyKind::HeldKeys,
+        KeyKind::Temporary,
         KeyKind::Group,
         KeyKind::Front,
         KeyKind::First,
@@ -168,6 +172,7 @@ impl Key {
             | Key::ReturnQueue(..)
             | Key::Generated
             | Key::HeldKeys(_)
+            | Key::Temporary
             | Key::Group(_)
             | Key::Front(_)
             | Key::Follower(..)
@@ -231,6 +236,7 @@ impl Key {
             }
             Key::Group(group) => put(&mut bytes, KeyKind::Group, &group.0.to_be_bytes()),
             Key::Generated => bytes.put_u8(KeyKind::Generated as u8),
+            Key::Temporary => bytes.put_u8(KeyKind::Temporary as u8),
             Key::HeldKeys(xid) => put_xid(&mut bytes, KeyKind::HeldKeys, xid),
             Key::Front(key) => put_order_key(&mut bytes, key),
             Key::Follower(key, sequence) => {
@@ -289,6 +295,7 @@ fn decode_state(rest: &mut Rest<'_>) -> Option<Key> {
         KeyKind::ReturnQueue => Key::ReturnQueue(QueueId(rest.u32()?), rest.remote_name()?),
         KeyKind::Group => Key::Group(GroupId(rest.u64()?)),
         KeyKind::Generated => Key::Generated,
+        KeyKind::Temporary => Key::Temporary,
         KeyKind::HeldKeys => Key::HeldKeys(rest.xid()?),
         KeyKind::Front => {
             let key = QueueKey { queue: QueueId(rest.u32()?), hash: KeyHash(rest.take(16)?.try_into().ok()?) };
@@ -466,6 +473,7 @@ mod tests {
             (streams(), any::<u64>()).prop_map(|(stream, number)| Key::Refusal(stream, number)),
             any::<u64>().prop_map(|group| Key::Group(GroupId(group))),
             xids().prop_map(Key::HeldKeys),
+            Just(Key::Temporary),
             order_keys().prop_map(Key::Front),
             (order_keys(), any::<u64>()).prop_map(|(key, sequence)| Key::Follower(key, sequence)),
             any::<(u32, u64)>().prop_map(|(queue, sequence)| Key::First(QueueId(queue), sequence)),

@@ -89,23 +89,27 @@ impl State {
         let mut places = Vec::with_capacity(sends.len());
         for send in sends {
             self.acknowledge_send(now, &send);
-            places.push(self.place_send(overlay, now, send)?);
+            places.extend(self.place_or_drop(overlay, now, send)?);
         }
         Ok(places)
     }
 
     /// Moves a message that its transaction received to another queue, or dead-letters it if it was rejected.
+    /// Returns `None` if it is dropped.
     pub(super) fn place_moved(
         &mut self,
         overlay: &mut Overlay<'_>,
         now: Timestamp,
         queue: QueueId,
         moved: Moved,
-    ) -> Result<MessageKey, StoreError> {
+    ) -> Result<Option<MessageKey>, StoreError> {
         let Moved { from, size: _, rejected } = moved;
         let message = records::must_get(overlay, &Key::Message(from), codec::decode_message)?;
         let Some(error) = rejected else {
-            return self.shift(overlay, &from, message, queue, |message| message.reset_as_new(now));
+            if self.is_gone_temporary(queue) {
+                return self.drop_message(overlay, &from, &message).map(|()| None);
+            }
+            return self.shift(overlay, &from, message, queue, |message| message.reset_as_new(now)).map(Some);
         };
         let mut status = self.read_status(overlay, &from)?;
         status.attempts = status.attempts.saturating_add(1);
@@ -219,7 +223,8 @@ impl State {
     }
 
     /// Moves a message and its status to its dead-letter queue (G5). An out-of-line body is not copied. A message that
-    /// is dead-lettered a second time keeps its original source queue, reason and error.
+    /// is dead-lettered a second time keeps its original source queue, reason and error. A message of a temporary
+    /// queue is dropped instead, because anybody may send there.
     pub(super) fn move_to_dead_letters(
         &mut self,
         overlay: &mut Overlay<'_>,
@@ -228,10 +233,13 @@ impl State {
         message: StoredMessage,
         reason: DeadLetterReason,
         status: Status,
-    ) -> Result<MessageKey, StoreError> {
+    ) -> Result<Option<MessageKey>, StoreError> {
         assert_ne!(key.queue, QueueId::DEAD_LETTER, "this queue is the end of the way");
-        self.queues.tally(key.queue).move_to_dead_letters(reason);
         self.acknowledge_failure(now, key, &message, reason, &status.error);
+        if key.queue.is_temporary() {
+            return self.drop_message(overlay, key, &message).map(|()| None);
+        }
+        self.queues.tally(key.queue).move_to_dead_letters(reason);
         let entry = self.queues.get(key.queue).expect("the message was counted in it just above");
         let queue = entry.record.name.whole().into_owned();
         let to = self.route_to_source(&message).or_else(|| self.dead_letter_target(key.queue, &message));
@@ -253,7 +261,7 @@ impl State {
             let dead_letter = records::must_get(overlay, &Key::Message(dead_letter_key), codec::decode_message)?;
             self.discard(overlay, &self.removable(&dead_letter_key, &dead_letter))?;
         }
-        Ok(dead_letter_key)
+        Ok(Some(dead_letter_key))
     }
 
     /// The dead-letter queue for a message in `queue`, or `None` if the configured one no longer exists. In that case,

@@ -32,6 +32,7 @@ mod queues;
 mod reads;
 mod recent;
 mod records;
+mod replies;
 mod return_queues;
 mod returned_letters;
 mod returns;
@@ -39,6 +40,7 @@ mod reverse_scan;
 mod scheduled;
 mod staging;
 mod sweep;
+mod temporary;
 mod times;
 mod work;
 
@@ -144,7 +146,7 @@ impl State {
     }
 
     /// Starts a leadership (P2), and drops the staged data that no prepared branch owns (P26). The first epoch creates
-    /// the dead-letter queue.
+    /// the dead-letter queue. Temporary queues are deleted, because their connections have ended.
     pub fn begin_epoch(&mut self, overlay: &mut Overlay<'_>, now: Timestamp) -> Result<(), StoreError> {
         if self.queues.get(QueueId::DEAD_LETTER).is_none() {
             let settings = Arc::new(SettingsInForce::allowing(u32::MAX, u32::MAX));
@@ -157,6 +159,7 @@ impl State {
                 let _rolled_back = self.apply_rollback_prepared(overlay, now, &xid)?;
             }
         }
+        self.delete_temporary_queues(overlay);
         self.queues.begin_tallies();
         self.drop_staged(overlay)
     }
@@ -189,6 +192,9 @@ impl State {
             Command::CreateQueue { name, settings, principal } => {
                 let validated = self.validate_create_queue(&name);
                 Ok(validated.map(|()| Done::Created(self.queues.create(overlay, now, name, settings, principal))))
+            }
+            Command::CreateTemporaryQueue { name, settings, principal } => {
+                self.apply_create_temporary(overlay, now, name, settings, principal)
             }
             Command::SetQueue { queue, changes } => Ok(self.apply_set_queue(overlay, now, queue, &changes)),
             Command::DeleteQueue { queue, fate } => Ok(self.apply_delete_queue(overlay, queue, fate)),
@@ -240,7 +246,9 @@ impl State {
     /// Whether applying the command now would be refused, and why.
     pub fn check(&self, overlay: &Overlay<'_>, command: &Command) -> Result<Result<(), Refused>, StoreError> {
         Ok(match command {
-            Command::CreateQueue { name, .. } => self.validate_create_queue(name),
+            Command::CreateQueue { name, .. } | Command::CreateTemporaryQueue { name, .. } => {
+                self.validate_create_queue(name)
+            }
             Command::SetQueue { queue, changes } => self.validate_set_queue(*queue, changes),
             Command::DeleteQueue { queue, .. } => self.validate_delete_queue(*queue),
             Command::Sweep { queue, fate, .. } => self.validate_sweep(*queue, *fate),
@@ -281,7 +289,7 @@ impl State {
             return Err(Refused::QueueExists { name: name.clone() });
         }
         let count = self.queues.len();
-        let has_capacity = count < QUEUES_MAX && self.queues.next_id() < QueueId::PARTS.0;
+        let has_capacity = count < QUEUES_MAX && self.queues.next_id() < QueueId::NOWHERE.0;
         if has_capacity { Ok(()) } else { Err(Refused::TooManyQueues { count }) }
     }
 
@@ -314,6 +322,10 @@ impl State {
         let Some(entry) = self.queues.get(queue) else {
             return Err(Refused::QueueGone { queue });
         };
+        // Its messages that are in doubt are removed when their transactions end (Q26).
+        if queue.is_temporary() {
+            return Ok(());
+        }
         let of_parts = || self.queues.parts_of(queue).find_map(|part| self.branches.blocking_delete_of(part));
         match self.branches.blocking_delete_of(queue).or_else(of_parts) {
             Some(xid) => Err(Refused::QueueInDoubt { name: entry.record.name.clone(), xid: xid.clone() }),

@@ -66,10 +66,13 @@ impl State {
     pub(super) fn validate_targets(&self, sends: &[OutgoingMessage]) -> Result<(), Refused> {
         for send in sends {
             let is_rejected = send.moved.as_ref().is_some_and(|moved| moved.rejected.is_some());
-            if send.queue == QueueId::DEAD_LETTER && !is_rejected {
+            let is_undeliverable =
+                || send.more.as_ref().is_some_and(|more| more.undeliverable.is_some() && more.addressee.is_some());
+            if send.queue == QueueId::DEAD_LETTER && !is_rejected && !is_undeliverable() {
                 return Err(Refused::DeadLetterQueue);
             }
-            if self.queues.open_for_use(send.queue).is_none() {
+            let may_be_gone = send.queue.is_temporary() && !is(Mutant::RefusesLateReplies);
+            if self.queues.open_for_use(send.queue).is_none() && !may_be_gone {
                 return Err(Refused::QueueGone { queue: send.queue });
             }
         }
@@ -160,7 +163,7 @@ impl State {
     }
 
     /// The commit of a prepared branch cannot fail: its messages are locked, and the queues that it sends to cannot be
-    /// deleted.
+    /// deleted unless they are temporary.
     pub(super) fn apply_commit_prepared(
         &mut self,
         overlay: &mut Overlay<'_>,
@@ -270,10 +273,10 @@ impl State {
         self.outgoing.begin_bundles();
         let mut places = Vec::with_capacity(sends.len());
         for mut send in sends {
-            places.push(match send.moved.take() {
+            places.extend(match send.moved.take() {
                 None => {
                     self.acknowledge_send(now, &send);
-                    self.place_send(overlay, now, send)?
+                    self.place_or_drop(overlay, now, send)?
                 }
                 Some(moved) => self.place_moved(overlay, now, send.queue, *moved)?,
             });

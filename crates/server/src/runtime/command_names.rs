@@ -32,6 +32,7 @@ fn of_queue(command: &queue::Command) -> &'static str {
     use queue::Command;
     match command {
         Command::CreateQueue { .. } => "create-queue",
+        Command::CreateTemporaryQueue { .. } => "create-temporary-queue",
         Command::SetQueue { .. } => "set-queue",
         Command::DeleteQueue { .. } => "delete-queue",
         Command::Sweep { .. } => "sweep",

@@ -58,9 +58,12 @@ impl Leader {
             headers.retain(|(header, _)| header != SENDER_HEADER);
             headers.extend(name.iter().map(|name| (SENDER_HEADER.to_owned(), name.clone().into())));
             sender.restrict_return_path(context, message, is_older);
-            needs_name |= message.needs_source_name();
+            let addressee = message.addressee.as_ref().filter(|_| incoming.queue.is_all_temporary());
+            let is_for_temporary =
+                addressee.and_then(|name| queues.queue_named(name)).is_some_and(|record| record.id.is_temporary());
+            needs_name |= message.needs_source_name() && (denied.is_none() || is_for_temporary);
         }
-        let source_name = (needs_name && denied.is_none()).then(|| self.name_source(context, incoming.source, out));
+        let source_name = needs_name.then(|| self.name_source(context, incoming.source, out));
         let req = leader::Request::TakeIn { incoming: Box::new(incoming), denied, source_name };
         self.submit_to_queues(context, caller, req, out)
     }

@@ -223,13 +223,13 @@ fn name_sender(context: StepContext<'_>, user: UserId, req: &mut Request) {
             {
                 at.producer = at.producer.clone().of_administrator();
             }
-            messages
+            messages.as_mut_slice()
         }
         Request::Queue(leader::Request::SendOnce { id, messages }) => {
             if user == UserId::ADMINISTRATOR && context.state.access.has_users() {
                 *id = id.clone().of_administrator();
             }
-            messages
+            messages.as_mut_slice()
         }
         Request::Queue(leader::Request::ShowProducer { producer }) => {
             if user == UserId::ADMINISTRATOR && context.state.access.has_users() {
@@ -238,7 +238,11 @@ fn name_sender(context: StepContext<'_>, user: UserId, req: &mut Request) {
             return;
         }
         Request::Queue(leader::Request::SendPipelined { messages, .. } | leader::Request::SendExpress { messages })
-        | Request::SendCommit { messages, .. } => messages,
+        | Request::SendCommit { messages, .. } => messages.as_mut_slice(),
+        Request::Queue(leader::Request::SendReply(reply)) => {
+            reply.needs_mark = context.state.access.has_users();
+            std::slice::from_mut(&mut reply.message)
+        }
         _ => return,
     };
     let name = (user != UserId::ADMINISTRATOR).then(|| context.state.access.name_of(user));
@@ -325,6 +329,7 @@ pub(super) fn authorize_queue(
         // its owners, the administrators, may change those (S25).
         return match rights {
             _ if !context.state.queue.is_of_remote(name) => Ok(()),
+            Rights::WRITE_MESSAGE if context.state.queue.remote_temporary(name).is_some() => Ok(()),
             Rights::WRITE_MESSAGE => authorize_manager(context, user, Rights::CREATE_QUEUE, "create queues"),
             Rights::GET_QUEUE_PROPERTIES | Rights::PEEK_MESSAGE | Rights::RECEIVE_MESSAGE => Ok(()),
             _ => Err(Refusal::Queue(RequestRefused::QueueNotFound { name: name.clone() })),

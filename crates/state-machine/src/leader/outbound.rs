@@ -39,6 +39,7 @@ fn required_version(message: &StoredMessage) -> Option<(u32, &'static str)> {
         (has(|options| options.dead_letter_at_source), WAY_BACK_VERSION, "returns if it is dead-lettered"),
         (more.class.is_some(), WAY_BACK_VERSION, "is an acknowledgment"),
         (more.letter_route.is_some() && options.is_none(), WAY_BACK_VERSION, "is a dead letter that returns"),
+        (more.addressee.is_some(), WAY_BACK_VERSION, "is for a temporary queue"),
         (more.order_key.is_some(), KEYS_VERSION, "has a key"),
     ];
     properties.into_iter().find(|(is_set, ..)| *is_set).map(|(_, since, property)| (since, property))
@@ -83,7 +84,7 @@ fn outbound_message(context: StepContext<'_>, outgoing: &OutgoingQueue, message:
     let deliver_in = deliver_at.map(|at| at.since(context.now)).filter(|span| !span.is_zero());
     let since_commit = message.reach_deadline().map_or(Duration::ZERO, |_| context.now.since(message.arrived_at));
     let StoredMessage { id, mut properties, body, more, dead_letter, dead_attempts, dead_abandoned, .. } = message;
-    let More { order_key, mut options, class, may_reply, letter_route, .. } =
+    let More { order_key, mut options, class, may_reply, letter_route, addressee, .. } =
         more.map(|more| *more).unwrap_or_default();
     let mut path = ReturnPath { may_reply, ..ReturnPath::default() };
     match (dead_letter, letter_route.filter(|_| outgoing.name == QueueName::dead_letter())) {
@@ -109,8 +110,8 @@ fn outbound_message(context: StepContext<'_>, outgoing: &OutgoingQueue, message:
         path.response_at_source = is_local || queue.at_remote().is_none();
         strip_remote(queue, &outgoing.remote);
     }
-    let options = options.boxed();
-    OutboundMessage { id, properties, body, age, deliver_in, order_key, options, class, since_commit, path }
+    let (options, addressee) = (options.boxed(), addressee.filter(|_| outgoing.name.is_all_temporary()));
+    OutboundMessage { id, properties, body, age, deliver_in, order_key, options, class, since_commit, path, addressee }
 }
 
 /// Turns `QUEUE@REMOTE` into `QUEUE`, and returns whether the name had that form.

@@ -7,7 +7,7 @@
 //! ```text
 //! workers                   the loop of each worker
 //! receive, process, commit  the three stages of its transactions
-//! work                      what a transaction does: `statements`, then `forward`
+//! work                      what a transaction does: `statements`, `reply`, then `forward`
 //! pace, suspects, memory    how many messages a transaction takes
 //! ```
 
@@ -26,6 +26,7 @@ mod observer;
 mod pace;
 mod process;
 mod receive;
+mod reply;
 mod statements;
 mod suspects;
 mod work;

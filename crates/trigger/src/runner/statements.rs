@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use handfast_client::{Received, Transaction};
 use handfast_db::sql::{Dialect, Obstacle, Statement, obstacles};
-use handfast_db::{Bound, Fault, Stopped, Time, Value};
+use handfast_db::{Bound, Fault, JsonRows, Stopped, Time, Value, Wanted};
+use handfast_protocol::limits::BODY_BYTES_MAX;
 use handfast_protocol::{GlobalId, ResourceKind, ResourceName};
 use tokio::time::{Instant, timeout_at};
 
@@ -13,6 +14,7 @@ use crate::runner::failure::{Failure, FailureKind};
 use crate::runner::health::Dependency;
 use crate::runner::limits::{BATCH_WITHIN, DELEGATED_WITHIN};
 use crate::runner::observer::Reporter;
+use crate::runner::reply::reply;
 use crate::runner::work::{Plan, Progress};
 use crate::{Database, Parameters, TriggerFileError};
 
@@ -141,6 +143,36 @@ impl Statements {
         };
         *progress = Some(Progress { messages, elapsed: began.elapsed() });
         done
+    }
+
+    /// Like [`Self::run`], but replies to each message with the rows of its last statement. Each reply is sent before the
+    /// next message's statements run, so only one result is in memory.
+    pub async fn run_and_reply(
+        &self,
+        transaction: &mut Transaction,
+        (batch, bound, marks): (&[Received], &[Bound<'_>], &[Option<Mark>]),
+        wanted: Wanted,
+        limit: Limit,
+        progress: &mut Option<Progress>,
+    ) -> Result<(), Failure> {
+        self.check(transaction.database(self.resource().as_str()).await?.resource().kind)?;
+        let (began, mut first) = (Instant::now(), 0);
+        let time = Time { until: began + limit.span, is_careful: limit.plan.is_careful };
+        for (index, (request, mark)) in batch.iter().zip(marks).enumerate() {
+            let own = &bound[first..][..usize::from(mark.is_some()) + self.statements.len()];
+            let mut rows = JsonRows::new(wanted, BODY_BYTES_MAX);
+            let branch = transaction.database(self.resource().as_str()).await?;
+            let Ok(done) = timeout_at(time.until, branch.run_for_rows(own, time, &mut rows)).await else {
+                *progress = Some(Progress { messages: index, elapsed: began.elapsed() });
+                return Err(limit.exceeded().at(index));
+            };
+            let in_batch = |stopped: Stopped| Stopped { index: stopped.index.map(|index| first + index), ..stopped };
+            done.map_err(|stopped| self.failure(in_batch(stopped), batch, marks))?;
+            reply(transaction, request, rows.into_json().map(Into::into)).await.map_err(|kind| kind.at(index))?;
+            first += own.len();
+        }
+        *progress = Some(Progress { messages: batch.len(), elapsed: began.elapsed() });
+        Ok(())
     }
 
     /// Rejects a statement that can never succeed on this kind of resource. The kind can change while the trigger runs.

@@ -1,14 +1,16 @@
-//! The work of one transaction: the statements, sends and moves for each message of its batch.
+//! The work of one transaction: the statements, replies, sends and moves for each message of its batch.
 
 use std::time::Duration;
 
 use handfast_client::{Received, Transaction};
+use handfast_db::Wanted;
 use handfast_protocol::QueueName;
 
 use crate::Parameters;
 use crate::runner::failure::{Failure, FailureKind};
 use crate::runner::forward::Targets;
 use crate::runner::observer::{Reporter, WorkerStep};
+use crate::runner::reply::reply;
 use crate::runner::statements::{Limit, Statements};
 
 /// A trigger file whose statements were parsed for its database.
@@ -17,6 +19,7 @@ pub struct Work {
     pub queue: QueueName,
     pub database: Option<Statements>,
     pub targets: Targets,
+    pub reply: Option<Wanted>,
 }
 
 /// How a transaction does its work.
@@ -66,22 +69,33 @@ impl Work {
             add().map_err(|kind: FailureKind| kind.at(index))?;
         }
         let Some((database, marks)) = self.database.as_ref().zip(marks.as_ref()) else {
+            for (index, request) in batch.iter().enumerate().filter(|_| self.reply.is_some()) {
+                reply(transaction, request, Some(request.body.clone())).await.map_err(|kind| kind.at(index))?;
+            }
             forwarding.run(transaction, plan.overlaps, reporter).await?;
             *progress = Some(Progress { messages: batch.len(), elapsed: Duration::ZERO });
             return Ok(());
         };
         let resource = database.resource();
         let (mut later, mut is_delegated) = (Some(forwarding), false);
-        if let Some(forwarding) = later.take_if(|_| plan.overlaps) {
+        // A reply needs the rows, so the commit cannot be requested ahead of the statements.
+        if let Some(forwarding) = later.take_if(|_| plan.overlaps && self.reply.is_none()) {
             forwarding.run(transaction, true, reporter).await?;
             is_delegated = transaction.request_commit_ahead(resource.as_str()).await?;
         }
         let limit = Limit::new(plan, batch.len(), is_delegated);
         let pair = |message| [WorkerStep::Writes { resource, message }, WorkerStep::Wrote { resource, message }];
         let steps = reporter.steps(batch.iter().map(pair));
-        reporter.around(id, steps, database.run(transaction, (batch, &bound, marks), limit, progress)).await?;
+        let work = (batch, bound.as_slice(), marks.as_slice());
+        let running = async {
+            match self.reply {
+                Some(wanted) => database.run_and_reply(transaction, work, wanted, limit, progress).await,
+                None => database.run(transaction, work, limit, progress).await,
+            }
+        };
+        reporter.around(id, steps, running).await?;
         match later {
-            Some(forwarding) => forwarding.run(transaction, false, reporter).await,
+            Some(forwarding) => forwarding.run(transaction, plan.overlaps, reporter).await,
             None => Ok(()),
         }
     }

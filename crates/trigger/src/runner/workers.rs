@@ -125,12 +125,15 @@ impl Runner {
         if file.send_key.is_some() {
             handfast.check_order_keys().await?;
         }
+        if file.reply.is_some() {
+            handfast.check_replies().await?;
+        }
         let memory = Memory::new(database.as_ref().map_or(0, Statements::size));
         let batch = usize::from(file.batch.unwrap_or(1)).min(memory.batch_max());
         let targets = Targets { send: file.send, send_key: file.send_key, move_to: file.move_to };
         Ok(Runner {
             handfast,
-            work: Work { queue: file.queue, database, targets },
+            work: Work { queue: file.queue, database, targets, reply: file.reply },
             timeout: file.timeout,
             max_attempts: source.max_attempts,
             is_keyed: source.settings.order.is_keyed(),

@@ -186,6 +186,19 @@ fn asks_about_places() -> Vec<(&'static str, Ask)> {
             "end_group",
             Ask::EndDeadLetterGroup(v1::EndDeadLetterGroup { group: "7c1e0a92b3".to_owned(), to: None, discard: true }),
         ),
+        ("create_temporary_queue", Ask::CreateTemporaryQueue(v1::CreateTemporaryQueue { settings: Vec::new() })),
+        (
+            "send_reply",
+            Ask::SendReply(v1::SendReply {
+                transaction: transaction(),
+                request_id: message_id(),
+                request_key: Some(key()),
+                message: Some(v1::NewMessage {
+                    content: Some(v1::new_message::Content::StagedBody(7)),
+                    ..v1::NewMessage::default()
+                }),
+            }),
+        ),
         ("peek_next", Ask::PeekNext(v1::PeekNext { queue: queue.clone(), after: Some(key()), held: true, wait_ms: 9 })),
         (
             "peek_back",

@@ -224,6 +224,7 @@ fn incoming(outbound: Outbound) -> Incoming {
             class: message.class,
             since_commit: message.since_commit,
             path: message.path,
+            addressee: message.addressee,
             too_large: 0,
         }
     };

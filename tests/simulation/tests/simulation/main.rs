@@ -13,6 +13,7 @@ mod instructions;
 mod mutants;
 mod pairs;
 mod regressions;
+mod replies;
 mod rules;
 mod storm;
 mod swarm;

@@ -115,11 +115,14 @@ const IN_CLUSTERS: [(&str, &str); 6] = [
     ("outcome-unasked", "A25"),
 ];
 
-/// These mutants are covered by `cluster.rs`, `delivery.rs`, `express.rs`, `times.rs` and `impostors.rs`.
-const OF_OTHERS: [&str; 24] = [
+/// These mutants are covered by `cluster.rs`, `delivery.rs`, `express.rs`, `replies.rs`, `times.rs` and `impostors.rs`.
+const OF_OTHERS: [&str; 27] = [
     "express-ignores-delete",
     "express-ignores-removal",
     "express-while-stopping",
+    "refuses-late-replies",
+    "drops-undeliverable-replies",
+    "replies-anywhere",
     "reports-unapplied",
     "sessions-end-first",
     "ends-for-anybody",

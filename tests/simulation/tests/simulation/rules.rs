@@ -7,7 +7,7 @@ use std::fs;
 use handfast_simulation::plan::Mutant;
 
 /// The rule, the fault that it prevents, and the mutants that cause this fault, or tests as `FILE::FUNCTION`.
-const RULES: [(&str, &str, &[&str]); 70] = [
+const RULES: [(&str, &str, &[&str]); 73] = [
     ("P1", "a delayed message about an old transaction ends a new transaction", &["reuses-transaction-ids"]),
     (
         "P2",
@@ -153,6 +153,17 @@ const RULES: [(&str, &str, &[&str]); 70] = [
         &["express-ignores-delete", "express-ignores-removal"],
     ),
     ("Q21", "every planned restart loses messages", &["express-while-stopping"]),
+    ("Q26", "the caller gives up, and the responder rolls its row back five times", &["refuses-late-replies"]),
+    (
+        "Q26",
+        "somebody deletes the reply queue, and the results of committed work vanish",
+        &["drops-undeliverable-replies"],
+    ),
+    (
+        "Q29",
+        "a caller names `payments` as its response queue, and the responder writes there for it",
+        &["replies-anywhere"],
+    ),
     (
         "P32",
         "a message expires at the source while it is in the destination's log, and is both delivered and \

@@ -7,7 +7,7 @@ use handfast_db::limits::PIPELINE_BYTES_MAX;
 use handfast_db::sql::{Dialect, Nature, check};
 use handfast_db::{Bound, DatabaseBranch, Fault, Stopped, Time};
 use mysql_async::prelude::Queryable;
-use mysql_async::{Error, Params};
+use mysql_async::{Error, Params, Row};
 use tokio::time::Instant;
 
 use super::{MysqlBranch, MysqlStatementError};
@@ -24,15 +24,23 @@ const WAIT_FOR_NO_LOCK: &str = "\
     SESSION lock_wait_timeout = IF(VERSION() LIKE '%MariaDB%', 0, 1)";
 
 impl MysqlBranch {
-    async fn carry_out_patiently(&mut self, sql: &str, params: Params, time: Time) -> Result<(), MysqlStatementError> {
-        if !time.is_careful {
-            return self.carry_out(sql, params).await.map(drop);
+    async fn carry_out_patiently(
+        &mut self,
+        sql: &str,
+        params: Params,
+        time: Time,
+    ) -> Result<Vec<Row>, MysqlStatementError> {
+        if time.is_careful {
+            self.carry_out(WAIT_FOR_NO_LOCK, Params::Empty).await?;
         }
-        self.carry_out(WAIT_FOR_NO_LOCK, Params::Empty).await?;
-        self.carry_out(sql, params).await.map(drop)
+        self.carry_out(sql, params).await
     }
 
-    pub(super) async fn run_carefully(&mut self, statements: &[Bound<'_>], time: Time) -> Result<(), Stopped> {
+    /// Runs the statements of one message, and returns the rows of the last one.
+    pub(super) async fn run_alone(&mut self, statements: &[Bound<'_>], time: Time) -> Result<Vec<Row>, Stopped> {
+        if !time.is_careful {
+            return self.run_all(statements, time).await;
+        }
         self.is_running = true;
         let begun = self.connection_mut().conn.query_first::<(String, String), _>(WAITS_BEGUN).await;
         self.is_running = false;
@@ -44,17 +52,18 @@ impl MysqlBranch {
         }
     }
 
-    pub(super) async fn run_all(&mut self, statements: &[Bound<'_>], time: Time) -> Result<(), Stopped> {
+    async fn run_all(&mut self, statements: &[Bound<'_>], time: Time) -> Result<Vec<Row>, Stopped> {
         self.start(statements, time).await?;
+        let mut rows = Vec::new();
         for bound in statements {
-            self.run_one(bound, time).await?;
+            rows = self.run_one(bound, time).await?;
             // These can make a temporary table, or choose another database.
             if matches!(bound.statement.words.first(), "CREATE" | "CALL" | "USE") {
                 self.connection_mut().column_types.forget();
                 self.look_up_columns(&statements[self.finished..]).await?;
             }
         }
-        Ok(())
+        Ok(rows)
     }
 
     /// Sends consecutive statements that have names in one query ([`crate::client::pipeline`]). The others get their
@@ -62,7 +71,7 @@ impl MysqlBranch {
     pub(super) async fn run_pipelined(&mut self, statements: &[Bound<'_>], time: Time) -> Result<(), Stopped> {
         // A command may return several results or end the transaction, so each needs its own check.
         if statements.iter().any(is_command) {
-            return self.run_all(statements, time).await;
+            return self.run_all(statements, time).await.map(drop);
         }
         self.start(statements, time).await?;
         // A query can reach twice this size.
@@ -109,7 +118,7 @@ impl MysqlBranch {
         })
     }
 
-    async fn run_one(&mut self, bound: &Bound<'_>, time: Time) -> Result<(), Stopped> {
+    async fn run_one(&mut self, bound: &Bound<'_>, time: Time) -> Result<Vec<Row>, Stopped> {
         let index = Some(self.finished);
         let unfit = |unfit: Unfit| Stopped::new(index, Fault::Message, unfit.to_string());
         let (sql, given) = values::query(bound, |source| self.connection().column_types.get(source)).map_err(unfit)?;
@@ -117,9 +126,12 @@ impl MysqlBranch {
         if size >= most {
             return Err(unfit(Unfit::TooLarge { size, most }));
         }
-        let Err(error) = self.carry_out_patiently(&sql, Params::Positional(given), time).await else {
-            self.finished += 1;
-            return Ok(());
+        let error = match self.carry_out_patiently(&sql, Params::Positional(given), time).await {
+            Ok(rows) => {
+                self.finished += 1;
+                return Ok(rows);
+            }
+            Err(error) => error,
         };
         let (fault, words) = (self.fault().unwrap_or(Fault::World), error.words());
         let MysqlStatementError::Database { cause, .. } = &error else {

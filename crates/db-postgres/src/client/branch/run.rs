@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use handfast_db::sql::{Dialect, Nature, check};
-use handfast_db::{Bound, Fault, Stopped, Time};
+use handfast_db::{Bound, Fault, JsonRows, Stopped, Time};
 use tokio_postgres::Statement;
 use tokio_postgres::types::ToSql;
 
@@ -41,11 +41,20 @@ impl PostgresBranch {
         response.map(|row| row.get(0)).map_err(|cause| self.fail(PostgresStatementError::Database { resource, cause }))
     }
 
-    pub(super) async fn run_carefully(&mut self, statements: &[Bound<'_>], time: Time) -> Result<(), Stopped> {
+    /// Runs the statements of one message.
+    pub(super) async fn run_alone(
+        &mut self,
+        statements: &[Bound<'_>],
+        time: Time,
+        rows: Option<&mut JsonRows>,
+    ) -> Result<(), Stopped> {
+        if !time.is_careful {
+            return self.run_all(statements, time, None, rows).await;
+        }
         let session = self.session().await.map_err(|error| self.stopped(None, &error))?;
         let (resource, waits) = (Arc::clone(self.connection().resource()), self.waits.clone());
         tokio::select! {
-            done = self.run_all(statements, time, None) => done,
+            done = self.run_all(statements, time, None, rows) => done,
             never = watch_for_locks(&resource, session, &waits) => match never {},
         }
     }
@@ -55,6 +64,7 @@ impl PostgresBranch {
         statements: &[Bound<'_>],
         time: Time,
         mut repeated: Option<Repeated>,
+        mut rows: Option<&mut JsonRows>,
     ) -> Result<(), Stopped> {
         self.finished = 0;
         let pool = Arc::clone(&self.pool);
@@ -62,12 +72,17 @@ impl PostgresBranch {
         for bound in statements {
             queries.push(pool.queries.find(self, bound).await);
         }
+        // A pipeline discards rows.
+        let for_pipeline =
+            if time.is_careful { 0 } else { statements.len().saturating_sub(usize::from(rows.is_some())) };
         while self.finished < statements.len() {
-            let rest = statements.iter().zip(&queries).skip(self.finished).take_while(|_| !time.is_careful);
+            let rest = statements.iter().zip(&queries).take(for_pipeline).skip(self.finished);
             let executions: Vec<_> =
                 rest.map_while(|(bound, (query, _))| self.execution(query, bound, repeated.as_ref())).collect();
             let done = if executions.is_empty() {
-                self.run_query(&queries[self.finished].0, &statements[self.finished], time, repeated.as_mut()).await
+                let rows = rows.take_if(|_| self.finished + 1 == statements.len());
+                self.run_query(&queries[self.finished].0, &statements[self.finished], time, repeated.as_mut(), rows)
+                    .await
             } else {
                 self.run_pipelined(&executions).await
             };
@@ -77,7 +92,7 @@ impl PostgresBranch {
             }
         }
         if time.is_careful {
-            let done = self.execute_patiently(DO_WHAT_IS_DEFERRED, &[], time).await;
+            let done = self.execute_patiently(DO_WHAT_IS_DEFERRED, &[], time, None).await;
             done.map_err(|error| self.stopped(None, &error))?;
         }
         Ok(())
@@ -157,10 +172,11 @@ impl PostgresBranch {
         bound: &Bound<'_>,
         time: Time,
         repeated: Option<&mut Repeated>,
+        rows: Option<&mut JsonRows>,
     ) -> Result<(), PostgresStatementError> {
         let values = query.values(&bound.values);
         let given: Vec<&(dyn ToSql + Sync)> = values.iter().map(|value| value as _).collect();
-        self.execute_patiently(&query.sql, &given, time).await?;
+        self.execute_patiently(&query.sql, &given, time, rows).await?;
         self.finished += 1;
         if let (Some(repeated), Some(statement)) = (repeated, self.connection().prepared(&query.sql)) {
             repeated.insert(query.sql.clone(), statement.clone());
@@ -173,13 +189,16 @@ impl PostgresBranch {
         sql: &str,
         given: &[&(dyn ToSql + Sync)],
         time: Time,
+        rows: Option<&mut JsonRows>,
     ) -> Result<(), PostgresStatementError> {
-        if !time.is_careful {
-            return self.execute(sql, given).await.map(drop);
+        if time.is_careful {
+            let millis = i64::try_from(time.left().as_millis()).unwrap_or(i64::MAX);
+            self.query_one(WAIT_LESS_FOR_LOCKS, &[&millis]).await?;
         }
-        let millis = i64::try_from(time.left().as_millis()).unwrap_or(i64::MAX);
-        self.query_one(WAIT_LESS_FOR_LOCKS, &[&millis]).await?;
-        self.execute(sql, given).await.map(drop)
+        match rows {
+            Some(rows) => self.collect(sql, given, rows).await,
+            None => self.execute(sql, given).await.map(drop),
+        }
     }
 
     fn stopped(&self, index: Option<usize>, error: &PostgresStatementError) -> Stopped {

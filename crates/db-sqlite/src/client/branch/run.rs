@@ -3,10 +3,11 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
-use handfast_db::Bound;
 use handfast_db::limits::PIPELINE_BYTES_MAX;
 use handfast_db::sql::{Dialect, Nature, check};
+use handfast_db::{Bound, JsonRows};
 use rusqlite::types::Value;
 
 use super::{SqliteBranch, SqliteStatementError, owned};
@@ -21,7 +22,12 @@ struct Unsent {
 }
 
 impl SqliteBranch {
-    pub(super) async fn run_all(&mut self, statements: &[Bound<'_>]) -> Result<(), SqliteStatementError> {
+    /// `rows` collects the rows of the last statement.
+    pub(super) async fn run_all(
+        &mut self,
+        statements: &[Bound<'_>],
+        rows: Option<&mut JsonRows>,
+    ) -> Result<(), SqliteStatementError> {
         if let Some(failure) = self.first_failure() {
             return Err(SqliteStatementError::RollbackOnly(failure.cause));
         }
@@ -29,6 +35,9 @@ impl SqliteBranch {
         // Whether each compared column has TEXT affinity.
         let mut is_text = BTreeMap::new();
         for bound in statements {
+            if unsent.bytes >= PIPELINE_BYTES_MAX {
+                self.send(&mut unsent).await?;
+            }
             let mut texts = Vec::new();
             for query in values::compared_columns(bound) {
                 if !is_text.contains_key(query) {
@@ -54,11 +63,17 @@ impl SqliteBranch {
                 }
             }
             unsent.bytes += bound.bytes();
-            if unsent.bytes >= PIPELINE_BYTES_MAX {
-                self.send(&mut unsent).await?;
-            }
         }
-        self.send(&mut unsent).await
+        let last = rows.and_then(|rows| Some((unsent.statements.pop()?, rows)));
+        self.send(&mut unsent).await?;
+        if let Some(((sql, params), rows)) = last {
+            self.is_running = true;
+            let result =
+                self.connection.call(|reply| Command::Collect { sql, params, rows: rows.clone(), reply }).await;
+            *rows = self.conclude(result)?;
+            self.finished.fetch_add(1, Ordering::Relaxed);
+        }
+        Ok(())
     }
 
     async fn send(&mut self, unsent: &mut Unsent) -> Result<(), SqliteStatementError> {

@@ -124,6 +124,7 @@ fn a_delivery_is_bounded() {
         class: None,
         since_commit: Duration::ZERO,
         path: ReturnPath::default(),
+        addressee: None,
         too_large: 0,
     };
     let incoming = Incoming {

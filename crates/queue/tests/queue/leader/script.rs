@@ -14,13 +14,16 @@ use handfast_protocol::{
     Properties, QueueName, RequestId, RollbackReason, Settings, Timestamp, UserId, Xid,
 };
 use handfast_queue::leader::{
-    Action, Batch, Deliver, Event, MoveTarget, NewBody, NewMessage, Proposal, Request, Resolved, Space,
+    Action, Batch, Deliver, Event, MoveTarget, NewBody, NewMessage, NewReply, Proposal, Request, Resolved, Space,
 };
 use handfast_queue::{
     Blame, BodyId, Command, Done, GroupId, Load, MessageKey, QueueId, Refused, SettingsInForce, Work,
 };
 
 use crate::leader::world::{MANAGER_ID, World};
+
+/// With one more digit, the name of a temporary queue. Scripts write `tmp.1`.
+const TEMPORARY: &str = "tmp.0000000000000000000000000000000";
 
 pub struct Script {
     world: World,
@@ -36,6 +39,12 @@ impl Script {
     }
 
     pub fn run(&mut self, line: &str, out: &mut Vec<String>) {
+        let before = out.len();
+        self.run_line(&line.replace("tmp.", TEMPORARY), out);
+        out[before..].iter_mut().for_each(|line| *line = line.replace(TEMPORARY, "tmp."));
+    }
+
+    fn run_line(&mut self, line: &str, out: &mut Vec<String>) {
         let words: Vec<&str> = line.split_whitespace().collect();
         let number = |word: &str| word.parse::<u64>().unwrap_or_else(|_| panic!("{word:?} is no number: {line}"));
         let event = match words[..] {
@@ -86,7 +95,7 @@ impl Script {
                 return self.report_results(out);
             }
             ["repeat", count, ref rest @ ..] => {
-                (0..number(count)).for_each(|_| self.run(&rest.join(" "), out));
+                (0..number(count)).for_each(|_| self.run_line(&rest.join(" "), out));
                 return;
             }
             [connection, ref rest @ ..] => {
@@ -214,13 +223,8 @@ fn parse(words: &[&str]) -> Request {
                 settings: SettingsInForce::allowing(max_attempts, max_abandoned).into(),
             }
         }
-        "set" => {
-            let set = |settings: Settings, pair: &&str| {
-                let (name, text) = pair.split_once('=').unwrap();
-                settings.set(name, text).unwrap()
-            };
-            Request::SetQueue { name: name(1), changes: words[2..].iter().fold(Settings::new(), set) }
-        }
+        "set" => Request::SetQueue { name: name(1), changes: settings(&words[2..]) },
+        "temporary" => Request::CreateTemporaryQueue { name: name(1), changes: settings(&words[2..]) },
         "room" => Request::ReserveCapacity { queue: name(1), load: Load::of(words[2].parse().unwrap()), wait },
         "delete" => Request::DeleteQueue { name: name(1), discard: flag("discard"), journal: flag("journal") },
         "purge" => Request::Purge { name: name(1), to_dead_letter: flag("to-dead-letter") },
@@ -301,18 +305,19 @@ fn parse_place_or_group(words: &[&str]) -> Request {
         }
         "pass" => {
             // pass MESSAGE QUEUE/BAND.SEQUENCE in XID to QUEUE | rejected ERROR
-            let (queue, place) = words[2].split_once('/').unwrap();
-            let (priority_level, sequence) = place.split_once('.').unwrap();
-            let from = MessageKey {
-                queue: QueueId(queue.parse().unwrap()),
-                priority_level: priority_level.parse().unwrap(),
-                sequence: sequence.parse().unwrap(),
-            };
+            let from = message_key(words[2]);
             let way = match option("to") {
                 Some(queue) => MoveTarget::To(QueueName::new(queue).unwrap()),
                 None => MoveTarget::Rejected(option("rejected").unwrap().to_owned()),
             };
             Request::MoveReceived { xid: xid(option("in").unwrap()), id: message_id(words[1]), from, way }
+        }
+        "reply" => {
+            // reply MESSAGE BODY at QUEUE/BAND.SEQUENCE in XID [guarded]
+            let (xid, request) =
+                (xid(option("in").unwrap()), (message_id(words[1]), message_key(option("at").unwrap())));
+            let (message, needs_mark) = (new_message(words), words.contains(&"guarded"));
+            Request::SendReply(Box::new(NewReply { xid, request, message, needs_mark }))
         }
         "receive-at" => {
             let (priority_level, sequence) = words[2].split_once('.').unwrap();
@@ -349,7 +354,7 @@ fn parse_place_or_group(words: &[&str]) -> Request {
 }
 
 /// `send QUEUE BODY [size N] [body N] [priority N] [ttbr MS] [drop yes] [after MS] [key KEY] [correlation ID]
-/// [acknowledge EVENTS] [acknowledge-to QUEUE] [ttrq MS] [journal] [awaited]`
+/// [acknowledge EVENTS] [acknowledge-to QUEUE] [ttrq MS] [journal] [awaited] [respond-to QUEUE]`
 fn new_message(words: &[&str]) -> NewMessage {
     let option = |word: &str| words.iter().position(|found| *found == word).map(|place| words[place + 1]);
     let body = match (option("size"), option("body")) {
@@ -363,6 +368,7 @@ fn new_message(words: &[&str]) -> NewMessage {
         time_to_be_received: option("ttbr").map(millis),
         correlation_id: option("correlation").map(|id| Bytes::copy_from_slice(id.as_bytes())).unwrap_or_default(),
         drop_expired: words.contains(&"drop"),
+        response_queue: option("respond-to").map(|name| QueueName::new(name).unwrap()),
         ..Properties::default()
     };
     let mut options = DeliveryOptions::default();
@@ -379,6 +385,25 @@ fn new_message(words: &[&str]) -> NewMessage {
         order_key: option("key").map(str::to_owned),
         options: options.boxed(),
         may_reply: false,
+    }
+}
+
+fn settings(pairs: &[&str]) -> Settings {
+    let set = |settings: Settings, pair: &&str| {
+        let (name, text) = pair.split_once('=').unwrap();
+        settings.set(name, text).unwrap()
+    };
+    pairs.iter().fold(Settings::new(), set)
+}
+
+/// Parses `QUEUE-ID/BAND.SEQUENCE`.
+fn message_key(word: &str) -> MessageKey {
+    let (queue, place) = word.split_once('/').unwrap();
+    let (priority_level, sequence) = place.split_once('.').unwrap();
+    MessageKey {
+        queue: QueueId(queue.parse().unwrap()),
+        priority_level: priority_level.parse().unwrap(),
+        sequence: sequence.parse().unwrap(),
     }
 }
 

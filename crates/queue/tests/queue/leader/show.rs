@@ -12,6 +12,7 @@ impl World {
     pub fn show_command(&self, command: &Command) -> String {
         match command {
             Command::CreateQueue { name, .. } => format!("CreateQueue {name}"),
+            Command::CreateTemporaryQueue { name, .. } => format!("CreateTemporaryQueue {name}"),
             Command::SetQueue { queue, changes } => {
                 let pairs: Vec<String> =
                     changes.changes().map(|(row, value)| format!("{}={value}", row.name)).collect();
@@ -103,6 +104,7 @@ impl World {
             Ok(Response::Sent { ids, repeated }) => {
                 format!("Sent {}{}", show_ids(ids), if *repeated { " repeated" } else { "" })
             }
+            Ok(Response::TemporaryQueue(name)) => name.to_string(),
             Ok(Response::Reached(None)) => "pending".to_owned(),
             Ok(Response::Reached(Some(settled))) => format!("{} {:?}", settled.class, settled.text),
             Ok(Response::Staged { body }) => format!("Staged {}", ordinal(body.0)),
@@ -148,6 +150,7 @@ impl World {
     fn received(&self, received: &Received) -> String {
         let message = &received.message;
         let acknowledged = String::from_utf8_lossy(&message.properties.correlation_id).parse::<MessageId>();
+        let answered = acknowledged.as_ref().ok().map(|id| format!(" answers m{}", ordinal(id.ordinal)));
         if let (Some(class), Ok(id)) = (received.class, acknowledged) {
             return format!("{class} of m{}", ordinal(id.ordinal));
         }
@@ -161,9 +164,10 @@ impl World {
         let dead = dead.map(|dead| format!(" dead from {} by {} {:?}", dead.queue, dead.reason, dead.error));
         let held = received.held_by.as_ref().map(|xid| format!(" held by {}", show_xid(xid)));
         format!(
-            "{} m{} {body}{}{}{}{}{}",
+            "{} m{} {body}{}{}{}{}{}{}",
             self.key(&received.key),
             ordinal(message.id.ordinal),
+            answered.unwrap_or_default(),
             count("attempts", message.attempts),
             count("abandoned", message.abandoned),
             dead.unwrap_or_default(),

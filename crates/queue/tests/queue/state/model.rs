@@ -125,6 +125,7 @@ impl Model {
             Command::Due { messages } => Ok(self.due(&messages)),
             Command::SetAside { messages } => Ok(self.set_aside(&messages)),
             Command::SendOnce { once, sends } => self.send_once(once, sends),
+            Command::CreateTemporaryQueue { name, .. } => unreachable!("the simulation of replies has {name}"),
             Command::Remote(command) => unreachable!("the simulation of delivery has {command:?}"),
         }
     }

@@ -161,13 +161,25 @@ fn message(wire: v1::DeliveredMessage) -> Result<IncomingMessage, Malformed> {
         class: decode_class(&wire.acknowledgment_class)?,
         since_commit: Duration::from_millis(wire.since_commit_ms),
         path: wire.return_path.map(|path| return_path(*path)).transpose()?.unwrap_or_default(),
+        addressee: Some(wire.temporary_queue).filter(|name| !name.is_empty()).map(QueueName::new).transpose()?,
         too_large: usize::try_from(wire.too_large).unwrap_or(usize::MAX),
     })
 }
 
 fn encode_message(message: OutboundMessage) -> v1::DeliveredMessage {
-    let OutboundMessage { id, properties, body, age, deliver_in, order_key, options, class, since_commit, path } =
-        message;
+    let OutboundMessage {
+        id,
+        properties,
+        body,
+        age,
+        deliver_in,
+        order_key,
+        options,
+        class,
+        since_commit,
+        path,
+        addressee,
+    } = message;
     let (content, body_length) = match body {
         Body::Inline(bytes) => (Content::Body(bytes), 0),
         Body::Apart { body, length } => (Content::StagedBody(body.0), length),
@@ -191,6 +203,7 @@ fn encode_message(message: OutboundMessage) -> v1::DeliveredMessage {
         acknowledgment_class: encode_class(class),
         return_path: (path != ReturnPath::default()).then(|| Box::new(encode_return_path(path))),
         body_length,
+        temporary_queue: addressee.as_ref().map(QueueName::to_string).unwrap_or_default(),
     }
 }
 

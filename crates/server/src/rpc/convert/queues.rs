@@ -27,6 +27,14 @@ pub fn set(wire: v1::SetQueue) -> Result<leader::Request, Malformed> {
     Ok(leader::Request::CreateQueue { name, settings })
 }
 
+/// The client does not choose the name, so it cannot take over that of an earlier queue and get its late replies.
+pub fn create_temporary(wire: &v1::CreateTemporaryQueue) -> Result<leader::Request, Malformed> {
+    let mut random = [0; 16];
+    getrandom::fill(&mut random).expect("the system has supplied random numbers since the server started");
+    let name = QueueName::temporary(u128::from_be_bytes(random));
+    Ok(leader::Request::CreateTemporaryQueue { name, changes: v1::Setting::read(&wire.settings)? })
+}
+
 pub fn delete(wire: v1::DeleteQueue) -> Result<leader::Request, Malformed> {
     Ok(leader::Request::DeleteQueue { name: QueueName::new(wire.name)?, discard: wire.discard, journal: wire.journal })
 }
@@ -68,5 +76,6 @@ pub fn encode_queue(view: &QueueView) -> v1::Queue {
         full: view.full,
         scheduled: view.scheduled,
         journaled: view.journaled,
+        temporary: view.temporary,
     }
 }

@@ -114,7 +114,7 @@ pub fn move_received(wire: v1::MoveMessage) -> Result<leader::Request, Malformed
     Ok(leader::Request::MoveReceived { xid, id, from, way })
 }
 
-fn message_key(wire: v1::MessageKey) -> MessageKey {
+pub fn message_key(wire: v1::MessageKey) -> MessageKey {
     let priority_level = u8::try_from(wire.band).unwrap_or(u8::MAX);
     MessageKey { queue: QueueId(wire.queue), priority_level, sequence: wire.sequence }
 }

@@ -86,6 +86,7 @@ fn queue_refusal_code(refused: &leader::RequestRefused) -> Code {
         }
         RequestRefused::TooLate | RequestRefused::NeedsLevel { .. } => Code::Invalid,
         RequestRefused::NoAcknowledgmentQueue { .. } | RequestRefused::AwaitCombined => Code::Invalid,
+        RequestRefused::NotForTemporary => Code::Invalid,
         RequestRefused::NotFollowed { .. } => Code::NotFound,
         RequestRefused::ClosedToReceives { .. } => Code::Closed,
         RequestRefused::NotReceived { .. }
@@ -96,6 +97,7 @@ fn queue_refusal_code(refused: &leader::RequestRefused) -> Code {
         | RequestRefused::TooManyWaiting { .. }
         | RequestRefused::TooManyWaits { .. }
         | RequestRefused::TooManyRemovals { .. }
+        | RequestRefused::TooManyTemporary
         | RequestRefused::OrdinalsUsedUp => Code::TooMuch,
         RequestRefused::NoSpace { .. } | RequestRefused::NoSpaceForRemotes { .. } => Code::NoSpace,
         RequestRefused::DeadLetterNotFound { .. } | RequestRefused::GroupNotFound { .. } => Code::NotFound,

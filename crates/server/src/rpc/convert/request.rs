@@ -78,6 +78,7 @@ pub fn request(wire: v1::Request) -> Result<Decoded, Malformed> {
 
         Ask::CreateQueue(wire) => Request::Queue(queues::create(wire)?),
         Ask::SetQueue(wire) => Request::Queue(queues::set(wire)?),
+        Ask::CreateTemporaryQueue(wire) => Request::Queue(queues::create_temporary(&wire)?),
         Ask::DeleteQueue(wire) => Request::Queue(queues::delete(wire)?),
         Ask::PurgeQueue(wire) => Request::Queue(queues::purge(wire)?),
         Ask::ListQueues(_) => Request::Queue(leader::Request::ListQueues),
@@ -85,6 +86,7 @@ pub fn request(wire: v1::Request) -> Result<Decoded, Malformed> {
         Ask::MoveQueue(wire) | Ask::MoveSpan(wire) => Request::Queue(queues::move_messages(wire)?),
 
         Ask::Send(wire) => Request::Queue(sending::send(wire)?),
+        Ask::SendReply(wire) => Request::Queue(sending::reply(wire)?),
         Ask::StageBody(wire) => Request::Queue(sending::stage_body(wire)?),
         Ask::ShowProducer(wire) => Request::Queue(sending::show_producer(wire)?),
         Ask::AskRoom(wire) => Request::Queue(sending::reserve(wire)?),

@@ -7,12 +7,13 @@ use handfast_protocol::limits::CHUNK_BYTES_MAX;
 use handfast_protocol::{
     AcknowledgmentClass, MessageId, MessageInvalid, ProducerName, ProducerSequence, Properties, QueueName, Timestamp,
 };
-use handfast_queue::leader::{self, Deliver, NewBody, NewMessage};
+use handfast_queue::leader::{self, Deliver, NewBody, NewMessage, NewReply};
 use handfast_queue::state::Settled;
 use handfast_queue::{BodyId, Load};
 use handfast_wire::{Malformed, decode_options, v1};
 
 use super::branches::{required_transaction, transaction};
+use super::receiving::message_key;
 
 pub fn send(wire: v1::Send) -> Result<leader::Request, Malformed> {
     let v1::Send { transaction: by, producer, messages, line, once, express } = wire;
@@ -36,6 +37,17 @@ pub fn send(wire: v1::Send) -> Result<leader::Request, Malformed> {
     }
     let producer = producer.map(ProducerSequence::try_from).transpose()?;
     Ok(leader::Request::Send { xid: transaction(by)?, producer, messages })
+}
+
+pub fn reply(wire: v1::SendReply) -> Result<leader::Request, Malformed> {
+    let request = (wire.request_id.parse()?, message_key(wire.request_key.ok_or(Malformed::Missing("request_key"))?));
+    // The leader replaces this name. A send to it needs no permission.
+    let message = v1::NewMessage {
+        queue: QueueName::dead_letter().to_string(),
+        ..wire.message.ok_or(Malformed::Missing("message"))?
+    };
+    let (xid, message) = (required_transaction(wire.transaction)?, new_message(message)?);
+    Ok(leader::Request::SendReply(Box::new(NewReply { xid, request, message, needs_mark: true })))
 }
 
 pub fn stage_body(wire: v1::StageBody) -> Result<leader::Request, Malformed> {
