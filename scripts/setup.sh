@@ -52,6 +52,8 @@ if [ "$purpose" = tests ] || [ "$purpose" = nightly ]; then
     python3 -c 'import os, sysconfig; os.stat(sysconfig.get_path("include") + "/Python.h")' 2>/dev/null ||
         need python3-dev 'the tests of the Python client compile mysqlclient'
     have sqlite3 || need sqlite3 'a test runs the first program of the Python client'
+    have javac || need default-jdk-headless 'compiles the Java client'
+    have mvn || need maven 'builds and tests the Java client'
     have nginx || [ -x /usr/sbin/nginx ] || need nginx-light "a test runs the manual's configuration of nginx"
     have openssl || need openssl 'tests make certificates'
     have curl || need curl 'tests speak HTTP/2 over TLS'

@@ -50,6 +50,12 @@
         <artifactId>narayana-jta</artifactId>
         <version>7.3.4.Final</version>
         <scope>test</scope>
+        <exclusions>
+          <exclusion>
+            <groupId>org.infinispan</groupId>
+            <artifactId>*</artifactId>
+          </exclusion>
+        </exclusions>
       </dependency>
       <dependency>
         <groupId>org.jboss.logging</groupId>
@@ -82,6 +88,9 @@
         <plugin>
           <artifactId>maven-surefire-plugin</artifactId>
           <version>3.5.4</version>
+          <configuration>
+            <useManifestOnlyJar>false</useManifestOnlyJar>
+          </configuration>
         </plugin>
         <plugin>
           <artifactId>maven-jar-plugin</artifactId>

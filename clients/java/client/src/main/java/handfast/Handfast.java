@@ -39,7 +39,7 @@ public final class Handfast implements AutoCloseable {
         return connect(null, null);
     }
 
-    /** Creates a client for a URL. It may list a cluster, and have a fingerprint: {@code https://a:1,b:1#sha256:...}. */
+    /** Creates a client for a URL. It may list a cluster and a fingerprint: {@code https://a:1,b:1#sha256:...}. */
     public static Handfast connect(String url) {
         return connect(url, null);
     }

@@ -44,10 +44,16 @@ final class Branch implements AutoCloseable {
         }
     }
 
-    @Override
-    public void close() throws XAException {
+    void rollback() throws XAException {
         if (!readOnly) {
             resource.rollback(xid);
+        }
+    }
+
+    @Override
+    public void close() throws XAException {
+        if (session.isInBranch()) {
+            resource.end(xid, XAResource.TMFAIL);
         }
     }
 }

@@ -245,7 +245,7 @@ final class Commands {
         switch (command.text("op")) {
             case "xa_prepare" -> branch.prepare();
             case "xa_commit" -> branch.commit();
-            case "xa_rollback" -> branch.close();
+            case "xa_rollback" -> branch.rollback();
             default -> {
                 return onQueues(branch.session(), command);
             }

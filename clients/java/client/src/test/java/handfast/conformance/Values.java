@@ -106,7 +106,8 @@ final class Values {
         }
         for (JsonElement header : given.list("headers")) {
             JsonArray pair = header.getAsJsonArray();
-            message = message.withHeader(pair.get(0).getAsString(), Base64.getDecoder().decode(pair.get(1).getAsString()));
+            byte[] value = Base64.getDecoder().decode(pair.get(1).getAsString());
+            message = message.withHeader(pair.get(0).getAsString(), value);
         }
         return message;
     }
@@ -124,7 +125,8 @@ final class Values {
         if (send.has("acknowledge_to") != events.length > 0) {
             throw new IllegalArgumentException("the compiler wants both acknowledge and acknowledge_to");
         }
-        return events.length == 0 ? message : message.withAcknowledgments(send.text("acknowledge_to"), events[0], events);
+        return events.length == 0 ? message
+            : message.withAcknowledgments(send.text("acknowledge_to"), events[0], events);
     }
 
     static SendOptions sendOptions(Command send) {

@@ -1,0 +1,206 @@
+package handfast;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertInstanceOf;
+import static org.junit.jupiter.api.Assertions.assertNull;
+import static org.junit.jupiter.api.Assertions.assertSame;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.io.IOException;
+import java.nio.file.Path;
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.sql.Savepoint;
+import java.sql.Statement;
+import java.time.Duration;
+import java.util.List;
+import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.Future;
+import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.TimeUnit;
+import javax.sql.DataSource;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
+import org.postgresql.ds.PGSimpleDataSource;
+
+/** What the conformance suite cannot express: JDBC's wrappers and pools, stopped waits, and lost connections. */
+class TransactionTest {
+    private static final Duration WAIT = Duration.ofMinutes(1);
+
+    private static TestServer server;
+    private static TestDatabase ledger;
+
+    private final Handfast hf = server.client();
+    private final String queue = server.queue("order");
+
+    @BeforeAll
+    static void start(@TempDir Path directory) throws Exception {
+        server = new TestServer(directory);
+        ledger = TestDatabase.postgres();
+        server.addResource("ledger", "--database", ledger.url());
+        ledger.column("create database stock");
+        server.addResource("stock", "--database", ledger.url().replaceFirst("postgres$", "stock"), "--two-phase");
+    }
+
+    @AfterAll
+    static void stop() throws IOException {
+        server.close();
+        ledger.close();
+    }
+
+    @BeforeEach
+    void emptyTable() throws SQLException {
+        ledger.column("delete from booking");
+    }
+
+    private static DataSource pool(String database) {
+        PGSimpleDataSource pool = new PGSimpleDataSource();
+        pool.setUrl(ledger.jdbcUrl());
+        pool.setDatabaseName(database);
+        return pool;
+    }
+
+    private List<List<Integer>> counts() throws Exception {
+        return server.messages(queue).stream().map(each -> List.of(each.attempts(), each.abandoned())).toList();
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {false, true})
+    void aJoinedConnectionCannotEndTheTransactionAndIsRestored(boolean autoCommit) throws Exception {
+        try (Connection connection = ledger.connect(); Transaction tx = hf.begin()) {
+            connection.setAutoCommit(autoCommit);
+            Connection db = tx.join("ledger", connection);
+            TestDatabase.book(db, tx.receive(queue, WAIT).text());
+            assertThrows(SQLException.class, db::commit);
+            assertThrows(SQLException.class, db::rollback);
+            Statement statement = db.createStatement();
+            assertSame(db, statement.getConnection());
+            db.setAutoCommit(true);
+            db.close();
+            Savepoint before = db.setSavepoint();
+            assertThrows(SQLException.class, () -> TestDatabase.book(db, "bad"));
+            db.rollback(before);
+            assertEquals(List.of(), ledger.bookings());
+            tx.commit();
+            assertThrows(SQLException.class, () -> statement.execute("insert into booking values ('late')"));
+            assertEquals(autoCommit, connection.getAutoCommit());
+        }
+        assertEquals(List.of("order"), ledger.bookings());
+        assertEquals(List.of(), server.texts(queue));
+    }
+
+    @Test
+    void aCommitBehindTheWrapperDeadLettersTheMessage() throws Exception {
+        try (Connection connection = ledger.connect(); Transaction tx = hf.begin()) {
+            TestDatabase.book(tx.join("ledger", connection), tx.receive(queue, WAIT).text());
+            connection.commit();
+            assertFalse(assertThrows(RolledBackException.class, tx::commit).isRetryable());
+        }
+        assertEquals(List.of(), server.texts(queue));
+        assertEquals(queue, hf.receive("dead-letter", WAIT).deadLetter().queue());
+    }
+
+    @Test
+    void closeCountsByTheLastFailureAndReturnsTheConnection() throws Exception {
+        try (Transaction tx = hf.begin()) {
+            tx.receive(queue, WAIT);
+            Connection db = tx.join("ledger", pool("postgres"));
+            assertThrows(SQLException.class, () -> db.createStatement()
+                .execute("select pg_terminate_backend(pg_backend_pid())"));
+        }
+        assertEquals(List.of(List.of(0, 0)), counts());
+        Connection physical;
+        try (Transaction tx = hf.begin()) {
+            tx.receive(queue, WAIT);
+            physical = tx.join("ledger", pool("postgres")).getMetaData().getConnection();
+        }
+        assertEquals(List.of(List.of(0, 1)), counts());
+        assertTrue(physical.isClosed());
+    }
+
+    @Test
+    void aStoppedReceiveLeavesTheTransactionUsable() throws Exception {
+        try (Transaction tx = hf.begin(Duration.ofMinutes(10))) {
+            tx.receive(queue, WAIT);
+            Stop stop = new Stop();
+            ReceiveOptions options = ReceiveOptions.waiting(Duration.ofMinutes(10)).withStop(stop);
+            Future<Received> waiting = XaTest.inBackground(() -> tx.receive(queue, options));
+            Child.eventually("the receive waits", () -> hf.queue(queue).waitingReceives() > 0);
+            stop.stop();
+            assertNull(waiting.get(1, TimeUnit.MINUTES));
+            hf.send(queue, Message.text("later"));
+            assertNull(tx.receive(queue, options));
+            tx.commit();
+        }
+        assertEquals(List.of("later"), server.texts(queue));
+    }
+
+    @Test
+    void anInterruptEndsOnlyWaits() throws Exception {
+        try (Transaction tx = hf.begin()) {
+            Thread.currentThread().interrupt();
+            assertThrows(WaitInterruptedException.class, () -> tx.receive(queue, WAIT));
+            tx.send(queue, Message.text("sent"));
+            tx.commit();
+        } finally {
+            assertTrue(Thread.interrupted());
+        }
+        assertEquals(List.of("order", "sent"), server.texts(queue));
+    }
+
+    @Test
+    void aWatchReportsALossAndReconnects(@TempDir Path directory) throws Exception {
+        BlockingQueue<RequestException> losses = new LinkedBlockingQueue<>();
+        try (TestServer own = new TestServer(directory); Watch watch = own.client().watch(losses::add)) {
+            own.child().restart();
+            assertInstanceOf(ConnectionLostException.class, losses.poll(1, TimeUnit.MINUTES));
+            Child.eventually("the watch reconnects", watch::isConnected);
+        }
+    }
+
+    @Test
+    void aDependentFinishesAndOnlyTheOwnerCommits() throws Exception {
+        try (Transaction owner = hf.begin()) {
+            TestDatabase.book(owner.join("ledger", pool("postgres")), owner.receive(queue, WAIT).text());
+            String token = owner.export();
+            try (Transaction dependent = hf.joinTransaction(token + "\n")) {
+                assertTrue(assertThrows(RefusedException.class, () -> hf.joinTransaction(token)).getMessage()
+                    .contains("this token is not valid here"));
+                dependent.join("stock", pool("stock")).createStatement().execute("create table picked ()");
+                dependent.sendWithCommit(queue, Message.text("pick"));
+                assertTrue(assertThrows(IllegalStateException.class, dependent::commit).getMessage()
+                    .contains("only the owner commits"));
+                dependent.finish();
+            }
+            assertEquals(1, ledger.prepared().size());
+            owner.commit();
+        }
+        assertEquals(List.of("pick"), server.texts(queue));
+        assertEquals(List.of("order"), ledger.bookings());
+        Child.eventually("the dependent's branch commits", () -> ledger.prepared().isEmpty());
+        try (Connection stock = pool("stock").getConnection()) {
+            stock.createStatement().execute("drop table picked");
+        }
+    }
+
+    @Test
+    void aDependentThatDoesNotFinishRollsAllBack() throws Exception {
+        try (Transaction owner = hf.begin()) {
+            owner.receive(queue, WAIT);
+            try (Transaction dependent = hf.joinTransaction(owner.export())) {
+                dependent.send(queue, Message.text("never"));
+                assertTrue(assertThrows(RefusedException.class, () -> dependent.join("ledger", pool("postgres")))
+                    .getMessage().contains("--two-phase"));
+            }
+            assertThrows(RolledBackException.class, owner::commit);
+        }
+        assertEquals(List.of("order"), server.texts(queue));
+    }
+}
