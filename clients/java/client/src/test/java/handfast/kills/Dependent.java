@@ -10,7 +10,6 @@ import handfast.Message;
 import handfast.TestDatabase;
 import handfast.Transaction;
 import java.io.IOException;
-import java.net.InetAddress;
 import java.net.InetSocketAddress;
 import java.sql.Connection;
 import java.sql.DriverManager;
