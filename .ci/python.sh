@@ -1,7 +1,7 @@
 #!/bin/sh
 # Checks the Python client: builds its wheel, installs it into a fresh virtual environment, and runs ruff, mypy and the tests
 # against a real server and temporary databases. Then runs the conformance suite for every client. Also lints that suite and the
-# Python scripts in packaging/. With arguments, which go to pytest, it skips the conformance suite.
+# Python scripts in packaging/ and examples/. With arguments, which go to pytest, it skips the conformance suite.
 #
 # HANDFAST_PROGRAM names the server binary (default: the one that `cargo test --profile ci` has built). The Rust client's driver
 # is taken from the same build.
@@ -33,10 +33,10 @@ PATH=$scratch/venv/bin:$PATH
 export PYTHONDONTWRITEBYTECODE='' PYTHONPYCACHEPREFIX="$scratch/compiled"
 
 cd "$checkout/clients/python"
-ruff check . ../conformance ../../packaging --config pyproject.toml
-ruff format --check . ../conformance ../../packaging --config pyproject.toml
+ruff check . ../conformance ../../examples ../../packaging --config pyproject.toml
+ruff format --check . ../conformance ../../examples ../../packaging --config pyproject.toml
 # The tests use one processor, so mypy runs beside them.
-{ nice mypy --strict && nice mypy --strict ../../packaging/licences.py ../../packaging/wheel/*.py; } >"$scratch/mypy.log" 2>&1 &
+{ nice mypy --strict && nice mypy --strict ../../packaging/licences.py ../../packaging/wheel/*.py ../../examples/*/*.py; } >"$scratch/mypy.log" 2>&1 &
 types=$!
 trap 'wait; rm -rf "$scratch"' EXIT
 python -m pytest -p no:cacheprovider "$@"

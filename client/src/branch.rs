@@ -1,8 +1,8 @@
-//! A transaction's branches: its work at databases and at other queue managers.
+//! A transaction's branches: its work at databases, other queue managers and participants.
 
 use futures_util::future::join_all;
 use handfast_db::{BranchFailure, DatabaseBranch};
-use handfast_protocol::ResourceName;
+use handfast_protocol::{ResourceKind, ResourceName};
 use handfast_wire::v1;
 
 use crate::queues::QueuesBranch;
@@ -12,13 +12,24 @@ pub enum Branch {
     Database(Box<dyn DatabaseBranch>),
     /// Another queue manager.
     Queues(Box<QueuesBranch>),
+    /// A service that the application calls itself, and that the coordinator prepares and ends.
+    Participant,
 }
 
 impl Branch {
+    pub fn kind(&self) -> ResourceKind {
+        match self {
+            Branch::Database(branch) => branch.resource().kind,
+            Branch::Queues(_) => ResourceKind::Service,
+            Branch::Participant => ResourceKind::Participant,
+        }
+    }
+
     pub fn failure(&self) -> Option<BranchFailure> {
         match self {
             Branch::Database(branch) => branch.failure(),
             Branch::Queues(branch) => branch.failure(),
+            Branch::Participant => None,
         }
     }
 }

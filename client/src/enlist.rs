@@ -50,7 +50,7 @@ pub enum EnlistError {
     Kind { resource: ResourceName, kind: ResourceKind, asked: &'static str },
     #[error("{resource} is already enlisted in the transaction with another connection")]
     Joined { resource: ResourceName },
-    #[error("a transaction can enlist at most {BRANCHES_MAX} databases")]
+    #[error("a transaction can enlist at most {BRANCHES_MAX} resources")]
     TooManyBranches,
     /// The address is invalid. The error text omits it because it may contain a password.
     #[error("the address of {resource} cannot be used: {cause}")]

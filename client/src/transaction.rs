@@ -11,7 +11,7 @@ use handfast_db::{BranchFailure, DatabaseBranch, Lent, RollbackCause};
 use handfast_db_mysql::{LentConn, MysqlBranch};
 use handfast_db_postgres::{LentClient, PostgresBranch};
 use handfast_db_sqlite::{LentConnection, SqliteBranch};
-use handfast_protocol::{Blame, GlobalId, MessageId, Resource, ResourceKind, ResourceName};
+use handfast_protocol::{Blame, GlobalId, MessageId, PreparedName, Resource, ResourceKind, ResourceName};
 use handfast_wire::v1::move_message::To;
 use handfast_wire::{Malformed, v1};
 use join::other_kind;
@@ -312,7 +312,8 @@ impl Transaction {
         self.database_begun(&name).await?;
         match self.branches.get_mut(&name) {
             Some(Branch::Database(branch)) => Ok(branch.as_mut()),
-            _ => Err(other_kind(name, ResourceKind::Service, "database")),
+            Some(other) => Err(other_kind(name, other.kind(), "database")),
+            None => unreachable!("it joined just above"),
         }
     }
 
@@ -325,8 +326,23 @@ impl Transaction {
         }
         match self.branches.get_mut(&name) {
             Some(Branch::Queues(branch)) => Ok(branch),
-            Some(Branch::Database(branch)) => Err(other_kind(name, branch.resource().kind, "queues")),
+            Some(other) => Err(other_kind(name, other.kind(), "queues")),
             None => unreachable!("it joined just above"),
+        }
+    }
+
+    /// Enlists the service that is registered as the participant `name`, and returns the name of its branch.
+    ///
+    /// Pass that name in your own requests to the service. The coordinator prepares the branch at the commit, and then
+    /// commits it or rolls it back. Roll back if a request to the service fails, because its effect is unknown.
+    pub async fn enlist(&mut self, name: &str) -> Result<String, EnlistError> {
+        let name = resource_name(&self.own.session, name)?;
+        if !self.branches.contains_key(&name) {
+            self.join_participant(&name).await?;
+        }
+        match self.branches[&name].kind() {
+            ResourceKind::Participant => Ok(PreparedName { id: self.id, resource: name }.to_string()),
+            kind => Err(other_kind(name, kind, "enlist")),
         }
     }
 
@@ -439,8 +455,8 @@ impl Transaction {
     /// messages stay locked. If you begin the next transaction meanwhile, the server persists the end of this
     /// transaction together with the work of the next.
     ///
-    /// This waits for the whole commit when returning early would delay others: if a database has prepared or another
-    /// queue manager participates. With a server that is too old for keys, it also waits if this client has an exclusive
+    /// This waits for the whole commit when returning early would delay others: if a database has prepared, or a service
+    /// or another queue manager participates. With a server that is too old for keys, it also waits if this client has an exclusive
     /// reader open.
     ///
     /// If the connection is lost before phase two completes, later sends may overtake this transaction. Await

@@ -1,4 +1,4 @@
-"""Starts temporary Handfast, PostgreSQL and MariaDB servers for tests, each with its own directory and port."""
+"""Starts temporary Handfast, PostgreSQL, MariaDB and MySQL servers, and the example participant."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ import shutil
 import signal
 import socket
 import subprocess
+import sys
 import tempfile
 import time
 from collections.abc import Iterator
@@ -91,22 +92,73 @@ def postgres() -> Iterator[str]:
             yield f"postgres://handfast@127.0.0.1:{port}/postgres"
 
 
-@contextlib.contextmanager
-def mariadb() -> Iterator[int]:
+def mariadb() -> contextlib.AbstractContextManager[int]:
     """Gives the port. The user `app` may do everything and has no password; the database is `shop`."""
+    flags = ["--auth-root-authentication-method=normal", "--skip-test-db", "--innodb-log-file-size=4M"]
+    return _mysql_or_mariadb(["mariadb-install-db", "--no-defaults", *flags], ["/usr/sbin/mariadbd", "--no-defaults"])
+
+
+def mysql() -> contextlib.AbstractContextManager[int]:
+    """Like `mariadb`, with the programs in the directory HANDFAST_MYSQL."""
+    program = [f"{os.environ['HANDFAST_MYSQL']}/mysqld", "--no-defaults"]
+    return _mysql_or_mariadb([*program, "--initialize-insecure"], [*program, "--mysqlx=0"])
+
+
+@contextlib.contextmanager
+def _mysql_or_mariadb(install: list[str], server: list[str]) -> Iterator[int]:
     with directory() as path:
-        port, data = free_port(), f"--datadir={path / 'data'}"
-        install = ["mariadb-install-db", "--no-defaults", "--auth-root-authentication-method=normal", "--skip-test-db"]
-        install += ["--innodb-log-file-size=4M", data]
-        subprocess.run(install, cwd=path, check=True, stdout=subprocess.DEVNULL, extra_groups=[], **account())
+        data = f"--datadir={path / 'data'}"
+        subprocess.run([*install, data], cwd=path, check=True, stdout=subprocess.DEVNULL, extra_groups=[], **account())
         (path / "init.sql").write_text(
             "CREATE DATABASE shop;\nCREATE USER app@'%';\nGRANT ALL ON *.* TO app@'%';\n", "utf-8"
         )
+        port = free_port()
         places = [f"--socket={path / 'socket'}", f"--pid-file={path / 'pid'}", f"--init-file={path / 'init.sql'}"]
         network = ["--bind-address=127.0.0.1", "--skip-name-resolve", f"--port={port}"]
-        server = ["/usr/sbin/mariadbd", "--no-defaults", data, *places, *network, "--innodb-buffer-pool-size=16M"]
-        with serving(server, path):
+        with serving([*server, data, *places, *network, "--innodb-buffer-pool-size=16M"], path):
             yield port
+
+
+class Stock:
+    """The example participant, `examples/participant/stock.py`."""
+
+    def __init__(self, path: Path) -> None:
+        self.data = path / "stock.db"
+        self.port = free_port()
+        self.url = f"http://127.0.0.1:{self.port}"
+
+    def start(self) -> None:
+        program = Path(__file__).resolve().parents[2] / "examples/participant/stock.py"
+        command = [sys.executable, str(program), "--port", str(self.port), "--data", str(self.data)]
+        self._process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
+        assert self._process.stdout
+        assert self._process.stdout.readline().startswith("listening on ")
+
+    def kill(self) -> None:
+        self._process.kill()
+        self._process.communicate()
+
+    def request(self, method: str, path: str) -> tuple[int, bytes]:
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.port, timeout=60)) as web:
+            web.request(method, path)
+            response = web.getresponse()
+            return response.status, response.read()
+
+    def reserve(self, branch: str, item: int) -> bool:
+        return self.request("POST", f"/reserve?branch={branch}&item={item}")[0] == 200
+
+    def reserved(self) -> list[int]:
+        return list(json.loads(self.request("GET", "/reserved")[1]))
+
+    def prepared(self) -> list[str]:
+        return list(json.loads(self.request("GET", "/branches")[1]))
+
+    def __enter__(self) -> Stock:
+        self.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.kill()
 
 
 class Handfast:

@@ -13,7 +13,7 @@ import private_servers
 import psycopg
 import pymysql
 import pytest
-from private_servers import Handfast
+from private_servers import Handfast, Stock
 from proxy import Proxy
 from stored import Database
 
@@ -46,6 +46,20 @@ def mariadb() -> Iterator[int]:
 
 
 @pytest.fixture(scope="session")
+def mysql() -> Iterator[int]:
+    with private_servers.mysql() as port:
+        yield port
+
+
+@pytest.fixture(scope="session")
+def stock(server: Handfast, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stock]:
+    """The participant that is registered as `stock`."""
+    with Stock(tmp_path_factory.mktemp("stock")) as stock:
+        server.add("stock", "--participant", stock.url)
+        yield stock
+
+
+@pytest.fixture(scope="session")
 def registered(
     request: pytest.FixtureRequest, server: Handfast, tmp_path_factory: pytest.TempPathFactory
 ) -> Registered:
@@ -59,8 +73,8 @@ def registered(
             address = str(tmp_path_factory.mktemp(name) / "shop.db")
             with closing(sqlite3.connect(address)) as new:
                 new.execute("create table made (number int)")
-        elif kind.startswith("mariadb"):
-            port = request.getfixturevalue("mariadb")
+        elif kind.startswith(("mariadb", "mysql")):
+            port = request.getfixturevalue(kind.partition("-")[0])
             with pymysql.connect(host="127.0.0.1", port=port, user="app") as maria:
                 maria.cursor().execute(f"create database {address}")
         else:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import itertools
+import os
 from collections.abc import Iterator
 from typing import Callable
 
@@ -18,6 +19,9 @@ from stored import Database, Queue
 INSERT = "insert into booking values (?)"
 
 CAPABILITY_OF_KIND = {"postgres": "postgres", "two-phase": "postgres", "mariadb": "mysql", "sqlite": "sqlite"}
+# Only MySQL has two phases, and only the nightly run has MySQL.
+if os.environ.get("HANDFAST_MYSQL"):
+    CAPABILITY_OF_KIND["mysql-two-phase"] = "mysql"
 KINDS = tuple(CAPABILITY_OF_KIND)
 
 Databases = Callable[..., Database]

@@ -154,4 +154,6 @@ numbered!(kind_number, kind, ResourceKind {
     ResourceKind::SqliteMarker = 3,
     ResourceKind::Service = 4,
     ResourceKind::MysqlMarker = 5,
+    ResourceKind::MysqlTwoPhase = 6,
+    ResourceKind::Participant = 7,
 });

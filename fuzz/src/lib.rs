@@ -13,6 +13,7 @@ pub mod log_entry;
 mod log_format;
 pub mod log_recovery;
 pub mod names;
+pub mod participant;
 pub mod raft;
 pub mod schedule;
 pub mod trigger;
@@ -37,4 +38,5 @@ pub const TARGETS: &[Target] = &[
     Target { name: "import", check: import::check, mutations: 20_000 },
     Target { name: "trigger", check: trigger::check, mutations: 20_000 },
     Target { name: "schedule", check: schedule::check, mutations: 500 },
+    Target { name: "participant", check: participant::check, mutations: 5_000 },
 ];

@@ -55,6 +55,10 @@ pub enum ResourceKind {
     MysqlMarker,
     /// An application that implements the `ResourceManager` gRPC service.
     Service,
+    /// MySQL with two-phase commit (`XA PREPARE`).
+    MysqlTwoPhase,
+    /// A service that the coordinator prepares and commits over HTTP.
+    Participant,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -62,12 +66,14 @@ pub enum ResourceKind {
 pub struct UnknownKind(pub String);
 
 impl ResourceKind {
-    pub const ALL: [ResourceKind; 5] = [
+    pub const ALL: [ResourceKind; 7] = [
         ResourceKind::PostgresMarker,
         ResourceKind::PostgresTwoPhase,
         ResourceKind::SqliteMarker,
         ResourceKind::MysqlMarker,
         ResourceKind::Service,
+        ResourceKind::MysqlTwoPhase,
+        ResourceKind::Participant,
     ];
 
     pub fn as_str(self) -> &'static str {
@@ -77,6 +83,8 @@ impl ResourceKind {
             ResourceKind::SqliteMarker => "sqlite-marker",
             ResourceKind::MysqlMarker => "mysql-marker",
             ResourceKind::Service => "service",
+            ResourceKind::MysqlTwoPhase => "mysql-two-phase",
+            ResourceKind::Participant => "participant",
         }
     }
 
@@ -84,8 +92,17 @@ impl ResourceKind {
     pub fn is_last_resource(self) -> bool {
         match self {
             ResourceKind::PostgresMarker | ResourceKind::SqliteMarker | ResourceKind::MysqlMarker => true,
-            ResourceKind::PostgresTwoPhase | ResourceKind::Service => false,
+            ResourceKind::PostgresTwoPhase
+            | ResourceKind::MysqlTwoPhase
+            | ResourceKind::Service
+            | ResourceKind::Participant => false,
         }
+    }
+
+    /// Returns whether the resource has marker rows, and the client prepares or commits its branch. The coordinator
+    /// prepares all other resources.
+    pub fn is_database(self) -> bool {
+        !matches!(self, ResourceKind::Service | ResourceKind::Participant)
     }
 }
 
@@ -145,8 +162,8 @@ pub mod marker {
     pub const ROLLED_BACK: &str = "rolled_back";
 }
 
-/// The identifier of a branch in PostgreSQL's `PREPARE TRANSACTION`. It is known before the branch is prepared, fits
-/// PostgreSQL's 200-byte limit, and is readable in `pg_prepared_xacts`.
+/// The name of a branch in PostgreSQL's `PREPARE TRANSACTION`, and at a participant. It is known before the branch is
+/// prepared, fits PostgreSQL's 200-byte limit, and is readable in `pg_prepared_xacts`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PreparedName {
     pub id: GlobalId,
@@ -158,6 +175,12 @@ impl PreparedName {
 
     pub fn xid(&self) -> Xid {
         self.id.branch(self.resource.bqual())
+    }
+
+    /// The inverse of [`Self::xid`]. Returns `None` unless a Handfast coordinator has issued the xid for a resource.
+    pub fn of(xid: &Xid) -> Option<PreparedName> {
+        let resource = ResourceName::new(std::str::from_utf8(xid.bqual.as_bytes()).ok()?).ok()?;
+        Some(PreparedName { id: GlobalId::of(xid)?, resource })
     }
 }
 

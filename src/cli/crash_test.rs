@@ -61,7 +61,7 @@ pub struct Args {
     /// Without a database flag, the test creates a SQLite database
     #[command(flatten)]
     database: DatabaseArgs,
-    /// Use two-phase commit (PREPARE TRANSACTION) instead of a marker row
+    /// Use two-phase commit instead of a marker row
     #[arg(long, requires = "database_args", conflicts_with = "sqlite")]
     two_phase: bool,
     /// Shell command that crashes and restarts the database; runs as often as processes are killed

@@ -18,6 +18,7 @@ Do not put a password in the URL. The server and its clients read it from HANDFA
 Examples:
   handfast resource add ledger --sqlite ledger.db
   handfast resource add ledger --postgres postgres://app@127.0.0.1/shop
+  handfast resource add stock --participant http://127.0.0.1:8000
   handfast resource test ledger")]
 pub struct Args {
     #[command(subcommand)]
@@ -35,14 +36,18 @@ enum Action {
         database: DatabaseArgs,
         /// URL of a gRPC service that implements ResourceManager, such as http://127.0.0.1:7000; for a cluster,
         /// a list such as https://alpha:1801,beta:1801
-        #[arg(long, value_name = "URL", conflicts_with = "database_args", required_unless_present = "database_args")]
+        #[arg(long, value_name = "URL", conflicts_with = "database_args")]
+        #[arg(required_unless_present_any = ["database_args", "participant"])]
         service: Option<String>,
-        /// Use two-phase commit (PREPARE TRANSACTION) instead of a marker row; PostgreSQL requires
-        /// max_prepared_transactions above 0
-        #[arg(long, conflicts_with_all = ["sqlite", "service"])]
+        /// URL of a service that takes part in two-phase commit over HTTP, such as http://127.0.0.1:8000/handfast
+        #[arg(long, value_name = "URL", conflicts_with_all = ["database_args", "service"])]
+        participant: Option<String>,
+        /// Use two-phase commit instead of a marker row, at PostgreSQL with max_prepared_transactions above 0 or at
+        /// MySQL
+        #[arg(long, conflicts_with_all = ["sqlite", "service", "participant"])]
         two_phase: bool,
         /// Enforce foreign keys in a SQLite database; SQLite does not enforce them by default
-        #[arg(long, conflicts_with_all = ["postgres", "service"])]
+        #[arg(long, conflicts_with_all = ["postgres", "service", "participant"])]
         foreign_keys: bool,
     },
     /// List all resources
@@ -80,10 +85,13 @@ impl Args {
             print_done(output, &changed, &format!("resource {name} {action}"))
         };
         match self.action {
-            Action::Add { name, database, service, two_phase, foreign_keys } => {
+            Action::Add { name, database, service, participant, two_phase, foreign_keys } => {
                 let (kind, address, is_file) = match database.named()? {
                     Some(named) => (database::kind(&named, two_phase)?, named.address, named.database.is_file()),
-                    None => (ResourceKind::Service, service.unwrap_or_default(), false),
+                    None => match participant {
+                        Some(url) => (ResourceKind::Participant, url, false),
+                        None => (ResourceKind::Service, service.unwrap_or_default(), false),
+                    },
                 };
                 let replaced = confirm(&handfast, &name, &address, is_file).await?;
                 let new = NewResource::new(name.as_str(), kind, address).foreign_keys(foreign_keys);

@@ -6,13 +6,12 @@ use handfast_db::{BranchFailure, Finished, LastResource};
 use super::Ending;
 use crate::branch::Branch;
 use crate::enlist::{EnlistError, not_enlisted};
-use crate::queues::QueuesBranch;
 
 /// A branch that can commit.
 enum Ready {
     Database(Finished),
-    /// A branch at another queue manager. The coordinator prepares it.
-    Ended(Box<QueuesBranch>),
+    /// A branch at another queue manager or at a participant. The coordinator prepares it.
+    Ended(Branch),
 }
 
 impl Ending {
@@ -27,7 +26,7 @@ impl Ending {
         for (name, result) in results {
             match result {
                 // Kept, because it can still be rolled back.
-                Ok(Ready::Ended(branch)) => self.branches.push((name, Branch::Queues(branch))),
+                Ok(Ready::Ended(branch)) => self.branches.push((name, branch)),
                 Ok(Ready::Database(Finished::Prepared)) => prepared.push(name.as_str().to_owned()),
                 // The coordinator allows only one.
                 Ok(Ready::Database(Finished::Last(branch))) => last = Some(branch),
@@ -48,7 +47,8 @@ impl Ending {
     async fn ready(&self, branch: Branch, is_early: bool) -> Result<Ready, BranchFailure> {
         match branch {
             // If it cannot be ended, the coordinator rolls it back, if it still exists.
-            Branch::Queues(branch) => branch.end().await.map(|branch| Ready::Ended(Box::new(branch))),
+            Branch::Queues(branch) => branch.end().await.map(|branch| Ready::Ended(Branch::Queues(Box::new(branch)))),
+            Branch::Participant => Ok(Ready::Ended(branch)),
             Branch::Database(mut branch) => {
                 // Without any statement so far, nobody knows yet whether the work there could begin.
                 if let Err(error) = branch.begun().await {

@@ -30,7 +30,7 @@ impl Transaction {
     fn queue_work(&self) -> impl Iterator<Item = &QueueWork> {
         let others = self.branches.values().filter_map(|branch| match branch {
             Branch::Queues(branch) => Some(branch.work()),
-            Branch::Database(_) => None,
+            Branch::Database(_) | Branch::Participant => None,
         });
         std::iter::once(&self.own).chain(others)
     }

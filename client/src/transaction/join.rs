@@ -31,7 +31,8 @@ impl Transaction {
                 let kind = branch.resource().kind;
                 (branch.as_mut() as &mut dyn Any).downcast_mut().ok_or_else(|| other_kind(name, kind, asked))
             }
-            _ => Err(other_kind(name, ResourceKind::Service, asked)),
+            Some(other) => Err(other_kind(name, other.kind(), asked)),
+            None => unreachable!("it joined just above"),
         }
     }
 
@@ -77,7 +78,7 @@ impl Transaction {
         }
         let (until, runtime) = (Instant::now() + self.own.patience(), self.own.session.runtime());
         let connection_pool = self.pool.connection_pool(database, &resource.name);
-        let joined = connection_pool.join(Joining { resource, lent, until, runtime }).await;
+        let joined = connection_pool.join(Joining { id: self.id, resource, lent, until, runtime }).await;
         joined.map_err(|error| EnlistError::at(resource, error))
     }
 
@@ -97,12 +98,20 @@ impl Transaction {
     }
 
     pub(super) async fn join_queues(&mut self, name: &ResourceName) -> Result<(), EnlistError> {
-        let Enlisted { resource, xid } = self.enlist(name).await?;
+        let Enlisted { resource, xid } = self.enlist_now(name).await?;
         let joined = match resource.kind {
             ResourceKind::Service => QueuesBranch::start(&self.pool, &resource, &xid, self.own.deadline()).await,
             kind => Err(other_kind(name.clone(), kind, "queues")),
         };
         self.joined(name, joined.map(|branch| Branch::Queues(Box::new(branch))))
+    }
+
+    pub(super) async fn join_participant(&mut self, name: &ResourceName) -> Result<(), EnlistError> {
+        let joined = match self.enlist_now(name).await?.resource.kind {
+            ResourceKind::Participant => Ok(Branch::Participant),
+            kind => Err(other_kind(name.clone(), kind, "enlist")),
+        };
+        self.joined(name, joined)
     }
 
     /// A last resource joins with the request to commit, if it is known from before and no other resource has joined. Any other
@@ -115,7 +124,7 @@ impl Transaction {
             self.joining = Some(Arc::clone(&known));
             return Ok(known);
         }
-        let Enlisted { resource, .. } = self.enlist(name).await?;
+        let Enlisted { resource, .. } = self.enlist_now(name).await?;
         self.pool.know(name, resource.kind.is_last_resource().then_some(&resource));
         Ok(resource)
     }
@@ -141,7 +150,7 @@ impl Transaction {
 
     /// Enlists the resource at the coordinator. The coordinator validates each resource against the earlier ones, so a
     /// deferred last resource is enlisted first.
-    async fn enlist(&mut self, name: &ResourceName) -> Result<Enlisted, EnlistError> {
+    async fn enlist_now(&mut self, name: &ResourceName) -> Result<Enlisted, EnlistError> {
         self.enter_join()?;
         if let Some(known) = self.joining.clone() {
             let Enlisted { resource, .. } = self.ask_enlist(&known.name).await?;

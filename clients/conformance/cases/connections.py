@@ -5,6 +5,9 @@ from driver import Handle, fails
 from stored import Database, Queue
 from work import INSERT, KINDS, Connection, Queues, on
 
+# MySQL itself refuses to end an XA transaction in this way.
+ENDED_BY_PROGRAM = [kind for kind in KINDS if kind != "mysql-two-phase"]
+
 
 @on("postgres", "mariadb", "sqlite")
 def test_a_connection_inside_a_transaction_cannot_join(hf: Handle, database: Database, db: Connection) -> None:
@@ -39,7 +42,7 @@ def test_a_statement_that_ends_the_transaction_neither_loses_nor_repeats_the_wor
 
 
 @pytest.mark.needs("shared-connections")
-@on(*KINDS)
+@on(*ENDED_BY_PROGRAM)
 @pytest.mark.parametrize("then", ["commit", "abandon", "close"])
 def test_a_commit_of_the_application_dead_letters_the_message(
     hf: Handle, queues: Queues, database: Database, db: Connection, then: str
@@ -60,7 +63,7 @@ def test_a_commit_of_the_application_dead_letters_the_message(
 
 
 @pytest.mark.needs("shared-connections")
-@on(*KINDS)
+@on(*ENDED_BY_PROGRAM)
 def test_a_rollback_of_the_application_counts_an_attempt(
     hf: Handle, queue: Queue, database: Database, db: Connection
 ) -> None:

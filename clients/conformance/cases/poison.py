@@ -77,7 +77,7 @@ def test_a_swallowed_database_error(deliver: Deliver, database: Database, db: Co
 
     # Only PostgreSQL aborts the transaction itself. With the others, a client may commit the rest.
     letter = deliver(handle)
-    assert letter or database.kind in ("mariadb", "sqlite")
+    assert letter or database.is_mariadb or database.kind == "sqlite"
     assert database.bodies() == ([] if letter else ["good"])
 
 

@@ -190,6 +190,9 @@ class Commands:
     async def join(self, tx: Any, command: Json) -> None:
         await self._call(tx.join, command["resource"], self._objects[command["connection"]])
 
+    async def enlist(self, tx: Any, command: Json) -> Json:
+        return {"branch": await self._call(tx.enlist, command["resource"])}
+
     async def execute(self, target: Any, command: Json) -> None:
         db = self._objects[command["connection"]] if "connection" in command else target
         sql = command["sql"] if isinstance(db, sqlite3.Connection) else command["sql"].replace("?", "%s")

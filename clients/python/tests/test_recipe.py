@@ -41,6 +41,10 @@ def test_mysql() -> None:
     ]
     assert "; ".join(end) == given["commit"]
     assert mysql.text("transaction", "read_outcome", **names) == given["read_outcome"]
+    xid = mysql.text("xa", "xid", gtrid=given["gtrid"], bqual=given["bqual"])
+    assert mysql.text("xa", "begin", seconds=str(given["seconds_left"] + 30), xid=xid) == given["xa_begin"]
+    end[3:] = [mysql.text("xa", entry, xid=xid) for entry in ("end", "prepare")]
+    assert "; ".join(end) == given["xa_prepare"]
 
 
 def test_braces_within_a_value_mean_nothing() -> None:

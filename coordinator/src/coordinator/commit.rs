@@ -5,7 +5,7 @@
 //! whether the host has a branch of its own.
 
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::{Caller, ConnectionId, GlobalId, PrepareVote, ResourceKind, ResourceName, RollbackReason};
+use handfast_protocol::{Caller, ConnectionId, GlobalId, PrepareVote, ResourceName, RollbackReason};
 use handfast_store::StoreError;
 
 use super::calls::ResourceCall;
@@ -48,11 +48,11 @@ impl Coordinator {
         transaction.committers.push(caller.request);
         let mut services = Vec::new();
         for (name, branch) in &mut transaction.branches {
-            branch.phase = if branch.kind == ResourceKind::Service {
+            branch.phase = if branch.kind.is_database() {
+                BranchPhase::Prepared
+            } else {
                 services.push(name.clone());
                 BranchPhase::Preparing
-            } else {
-                BranchPhase::Prepared
             };
         }
         for name in services {
@@ -101,7 +101,7 @@ impl Coordinator {
             return Err(RequestRefused::NotEnlisted { id, name: (*name).clone() });
         }
         let missing = |(name, branch): &(&ResourceName, &super::transaction::LiveBranch)| {
-            branch.kind != ResourceKind::Service && !prepared.contains(name)
+            branch.kind.is_database() && !prepared.contains(name)
         };
         match branches.iter().find(missing) {
             Some((name, _)) => Err(RequestRefused::NotPrepared { name: name.clone() }),

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::{GlobalId, ResourceKind, ResourceName};
+use handfast_protocol::{GlobalId, ResourceName};
 
 use super::attachment::AttachState;
 use super::calls::ResourceCall;
@@ -22,7 +22,7 @@ impl Coordinator {
         };
         // All databases have marker rows. At a last resource they decide the outcome (P12). At the others they
         // distinguish a committed branch from one that was rolled back manually (P7).
-        if attachment.resource.kind == ResourceKind::Service || attachment.attach_state != AttachState::Attached {
+        if !attachment.resource.kind.is_database() || attachment.attach_state != AttachState::Attached {
             return;
         }
         self.timers.set(cx.now.after(MARKERS_PERIOD), Timer::Markers(name.clone()));

@@ -187,7 +187,7 @@ impl LiveTransaction {
     /// logged yet.
     pub fn waits_for_services(&self) -> bool {
         let unacknowledged = |branch: &LiveBranch| {
-            let is_open = branch.kind == ResourceKind::Service && branch.phase.is_open();
+            let is_open = !branch.kind.is_database() && branch.phase.is_open();
             is_open || branch.is_damaged && branch.phase == BranchPhase::Acknowledging
         };
         self.phase == Phase::Ending { outcome: Outcome::Committed }

@@ -14,7 +14,7 @@ pub struct Settings {
     pub worker: Option<String>,
     /// Without a database, the run makes a SQLite one in its directory.
     pub database: Option<DatabaseLocation>,
-    /// PostgreSQL commits by PREPARE TRANSACTION in place of the marker row.
+    /// The database commits in two phases in place of the marker row.
     pub two_phase: bool,
     /// The number of concurrent transactions. With one worker, ordering is strict and is checked.
     pub workers: u16,

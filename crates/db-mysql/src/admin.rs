@@ -10,9 +10,10 @@ use mysql_async::{Conn, Row, Value};
 use tokio::time::{Instant, sleep};
 
 use crate::address::MysqlAddress;
-use crate::connect::{connect, mysql_text};
+use crate::connect::{connect, is_mariadb, mysql_text};
 use crate::limits::POLL_INTERVAL;
 use crate::run::run;
+use crate::xa;
 
 /// Transactions that hold locks, but for this session's own.
 const WRITERS: &str = "SELECT CONCAT('the open transaction of connection ', trx_mysql_thread_id) \
@@ -48,9 +49,16 @@ impl AdminConnection for MysqlAdmin {
         Ok(rows.iter().map(texts).collect())
     }
 
-    /// Handfast never prepares branches in this database.
+    /// Lists only Handfast's branches. There are none at MariaDB, or for a user who may not list them.
     async fn prepared(&mut self) -> Result<Vec<String>, AdminError> {
-        Ok(Vec::new())
+        if is_mariadb(&mut self.0).await.map_err(|error| mysql(&error))? {
+            return Ok(Vec::new());
+        }
+        match xa::prepared(&mut self.0).await {
+            Ok(names) => Ok(names.iter().map(ToString::to_string).collect()),
+            Err(error) if xa::is_recover_denied(&error) => Ok(Vec::new()),
+            Err(error) => Err(mysql(&error)),
+        }
     }
 
     /// Requires the PROCESS privilege. The database does not show which table a transaction writes to.

@@ -9,6 +9,7 @@ use handfast_db::{DriverPanic, PasswordFileIgnored, Secrets, catch_panic, in_par
 use handfast_protocol::ResourceName;
 use handfast_tls::Connector;
 use handfast_tls::database::{DatabaseTls, TlsSettingError};
+use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, DriverError, Error, Opts, OptsBuilder};
 use tokio::net::lookup_host;
 use tokio::time::{Instant, timeout_at};
@@ -172,4 +173,9 @@ pub fn mysql_text(error: &Error) -> String {
         Error::Server(db_error) => db_error.to_string(),
         error => error.source().map_or_else(|| error.to_string(), ToString::to_string),
     }
+}
+
+pub async fn is_mariadb(conn: &mut Conn) -> Result<bool, Error> {
+    let version: Option<String> = conn.query_first("SELECT VERSION()").await?;
+    Ok(version.is_some_and(|version| version.contains("MariaDB")))
 }

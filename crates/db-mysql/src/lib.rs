@@ -1,10 +1,12 @@
 //! MariaDB and MySQL support, as a last resource whose local commit with a marker row decides the transaction (P11).
+//! MySQL can also commit in two phases, with XA statements.
 //!
 //! ```text
 //! address, connect, password       connects to the server in an address (S13)
 //! option_file, protection, relay   reads the TLS options and sets up TLS
 //! client        runs a transaction's statements and ends its branch
 //! recipe, run   the SQL that begins and ends a branch, sent in batches
+//! xa            lists the prepared branches
 //! fault         classifies errors (P22)
 //! values        binds message values to statement parameters
 //! tables        the Handfast tables
@@ -26,6 +28,7 @@ mod relay;
 mod run;
 mod tables;
 mod values;
+mod xa;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -61,9 +64,9 @@ impl Database for Mysql {
         SCHEMES.iter().any(|scheme| url.starts_with(scheme)).then_some(url)
     }
 
-    /// MariaDB and MySQL are supported only as a last resource.
+    /// The address does not tell MariaDB from MySQL, so [`Self::examine`] refuses two phases at MariaDB.
     fn kind(&self, is_two_phase: bool) -> Option<ResourceKind> {
-        (!is_two_phase).then_some(ResourceKind::MysqlMarker)
+        Some(if is_two_phase { ResourceKind::MysqlTwoPhase } else { ResourceKind::MysqlMarker })
     }
 
     fn new_pool(&self) -> Arc<dyn ConnectionPool> {
@@ -71,7 +74,7 @@ impl Database for Mysql {
     }
 
     fn driver(&self, of: &Resource, secrets: &Secrets, member: u64) -> Arc<dyn Driver> {
-        Arc::new(coordinator::MysqlMarker::new(of, secrets, member))
+        Arc::new(coordinator::MysqlDriver::new(of, secrets, member))
     }
 
     async fn connect_admin(&self, address: &str, within: Duration) -> Result<Box<dyn AdminConnection>, AdminError> {

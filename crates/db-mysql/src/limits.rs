@@ -9,6 +9,9 @@ pub const WAIT_LONGER: Duration = Duration::from_secs(30);
 /// A client closes an idle connection before the server does.
 pub const IDLE_AGE_MAX: Duration = Duration::from_secs(25);
 
+/// MySQL has no limit on prepared branches. With this one, a scan reports all of them (P9).
+pub const PREPARED_BRANCHES_MAX: u32 = 10_000;
+
 /// The heartbeat interval of the session that holds the instance lock (P3). The database closes that session if it is
 /// idle for longer than the timeout below. A server that lost power either restarts after that timeout or waits for it.
 pub const LOCK_HEARTBEAT: Duration = Duration::from_secs(2);

@@ -132,6 +132,11 @@ impl Tables {
         )
     }
 
+    /// Changes a marker row, so that the flush of this statement covers the commit that has inserted the row.
+    pub fn flush_outcome(&self, id: GlobalId) -> String {
+        format!("UPDATE {} SET asked = asked + 1 WHERE gtrid = X'{}'", self.outcome, id.to_gtrid())
+    }
+
     /// The ids of marker rows that may be deleted (P14), at most `most`. It locks nothing.
     pub fn select_cleared(&self, from: GlobalId, through: GlobalId, most: u32) -> String {
         format!(

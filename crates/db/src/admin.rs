@@ -15,7 +15,7 @@ pub trait AdminConnection: Send {
     /// Every row, each value as text; `None` for NULL.
     async fn rows(&mut self, sql: &str) -> Result<Vec<Vec<Option<String>>>, AdminError>;
 
-    /// Returns the names of all prepared branches, including those of other applications.
+    /// Returns the names of the prepared branches, which may include those of other applications.
     async fn prepared(&mut self) -> Result<Vec<String>, AdminError>;
 
     /// Waits up to `within` for transactions that can still write to or lock `table`, and describes those that remain.

@@ -37,6 +37,7 @@ pub trait ConnectionPool: Debug + Send + Sync {
 /// A transaction that joins a database.
 #[derive(Debug)]
 pub struct Joining<'a> {
+    pub id: GlobalId,
     pub resource: &'a Arc<Resource>,
     /// The application's own connection, wrapped in a type that the database's crate defines.
     pub lent: Option<Box<dyn Any + Send>>,

@@ -8,13 +8,13 @@ use handfast_db_postgres::Postgres;
 use handfast_db_sqlite::Sqlite;
 use handfast_protocol::ResourceKind;
 
-/// Returns the database for a resource kind; `None` for a gRPC service.
+/// Returns the database for a resource kind; `None` for a gRPC service or a participant.
 pub fn of(kind: ResourceKind) -> Option<&'static dyn Database> {
     match kind {
         ResourceKind::PostgresMarker | ResourceKind::PostgresTwoPhase => Some(&Postgres),
         ResourceKind::SqliteMarker => Some(&Sqlite),
-        ResourceKind::MysqlMarker => Some(&Mysql),
-        ResourceKind::Service => None,
+        ResourceKind::MysqlMarker | ResourceKind::MysqlTwoPhase => Some(&Mysql),
+        ResourceKind::Service | ResourceKind::Participant => None,
     }
 }
 

@@ -1,6 +1,6 @@
 //! Executes the coordinator's requests at resources. [`Drivers`] holds one [`Driver`] per registered resource,
-//! [`databases`] lists the supported databases, each of which supplies its own driver, and the driver for gRPC services
-//! is implemented here.
+//! [`databases`] lists the supported databases, each of which supplies its own driver, and the drivers for gRPC services
+//! and for participants over HTTP are implemented here.
 //!
 //! A driver holds only connections. It makes no decisions, keeps no transaction state and may be dropped at any time,
 //! because the coordinator repeats every request until it gets a response.
@@ -12,13 +12,14 @@
 
 pub mod databases;
 pub mod limits;
+pub mod participant;
 mod pool;
 mod registration;
 mod service;
 
 use std::sync::Arc;
 
-use handfast_protocol::Resource;
+use handfast_protocol::{Resource, ResourceKind};
 
 pub use handfast_db::{
     BranchStatus, Driver, Finding, InstallError, Installed, Secrets, Target, conformance, service_key,
@@ -37,6 +38,9 @@ const FIRST_MEMBER: u64 = 1;
 fn driver_of_member(resource: &Resource, secrets: &Secrets, member: u64) -> Arc<dyn Driver> {
     match crate::databases::of(resource.kind) {
         Some(database) => database.driver(resource, secrets, member),
+        None if resource.kind == ResourceKind::Participant => {
+            Arc::new(participant::Participant::new(resource, secrets))
+        }
         None => Arc::new(service::Service::new(resource, secrets)),
     }
 }

@@ -1,10 +1,10 @@
-//! Dispatches `resource add` and `resource test` to the right database or to the service driver. The coordinator's
+//! Dispatches `resource add` and `resource test` to the right database or kind of service. The coordinator's
 //! state machine records the registration afterwards.
 
 use handfast_db::{Finding, InstallError, Installed, Registration, Secrets, Target, catch_panic};
-use handfast_protocol::Resource;
+use handfast_protocol::{Resource, ResourceKind};
 
-use super::service;
+use super::{participant, service};
 
 /// Runs the checks of `resource test`, and then sets up the resource for registration.
 pub async fn install(registration: Registration<'_>, secrets: &Secrets) -> Result<Installed, InstallError> {
@@ -17,6 +17,7 @@ pub async fn install(registration: Registration<'_>, secrets: &Secrets) -> Resul
     let name = name.clone();
     let installed = match crate::databases::of(*kind) {
         Some(database) => catch_panic(database.install(registration, secrets)).await,
+        None if *kind == ResourceKind::Participant => catch_panic(participant::install(registration, secrets)).await,
         None => catch_panic(service::install(registration, secrets)).await,
     };
     let mut installed = installed.map_err(|panic| InstallError::failed(name, panic))??;
@@ -25,10 +26,11 @@ pub async fn install(registration: Registration<'_>, secrets: &Secrets) -> Resul
     Ok(installed)
 }
 
-/// Runs the read-only checks of `resource test`.
+/// Runs the checks of `resource test`, which change no data.
 pub async fn examine(target: Target<'_>, secrets: &Secrets) -> Vec<Finding> {
     let examined = match crate::databases::of(target.kind()) {
         Some(database) => catch_panic(database.examine(target, secrets)).await,
+        None if target.kind() == ResourceKind::Participant => catch_panic(participant::examine(target, secrets)).await,
         None => catch_panic(service::examine(target, secrets)).await,
     };
     let remedy = "this is a bug: report it with the server's log; other resources are not affected";

@@ -20,6 +20,7 @@ mod operation;
 mod order_keys;
 mod pages;
 mod parameters;
+mod participants;
 mod problem;
 mod properties;
 mod queue_settings;
@@ -118,6 +119,7 @@ fn described_routes() -> OpenApiRouter<Gateway> {
         .routes(routes!(transactions::outcome, transactions::roll_back))
         .routes(routes!(transactions::send))
         .routes(routes!(requests::reply))
+        .routes(routes!(participants::enlist))
         .routes(routes!(transactions::commit))
         .routes(routes!(operation::resolve))
         .routes(routes!(dead_letters::list))

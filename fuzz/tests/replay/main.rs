@@ -81,6 +81,11 @@ fn schedule() {
     replay("schedule");
 }
 
+#[test]
+fn participant() {
+    replay("participant");
+}
+
 /// The schedule's seeds must still give the plans that they are meant to give. A change in the reading of the bytes
 /// could alter them.
 #[test]

@@ -118,6 +118,14 @@ fn mariadb_crashes_too() {
 }
 
 #[test]
+#[ignore = "needs MySQL in HANDFAST_MYSQL"]
+fn mysql_by_two_phases_crashes_too() {
+    let server = MariadbServer::start(&[]).unwrap();
+    let crasher = DatabaseCrasher::at(server.url(), server, |server| server.restart().unwrap());
+    all_is_well(&["--workers", "4", "--database", crasher.url(), "--two-phase", "--crash-database", crasher.command()]);
+}
+
+#[test]
 fn postgres_by_two_phases_crashes_too() {
     let crasher =
         DatabaseCrasher::new(PostgresServer::start(Options::default()).unwrap(), |server| server.restart().unwrap());

@@ -165,6 +165,13 @@ class AsyncTransaction(AsyncQueueOperations):
         """
         await self._work.join(name, connection)
 
+    async def enlist(self, name: str) -> str:
+        """Adds the service that is registered as the participant `name`, and returns the name of its branch.
+
+        Pass that name in your own requests to the service. Its work commits or rolls back with the transaction.
+        """
+        return await self._work.enlist(name)
+
     async def send_with_commit(
         self,
         queue: str,

@@ -205,6 +205,13 @@ class Transaction(QueueOperations):
         """
         run(self._work.join(name, connection))
 
+    def enlist(self, name: str) -> str:
+        """Adds the service that is registered as the participant `name`, and returns the name of its branch.
+
+        Pass that name in your own requests to the service. Its work commits or rolls back with the transaction.
+        """
+        return run(self._work.enlist(name))
+
     def send_with_commit(
         self,
         queue: str,

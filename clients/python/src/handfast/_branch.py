@@ -137,7 +137,7 @@ class Branch(ABC):
         self.is_adopted = False
         """The program had begun the transaction before the join, and its earlier work is part of it."""
         self.prepared_as: str | None = None
-        """The name under which the database has prepared the transaction."""
+        """The name under which PostgreSQL has prepared the transaction."""
         self.is_disowned: Callable[[], bool] = lambda: False
         """Whether the ORM that lent the connection has closed it or has returned it to its pool."""
         self.statement_bytes_max = float("inf")
@@ -188,6 +188,10 @@ class Branch(ABC):
 
     def cancel_statement(self) -> None:  # noqa: B027
         """Cancels the statement of another thread, if the database would not notice the disconnect during it."""
+
+    async def is_marker_row_locked(self) -> bool:
+        """Whether MySQL still has the prepared transaction, which most of its users may not list."""
+        return False
 
     def release(self) -> None:
         if _users.get(self._key) is self:
@@ -245,14 +249,13 @@ POSTGRES = (
     Driver("psycopg2", "psycopg2", "_psycopg2.Psycopg2Branch"),
     Driver("asyncpg", "asyncpg", "_asyncpg.AsyncpgBranch"),
 )
+MYSQL = (PYMYSQL, Driver("mysqlclient", "MySQLdb", "_mysqlclient.MysqlclientBranch"))
 DATABASES: dict[str, tuple[str, tuple[Driver, ...]]] = {
     "postgres-marker": ("PostgreSQL", POSTGRES),
     "postgres-two-phase": ("PostgreSQL", POSTGRES),
     "sqlite-marker": ("SQLite", (Driver("sqlite3", "sqlite3", "_sqlite.SqliteBranch"),)),
-    "mysql-marker": (
-        "MariaDB or MySQL",
-        (PYMYSQL, Driver("mysqlclient", "MySQLdb", "_mysqlclient.MysqlclientBranch")),
-    ),
+    "mysql-marker": ("MariaDB or MySQL", MYSQL),
+    "mysql-two-phase": ("MySQL", MYSQL),
 }
 
 
@@ -268,6 +271,8 @@ async def join(joining: Joining, connection: object, *, may_adopt: bool = False)
 
 
 def _driver_of(joining: Joining, connection: object) -> Driver:
+    if joining.resource.kind == "participant":
+        raise JoinError(f"{joining.name} is registered as a participant, not as a database; use enlist")
     if joining.resource.kind not in DATABASES:
         raise JoinError(f"{joining.name} is registered as {joining.resource.kind}; this client cannot join it")
     database, drivers = DATABASES[joining.resource.kind]

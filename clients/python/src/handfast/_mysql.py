@@ -1,9 +1,11 @@
-"""Implements a MariaDB or MySQL branch, which is always the last resource. A subclass adapts each driver.
+"""Implements a MariaDB or MySQL branch. A subclass adapts each driver.
 
 The commit consists of four statements: a check that the open transaction is the one Handfast started (P48), an
 assignment of the outcome, which is null unless the server flushes every commit (P49), the marker row insert, and
 COMMIT. The number of statements that succeeded determines the result. They are sent in one round trip if the
 connection has the MULTI_STATEMENTS flag, and one at a time otherwise.
+
+A branch of a two-phase resource is an XA transaction. It sends `XA END` and `XA PREPARE` in place of COMMIT.
 """
 
 from __future__ import annotations
@@ -57,6 +59,8 @@ class MysqlBranch(Branch):
         self._restore: Sequence[str] = []
         self._counters: dict[str, str] = {}
         self._session_id: object = None
+        self._names = {"outcome": joining.table(OUTCOME_TABLE), "gtrid": joining.gtrid_bytes.hex()}
+        self._xid = RECIPE.text("xa", "xid", bqual=self.name.encode().hex(), **self._names)
 
     @abstractmethod
     def _cursor(self) -> Any:
@@ -79,18 +83,24 @@ class MysqlBranch(Branch):
             "QUOTE(@@SESSION.completion_type), ', SESSION wait_timeout = ', @@SESSION.wait_timeout), "
             f"CONCAT('SET SESSION TRANSACTION ', IF(@@SESSION.{access}, 'READ ONLY', 'READ WRITE'))"
         )
+        if is_open and not self.is_last:
+            state = "is inside a transaction, which MySQL cannot prepare"
+            raise JoinError(f"the connection given for {self.name} {state}; join before the first statement")
         return is_open
 
     async def begin(self) -> None:
         seconds = str(int(self.joining.seconds_left) + WAIT_LONGER)
-        begin = RECIPE.text("transaction", "begin", seconds=seconds).split("; ")
+        begin = RECIPE.text("transaction" if self.is_last else "xa", "begin", seconds=seconds, xid=self._xid).split(
+            "; "
+        )
         # `SET autocommit = 1` and START TRANSACTION would commit an open transaction.
         if self.is_adopted:
             begin = [statement for statement in begin if not statement.startswith("START")]
         else:
             await self._do(*RECIPE.text("session", "set").split("; "))
         await self._check()
-        counters = await self._read_counters()
+        # The program cannot end an XA transaction.
+        counters = await self._read_counters() if self.is_last else {}
         await self._do(*begin)
         self._counters, self._session_id = counters, self._thread_id()
 
@@ -116,33 +126,61 @@ class MysqlBranch(Branch):
         if not is_durable:
             remedy = "set innodb_flush_log_at_trx_commit = 1 and sync_binlog = 1"
             raise JoinError(f"{self.name} can lose commits when the power fails; {remedy}")
+        if not self.is_last and not (await self._do(f"SELECT {RECIPE.text('xa', 'is_detached')}")).row[0]:
+            raise JoinError(f"{self.name} cannot commit in two phases; set xa_detach_on_prepare = ON")
 
     async def finish(self) -> None:
+        await (self._examine() if self.is_last else self._prepare())
+
+    async def _examine(self) -> None:
         # A lost connection that is found now leaves no doubt about the outcome. The savepoint is left to the
         # commit: MariaDB cannot set it again after a read of an Aria table.
-        run = await self._run("DO 0")
-        if run.error:
-            may_recur = mysql_number(run.error) in (*MYSQL_SESSION_LIMITS, OUT_OF_SYNC)
-            raise Failure(_text(run.error), Blame.UNKNOWN if may_recur else Blame.NONE)
+        _fail_after(await self._run("DO 0"))
+        self._check_session()
+
+    def _check_session(self) -> None:
         if self._thread_id() != self._session_id:
             raise Failure("its connection was lost, and has been opened again")
 
-    async def commit(self) -> Decision:
-        names = {"outcome": self.joining.table(OUTCOME_TABLE), "gtrid": self.joining.gtrid_bytes.hex()}
+    async def _prepare(self) -> None:
+        """After a failure it may be prepared all the same, if only the answer was lost (P8)."""
+        self._check_session()
+        run = await self._run(*self._mark(), self._xa("end"), self._xa("prepare"))
+        if run.error and mysql_number(run.error) in RECIPE.numbers("answer", "ended"):
+            raise Failure(f"{ENDED} ({_text(run.error)}); do the work again after a deadlock", Blame.UNKNOWN)
+        _fail_after(run)
+        self.is_ended = True
+        await self._end()
+
+    def _xa(self, entry: str) -> str:
+        return RECIPE.text("xa", entry, xid=self._xid, **self._names)
+
+    def _mark(self) -> list[str]:
+        """The statements up to the insert of the marker row."""
         condition = {name: RECIPE.text("condition", name) for name in ("is_flushed", "takes_writes")}
-        run = await self._run(
+        return [
             RECIPE.text("transaction", "is_begun"),
             RECIPE.text("transaction", "decide", **condition),
-            RECIPE.text("transaction", "mark", **names),
-            RECIPE.text("transaction", "commit"),
-        )
+            RECIPE.text("transaction", "mark", **self._names),
+        ]
+
+    async def is_marker_row_locked(self) -> bool:
+        if self.is_last or not self._connection.open:
+            return False
+        error = (await self._run(self._xa("lock_outcome"))).error
+        # Without autocommit, the query has begun a transaction.
+        await self._run(RECIPE.text("transaction", "roll_back"))
+        return error is not None and mysql_number(error) in RECIPE.numbers("answer", "locked")
+
+    async def commit(self) -> Decision:
+        run = await self._run(*self._mark(), RECIPE.text("transaction", "commit"))
         verdict, self._is_proved = judge(run), run.answered > 0
         if verdict == "committed":
             self.is_ended = True
             await self._end()
             return Decision(True)
         if verdict == "taken":
-            return await self._read_outcome(RECIPE.text("transaction", "read_outcome", **names))
+            return await self._read_outcome(RECIPE.text("transaction", "read_outcome", **self._names))
         error = _text(run.error) if run.error else ""
         if verdict == "rolled back" and not self._is_proved:
             # Unless the counters tell that the program has ended it, the program has caught a deadlock.
@@ -178,10 +216,17 @@ class MysqlBranch(Branch):
     async def roll_back(self) -> bool:
         if self._connection.open and self._counters and not self._is_proved:
             await self._find_own_end()
-        if self._connection.open and not (await self._run(RECIPE.text("transaction", "roll_back"))).error:
+        if self._connection.open and await self._send_rollback():
             return await self._end()
         self.close()
         return False
+
+    async def _send_rollback(self) -> bool:
+        if self.is_last:
+            return (await self._run(RECIPE.text("transaction", "roll_back"))).error is None
+        await self._run(self._xa("end"))
+        error = (await self._run(self._xa("roll_back"))).error
+        return error is None or mysql_number(error) in RECIPE.numbers("answer", "no_branch")
 
     async def _end(self) -> bool:
         """Restores the session settings, and closes the connection if that fails."""
@@ -246,6 +291,12 @@ def judge(run: Run) -> str:
     if run.answered < COMMIT or number in RECIPE.numbers("answer", "rolled_back"):
         return "rolled back"
     return "uncertain"
+
+
+def _fail_after(run: Run) -> None:
+    if run.error:
+        may_recur = mysql_number(run.error) in (*MYSQL_SESSION_LIMITS, OUT_OF_SYNC)
+        raise Failure(_text(run.error), Blame.UNKNOWN if may_recur else Blame.NONE)
 
 
 def _is_of_client(number: int) -> bool:

@@ -72,6 +72,8 @@ def orm_of(connection: object, work: Work) -> Orm | None:
 async def wait_for_rows(branch: Branch, is_prepared: Callable[[str], Awaitable[bool]]) -> None:
     """Waits until the coordinator has committed a prepared branch, because an ORM reads its rows again at once."""
     until, pause = time.monotonic() + COMMIT_WITHIN, 0.001
-    while branch.prepared_as and await is_prepared(branch.prepared_as) and time.monotonic() < until:
+    while time.monotonic() < until and await (
+        is_prepared(branch.prepared_as) if branch.prepared_as else branch.is_marker_row_locked()
+    ):
         await branch.io.sleep(pause)
         pause = min(2 * pause, 0.1)

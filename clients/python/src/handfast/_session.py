@@ -45,7 +45,7 @@ log = logging.getLogger("handfast")
 A = TypeVar("A", bound=wire.Answer)
 B = TypeVar("B", bound=wire.Answer)
 
-VERSION = 9
+VERSION = 10
 # The first version of the wire that has order keys and `ReceiveMany`.
 KEYS_SINCE = 8
 CLIENT = "handfast-python 0.1.0"

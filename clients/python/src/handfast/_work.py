@@ -95,6 +95,7 @@ class Work:
         self._take_session = take_session or server.session
         self._branches: dict[str, Branch] = {}
         self._remotes: dict[str, RemoteBranch] = {}
+        self._has_participant = False
         # The known resource that has joined, and that the commit request will enlist.
         self._cached: wire.Resource | None = None
         # The server's key of each received message, by its remote, queue and ID.
@@ -286,6 +287,22 @@ class Work:
                 self._fail_unless_refused(f"joining {name}", error)
                 raise
 
+    async def enlist(self, name: str) -> str:
+        as_text("the name of the resource", name)
+        async with self._turn():
+            session, transaction = await self._begin()
+            try:
+                resource, _ = await self._enlist(session, name, self._waits_end())
+                if resource.kind != "participant":
+                    raise JoinError(f"{name} is registered as {resource.kind}, not as a participant")
+            except BaseException as error:
+                if isinstance(error, Refused):
+                    self._refused_join = error
+                self._fail_unless_refused(f"enlisting {name}", error)
+                raise
+            self._has_participant = True
+            return f"handfast:{transaction.gtrid}:{name}"
+
     async def begin(self) -> None:
         async with self._turn():
             await self._begin()
@@ -319,7 +336,7 @@ class Work:
 
     async def _commit(self, ending: Ending) -> None:
         if self._fault is None:
-            await ending.commit(self._last_sends, is_ahead=self.commits_ahead)
+            await ending.commit(self._last_sends, is_ahead=self.commits_ahead and not self._has_participant)
             return
         error = self._fault.rolled_back("rolled back", self.id)
         await ending.roll_back(error, lambda: self.blame_for(error))

@@ -21,6 +21,7 @@ use tokio::time::Instant;
 use super::connection::{MysqlConnection, is_in_transaction};
 use super::end::DoneBranch;
 use super::pool::MysqlPool;
+use super::prepare::prepare;
 use crate::connect::mysql_text;
 use crate::fault::{StatementStage, blame_of_mysql, has_ended, is_read_only, of_mysql};
 use crate::values;
@@ -151,6 +152,8 @@ impl MysqlBranch {
         };
         let done = done.await;
         let is_ended = match &done {
+            // No statement can commit an XA transaction, and the prepare fails if it has rolled back.
+            _ if connection.xid().is_some() => false,
             Ok(_) if nature == Nature::Rows => !is_in_transaction(&connection.conn),
             Err(error) if is_read_only(error) => true,
             // A deadlock, for example, ends it as well, and undoes everything.
@@ -239,6 +242,10 @@ impl DatabaseBranch for MysqlBranch {
     async fn finish(mut self: Box<Self>, id: GlobalId, is_early: bool) -> Result<Finished, BranchFailure> {
         let pool = Arc::clone(&self.pool);
         let begins_within = self.is_due.then(|| self.until.saturating_duration_since(Instant::now()));
+        if self.connection().xid().is_some() {
+            prepare(self.take_connection(), &pool, id, begins_within).await?;
+            return Ok(Finished::Prepared);
+        }
         let is_examined = is_early || pool.idle.is_examined() || self.last_response.elapsed() >= DATABASE_HEARD_WITHIN;
         let done = DoneBranch::new(self.take_connection(), pool, id, begins_within, is_examined).await?;
         Ok(Finished::Last(Box::new(done)))

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use handfast_db::limits::{DATABASE_COMMIT_WITHIN, DATABASE_CONNECT_WITHIN, STATEMENTS_KEPT_MAX};
 use handfast_db::{Idle, JoinError, Secrets};
-use handfast_protocol::{Resource, marker};
+use handfast_protocol::{GlobalId, Resource, marker};
 use mysql_async::consts::StatusFlags;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error, OptsBuilder};
@@ -16,7 +16,7 @@ use tokio::time::{Instant, timeout};
 use super::column_types::ColumnTypes;
 use super::pipeline::NamedStatements;
 use crate::address::MysqlAddress;
-use crate::connect::{ConnectError, connect};
+use crate::connect::{ConnectError, connect, is_mariadb};
 use crate::limits::{IDLE_AGE_MAX, KILL_CONNECTIONS_MAX};
 use crate::recipe::RECIPE;
 use crate::run::{Run, run};
@@ -39,6 +39,8 @@ pub struct MysqlConnection {
     pub named: NamedStatements,
     /// Distinguishes this server from others behind the same address.
     node: String,
+    /// At a two-phase resource, the xid of the transaction that uses the connection, as SQL.
+    xid: Option<String>,
 }
 
 #[derive(Debug)]
@@ -68,9 +70,8 @@ impl MysqlConnection {
         back: oneshot::Sender<Conn>,
     ) -> Result<MysqlConnection, JoinError> {
         // The variable for the access mode has another name at each of the two.
-        let version: Option<String> = conn.query_first("SELECT VERSION()").await.map_err(database)?;
-        let is_mariadb = version.is_some_and(|version| version.contains("MariaDB"));
-        let access = if is_mariadb { "tx_read_only" } else { "transaction_read_only" };
+        let access =
+            if is_mariadb(&mut conn).await.map_err(database)? { "tx_read_only" } else { "transaction_read_only" };
         let settings = format!(
             "SELECT CONCAT('SET SESSION autocommit = ', @@SESSION.autocommit, ', SESSION completion_type = ', \
              QUOTE(@@SESSION.completion_type), ', SESSION wait_timeout = ', @@SESSION.wait_timeout, \
@@ -100,6 +101,7 @@ impl MysqlConnection {
             column_types: ColumnTypes::default(),
             named: NamedStatements::default(),
             node: String::new(),
+            xid: None,
         }
     }
 
@@ -137,14 +139,30 @@ impl MysqlConnection {
             // An administrator may restore these settings at any time.
             return Err(JoinError::Database(Box::new(NotFlushed { flush, sync_binlog })));
         }
+        if !self.resource.kind.is_last_resource() {
+            let is_detached = self.conn.query_first(format!("SELECT {}", RECIPE.xa.is_detached)).await;
+            if is_detached.map_err(database)? != Some(true) {
+                return Err(JoinError::Database("two-phase commit needs xa_detach_on_prepare = ON".into()));
+            }
+        }
         (self.packet_max, self.node) = (packet_max, node);
         Ok(())
+    }
+
+    /// Gives the connection to a transaction. An XA transaction needs its xid when it begins.
+    pub fn assign(&mut self, id: GlobalId) {
+        let Resource { kind, name, .. } = &*self.resource;
+        self.xid = (!kind.is_last_resource()).then(|| RECIPE.xid(&id.branch(name.bqual())));
+    }
+
+    pub fn xid(&self) -> Option<&str> {
+        self.xid.as_deref()
     }
 
     /// Begins a transaction that has this long. At least `checks` calls of [`Self::check`] are conclusive.
     pub async fn begin(&mut self, left: Duration, checks: usize) -> Result<(), Error> {
         self.spares = checks;
-        self.run(&RECIPE.begin(left, checks)).await.result
+        self.run(&RECIPE.begin(left, checks, self.xid())).await.result
     }
 
     /// Fails if the open transaction is not the one that was begun. After a read of an Aria table each check uses up a spare
@@ -194,7 +212,7 @@ impl MysqlConnection {
     /// Rolls back and releases the connection. Changes to non-transactional tables remain, which is reported in the
     /// log.
     pub async fn roll_back(mut self) -> Option<MysqlConnection> {
-        match timeout(DATABASE_COMMIT_WITHIN, self.conn.query_drop(&RECIPE.transaction.roll_back)).await {
+        match timeout(DATABASE_COMMIT_WITHIN, self.send_rollback()).await {
             Ok(Ok(())) => {
                 if self.conn.get_warnings() > 0 {
                     let resource = &self.resource.name;
@@ -203,6 +221,16 @@ impl MysqlConnection {
                 self.end().await
             }
             Ok(Err(_)) | Err(_) => None,
+        }
+    }
+
+    async fn send_rollback(&mut self) -> Result<(), Error> {
+        let Some(xid) = &self.xid else { return self.conn.query_drop(&RECIPE.transaction.roll_back).await };
+        let [end, roll_back] = RECIPE.roll_back_xa(xid);
+        self.conn.query_drop(end).await.ok();
+        match self.conn.query_drop(roll_back).await {
+            Err(Error::Server(db_error)) if RECIPE.answer.no_branch.contains(&db_error.code) => Ok(()),
+            ended => ended,
         }
     }
 

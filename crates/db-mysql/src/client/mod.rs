@@ -8,6 +8,7 @@ mod connection;
 mod end;
 mod pipeline;
 mod pool;
+mod prepare;
 
 pub use branch::{MysqlBranch, MysqlStatementError};
 pub use pool::{LentConn, MysqlPool};

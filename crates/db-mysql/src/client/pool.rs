@@ -23,8 +23,8 @@ pub struct LentConn(pub Conn, pub oneshot::Sender<Conn>);
 #[async_trait]
 impl ConnectionPool for MysqlPool {
     async fn join(self: Arc<Self>, joining: Joining<'_>) -> Result<Box<dyn DatabaseBranch>, JoinError> {
-        let Joining { resource, lent, until, runtime } = joining;
-        let connection = match lent {
+        let Joining { id, resource, lent, until, runtime } = joining;
+        let mut connection = match lent {
             Some(lent) => {
                 let LentConn(conn, back) = *lent.downcast().map_err(|_| JoinError::Broken)?;
                 MysqlConnection::lend(resource, conn, back).await?
@@ -34,6 +34,7 @@ impl ConnectionPool for MysqlPool {
                 None => MysqlConnection::connect(resource).await?,
             },
         };
+        connection.assign(id);
         Ok(Box::new(MysqlBranch::new(connection, until, self, runtime.clone())))
     }
 

@@ -12,6 +12,7 @@ use crate::address::MysqlAddress;
 use crate::connect::{ConnectError, is_elsewhere};
 use crate::recipe::RECIPE;
 use crate::tables::{Tables, quoted};
+use crate::xa;
 
 pub async fn examine(target: Target<'_>, secrets: &Secrets) -> Vec<Finding> {
     let mut findings = Vec::new();
@@ -40,7 +41,8 @@ async fn look(target: Target<'_>, secrets: &Secrets, findings: &mut Vec<Finding>
     let version: String = session.conn.query_first("SELECT VERSION()").await?.unwrap_or_default();
     let (product, oldest) = VERSIONS_MIN[usize::from(!version.contains("MariaDB"))];
     findings.push(Finding::good(format!("connected to {host}/{database} as user {user}, {product} {version}")));
-    if session.conn.server_version() < oldest {
+    let is_too_old = session.conn.server_version() < oldest;
+    if is_too_old {
         let (major, minor, patch) = oldest;
         let what = format!("this {product} is older than {major}.{minor}.{patch}");
         findings.push(Finding::bad(what, "upgrade the database server"));
@@ -60,7 +62,38 @@ async fn look(target: Target<'_>, secrets: &Secrets, findings: &mut Vec<Finding>
     if product == "MySQL" {
         lock_waits(&mut session, findings).await?;
     }
+    if !target.kind().is_last_resource() {
+        if product == "MySQL" && !is_too_old {
+            two_phase(&mut session, findings).await?;
+        } else {
+            findings.push(Finding::bad(
+                format!(
+                    "this {product} can lose the commit of a prepared branch; two phases need MySQL 8.0.30 or later"
+                ),
+                "add it without --two-phase; one such database can join a transaction",
+            ));
+        }
+    }
     tables(&mut session, &address, target, findings).await
+}
+
+async fn two_phase(session: &mut Session, findings: &mut Vec<Finding>) -> Result<(), Failure> {
+    findings.push(Finding::when(
+        session.conn.query_first(format!("SELECT {}", RECIPE.xa.is_detached)).await? == Some(true),
+        "any session can end a prepared branch",
+        "xa_detach_on_prepare is off: Handfast cannot end a branch that a client has prepared",
+        "run SET PERSIST xa_detach_on_prepare = ON",
+    ));
+    match xa::prepared(&mut session.conn).await {
+        Ok(_) => findings.push(Finding::good("the user may list prepared branches")),
+        Err(error) if xa::is_recover_denied(&error) => {
+            let user = account(session).await?;
+            let remedy = format!("run GRANT XA_RECOVER_ADMIN ON *.* TO {user}");
+            findings.push(Finding::bad(format!("user {user} may not list prepared branches"), remedy));
+        }
+        Err(error) => return Err(error.into()),
+    }
+    Ok(())
 }
 
 async fn settings(session: &mut Session, findings: &mut Vec<Finding>) -> Result<(), Failure> {

@@ -1,7 +1,7 @@
 //! The errors of the coordinator's driver, and their classification.
 
 use handfast_db::{CallError, Class};
-use handfast_protocol::ResourceKind;
+use handfast_protocol::{GlobalId, ResourceKind, Xid};
 use mysql_async::Error;
 use uuid::Uuid;
 
@@ -34,6 +34,12 @@ pub enum Failure {
     OtherServer,
     #[error("a row of {table} is invalid: {found}; it was modified outside Handfast")]
     RowUnreadable { table: &'static str, found: String },
+    #[error("its user may not list prepared branches; grant XA_RECOVER_ADMIN")]
+    MayNotRecover,
+    #[error("a session of the database still holds the branch of transaction {id}")]
+    Held { id: GlobalId },
+    #[error("branch {xid} is not one of Handfast")]
+    ForeignBranch { xid: Xid },
     #[error("a {kind} resource does not support this request: {request}")]
     Unsupported { kind: ResourceKind, request: &'static str },
 }

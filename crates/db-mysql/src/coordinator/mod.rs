@@ -3,14 +3,16 @@
 
 mod attachment;
 mod branch_status;
+mod driver;
 mod examination;
 mod failure;
 mod installation;
 mod instance_lock;
 mod marker;
 mod session;
+mod two_phase;
 
 pub use branch_status::branch_status;
+pub use driver::MysqlDriver;
 pub use examination::examine;
 pub use installation::install;
-pub use marker::MysqlMarker;

@@ -38,7 +38,7 @@ impl World {
 
     async fn join_with(&self, lent: Option<Box<dyn Any + Send>>) -> Box<MysqlBranch> {
         let (until, runtime) = (Instant::now() + Duration::from_secs(30), Handle::current());
-        let joining = Joining { resource: &self.resource, lent, until, runtime: &runtime };
+        let joining = Joining { id: id(0), resource: &self.resource, lent, until, runtime: &runtime };
         let branch = Arc::clone(&self.pool).join(joining).await.unwrap();
         (branch as Box<dyn Any>).downcast().unwrap()
     }
@@ -57,7 +57,7 @@ impl World {
     }
 }
 
-fn id(sequence: u64) -> GlobalId {
+pub fn id(sequence: u64) -> GlobalId {
     GlobalId { coordinator: IDENTITY.coordinator, incarnation: IDENTITY.incarnation, epoch: 5, sequence }
 }
 
@@ -157,7 +157,13 @@ async fn p49_nothing_commits_while_the_server_does_not_flush() {
     world.client.run("SET GLOBAL innodb_flush_log_at_trx_commit = 2").await;
     assert!(matches!(last.commit().await, Decision::RolledBack(_)));
     assert_eq!(world.bookings().await, "");
-    let joining = Joining { resource: &world.resource, lent: None, until: Instant::now(), runtime: &Handle::current() };
+    let joining = Joining {
+        id: id(0),
+        resource: &world.resource,
+        lent: None,
+        until: Instant::now(),
+        runtime: &Handle::current(),
+    };
     let refused = Mysql.new_pool().join(joining).await.unwrap_err();
     assert!(format!("{refused:?}").contains("NotFlushed { flush: 2"), "{refused:?}");
 }

@@ -6,5 +6,6 @@ mod balancer;
 mod batches;
 mod client;
 mod coordinator;
+mod two_phase;
 mod values;
 mod world;

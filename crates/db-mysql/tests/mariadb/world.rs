@@ -24,8 +24,11 @@ pub fn secrets() -> Secrets {
 
 /// Adds the address as `ledger`.
 pub async fn add(address: &str) -> Resource {
+    add_as(ResourceKind::MysqlMarker, address).await
+}
+
+pub async fn add_as(kind: ResourceKind, address: &str) -> Resource {
     let name = ResourceName::new("ledger").unwrap();
-    let kind = ResourceKind::MysqlMarker;
     let registration = Registration { kind, name, address, passwords_bound: true, identity: IDENTITY };
     let Installed { resource, .. } = Mysql.install(registration, &secrets()).await.unwrap();
     resource
@@ -36,18 +39,32 @@ pub struct MysqlClient {
     work: Mutex<Conn>,
     look: Mutex<Conn>,
     pub server: Mutex<MariadbServer>,
+    /// Its transactions are XA transactions.
+    pub is_two_phase: bool,
+    /// The xid of the open XA transaction, as SQL.
+    open: Mutex<Option<String>>,
 }
 
 impl MysqlClient {
     pub async fn new(server: MariadbServer) -> MysqlClient {
         let address = server.url();
         let (work, look) = (Mutex::new(connect(&address).await), Mutex::new(connect(&address).await));
-        MysqlClient { address, work, look, server: Mutex::new(server) }
+        MysqlClient { address, work, look, server: Mutex::new(server), is_two_phase: false, open: Mutex::new(None) }
     }
 
     pub async fn run(&self, sql: &str) {
         self.work.lock().await.query_drop(sql).await.unwrap();
     }
+
+    async fn begin_xa(&self, xid: String) {
+        self.end(Outcome::RolledBack).await;
+        self.run(&format!("XA START {xid}")).await;
+        *self.open.lock().await = Some(xid);
+    }
+}
+
+pub fn sql_of(xid: &Xid) -> String {
+    format!("X'{}',X'{}',{}", xid.gtrid, xid.bqual, xid.format_id)
 }
 
 /// With the settings that most applications have, whatever the server's are.
@@ -61,11 +78,15 @@ async fn connect(address: &str) -> Conn {
 #[async_trait]
 impl Client for MysqlClient {
     async fn reset(&self) {
-        self.run("ROLLBACK; DELETE FROM handfast_outcome").await;
+        self.end(Outcome::RolledBack).await;
+        self.run("DELETE FROM handfast_outcome").await;
     }
 
     async fn write(&self, id: GlobalId) -> Written {
-        self.run("ROLLBACK; START TRANSACTION").await;
+        match self.is_two_phase {
+            true => self.begin_xa(sql_of(&id.branch(ResourceName::new("ledger").unwrap().bqual()))).await,
+            false => self.run("ROLLBACK; START TRANSACTION").await,
+        }
         self.mark(id).await
     }
 
@@ -94,10 +115,13 @@ impl Client for MysqlClient {
     }
 
     async fn end(&self, outcome: Outcome) {
-        match outcome {
-            Outcome::Committed => self.run("COMMIT").await,
-            Outcome::RolledBack => self.run("ROLLBACK").await,
-        }
+        let sql = match (self.open.lock().await.take(), outcome) {
+            (None, Outcome::Committed) => "COMMIT".to_owned(),
+            (None, Outcome::RolledBack) => "ROLLBACK".to_owned(),
+            (Some(xid), Outcome::Committed) => format!("XA END {xid}; XA COMMIT {xid} ONE PHASE"),
+            (Some(xid), Outcome::RolledBack) => format!("XA END {xid}; XA ROLLBACK {xid}"),
+        };
+        self.run(&sql).await;
     }
 
     /// No session can call the flush off: the server has to.
@@ -108,6 +132,7 @@ impl Client for MysqlClient {
     }
 
     async fn leave(&self) {
+        *self.open.lock().await = None;
         *self.work.lock().await = connect(&self.address).await;
     }
 
@@ -119,28 +144,42 @@ impl Client for MysqlClient {
         }
     }
 
-    async fn prepare(&self, _: &Xid) {
-        unreachable!("a last resource prepares nothing");
+    async fn prepare(&self, xid: &Xid) {
+        assert_eq!(self.write(xid.try_into().unwrap()).await, Written::Done);
+        assert!(self.prepare_open(xid).await);
     }
 
-    async fn prepare_open(&self, _: &Xid) -> bool {
-        unreachable!("a last resource prepares nothing");
+    async fn prepare_open(&self, xid: &Xid) -> bool {
+        let xid = sql_of(xid);
+        if self.work.lock().await.query_drop(format!("XA END {xid}")).await.is_err() {
+            self.end(Outcome::RolledBack).await;
+            return false;
+        }
+        *self.open.lock().await = None;
+        self.work.lock().await.query_drop(format!("XA PREPARE {xid}")).await.is_ok()
     }
 
-    async fn prepare_and_leave(&self, _: &Xid) {
-        unreachable!("a last resource prepares nothing");
+    async fn prepare_and_leave(&self, xid: &Xid) {
+        self.prepare(xid).await;
+        self.leave().await;
     }
 
-    async fn prepare_foreign(&self, _: &str) {
-        unreachable!("a last resource prepares nothing");
+    async fn prepare_foreign(&self, name: &str) {
+        let (xid, row) = (format!("'{name}'"), format!("('{}', '', 0)", name.len()));
+        self.run(&format!(
+            "XA START {xid}; INSERT INTO handfast_coordinator VALUES {row}; XA END {xid}; XA PREPARE {xid}"
+        ))
+        .await;
     }
 
-    async fn is_prepared(&self, _: &str) -> bool {
-        false
+    async fn is_prepared(&self, name: &str) -> bool {
+        let rows: Vec<(i64, i64, i64, Vec<u8>)> = self.look.lock().await.query("XA RECOVER").await.unwrap();
+        rows.iter().any(|(.., data)| data == name.as_bytes())
     }
 
-    async fn end_by_hand(&self, _: &Xid, _: Outcome) {
-        unreachable!("a last resource prepares nothing");
+    async fn end_by_hand(&self, xid: &Xid, outcome: Outcome) {
+        let verb = if outcome == Outcome::Committed { "COMMIT" } else { "ROLLBACK" };
+        self.run(&format!("XA {verb} {}", sql_of(xid))).await;
     }
 
     async fn rows(&self) -> Vec<(GlobalId, Outcome)> {
@@ -159,7 +198,7 @@ impl Client for MysqlClient {
 
     async fn restart(&self) {
         self.server.lock().await.restart().unwrap();
-        *self.work.lock().await = connect(&self.address).await;
+        self.leave().await;
         *self.look.lock().await = connect(&self.address).await;
     }
 }

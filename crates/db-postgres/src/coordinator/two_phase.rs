@@ -11,7 +11,7 @@ use handfast_db::{AttachVerdict, Driver, Secrets, Sessions};
 use handfast_protocol::marker::{COMMITTED, OUTCOME_TABLE, ROLLED_BACK};
 use handfast_protocol::{
     CallFailed, CoordinatorId, GlobalId, Heuristic, Identity, Incarnation, Outcome, PreparedName, Resource,
-    ResourceName, ResourceRequest, ResourceResponse, Xid,
+    ResourceRequest, ResourceResponse, Xid,
 };
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
@@ -68,7 +68,7 @@ impl PostgresTwoPhase {
     }
 
     async fn finish(&self, xid: Xid, outcome: Outcome) -> Result<ResourceResponse, Failure> {
-        let name = prepared_name(&xid)?;
+        let name = PreparedName::of(&xid).ok_or(Failure::ForeignBranch { xid })?;
         let lease = self.sessions.take().await?;
         let response = finish(&lease.session, &self.resource, &name, outcome).await?;
         lease.give_back();
@@ -197,12 +197,4 @@ fn verdict(wanted: Outcome, marker_outcome: Option<Outcome>) -> ResourceResponse
         // A branch that should have rolled back was committed manually.
         (Outcome::RolledBack, Some(Outcome::Committed)) => ResourceResponse::Heuristic(Heuristic::Commit),
     }
-}
-
-fn prepared_name(xid: &Xid) -> Result<PreparedName, Failure> {
-    let parse = || {
-        let resource = String::from_utf8(xid.bqual.as_bytes().to_vec()).ok()?;
-        Some(PreparedName { id: GlobalId::try_from(xid).ok()?, resource: ResourceName::new(resource).ok()? })
-    };
-    parse().ok_or_else(|| Failure::ForeignBranch { xid: xid.clone() })
 }

@@ -17,7 +17,7 @@ pub enum Obstacle {
     #[error("it cannot run inside a transaction; remove it")]
     NoTransaction,
     /// Applies only to two-phase resources.
-    #[error("PostgreSQL cannot PREPARE a transaction with {0}; remove that, or add the resource without --two-phase")]
+    #[error("the database cannot PREPARE a transaction with {0}; remove that, or add the resource without --two-phase")]
     NoPrepare(&'static str),
 }
 
@@ -42,6 +42,7 @@ fn find(dialect: Dialect, statement: &Statement, later: &[Statement]) -> Option<
         }
         (Dialect::Postgres, _) => at_postgres(&words.all(), &outer),
         (Dialect::Mysql, "LOAD") if has(["LOCAL", "INFILE"]) => Some(Obstacle::Stream),
+        (Dialect::Mysql, "CREATE") if has(["CREATE", "TEMPORARY"]) => Some(Obstacle::NoPrepare("temporary tables")),
         (Dialect::Sqlite, "VACUUM") => Some(Obstacle::NoTransaction),
         (Dialect::Sqlite, "PRAGMA") if words.has("WAL_CHECKPOINT") => Some(Obstacle::NoTransaction),
         (Dialect::Sqlite, "PRAGMA") if switches_on("QUERY_ONLY") && !follows("QUERY_ONLY") => Some(Obstacle::NoCommit),
@@ -123,6 +124,7 @@ mod tests {
             (Postgres, "create table pg_temp.a (b int)", Some(NoPrepare("temporary objects"))),
             (Mysql, "load data local infile 'a' into table t", Some(Stream)),
             (Mysql, "load data infile 'a' into table local", None),
+            (Mysql, "create temporary table a (b int)", Some(NoPrepare("temporary tables"))),
             (Sqlite, "pragma wal_checkpoint(full)", Some(NoTransaction)),
             (Sqlite, "pragma query_only = on", Some(NoCommit)),
             (Sqlite, "pragma main.query_only(1)", Some(NoCommit)),

@@ -71,7 +71,7 @@ fn class(status: &tonic::Status) -> Class {
     }
 }
 
-fn sources(error: &(dyn std::error::Error + 'static)) -> String {
+pub fn sources(error: &(dyn std::error::Error + 'static)) -> String {
     let mut text = error.to_string();
     let mut next = error.source();
     while let Some(cause) = next {

@@ -8,3 +8,4 @@ mod failure;
 
 pub(super) use driver::Service;
 pub(super) use examination::{examine, install};
+pub(super) use failure::sources;

@@ -1,11 +1,12 @@
 //! Integration tests of the drivers against temporary PostgreSQL and MariaDB servers, SQLite files, and an in-process
-//! gRPC service.
+//! gRPC service and participant.
 
 #![allow(clippy::unwrap_used, reason = "in a test")]
 
 mod certificates;
 mod members;
 mod mysql;
+mod participant;
 mod passwords;
 mod postgres_client;
 mod postgres_conformance;

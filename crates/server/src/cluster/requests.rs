@@ -24,6 +24,12 @@ type Refused = (Code, String);
 
 const SQLITE: &str = "a SQLite resource is a file on one host, which members on other hosts could not use";
 
+/// The feature level from which every member can read the kinds `mysql-two-phase` and `participant` (P64).
+const NEWER_KINDS_LEVEL: u16 = 11;
+
+const NEWER_KIND: &str =
+    "a member runs an older version, which does not know this kind of resource; upgrade all members";
+
 fn not_leader() -> Refused {
     (Code::NotLeader, "this member is not the leader at the moment; try again".to_owned())
 }
@@ -62,9 +68,17 @@ impl Cluster {
     }
 
     /// Returns the reason for which a resource of this kind cannot be added, if there is one (P81).
-    pub(crate) fn check_resource(&self, kind: ResourceKind) -> Result<(), &'static str> {
-        let is_spread = self.member.as_ref().is_some_and(|member| !member.registry.members().values().all(is_loopback));
-        if kind == ResourceKind::SqliteMarker && is_spread { Err(SQLITE) } else { Ok(()) }
+    pub(crate) async fn check_resource(&self, kind: ResourceKind) -> Result<(), &'static str> {
+        let Some(member) = &self.member else { return Ok(()) };
+        match kind {
+            ResourceKind::SqliteMarker if !member.registry.members().values().all(is_loopback) => Err(SQLITE),
+            ResourceKind::MysqlTwoPhase | ResourceKind::Participant
+                if member.core.level().await.is_ok_and(|level| level < NEWER_KINDS_LEVEL) =>
+            {
+                Err(NEWER_KIND)
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Waits until this server has applied everything that was acknowledged before the call.

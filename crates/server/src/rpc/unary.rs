@@ -191,7 +191,7 @@ impl AdminService {
     }
 
     async fn add(&self, name: ResourceName, kind: ResourceKind, address: &str, foreign_keys: bool) -> v1::Reply {
-        if let Err(reason) = self.stats.cluster.check_resource(kind) {
+        if let Err(reason) = self.stats.cluster.check_resource(kind).await {
             return convert::refused(Code::Resource, reason);
         }
         let identity = match self.coordinator_identity().await {

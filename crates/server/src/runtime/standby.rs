@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use handfast_coordinator::Resource;
 use handfast_drivers::{Drivers, Secrets};
-use handfast_protocol::{RemoteName, ResourceKind};
+use handfast_protocol::RemoteName;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::sleep;
@@ -107,7 +107,7 @@ impl Subject {
     /// A database that failed is tried again soon, because the member may lack its lock there.
     fn pause(&self, has_failed: bool) -> Duration {
         match self {
-            Subject::Resource(resource) if has_failed && resource.kind != ResourceKind::Service => HEALTH_CHECK_EVERY,
+            Subject::Resource(resource) if has_failed && resource.kind.is_database() => HEALTH_CHECK_EVERY,
             Subject::Resource(_) | Subject::Remote { .. } => STANDBY_CHECK_EVERY,
         }
     }

@@ -33,12 +33,15 @@ impl DatabaseProfile {
             may_not_flush: false,
         };
         match kind {
-            ResourceKind::PostgresMarker | ResourceKind::PostgresTwoPhase | ResourceKind::Service => postgres,
+            ResourceKind::PostgresMarker
+            | ResourceKind::PostgresTwoPhase
+            | ResourceKind::Service
+            | ResourceKind::Participant => postgres,
             ResourceKind::SqliteMarker => {
                 let (refused, stopped) = (Undone::Statement, Undone::Statement);
                 DatabaseProfile { is_embedded: true, refused, stopped, ..postgres }
             }
-            ResourceKind::MysqlMarker => {
+            ResourceKind::MysqlMarker | ResourceKind::MysqlTwoPhase => {
                 let (refused, stopped) = (Undone::Statement, Undone::Everything);
                 DatabaseProfile { refused, stopped, may_not_flush: true, ..postgres }
             }

@@ -61,6 +61,7 @@ impl Work {
                 self.received.extend(received);
                 return Ok(answer);
             }
+            "enlist" => return Ok(json!({ "branch": self.begun().await?.enlist(&command.resource).await? })),
             "commit" => return self.commit().await,
             "ask_again" => {
                 let in_doubt = self.in_doubt.as_ref().ok_or_else(|| command.unsupported())?;

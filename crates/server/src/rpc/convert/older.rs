@@ -20,7 +20,8 @@ const CODES: [(Code, u32, Code); 5] = [
 ];
 
 /// Newer resource kinds, each with the first version that knows it. Older clients see the kind `service`.
-const KINDS: [(ResourceKind, u32); 1] = [(ResourceKind::MysqlMarker, 3)];
+const KINDS: [(ResourceKind, u32); 3] =
+    [(ResourceKind::MysqlMarker, 3), (ResourceKind::MysqlTwoPhase, 10), (ResourceKind::Participant, 10)];
 
 /// The first version that knows the reasons in [`REASONS`].
 pub const REASONS_SINCE: u32 = 10;
@@ -93,8 +94,8 @@ mod tests {
 
     #[test]
     fn an_older_client_takes_a_new_kind_of_database_for_a_service() {
-        let told = |version| {
-            let resource = v1::Resource { kind: "mysql-marker".to_owned(), ..v1::Resource::default() };
+        let told = |kind: &str, version| {
+            let resource = v1::Resource { kind: kind.to_owned(), ..v1::Resource::default() };
             let resources = vec![v1::ResourceState { resource: Some(resource), ..v1::ResourceState::default() }];
             let response = Answer::Resources(v1::Resources { resources });
             match for_version(version, v1::Reply { answer: Some(response) }).answer {
@@ -102,7 +103,9 @@ mod tests {
                 other => panic!("{other:?}"),
             }
         };
-        assert_eq!([1, 2, 3].map(told), ["service", "service", "mysql-marker"]);
+        for (kind, since) in [("mysql-marker", 3), ("mysql-two-phase", 10), ("participant", 10)] {
+            assert_eq!([1, since - 1, since].map(|version| told(kind, version)), ["service", "service", kind]);
+        }
     }
 
     #[test]

@@ -1,0 +1,82 @@
+//! Carries out the coordinator's requests, for a last resource and for a two-phase resource.
+
+use async_trait::async_trait;
+use handfast_db::{Driver, Secrets, Sessions};
+use handfast_protocol::{CallFailed, Identity, Outcome, Resource, ResourceRequest, ResourceResponse};
+
+use super::failure::Failure;
+use super::instance_lock::InstanceLock;
+use super::marker::{clear_markers, fence};
+use super::session::Session;
+use super::two_phase::{finish, scan};
+use crate::limits::PREPARED_BRANCHES_MAX;
+
+#[derive(Debug)]
+pub struct MysqlDriver {
+    resource: Resource,
+    sessions: Sessions<Session>,
+    instance_lock: InstanceLock,
+}
+
+impl MysqlDriver {
+    pub fn new(resource: &Resource, secrets: &Secrets, member: u64) -> MysqlDriver {
+        let sessions = Sessions::new(resource, secrets);
+        let instance_lock = InstanceLock::new(resource, secrets, member);
+        MysqlDriver { resource: resource.clone(), sessions, instance_lock }
+    }
+
+    async fn respond(&self, request: ResourceRequest) -> Result<ResourceResponse, Failure> {
+        let is_scan = matches!(request, ResourceRequest::Scan { .. });
+        let mut lease = self.sessions.take().await?;
+        let response = self.respond_over(&mut lease.session, request).await?;
+        lease.give_back();
+        if is_scan {
+            self.sessions.check_login().await?;
+        }
+        Ok(response)
+    }
+
+    async fn respond_over(&self, session: &mut Session, request: ResourceRequest) -> Result<ResourceResponse, Failure> {
+        let resource = &self.resource;
+        let is_last = resource.kind.is_last_resource();
+        let unsupported = |request| Err(Failure::Unsupported { kind: resource.kind, request });
+        match request {
+            ResourceRequest::Attach { identity, adopt } => {
+                let verdict = self.instance_lock.attach(session, identity, adopt).await?;
+                Ok(verdict.response((!is_last).then_some(PREPARED_BRANCHES_MAX)))
+            }
+            ResourceRequest::ClearMarkers { from, through } => {
+                clear_markers(session, resource, from, through).await?;
+                Ok(ResourceResponse::Done)
+            }
+            // The checks let the scan serve as a health check. A last resource has no prepared branches.
+            ResourceRequest::Scan { coordinator } => {
+                session.check_resource(resource).await?;
+                session.check_writable().await?;
+                let xids = if is_last { Vec::new() } else { scan(session, resource, coordinator).await? };
+                Ok(ResourceResponse::Scanned(xids))
+            }
+            ResourceRequest::Fence { id } if is_last => {
+                Ok(ResourceResponse::Fenced(fence(session, resource, id).await?))
+            }
+            ResourceRequest::Commit { xid } if !is_last => finish(session, resource, xid, Outcome::Committed).await,
+            ResourceRequest::Rollback { xid } if !is_last => finish(session, resource, xid, Outcome::RolledBack).await,
+            ResourceRequest::Fence { .. } => unsupported("fence"),
+            ResourceRequest::Prepare { .. } => unsupported("prepare"),
+            ResourceRequest::Commit { .. } => unsupported("commit of a prepared branch"),
+            ResourceRequest::Rollback { .. } => unsupported("rollback of a prepared branch"),
+            ResourceRequest::Forget { .. } => unsupported("forget"),
+        }
+    }
+}
+
+#[async_trait]
+impl Driver for MysqlDriver {
+    async fn call(&self, request: ResourceRequest) -> Result<ResourceResponse, CallFailed> {
+        self.sessions.within_time(self.respond(request)).await
+    }
+
+    async fn stand_by(&self, identity: Identity) -> Result<ResourceResponse, CallFailed> {
+        self.sessions.within_time(self.instance_lock.stand_by(&self.sessions, identity)).await
+    }
+}
