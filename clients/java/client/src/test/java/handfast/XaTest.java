@@ -6,7 +6,6 @@ import static org.junit.jupiter.api.Assertions.assertSame;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import com.google.gson.JsonParser;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.Arrays;
@@ -191,8 +190,7 @@ class XaTest {
     @Test
     void theDecisionOfAnOperatorIsHeuristicUntilItIsForgotten() throws Exception {
         prepare();
-        String listed = server.run("transaction", "list", "--output", "json");
-        String id = JsonParser.parseString(listed).getAsJsonArray().get(0).getAsJsonObject().get("id").getAsString();
+        String id = new BranchId(7, xid.getGlobalTransactionId(), xid.getBranchQualifier()).toString();
         server.run("transaction", "resolve", id, "rollback", "--force");
         assertCode(XAException.XA_HEURRB, () -> resource.commit(xid, false));
         assertTrue(isRecovered());
