@@ -116,8 +116,8 @@ public final class Handfast implements AutoCloseable {
     }
 
     /**
-     * Sends a request, and returns its reply. Returns null if the wait or an interrupt comes first. The request is then
-     * dropped unless somebody has received it.
+     * Sends a request, and returns its reply. Returns null if none arrives in time. The request is then dropped
+     * unless somebody has received it.
      *
      * @throws UndeliveredException if the request has failed, for example because its receiver has rejected it
      */

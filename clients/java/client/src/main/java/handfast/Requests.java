@@ -77,8 +77,7 @@ final class Requests {
             return new Transaction(new Work(session.server(), 0, () -> session, used -> { }))
                 .receiveAndCommit(replyTo, options, true);
         } catch (WaitInterruptedException interrupted) {
-            // As after a timeout, the request may still be carried out.
-            return null;
+            throw new WaitInterruptedException(SENT);
         } catch (RequestException error) {
             throw once == null ? error.notRetryable(SENT) : error;
         }
