@@ -49,7 +49,7 @@ final class MysqlBranch extends DatabaseBranch {
         return "MySQL".equals(product) || "MariaDB".equals(product);
     }
 
-    /** The statement fails inside a transaction. Otherwise it applies to the next one, which is ours. */
+    /** MySQL has no variable for this, but refuses the statement inside a transaction. */
     @Override
     boolean isInTransaction() throws SQLException {
         if (physical().isReadOnly()) {

@@ -38,9 +38,7 @@ final class SqliteBranch extends DatabaseBranch {
         if (!connection.getAutoCommit()) {
             throw refuse("is never outside of a transaction; turn its auto-commit on");
         }
-        try {
-            connection.setAutoCommit(false);
-        } catch (SQLException nested) {
+        if (!reopen()) {
             return true;
         }
         execute("COMMIT");
@@ -49,6 +47,8 @@ final class SqliteBranch extends DatabaseBranch {
 
     @Override
     void begin() throws SQLException {
+        connection.setAutoCommit(false);
+        execute("COMMIT");
         checkFile();
         boolean wal = "wal".equalsIgnoreCase(row("PRAGMA journal_mode").get(0));
         String version = row("SELECT sqlite_version()").get(0);

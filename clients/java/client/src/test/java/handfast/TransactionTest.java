@@ -11,6 +11,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.sql.Connection;
+import java.sql.DriverManager;
 import java.sql.SQLException;
 import java.sql.Savepoint;
 import java.sql.Statement;
@@ -123,6 +124,19 @@ class TransactionTest {
         }
         assertEquals(List.of(List.of(0, 1)), counts());
         assertTrue(physical.isClosed());
+    }
+
+    @Test
+    void aRefusedJoinLeavesTheTransactionOfSqliteAlone(@TempDir Path directory) throws Exception {
+        String url = "sqlite:" + directory.resolve("shop.db");
+        try (Connection own = DriverManager.getConnection("jdbc:" + url); Transaction tx = hf.begin()) {
+            own.createStatement().execute("create table booking (body text)");
+            server.addResource("file", "--database", url);
+            own.createStatement().execute("begin");
+            assertThrows(JoinException.class, () -> tx.join("file", own));
+            assertTrue(own.getAutoCommit());
+            own.createStatement().execute("rollback");
+        }
     }
 
     @Test

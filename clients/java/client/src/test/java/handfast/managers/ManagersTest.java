@@ -159,7 +159,8 @@ class ManagersTest {
     void aTimeoutRollsBackAllThatFollows(String kind) throws Exception {
         Callable<Boolean> timedOut = () -> !manager.isActive() || server.client().queue(queue).locked() == 0;
         use(kind);
-        manager.begin(1);
+        // Atomikos rounds the time that is left down, and zero would select the resource's default.
+        manager.begin("atomikos".equals(kind) ? 3 : 1);
         try {
             manager.enlist(resource);
             session.receive(queue, WAIT);
