@@ -168,9 +168,8 @@ mod tests {
         let through = 10 + first + bodies.len() as u64;
         let before = |end: u64| (10..end).fold(empty(), |digest, record| digest.with(record.to_string().as_bytes()));
         let (digest_before, digest, deliver_at) = (before(10 + first), before(through), vec![None; bodies.len()]);
-        let order_keys = vec![None; bodies.len()];
+        let (order_keys, delivery) = (vec![None; bodies.len()], vec![None; bodies.len()]);
         let bodies = bodies.iter().map(|body| Bytes::from(*body)).collect();
-        let delivery = vec![None; bodies.len()];
         Batch {
             first,
             bodies,
