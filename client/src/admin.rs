@@ -1,12 +1,14 @@
 //! Administrative requests and their results, one module per feature.
 
 mod dead_letters;
+mod foreign;
 mod members;
 mod queues;
 mod resources;
 mod server;
 mod transactions;
 
+pub use foreign::TransactionName;
 pub(crate) use queues::OLDER_THAN_MOVES;
 pub use queues::{Fate, QueueMoved, QueueSettings};
 pub use transactions::{Force, Resolution, TransactionFilter};

@@ -207,6 +207,8 @@ impl Refused {
             | RefusalCode::DatabaseDisagrees
             | RefusalCode::NotHere
             | RefusalCode::IdUsed
+            | RefusalCode::HeuristicCommit
+            | RefusalCode::HeuristicRollback
             | RefusalCode::TooLarge
             | RefusalCode::AccessDenied => false,
         }

@@ -82,8 +82,9 @@ mod unclaimed;
 mod unread;
 mod users;
 mod view;
+mod xa;
 
-pub use admin::{Fate, Force, QueueMoved, QueueSettings, Resolution, TransactionFilter};
+pub use admin::{Fate, Force, QueueMoved, QueueSettings, Resolution, TransactionFilter, TransactionName};
 pub use delegated::Delegated;
 pub use delivery::DeliverySession;
 pub use enlist::EnlistError;
@@ -117,6 +118,7 @@ pub use view::{
     KeyView, MemberChecksumView, MemberView, MembersView, PeekedMessage, QueueView, ResourceView, ServerView,
     TransactionView,
 };
+pub use xa::XaBranch;
 
 // Re-exports of the types in this crate's API, so that applications always get the matching versions.
 pub use bytes::Bytes;
@@ -126,11 +128,11 @@ pub use handfast_db_mysql::{MysqlBranch, MysqlStatementError, blame_of_mysql};
 pub use handfast_db_postgres::{PostgresBranch, PostgresStatementError, blame_of};
 pub use handfast_db_sqlite::{SqliteBranch, SqliteRow, SqliteStatementError, blame_of_sqlite};
 pub use handfast_protocol::{
-    Acknowledge, AcknowledgmentClass, Blame, Closed, CoordinatorId, DeadLetter, DeadLetterReason, DeliveryOptions,
-    FullQueue, GlobalId, Heuristic, Incarnation, MessageId, MessageInvalid, Order, Outcome, Priority, ProducerName,
-    ProducerNameError, ProducerSequence, Properties, QueueName, QueueNameError, Resource, ResourceKind, ResourceName,
-    ResourceNameError, RetryDelays, Rights, RightsOn, ServerListError, SettingInvalid, Settings, SettingsInForce,
-    Timestamp, UnknownRight, Xid, settings,
+    Acknowledge, AcknowledgmentClass, Blame, Bqual, Closed, CoordinatorId, DeadLetter, DeadLetterReason,
+    DeliveryOptions, FullQueue, GlobalId, Gtrid, Heuristic, Incarnation, MessageId, MessageInvalid, Order, Outcome,
+    PrepareVote, Priority, ProducerName, ProducerNameError, ProducerSequence, Properties, QueueName, QueueNameError,
+    Resource, ResourceKind, ResourceName, ResourceNameError, RetryDelays, Rights, RightsOn, ServerListError,
+    SettingInvalid, Settings, SettingsInForce, Timestamp, UnknownRight, Xid, settings,
 };
 pub use uuid::Uuid;
 pub use {mysql_async, rusqlite, tokio_postgres};

@@ -138,3 +138,9 @@ const _: () = assert!(BODY_BYTES_MAX <= ANSWER_BYTES_MAX);
 
 /// How long a request waits for its reply by default. It is half of a transaction's default timeout.
 pub const REQUEST_WAIT_DEFAULT: Duration = Duration::from_secs(30);
+
+/// The longest timeout that a server gives a branch of an external transaction manager.
+pub const BRANCH_TIMEOUT_MAX: Duration = Duration::from_hours(24);
+
+/// The longest page of transactions or branches that a server returns.
+pub(crate) const PAGE_MAX: u32 = 1_000;

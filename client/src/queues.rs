@@ -65,8 +65,12 @@ impl QueuesBranch {
         // The branch starts on the connection that was checked. Later requests over another connection do not find it.
         let answer = session.start_ask(start, Some(connection.generation)).await?.await?;
         expect_response!(session, answer, Done, "branch start")?;
+        Ok(QueuesBranch::started(session, xid, deadline))
+    }
+
+    pub(crate) fn started(session: Session, xid: v1::Xid, deadline: Instant) -> QueuesBranch {
         let transaction = v1::Transaction { name: Some(v1::transaction::Name::Xid(xid.clone())) };
-        Ok(QueuesBranch { work: QueueWork::new(session, transaction, deadline), xid })
+        QueuesBranch { work: QueueWork::new(session, transaction, deadline), xid }
     }
 
     /// Receives the next message from `queue`, waiting until the transaction times out.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use handfast_bench::BenchError;
 use handfast_client::{ConnectError, NotCommitted, ProducerError, ReceiveError, ReplyError, RequestError, SendError};
-use handfast_protocol::{GlobalId, QueueName, RemoteName, RemoteNameError, ResourceName, Xid};
+use handfast_protocol::{QueueName, RemoteName, RemoteNameError, ResourceName};
 use handfast_tls::SubjectError;
 use handfast_trigger::runner::TriggerError;
 
@@ -52,15 +52,6 @@ pub enum CommandError {
     CrashTest(Box<CrashTestError>),
     #[error("{0:#}")]
     Demo(DemoError),
-    #[error(
-        "transaction {gtrid} belongs to another coordinator; resolve it there: handfast --server COORDINATOR-URL \
-         transaction resolve {gtrid} ..."
-    )]
-    OtherCoordinators { gtrid: GlobalId },
-    #[error("transaction {name} belongs to the coordinator that prepared it; resolve it there")]
-    ForeignTransaction { name: String },
-    #[error("transaction {xid} not found; see: handfast transaction list")]
-    UnknownXid { xid: Xid },
     #[error(
         "the server wrote the backup to {directory}, but that directory is visible only to the server (a service has \
          a private /tmp); use a directory such as /var/lib/handfast/backup-1"

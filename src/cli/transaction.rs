@@ -1,11 +1,8 @@
 //! `handfast transaction`: inspects transactions and resolves those in doubt.
 
-use std::fmt;
-use std::str::FromStr;
-
-use handfast_client::{BranchView, Force, Handfast, TransactionFilter, TransactionView};
+use handfast_client::{BranchView, Force, Handfast, TransactionFilter, TransactionName, TransactionView};
 use handfast_json::{TransactionRecord, TransactionResolved};
-use handfast_protocol::{GlobalId, Outcome, Xid};
+use handfast_protocol::Outcome;
 
 use super::output::{print_done, print_list, print_one};
 use super::{CommandError, Ended, Options};
@@ -38,6 +35,7 @@ enum Action {
     /// Resolve a transaction that cannot finish on its own
     ///
     /// If a database determines the outcome, the server queries it first and refuses a decision that contradicts it.
+    /// A branch that is prepared for an external transaction manager or another coordinator requires --force.
     /// `forget` removes the record of a heuristic outcome after you have reviewed it.
     Resolve {
         /// Transaction ID, as shown by `handfast transaction list`
@@ -46,44 +44,11 @@ enum Action {
         /// Outcome to apply
         #[arg(value_enum)]
         decision: Decision,
-        /// Do not query the resource, because it is permanently lost; the outcome is recorded as heuristic
+        /// Decide without the resource or the other coordinator, because it is permanently lost; the outcome is recorded as
+        /// heuristic
         #[arg(long)]
         force: bool,
     },
-}
-
-/// The name of a transaction, as `list` shows it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-enum TransactionName {
-    /// A transaction of a Handfast coordinator: this server's, or another one.
-    Handfast(GlobalId),
-    /// A transaction of any other coordinator, with a branch here.
-    Foreign(Xid),
-}
-
-impl FromStr for TransactionName {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<TransactionName, String> {
-        match (text.parse(), text.parse()) {
-            (Ok(id), _) => Ok(TransactionName::Handfast(id)),
-            // A Handfast transaction may also be written as a whole xid.
-            (Err(_), Ok(xid)) => Ok(match GlobalId::try_from(&xid) {
-                Ok(id) => TransactionName::Handfast(id),
-                Err(_) => TransactionName::Foreign(xid),
-            }),
-            (Err(error), Err(_)) => Err(error.to_string()),
-        }
-    }
-}
-
-impl fmt::Display for TransactionName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            TransactionName::Handfast(id) => id.fmt(f),
-            TransactionName::Foreign(xid) => xid.fmt(f),
-        }
-    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -122,25 +87,16 @@ impl Args {
         match self.action {
             Action::List { in_doubt } => {
                 let mut views = all(&handfast, in_doubt).await?;
-                views.extend(all_foreign(&handfast).await?);
+                views.extend(all_foreign(&handfast, in_doubt).await?);
                 let records: Vec<TransactionRecord> = views.into_iter().map(TransactionRecord::from).collect();
                 print_list(output, &records, &["gtrid", "state", "outcome", "age_seconds", "suggestion"])?;
             }
             Action::Show { name } => {
-                print_one(output, &TransactionRecord::from(find(&handfast, &name).await?))?;
+                print_one(output, &TransactionRecord::from(handfast.transaction_named(&name).await?))?;
             }
             Action::Resolve { name, decision, force } => {
                 let force = if force { Force::ResourceIsGone } else { Force::No };
-                let TransactionName::Handfast(gtrid) = name else {
-                    find(&handfast, &name).await?;
-                    return Err(CommandError::ForeignTransaction { name: name.to_string() });
-                };
-                let (resolved, sentence) = match resolve(&handfast, gtrid, decision, force).await {
-                    Err(_) if foreign(&handfast, &name).await?.is_some() => {
-                        return Err(CommandError::OtherCoordinators { gtrid });
-                    }
-                    resolved => resolved?,
-                };
+                let (resolved, sentence) = resolve(&handfast, &name, decision, force).await?;
                 print_done(output, &resolved, &sentence)?;
             }
         }
@@ -164,12 +120,15 @@ async fn all(handfast: &Handfast, in_doubt: bool) -> Result<Vec<TransactionView>
     }
 }
 
-/// The branches of other coordinators' transactions that are in doubt here.
-async fn all_foreign(handfast: &Handfast) -> Result<Vec<TransactionView>, CommandError> {
+/// The branches of other coordinators' transactions.
+async fn all_foreign(handfast: &Handfast, in_doubt: bool) -> Result<Vec<TransactionView>, CommandError> {
     let mut found: Vec<TransactionView> = Vec::new();
     loop {
         let after = found.last().and_then(|view| view.foreign.clone());
-        let page = handfast.foreign_transactions(after.as_ref(), PAGE).await?;
+        let page = match in_doubt {
+            true => handfast.foreign_transactions(after.as_ref(), PAGE).await?,
+            false => handfast.foreign_branches(after.as_ref(), PAGE).await?,
+        };
         let is_last = page.len() < PAGE as usize;
         found.extend(page);
         if is_last {
@@ -178,30 +137,13 @@ async fn all_foreign(handfast: &Handfast) -> Result<Vec<TransactionView>, Comman
     }
 }
 
-async fn foreign(handfast: &Handfast, name: &TransactionName) -> Result<Option<TransactionView>, CommandError> {
-    let name = name.to_string();
-    Ok(all_foreign(handfast).await?.into_iter().find(|view| view.gtrid == name))
-}
-
-/// Finds a transaction of this server's coordinator, or a branch of another one's.
-async fn find(handfast: &Handfast, name: &TransactionName) -> Result<TransactionView, CommandError> {
-    let unknown = match name {
-        TransactionName::Handfast(gtrid) => match handfast.transaction(*gtrid).await {
-            Ok(view) => return Ok(view),
-            Err(error) => error.into(),
-        },
-        TransactionName::Foreign(xid) => CommandError::UnknownXid { xid: xid.clone() },
-    };
-    foreign(handfast, name).await?.ok_or(unknown)
-}
-
 /// Transactions per page: the server's maximum.
 const PAGE: u32 = 1_000;
 
 /// Applies the decision. Returns the JSON record and the text to print.
 async fn resolve(
     handfast: &Handfast,
-    id: GlobalId,
+    name: &TransactionName,
     decision: Decision,
     force: Force,
 ) -> Result<(TransactionResolved, String), CommandError> {
@@ -209,14 +151,14 @@ async fn resolve(
         Decision::Commit => Outcome::Committed,
         Decision::Rollback => Outcome::RolledBack,
         Decision::Forget => {
-            handfast.forget_transaction(id).await?;
-            let resolved = TransactionResolved::forgotten(id);
+            handfast.forget_named(name).await?;
+            let resolved = TransactionResolved::forgotten(name);
             let sentence = sentence(&resolved, &[]);
             return Ok((resolved, sentence));
         }
     };
-    let resolution = handfast.resolve(id, outcome, force).await?;
-    let resolved = TransactionResolved::new(id, &resolution);
+    let resolution = handfast.resolve_named(name, outcome, force).await?;
+    let resolved = TransactionResolved::new(name, &resolution);
     let sentence = sentence(&resolved, resolution.untold());
     Ok((resolved, sentence))
 }

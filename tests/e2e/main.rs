@@ -16,3 +16,4 @@ mod in_process;
 mod pressure;
 mod reference;
 mod trigger;
+mod xa;

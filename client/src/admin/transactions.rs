@@ -25,7 +25,8 @@ pub struct TransactionFilter {
 pub enum Force {
     /// The server checks the database first, and the outcome recorded there takes precedence.
     No,
-    /// The database is permanently lost, so the operator's decision applies. The outcome is recorded as heuristic.
+    /// The database, or the other coordinator of a branch, is permanently lost, so the operator's decision applies. The
+    /// outcome is recorded as heuristic.
     ResourceIsGone,
 }
 
@@ -37,6 +38,15 @@ pub struct Resolution {
 }
 
 impl Resolution {
+    /// A decision that every branch has received.
+    pub(super) fn complete(outcome: Outcome) -> Resolution {
+        let outcome = match outcome {
+            Outcome::Committed => KnownOutcome::Committed,
+            Outcome::RolledBack => KnownOutcome::RolledBack { reason: String::new() },
+        };
+        Resolution { outcome, untold: Vec::new() }
+    }
+
     pub fn outcome(&self) -> &KnownOutcome {
         &self.outcome
     }
@@ -54,14 +64,14 @@ impl Handfast {
         self.transaction_views(Ask::ListTransactions(ask)).await
     }
 
-    /// Lists one page of the branches prepared on this server for other coordinators. `after` is the last branch of the
-    /// previous page.
+    /// Lists one page of the branches on this server that are prepared for other coordinators, or that an operator has
+    /// completed. `after` is the last branch of the previous page.
     pub async fn foreign_transactions(
         &self,
         after: Option<&Xid>,
         limit: u32,
     ) -> Result<Vec<TransactionView>, RequestError> {
-        let ask = v1::ListForeignBranches { after: after.map(v1::Xid::from), limit };
+        let ask = v1::ListForeignBranches { after: after.map(v1::Xid::from), limit, unprepared: false };
         self.transaction_views(Ask::ListForeignBranches(ask)).await
     }
 
@@ -90,13 +100,7 @@ impl Handfast {
         };
         match self.session.send_request(Ask::ResolveTransaction(ask)).await? {
             // The transaction ended with the requested outcome.
-            Answer::Done(_) => {
-                let outcome = match outcome {
-                    Outcome::Committed => KnownOutcome::Committed,
-                    Outcome::RolledBack => KnownOutcome::RolledBack { reason: String::new() },
-                };
-                Ok(Resolution { outcome, untold: Vec::new() })
-            }
+            Answer::Done(_) => Ok(Resolution::complete(outcome)),
             answer => {
                 let found = expect_response!(self.session, answer, Outcome, "resolve transaction")?;
                 let outcome = known(&found);
@@ -110,7 +114,7 @@ impl Handfast {
         self.done(Ask::ForgetTransaction(v1::ForgetTransaction { gtrid: id.to_string() })).await
     }
 
-    async fn transaction_views(&self, ask: Ask) -> Result<Vec<TransactionView>, RequestError> {
+    pub(super) async fn transaction_views(&self, ask: Ask) -> Result<Vec<TransactionView>, RequestError> {
         let answer = self.session.send_request(ask).await?;
         let found = expect_response!(self.session, answer, Transactions, "show transactions")?;
         let views = found.transactions.into_iter().map(TransactionView::try_from).collect::<Result<Vec<_>, _>>();

@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use handfast_protocol::{GlobalId, Heuristic, Outcome, ResourceName, Timestamp};
+use handfast_protocol::{GlobalId, Heuristic, Outcome, ResourceName, Timestamp, Xid};
 
 use super::{Action, Context, Coordinator};
 use crate::CallFailed;
@@ -21,6 +21,8 @@ pub enum Note {
     Damage { id: GlobalId, outcome: Option<Outcome>, resource: ResourceName, heuristic: Heuristic },
     /// An operator decided without the resource (P16), so the outcome at that resource is unknown.
     Forced { id: GlobalId, outcome: Outcome, resource: ResourceName },
+    /// An operator completed a prepared branch of another coordinator (P104). The host writes this note.
+    ForcedBranch { xid: Xid, outcome: Outcome },
     /// A resource that was given up on came back, and its branch was completed as decided.
     EndedLate { id: GlobalId, outcome: Outcome, resource: ResourceName },
 }
@@ -55,6 +57,11 @@ impl fmt::Display for Note {
                 f,
                 "an operator forced an outcome without {resource}: transaction {id} is {outcome}. The outcome at \
          {resource} is unknown: reconcile the data manually; see: handfast transaction show {id}"
+            ),
+            Note::ForcedBranch { xid, outcome } => write!(
+                f,
+                "an operator forced an outcome without its coordinator: transaction {xid} is {outcome} here. Reconcile \
+                 the data manually; see: handfast transaction show {xid}"
             ),
             Note::EndedLate { id, outcome, resource } => {
                 write!(

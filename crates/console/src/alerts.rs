@@ -124,7 +124,7 @@ fn in_doubt(seen: &Observed) -> Option<Alert> {
     let reason = silent.map_or_else(String::new, |branch| format!("{} is not responding. ", branch.resource));
     let text = format!("{reason}No data is lost, but the messages and rows of an in-doubt transaction stay locked.");
     let remedy = match long.as_slice() {
-        [only] if only.foreign.is_none() => page("/transaction?id=", only.gtrid.as_str(), "Investigate"),
+        [only] => page("/transaction?id=", only.gtrid.as_str(), "Investigate"),
         _ => page("/in-doubt", "", "Investigate"),
     };
     Some(Alert { urgency: Urgency::Now, title, text, remedy })

@@ -17,8 +17,10 @@ pub struct Diagnosis {
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum Resolution {
-    /// No action is needed here: the transaction finishes on its own or is decided elsewhere.
+    /// No action is needed here: the transaction finishes on its own.
     Wait,
+    /// The branch is prepared for another coordinator. If that is lost, the operator decides.
+    Elsewhere,
     /// The resource must become reachable again. Querying it then resolves the transaction, which the server also does
     /// automatically.
     Reconnect { resource: String, address: String, decided: Option<Outcome> },
@@ -34,11 +36,12 @@ impl Diagnosis {
     }
 
     pub fn of(view: &TransactionView, resources: &[ResourceView]) -> Diagnosis {
-        if view.foreign.is_some() {
+        if view.foreign.is_some() && view.state != "forced" {
+            let resolution = if view.state == "in-doubt" { Resolution::Elsewhere } else { Resolution::Wait };
             return Diagnosis::new(
-                "Another server decides this transaction",
+                "Another coordinator decides this transaction",
                 sentence_of(&view.suggestion),
-                Resolution::Wait,
+                resolution,
             );
         }
         let of_branch =

@@ -5,7 +5,9 @@ use askama::Template;
 use axum::extract::State;
 use axum::response::Response;
 use futures_util::future::join_all;
-use handfast_client::{Force, Handfast, RefusalCode, RequestError, ResourceView, TransactionFilter, TransactionView};
+use handfast_client::{
+    Force, Handfast, RefusalCode, RequestError, ResourceView, TransactionFilter, TransactionName, TransactionView,
+};
 use handfast_protocol::{GlobalId, Outcome};
 
 use super::diagnosis::{Diagnosis, Resolution, describe_status};
@@ -42,8 +44,6 @@ struct Reason {
 struct WaitingTransaction {
     id: String,
     age: String,
-    /// Whether another coordinator decides the transaction, in which case it has no detail page.
-    is_foreign: bool,
 }
 
 #[derive(Debug, Template)]
@@ -63,6 +63,7 @@ struct TransactionPage {
 /// The transaction according to the coordinator's log.
 #[derive(Debug)]
 struct LoggedStatus {
+    title: &'static str,
     headline: String,
     branches: Vec<(String, String)>,
 }
@@ -110,25 +111,25 @@ pub async fn all(client: &Handfast) -> Result<Vec<TransactionView>, RequestError
 }
 
 fn waiting(view: TransactionView) -> WaitingTransaction {
-    WaitingTransaction {
-        id: view.gtrid,
-        age: view.age.map_or_else(String::new, approximate),
-        is_foreign: view.foreign.is_some(),
-    }
+    WaitingTransaction { id: view.gtrid, age: view.age.map_or_else(String::new, approximate) }
 }
 
-fn id_of(fields: &Fields) -> Result<GlobalId, PageError> {
+fn name_of(fields: &Fields) -> Result<TransactionName, PageError> {
     fields.text("id").parse().map_err(|error: handfast_protocol::GlobalIdError| PageError::malformed(error.to_string()))
 }
 
 pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
-    let id = id_of(&fields)?;
-    let view = user.client.transaction(id).await?;
+    let name = name_of(&fields)?;
+    let view = user.client.transaction_named(&name).await?;
     let resources = user.client.resources().await?;
     let diagnosis = Diagnosis::of(&view, &resources);
-    let theirs = look(&console, id, &view, &resources).await;
-    let branches = view.branches.iter().map(|branch| (branch.resource.clone(), visible(&branch.state)));
+    let theirs = match name {
+        TransactionName::Handfast(id) if view.foreign.is_none() => look(&console, id, &view, &resources).await,
+        _ => Vec::new(),
+    };
+    let branches = view.branches.iter().map(|branch| (visible(&branch.resource), visible(&branch.state)));
     let ours = LoggedStatus {
+        title: if view.foreign.is_some() { "Branch on this server" } else { "Coordinator log" },
         headline: match view.outcome.as_str() {
             "" => "Not decided yet".to_owned(),
             outcome => format!("Decided: {outcome}"),
@@ -140,7 +141,8 @@ pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fie
             format!("Waiting for {resource} to respond")
         }
         Resolution::Forget => "Waiting for manual reconciliation".to_owned(),
-        Resolution::Wait if view.state == "ended" => String::new(),
+        Resolution::Elsewhere => "Waiting for the decision of its coordinator".to_owned(),
+        Resolution::Wait if view.state == "ended" && view.foreign.is_none() => String::new(),
         Resolution::Wait => "Waiting for the transaction to finish".to_owned(),
     };
     Ok(page(&TransactionPage {
@@ -176,17 +178,17 @@ async fn look(
 /// Handles the buttons of a transaction's page. The `ask` actions query the database again, and its response is final
 /// (P16).
 pub async fn resolve(user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
-    let (client, id) = (&user.client, id_of(&fields)?);
+    let (client, name) = (&user.client, name_of(&fields)?);
     let result = match fields.text("do") {
-        "ask-committed" | "ask" => ended(client.resolve(id, Outcome::Committed, Force::No).await),
-        "ask-rolled-back" => ended(client.resolve(id, Outcome::RolledBack, Force::No).await),
-        "force-commit" => ended(client.resolve(id, Outcome::Committed, Force::ResourceIsGone).await),
-        "force-rollback" => ended(client.resolve(id, Outcome::RolledBack, Force::ResourceIsGone).await),
-        "forget" => client.forget_transaction(id).await.map(|()| "forgotten"),
+        "ask-committed" | "ask" => ended(client.resolve_named(&name, Outcome::Committed, Force::No).await),
+        "ask-rolled-back" => ended(client.resolve_named(&name, Outcome::RolledBack, Force::No).await),
+        "force-commit" => ended(client.resolve_named(&name, Outcome::Committed, Force::ResourceIsGone).await),
+        "force-rollback" => ended(client.resolve_named(&name, Outcome::RolledBack, Force::ResourceIsGone).await),
+        "forget" => client.forget_named(&name).await.map(|()| "forgotten"),
         "adopt" => client.adopt_resource(fields.text("resource")).await.map(|()| "adopted"),
         other => return Err(PageError::malformed(format!("unknown action {other:?}"))),
     };
-    let id = id.to_string();
+    let id = name.to_string();
     match result {
         Ok("forgotten") => Ok(redirect("/in-doubt", &[("done", "forgotten")])),
         Ok(done) => Ok(redirect("/transaction", &[("id", &id), ("done", done)])),

@@ -5,7 +5,7 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::Response;
-use handfast_client::{Force, Handfast, RequestError, TransactionFilter, TransactionView};
+use handfast_client::{Force, Handfast, RequestError, TransactionFilter, TransactionName, TransactionView};
 use handfast_json::{MemberRecord, ResourceRecord, StatusRecord, TransactionRecord, TransactionResolved};
 use handfast_protocol::{GlobalId, Outcome, Xid};
 use serde::{Deserialize, Serialize};
@@ -14,7 +14,8 @@ use utoipa::{IntoParams, ToSchema};
 use super::caller::Caller;
 use super::openapi::{ErrorResponses, TransactionHeaders};
 use super::pages::{Pagination, page};
-use super::parameters::{Parameters, TransactionInPath, flag};
+use super::parameters::{NameInPath, Parameters, flag};
+use super::properties::TRANSACTION;
 use super::{Gateway, Problem};
 
 /// Shows the server's memory and disk usage and their limits.
@@ -138,7 +139,10 @@ pub async fn transactions_after(
     };
     let remaining = limit.saturating_sub(u32::try_from(found.len()).unwrap_or(u32::MAX));
     if remaining > 0 {
-        found.extend(client.foreign_transactions(foreign.as_ref(), remaining).await?);
+        found.extend(match in_doubt {
+            true => client.foreign_transactions(foreign.as_ref(), remaining).await?,
+            false => client.foreign_branches(foreign.as_ref(), remaining).await?,
+        });
     }
     Ok(found)
 }
@@ -148,7 +152,7 @@ pub async fn transactions_after(
 #[serde(deny_unknown_fields, default)]
 pub struct Resolution {
     decision: Option<DecisionWord>,
-    /// Do not query the resource, because it is permanently lost.
+    /// Decide without the resource or the other coordinator, because it is permanently lost.
     force: bool,
 }
 
@@ -164,7 +168,7 @@ pub enum DecisionWord {
 /// Resolves a transaction that cannot finish on its own.
 #[utoipa::path(
     post, path = "/transactions/{id}/resolve", tag = "operation", operation_id = "resolve",
-    params(TransactionInPath, TransactionHeaders),
+    params(NameInPath, TransactionHeaders),
     request_body = Resolution,
     responses(
         (status = OK, description = "The outcome", body = TransactionResolved),
@@ -174,12 +178,20 @@ pub enum DecisionWord {
 pub async fn resolve(
     State(gateway): State<Gateway>,
     caller: Caller,
-    TransactionInPath(id): TransactionInPath,
+    NameInPath(name): NameInPath,
     headers: HeaderMap,
     body: Body,
 ) -> Result<Json<TransactionResolved>, Problem> {
     const EXAMPLE: &str = r#"{"decision": "commit"}"#;
-    gateway.transactions.named(&headers, Some(id), caller.user())?;
+    match name {
+        TransactionName::Handfast(id) => {
+            gateway.transactions.named(&headers, Some(id), caller.user())?;
+        }
+        TransactionName::Foreign(_) if gateway.transactions.named(&headers, None, caller.user())?.is_some() => {
+            return Err(Problem::malformed(format!("{TRANSACTION} and the path name different transactions")));
+        }
+        TransactionName::Foreign(_) => {}
+    }
     let Resolution { decision, force } = gateway.bodies.json(caller.user(), &headers, body, EXAMPLE).await?;
     let client = caller.client().await?;
     let outcome = match decision {
@@ -189,14 +201,14 @@ pub async fn resolve(
             return Err(Problem::malformed("force applies only to commit and rollback; omit it"));
         }
         Some(DecisionWord::Forget) => {
-            client.forget_transaction(id).await?;
-            return Ok(Json(TransactionResolved::forgotten(id)));
+            client.forget_named(&name).await?;
+            return Ok(Json(TransactionResolved::forgotten(&name)));
         }
         None => {
             return Err(Problem::malformed(format!("decision: must be commit, rollback or forget, as in {EXAMPLE}")));
         }
     };
     let force = if force { Force::ResourceIsGone } else { Force::No };
-    let resolution = client.resolve(id, outcome, force).await?;
-    Ok(Json(TransactionResolved::new(id, &resolution)))
+    let resolution = client.resolve_named(&name, outcome, force).await?;
+    Ok(Json(TransactionResolved::new(&name, &resolution)))
 }

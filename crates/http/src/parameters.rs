@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use axum::extract::{FromRequestParts, Path, Query};
 use axum::http::request::Parts;
+use handfast_client::TransactionName;
 use handfast_protocol::{GlobalId, GlobalIdError, MessageId, MessageIdError, QueueName, duration_text, parse_duration};
 use serde::de::DeserializeOwned;
 use utoipa::IntoParams;
@@ -53,6 +54,19 @@ impl<S: Send + Sync> FromRequestParts<S> for TransactionInPath {
     }
 }
 
+/// Like [`TransactionInPath`], for operators: also accepts the xid of another coordinator's branch.
+#[derive(Debug)]
+pub struct NameInPath(pub TransactionName);
+
+impl<S: Send + Sync> FromRequestParts<S> for NameInPath {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<NameInPath, Problem> {
+        let id = text_in_path(parts, state, "id").await?;
+        id.parse().map(NameInPath).map_err(|error: GlobalIdError| Problem::malformed(error.to_string()))
+    }
+}
+
 /// The message that the path names.
 #[derive(Debug)]
 pub struct MessageInPath(pub MessageId);
@@ -85,6 +99,7 @@ described! {
     QueueInPath: "queue", "The name of the queue, percent-encoded";
     QueueToRead: "queue", "The name of the queue, or of its subqueue QUEUE+later or QUEUE+journal, percent-encoded";
     TransactionInPath: "id", "The ID of the transaction";
+    NameInPath: "id", "The ID of the transaction, or the xid of another coordinator's branch, as the list shows it";
     MessageInPath: "id", "The ID of the message";
 }
 

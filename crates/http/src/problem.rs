@@ -95,6 +95,8 @@ fn status(code: RefusalCode) -> StatusCode {
         | RefusalCode::ProducerDiverged
         | RefusalCode::CommitUnderWay
         | RefusalCode::DatabaseDisagrees
+        | RefusalCode::HeuristicCommit
+        | RefusalCode::HeuristicRollback
         | RefusalCode::Closed => StatusCode::CONFLICT,
         RefusalCode::IdUsed => StatusCode::UNPROCESSABLE_ENTITY,
         RefusalCode::TooLarge => StatusCode::PAYLOAD_TOO_LARGE,

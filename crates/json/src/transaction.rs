@@ -1,6 +1,6 @@
 //! JSON records for transactions, their outcomes and manual resolution by an operator.
 
-use handfast_client::{BranchView, GlobalId, Heuristic, KnownOutcome, Resolution, TransactionView};
+use handfast_client::{BranchView, GlobalId, Heuristic, KnownOutcome, Resolution, TransactionName, TransactionView};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -92,15 +92,15 @@ pub struct TransactionResolved {
 }
 
 impl TransactionResolved {
-    pub fn new(id: GlobalId, resolution: &Resolution) -> TransactionResolved {
+    pub fn new(name: &TransactionName, resolution: &Resolution) -> TransactionResolved {
         let (outcome, reason) = words(resolution.outcome());
         let is_decided = matches!(resolution.outcome(), KnownOutcome::Committed | KnownOutcome::RolledBack { .. });
         let told = is_decided.then(|| resolution.untold().is_empty());
-        TransactionResolved { gtrid: id.to_string(), outcome, reason, told }
+        TransactionResolved { gtrid: name.to_string(), outcome, reason, told }
     }
 
     /// Creates the response for a heuristic outcome that the server has been told to forget.
-    pub fn forgotten(id: GlobalId) -> TransactionResolved {
-        TransactionResolved { gtrid: id.to_string(), outcome: "forgotten", reason: String::new(), told: None }
+    pub fn forgotten(name: &TransactionName) -> TransactionResolved {
+        TransactionResolved { gtrid: name.to_string(), outcome: "forgotten", reason: String::new(), told: None }
     }
 }

@@ -115,6 +115,12 @@ mutants! {
     CountsNoAttempt = "counts-no-attempt",
     /// A rollback of unknown cause is not counted (P103).
     IgnoresUnknownCauses = "ignores-unknown-causes",
+    /// The rollback of a prepared branch is never counted (P103).
+    ForgivesPrepared = "forgives-prepared",
+    /// A branch survives the loss of a connection if another one is associated with it (P101).
+    ForgivesLostAssociation = "forgives-lost-association",
+    /// An XA operation is answered while the previous command of its branch is in flight (P102).
+    OvertakesCommand = "overtakes-command",
     /// A consumer that vanished is counted as a failed attempt (P22).
     BlamesMessages = "blames-messages",
     /// A branch that rolls back does not release its share of the memory for active branches.

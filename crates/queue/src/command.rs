@@ -7,8 +7,8 @@
 use bytes::Bytes;
 use handfast_protocol::limits::ERROR_TEXT_BYTES_MAX;
 use handfast_protocol::{
-    DeadLetterReason, MessageId, ProducerName, ProducerSequence, Properties, QueueName, RemoteName, Settings,
-    Timestamp, Xid,
+    DeadLetterReason, MessageId, Outcome, ProducerName, ProducerSequence, Properties, QueueName, RemoteName, Settings,
+    Timestamp, UserId, Xid,
 };
 use std::sync::Arc;
 
@@ -93,6 +93,19 @@ pub enum Command {
     CreateTemporaryQueue { name: QueueName, settings: Arc<SettingsInForce>, principal: String },
     /// Delivery between queue managers. -> [`Done::Remote`], [`Done::Arrived`] or [`Done::Removed`]
     Remote(RemoteCommand),
+    /// The branches of other coordinators.
+    Foreign(ForeignCommand),
+}
+
+/// A change to a branch of another coordinator.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ForeignCommand {
+    /// Like [`Command::Prepare`], and stores the user to whom the branch belongs (P105).
+    Prepare { xid: Xid, work: Work, user: UserId },
+    /// Like [`Command::CommitPrepared`] or [`Command::RollbackPrepared`], and stores a heuristic record (P104).
+    Force { xid: Xid, outcome: Outcome },
+    /// Deletes a heuristic record. -> [`Done::Removed`] without messages, or [`Refused::UnknownXid`]
+    Forget { xid: Xid },
 }
 
 /// The idempotency key that a sender chose for a send (Q20).

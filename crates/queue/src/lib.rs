@@ -21,7 +21,7 @@ pub mod state;
 mod tally;
 
 pub use codec::{CommandUnreadable, decode_command, encode_command};
-pub use command::{Blame, Body, Command, Done, Moved, Once, OutgoingMessage, Refused, Work};
+pub use command::{Blame, Body, Command, Done, ForeignCommand, Moved, Once, OutgoingMessage, Refused, Work};
 pub use handfast_protocol::SettingsInForce;
 pub use ids::{BodyId, GroupId, MessageKey, QueueId, StageId};
 pub use load::{Load, Loads};

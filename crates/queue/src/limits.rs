@@ -96,3 +96,6 @@ const _: () = assert!(PREPARED_INLINE_BYTES_MAX <= INLINE_BODY_BYTES_MAX);
 const _: () = assert!(INLINE_BODY_BYTES_MAX <= BODY_PART_BYTES);
 const _: () = assert!(BODY_PART_BYTES <= CHUNK_BYTES_MAX);
 const _: () = assert!(SWEEP_CHUNK <= SWEEP_MESSAGES_MAX as usize);
+
+/// The first feature level with a [`ForeignCommand`](crate::ForeignCommand).
+pub const FOREIGN_RECORDS_LEVEL: u16 = 11;

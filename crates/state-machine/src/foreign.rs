@@ -1,13 +1,15 @@
-//! Foreign branches: branches that are prepared here and wait for another coordinator's decision (D6). The local
-//! coordinator lists the branches of its own transactions itself.
+//! Foreign branches: branches here that another coordinator decides (D6). The local coordinator lists the branches of
+//! its own transactions itself.
+
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{Bqual, CoordinatorId, GlobalId, Gtrid, Timestamp, Xid};
-use handfast_queue::leader::Request;
+use handfast_queue::leader::{Manager, Request};
 
 use crate::limits::FOREIGN_PAGE_MAX;
-use crate::request::ForeignBranch;
+use crate::request::{ForeignBranch, ForeignState};
 use crate::state::State;
 
 /// The interface through which an XA request arrived.
@@ -23,10 +25,13 @@ impl State {
     /// Returns the xid if the XA request must be refused (P100). Only the local coordinator completes its own branches.
     /// Branches of other Handfast coordinators are prepared and completed through `ResourceManager`; their clients may
     /// only start them, end their work, and roll them back before the prepare.
-    pub(crate) fn reserved_xid<'a>(&self, req: &'a Request, via: Via) -> Option<&'a Xid> {
+    pub(crate) fn reserved_xid<'a>(&self, manager: &Manager, req: &'a Request, via: Via) -> Option<&'a Xid> {
         let (xid, decides) = match req {
-            Request::Start { xid, .. } | Request::End { xid } => (xid, false),
-            Request::Rollback { xid, .. } => (xid, self.queue.is_prepared(xid)),
+            Request::Start { xid, .. }
+            | Request::Join { xid }
+            | Request::End { xid }
+            | Request::Resolve { xid, .. } => (xid, false),
+            Request::Rollback { xid, .. } => (xid, self.queue.is_prepared(xid) || manager.is_deciding(xid)),
             Request::Prepare { xid } | Request::Commit { xid, .. } | Request::Forget { xid } => (xid, true),
             _ => return None,
         };
@@ -35,7 +40,7 @@ impl State {
         (is_reserved && !is(Mutant::EndsForAnybody)).then_some(xid)
     }
 
-    /// Implements `xa_recover` for one coordinator: returns its prepared branches in xid order (D9). A Handfast gtrid
+    /// Implements `xa_recover` for one coordinator: returns its prepared and forced branches in xid order (D9). A Handfast gtrid
     /// starts with the coordinator's id, so these branches are contiguous.
     pub(crate) fn recover(&self, coordinator: CoordinatorId, after: Option<Xid>, limit: usize) -> Vec<Xid> {
         let gtrid = Gtrid::new(Bytes::copy_from_slice(coordinator.0.as_bytes())).expect("16 bytes are below the limit");
@@ -45,24 +50,39 @@ impl State {
         let of_it = |xid: &&Xid| {
             xid.format_id == Xid::FORMAT_HANDFAST && xid.gtrid.as_bytes().starts_with(coordinator.0.as_bytes())
         };
-        let found = self.queue.branches_after(Some(&after)).take_while(of_it);
+        let found = self.queue.recoverable_after(Some(&after)).take_while(of_it);
         found.filter(|xid| GlobalId::try_from(*xid).is_ok()).take(limit.min(FOREIGN_PAGE_MAX)).cloned().collect()
     }
 
-    /// Returns one page of the foreign branches.
-    pub(crate) fn foreign_branches(&self, now: Timestamp, after: Option<&Xid>, limit: usize) -> Vec<ForeignBranch> {
-        let foreign = self.queue.branches_after(after).filter(|xid| !self.is_local(xid));
-        let view = |xid: &Xid| {
-            let branch = self.queue.branch(xid)?;
-            Some(ForeignBranch {
-                xid: xid.clone(),
-                prepared_at: branch.prepared_at,
-                age: now.since(branch.prepared_at),
-                received: branch.receives.len() as u64,
-                sent: branch.sends,
-            })
-        };
-        foreign.filter_map(view).take(limit.min(FOREIGN_PAGE_MAX)).collect()
+    /// Returns one page of the foreign branches that are prepared or forced. With `unprepared`, the leader's memory, the
+    /// other ones are included.
+    pub(crate) fn foreign_branches(
+        &self,
+        unprepared: Option<&Manager>,
+        now: Timestamp,
+        after: Option<&Xid>,
+        limit: usize,
+    ) -> Vec<ForeignBranch> {
+        let limit = limit.min(FOREIGN_PAGE_MAX);
+        let mut found = BTreeMap::new();
+        let live = unprepared.into_iter().flat_map(|manager| manager.unprepared_after(after));
+        for branch in live.filter(|branch| !self.is_local(branch.xid)).take(limit) {
+            let (is_active, deadline, received) = (branch.is_active, branch.deadline, branch.received as u64);
+            found.insert(branch.xid, (branch.started_at, ForeignState::Unprepared { is_active, deadline, received }));
+        }
+        for xid in self.queue.recoverable_after(after).filter(|xid| !self.is_local(xid)).take(limit) {
+            let prepared = self.queue.branch(xid).map(|branch| {
+                (
+                    branch.prepared_at,
+                    ForeignState::Prepared { received: branch.receives.len() as u64, sent: branch.sends },
+                )
+            });
+            let forced = self.queue.forced(xid).map(|forced| (forced.at, ForeignState::Forced(forced.outcome)));
+            found.extend(prepared.or(forced).map(|found| (xid, found)));
+        }
+        let view =
+            |(xid, (since, state)): (&Xid, _)| ForeignBranch { xid: xid.clone(), since, age: now.since(since), state };
+        found.into_iter().take(limit).map(view).collect()
     }
 
     /// Whether the branch belongs to the local coordinator.

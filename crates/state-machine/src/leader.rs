@@ -200,8 +200,9 @@ impl Leader {
                 out.push(Action::Response { request: caller.request, response });
                 Ok(())
             }
-            Request::ListForeign { after, limit } => {
-                let found = context.state.foreign_branches(context.now, after.as_ref(), limit);
+            Request::ListForeign { unprepared, after, limit } => {
+                let unprepared = unprepared.then_some(&self.manager);
+                let found = context.state.foreign_branches(unprepared, context.now, after.as_ref(), limit);
                 out.push(Action::Response { request: caller.request, response: Ok(Response::Foreign(found)) });
                 Ok(())
             }
@@ -239,7 +240,7 @@ impl Leader {
         via: Via,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
-        if let Some(xid) = context.state.reserved_xid(&req, via) {
+        if let Some(xid) = context.state.reserved_xid(&self.manager, &req, via) {
             out.push(Action::Response {
                 request: caller.request,
                 response: Err(Refusal::ReservedXid { xid: xid.clone() }),

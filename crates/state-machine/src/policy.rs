@@ -203,8 +203,8 @@ fn queue_permissions(request: &leader::Request) -> Requirements<'_> {
             permission: Permission::Send(std::slice::from_ref(&reply.message)),
             ownership: Ownership::Branch(&reply.xid),
         },
-        // Staged bodies are scoped to their connection, and producer names to their user (S11).
-        Request::StageBody { .. } | Request::ShowProducer { .. } => ANY_USER,
+        // Staged bodies and waits are scoped to their connection, and producer names to their user (S11).
+        Request::StageBody { .. } | Request::StopWaiting { .. } | Request::ShowProducer { .. } => ANY_USER,
         Request::Receive { xid, queue: name, .. } => {
             Requirements { ownership: branch(xid.as_ref()), ..queue(name, Rights::RECEIVE_MESSAGE, "receive from") }
         }
@@ -240,7 +240,8 @@ fn queue_permissions(request: &leader::Request) -> Requirements<'_> {
         }
         // The branch joins another coordinator's transaction, and belongs to this user from now on.
         Request::Start { xid, .. } => own(Ownership::Start(xid)),
-        Request::End { xid } => own(Ownership::Branch(xid)),
+        Request::Join { xid } | Request::End { xid } => own(Ownership::Branch(xid)),
+        Request::Resolve { .. } => on_manager(Rights::RESOLVE, "resolve transactions"),
         Request::Prepare { xid } | Request::Commit { xid, .. } | Request::Forget { xid } => {
             own(Ownership::End { xid, rolls_back: false })
         }
@@ -342,6 +343,9 @@ pub(crate) fn holds_memory(request: &Request) -> bool {
             | leader::Request::ReadBody { .. }
             | leader::Request::OpenExclusive { .. }
             | leader::Request::CloseExclusive { .. }
+            | leader::Request::Join { .. }
+            | leader::Request::StopWaiting { .. }
+            | leader::Request::Resolve { .. }
             | leader::Request::End { .. }
             | leader::Request::Prepare { .. }
             | leader::Request::Commit { .. }
@@ -450,6 +454,7 @@ fn queue_effect(request: &leader::Request) -> Effect {
     use leader::Request;
     match request {
         Request::Start { .. }
+        | Request::Join { .. }
         | Request::End { .. }
         | Request::Send { xid: Some(_), .. } | Request::SendReply(_)
         | Request::Receive { xid: Some(_), .. }
@@ -476,8 +481,8 @@ fn queue_effect(request: &leader::Request) -> Effect {
         | Request::ShowDeadLetter { .. }
         | Request::OpenExclusive { .. }
         | Request::CloseExclusive { .. }
-        | Request::Recover { .. }
-        | Request::Forget { .. } => Effect::None,
+        | Request::StopWaiting { .. }
+        | Request::Recover { .. } => Effect::None,
         Request::CreateQueue { .. }
         | Request::CreateTemporaryQueue { .. } | Request::SetQueue { .. }
         | Request::DeleteQueue { .. }
@@ -493,6 +498,8 @@ fn queue_effect(request: &leader::Request) -> Effect {
         | Request::DiscardGroup { .. }
         | Request::Prepare { .. }
         | Request::Commit { .. }
+        | Request::Forget { .. }
+        | Request::Resolve { .. }
         | Request::Rollback { .. } => Effect::Durable,
     }
 }
@@ -567,6 +574,9 @@ pub fn response_size(request: &Request) -> ResponseSize {
             | leader::Request::OpenExclusive { .. }
             | leader::Request::CloseExclusive { .. }
             | leader::Request::Start { .. }
+            | leader::Request::Join { .. }
+            | leader::Request::StopWaiting { .. }
+            | leader::Request::Resolve { .. }
             | leader::Request::End { .. }
             | leader::Request::Prepare { .. }
             | leader::Request::Commit { .. }
@@ -637,6 +647,8 @@ pub fn requires_session(request: &Request) -> bool {
     match request {
         Request::Queue(request) => match request {
             leader::Request::Start { .. }
+            | leader::Request::Join { .. }
+            | leader::Request::StopWaiting { .. }
             | leader::Request::StageBody { .. }
             | leader::Request::SendPipelined { .. }
             | leader::Request::ReserveCapacity { .. }
@@ -672,6 +684,7 @@ pub fn requires_session(request: &Request) -> bool {
             | leader::Request::DiscardGroup { .. }
             | leader::Request::PeekDeadLettersOf { .. }
             | leader::Request::ReadBody { .. }
+            | leader::Request::Resolve { .. }
             | leader::Request::End { .. }
             | leader::Request::Prepare { .. }
             | leader::Request::Commit { .. }

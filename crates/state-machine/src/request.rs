@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use handfast_access as access;
 use handfast_coordinator as coordinator;
-use handfast_protocol::{CoordinatorId, GlobalId, QueueName, Rights, RightsOn, Timestamp, UserName, Xid};
+use handfast_protocol::{CoordinatorId, GlobalId, Outcome, QueueName, Rights, RightsOn, Timestamp, UserName, Xid};
 use handfast_queue as queue;
 use handfast_queue::leader as queues;
 
@@ -66,8 +66,10 @@ pub enum Request {
         after: Option<Xid>,
         limit: usize,
     },
-    /// Lists the prepared branches of all other coordinators. -> [`Response::Foreign`]
+    /// Lists the prepared and the forced branches of all other coordinators. -> [`Response::Foreign`]
     ListForeign {
+        /// Includes the branches that are not prepared yet.
+        unprepared: bool,
         after: Option<Xid>,
         limit: usize,
     },
@@ -88,15 +90,30 @@ pub enum Response {
     Remote(RemoteResponse),
 }
 
-/// A prepared branch of another coordinator's transaction, as an operator sees it.
+/// A branch of another coordinator's transaction, as an operator sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ForeignBranch {
     pub xid: Xid,
-    pub prepared_at: Timestamp,
+    /// When the branch was started, prepared or forced, according to its state.
+    pub since: Timestamp,
     pub age: Duration,
-    /// The number of messages that the branch has received (and locks), and the number that it has sent.
-    pub received: u64,
-    pub sent: u64,
+    pub state: ForeignState,
+}
+
+/// `received` counts the messages that the branch locks, and `sent` those that are invisible until it commits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ForeignState {
+    Unprepared {
+        is_active: bool,
+        deadline: Timestamp,
+        received: u64,
+    },
+    Prepared {
+        received: u64,
+        sent: u64,
+    },
+    /// An operator has completed the branch (P104).
+    Forced(Outcome),
 }
 
 /// Why a request was refused. The request had no effect, unless the variant says that the result is unknown.

@@ -164,7 +164,7 @@ async fn a_prepared_branch_rolls_back_into_its_place() {
     assert_eq!((server.bodies("orders"), server.bodies("shipments").len()), (vec!["one".into(), "two".into()], 0));
 }
 
-/// A branch that is in doubt for another coordinator is listed here, and can be resolved only there (G6, P16).
+/// A branch that is in doubt for another coordinator is listed here, and is not resolved without force (G6, P104).
 #[tokio::test(flavor = "multi_thread")]
 async fn g6_an_in_doubt_branch_of_another_coordinator_is_shown() {
     let (server, mut session, mut manager) = with_orders(&["one"]).await;
@@ -192,13 +192,25 @@ async fn g6_an_in_doubt_branch_of_another_coordinator_is_shown() {
     assert_eq!(listed, expected);
     assert_eq!(server.run(&["transaction", "show", &gtrid, "--output", "json"]).json()["state"], "in-doubt");
     let refused = server.run(&["transaction", "resolve", &gtrid, "rollback"]);
-    assert!(refused.refused(1).contains("belongs to another coordinator; resolve it there"), "{refused:?}");
+    assert!(refused.refused(1).contains("resolve it there, or add --force"), "{refused:?}");
     let refused = server.run(&["queue", "delete", "orders", "--discard"]);
     let expected = format!("error: transaction {gtrid} is in doubt on queue orders; resolve it first\n");
     assert_eq!(refused.refused(1), expected);
     assert!(http_get(server.address(), "/metrics").contains("handfast_branches_in_doubt 1\n"));
     commit(&mut manager, xid(1)).await.unwrap();
     until("nothing is in doubt", || transactions(&server) == json!([]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn p104_a_coordinator_hears_what_an_operator_has_forced() {
+    let (server, mut session, mut manager) = with_orders(&["one"]).await;
+    work(&mut session, &xid(1)).await;
+    end(&mut session, &xid(1)).await;
+    prepare(&mut manager, xid(1)).await;
+    server.run(&["transaction", "resolve", &id(1).to_string(), "commit", "--force"]).ok();
+    assert_eq!(roll_back(&mut manager, xid(1)).await, v1::Heuristic::Commit);
+    manager.forget(v1::ForgetRequest { xid: Some(xid(1)) }).await.unwrap();
+    assert_eq!((transactions(&server), server.bodies("shipments").len()), (json!([]), 1));
 }
 
 /// The same holds for a foreign transaction manager, whose ids are opaque (P1, G6).
@@ -215,8 +227,7 @@ async fn g6_p1_a_foreign_in_doubt_branch_is_shown_and_its_xid_can_be_reused() {
     let shown = server.run(&["transaction", "show", name, "--output", "json"]).json();
     assert_eq!((&shown["gtrid"], &shown["state"]), (&json!(name), &json!("in-doubt")));
     let refused = server.run(&["transaction", "resolve", name, "rollback"]);
-    let expected = format!("error: transaction {name} belongs to the coordinator that prepared it; resolve it there\n");
-    assert_eq!(refused.refused(1), expected);
+    assert!(refused.refused(1).contains("loses messages or processes them twice"), "{refused:?}");
     roll_back(&mut manager, wire.clone()).await;
     let refused = server.run(&["transaction", "show", name]);
     assert!(refused.refused(1).contains("not found; see: handfast transaction list"), "{refused:?}");

@@ -21,7 +21,7 @@ pub const UPGRADE: &[u8] = b"GET /session HTTP/1.1\r\nhost: x\r\nconnection: upg
 
 pub struct Session {
     frames: mpsc::Sender<v1::ClientFrames>,
-    answers: Pin<Box<dyn Stream<Item = v1::ServerFrames> + Send>>,
+    answers: Pin<Box<dyn Stream<Item = v1::ServerFrame> + Send>>,
     next_id: u64,
 }
 
@@ -80,6 +80,7 @@ impl Session {
         frames: mpsc::Sender<v1::ClientFrames>,
         answers: impl Stream<Item = v1::ServerFrames> + Send + 'static,
     ) -> Session {
+        let answers = answers.flat_map(|message| stream::iter(message.frames));
         let mut session = Session { frames, answers: Box::pin(answers), next_id: 2 };
         assert!(matches!(session.response().await, Answer::Welcome(_)));
         session
@@ -97,10 +98,14 @@ impl Session {
         self.next_id += 1;
     }
 
+    /// The frame id of the latest request.
+    pub fn last_id(&self) -> u64 {
+        self.next_id - 1
+    }
+
     /// Reads the next response.
     pub async fn response(&mut self) -> Answer {
-        let message = self.answers.next().await.expect("it is answered");
-        let frame = message.frames.into_iter().next().expect("a message has frames");
+        let frame = self.answers.next().await.expect("it is answered");
         frame.reply.and_then(|reply| reply.answer).expect("a frame has an answer")
     }
 }

@@ -1,7 +1,7 @@
 //! Tests of the REST API and the web console: plaintext HTTP requests against a real server.
 
 mod browser;
-mod console;
+pub mod console;
 mod forms;
 mod messages;
 mod operation;

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 use super::Unreadable;
+use super::foreign::ForeignCommandRecord;
 use super::parts::{
     FateRecord, KeyRecord, Octets, OutgoingRecord, SettingPairs, SettingsRecord, WorkRecord, XidRecord, key_records,
     message_keys, outgoing_messages, outgoing_records, queue_name, setting_pairs, settings_in_force, settings_of,
@@ -121,6 +122,7 @@ pub(super) enum CommandRecord<'a> {
         settings: SettingPairs,
         principal: &'a str,
     },
+    Foreign(#[serde(borrow)] ForeignCommandRecord<'a>),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -228,6 +230,7 @@ impl<'a> From<&'a Command> for CommandRecord<'a> {
                 settings: setting_pairs(&settings.differences()),
                 principal,
             },
+            Command::Foreign(command) => R::Foreign(command.into()),
         }
     }
 }
@@ -296,6 +299,7 @@ impl CommandRecord<'_> {
                 principal: principal.to_owned(),
             },
             R::Remote(record) => Command::Remote(record.into_command(source)?),
+            R::Foreign(record) => Command::Foreign(record.into_command(source)?),
         })
     }
 }

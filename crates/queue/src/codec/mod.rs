@@ -6,6 +6,7 @@
 //! `codec_test.rs` detect any change.
 
 mod command;
+mod foreign;
 mod more;
 mod order;
 mod parts;
@@ -20,6 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Command;
 
+pub(crate) use foreign::{decode_foreign, encode_foreign};
 pub(crate) use order::{KeyRecord, decode_held_keys, decode_key_record, encode_held_keys, encode_key_record};
 pub(crate) use remote::{
     StoredRefusal, decode_leadership, decode_outgoing, decode_refusal, decode_remote, decode_stream, encode_leadership,

@@ -61,16 +61,8 @@ impl Manager {
             Continuation::Receive { waiter, received } => self.receive_applied(cx, waiter, received, &result),
             Continuation::CommitBranch { branch, request } => self.branch_committed(cx, branch, request, result),
             Continuation::PrepareBranch { branch, request } => self.branch_prepared(cx, branch, request, result),
-            Continuation::CommitPrepared { request, xid, queues } => {
-                self.dirty_queues.extend(queues);
-                self.phase_two(cx, request, xid, result, || WindowEntry::Fresh);
-            }
-            Continuation::RollbackPrepared { request, xid } => {
-                // A pending purge may have dead-lettered one of the branch's messages.
-                self.arrived_by(cx.state, ANY_DEAD_LETTER);
-                self.dirty_queues.extend(self.capacity.wait_lists());
-                self.phase_two(cx, request, xid, result, || WindowEntry::Unread);
-            }
+            Continuation::PhaseTwo(phase_two) => self.phase_two_applied(cx, phase_two, result),
+            Continuation::Forget { request } => cx.respond(request, Ok(Response::Done)),
             Continuation::Return { messages, reply } => self.attempt_counted(cx, &messages, reply, result),
             Continuation::DeleteQueue { queue } => self.delete_applied(cx, queue, result),
             Continuation::Sweep { queue, through, locked } => {
@@ -94,7 +86,7 @@ impl Manager {
                 self.arrive_applied(cx, request, (waits, bodies), result);
             }
         }
-        Ok(())
+        self.resume_deferred(cx, proposal)
     }
 
     fn expire_applied(
@@ -222,28 +214,6 @@ impl Manager {
         let xid = self.branches.get(id).expect("a branch waits for its command").xid.clone();
         self.roll_back(cx, id, RollbackReason::Conflict, None, RespondTo::Nobody);
         xid
-    }
-
-    fn phase_two(
-        &mut self,
-        cx: &mut StepContext<'_>,
-        request: RequestId,
-        xid: Xid,
-        result: Result<Done, Refused>,
-        entry: impl Fn() -> WindowEntry,
-    ) {
-        let response = match result {
-            Ok(Done::Committed(keys) | Done::RolledBack(keys)) => {
-                self.schedule_expiry_check(cx.now, &keys);
-                keys.into_iter().for_each(|key| self.arrive(cx, key, entry()));
-                Ok(Response::Done)
-            }
-            Ok(other) => unreachable!("phase two answers Committed or RolledBack, not {other:?}"),
-            // Another request completed the branch first.
-            Err(Refused::UnknownXid { .. }) => Err(RequestRefused::TransactionNotActive { xid }),
-            Err(refused) => Err(refused.into()),
-        };
-        cx.respond(request, response);
     }
 
     fn attempt_counted(

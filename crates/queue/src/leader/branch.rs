@@ -26,7 +26,7 @@ pub(super) struct BranchId(pub u64);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Phase {
     Active,
-    /// The client has ended the branch's work. The branch is tied to no connection, and waits for its coordinator.
+    /// Every association with the branch has ended. It waits for its coordinator, or for a join that makes it active.
     Idle,
     Ended,
     Deciding,
@@ -37,8 +37,9 @@ pub(super) struct LiveBranch {
     pub xid: Xid,
     /// The user who started the branch. No other user may add work to it (S8).
     pub user: UserId,
-    /// The connection that started the branch. A disconnect rolls the branch back while it is active.
-    pub connection: Option<ConnectionId>,
+    /// The connections that are associated with the branch. The loss of one rolls it back (P101).
+    pub connections: BTreeSet<ConnectionId>,
+    pub started_at: Timestamp,
     pub deadline: Timestamp,
     pub phase: Phase,
     /// The branch's locks, per queue.
@@ -100,17 +101,12 @@ impl Phase {
 }
 
 impl LiveBranch {
-    pub fn new(
-        xid: Xid,
-        user: UserId,
-        connection: Option<ConnectionId>,
-        deadline: Timestamp,
-        stage: StageId,
-    ) -> LiveBranch {
+    pub fn new(xid: Xid, user: UserId, started_at: Timestamp, deadline: Timestamp, stage: StageId) -> LiveBranch {
         LiveBranch {
             xid,
             user,
-            connection,
+            connections: BTreeSet::new(),
+            started_at,
             deadline,
             phase: Phase::Active,
             receives: BTreeMap::new(),

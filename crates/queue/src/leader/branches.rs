@@ -1,6 +1,7 @@
 //! The index of active branches by xid, and the reasons for recent rollbacks.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Bound;
 
 use handfast_protocol::{RollbackReason, Xid};
 
@@ -100,6 +101,12 @@ impl LiveBranches {
 
     pub fn reason(&self, xid: &Xid) -> Option<&RollbackReason> {
         self.ended.get(xid)
+    }
+
+    /// Returns the branches that follow `after`, in xid order.
+    pub fn after(&self, after: Option<&Xid>) -> impl Iterator<Item = &LiveBranch> {
+        let start = after.map_or(Bound::Unbounded, Bound::Excluded);
+        self.by_xid.range::<Xid, _>((start, Bound::Unbounded)).map(|(_, id)| &self.live[id])
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (&BranchId, &LiveBranch)> {

@@ -42,8 +42,8 @@ impl Manager {
         let branch = self.branches.remove(id);
         assert!(branch.waits.is_empty(), "the waits of a branch end before it");
         self.timers.cancel(branch.deadline, Timer::Branch(id));
-        if let Some(connection) = branch.connection {
-            self.connections.close(connection, |connection| {
+        for connection in &branch.connections {
+            self.connections.close(*connection, |connection| {
                 connection.branches.remove(&id);
             });
         }
@@ -133,8 +133,8 @@ impl Manager {
         self.roll_back(cx, id, RollbackReason::Disconnected, blame.cloned(), RespondTo::Nobody);
     }
 
-    /// Cleans up after a lost connection: its waits, unreferenced bodies, exclusive locks and the active branches that
-    /// it started. Ended branches belong only to their xid and survive.
+    /// Cleans up after a lost connection: its waits, unreferenced bodies, exclusive locks and the branches that it is
+    /// associated with (P101). Ended branches belong only to their xid and survive.
     pub(super) fn disconnected(
         &mut self,
         cx: &mut StepContext<'_>,
@@ -162,7 +162,10 @@ impl Manager {
         let bodies: Vec<_> = connection.bodies.into_iter().collect();
         self.drop_bodies(cx, &bodies);
         for branch in connection.branches {
-            if self.branches.get(branch).is_some_and(|branch| branch.phase == Phase::Active) {
+            let Some(live) = self.branches.get_mut(branch).filter(|live| live.phase == Phase::Active) else { continue };
+            if is(Mutant::ForgivesLostAssociation) && live.connections.len() > 1 {
+                live.connections.remove(&id);
+            } else {
                 self.abandon(cx, branch, blame);
             }
         }

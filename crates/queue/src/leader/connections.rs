@@ -13,7 +13,7 @@ use crate::{BodyId, QueueId};
 /// Everything that one connection has open.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Connection {
-    /// The branches that the connection started.
+    /// The branches that the connection is associated with.
     pub branches: BTreeSet<BranchId>,
     /// The connection's pending receives.
     pub waits: BTreeSet<WaitId>,

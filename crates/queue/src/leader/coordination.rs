@@ -10,7 +10,6 @@ use super::applied::ANY_DEAD_LETTER;
 use super::branch::Phase;
 use super::completion::RespondTo;
 use super::context::StepContext;
-use super::locks::Owner;
 use super::replies::SendKind;
 use super::window::WindowEntry;
 use super::{Action, Manager, NewMessage, RequestRefused, Resolved};
@@ -21,6 +20,11 @@ impl Manager {
     /// Whether the branch exists and is not being committed or prepared.
     pub fn is_active(&self, xid: &Xid) -> bool {
         self.branches.find(xid).is_some_and(|(_, branch)| branch.phase.is_undecided())
+    }
+
+    /// Whether a command that prepares or completes the branch of another coordinator is in flight.
+    pub fn is_deciding(&self, xid: &Xid) -> bool {
+        self.deferred.has_command(xid)
     }
 
     /// The user who started the branch, while it is in memory.
@@ -158,10 +162,7 @@ impl Manager {
     ) -> Result<(), StoreError> {
         let mut cx = StepContext { state, store, now, out };
         if let Some(blame) = blame {
-            let free = keys.iter().copied().filter(|key| self.is_free(&cx, key));
-            let failed: Vec<MessageKey> = free.collect::<BTreeSet<_>>().into_iter().collect();
-            failed.iter().for_each(|key| self.locks.lock(*key, Owner::Command));
-            self.count_attempt(&mut cx, &failed, &blame.shortened(), RespondTo::Nobody);
+            self.count_released(&mut cx, keys, blame, RespondTo::Nobody);
         }
         keys.iter().for_each(|key| self.arrive(&cx, *key, WindowEntry::Unread));
         // A purge may have waited for one of the messages, which may be a dead letter now.

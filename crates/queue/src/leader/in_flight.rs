@@ -2,10 +2,11 @@
 
 use std::collections::VecDeque;
 
-use handfast_protocol::{MessageId, ProducerName, ProducerSequence, QueueName, RequestId, Timestamp, Xid};
+use handfast_protocol::{MessageId, ProducerName, ProducerSequence, QueueName, RequestId, Timestamp};
 
 use super::branch::BranchId;
 use super::limits::RECEIVE_BYTES;
+use super::phase_two::PhaseTwo;
 use super::waiting::Waiter;
 use super::{Action, Proposal, Received};
 use crate::command::RemovalFate;
@@ -60,15 +61,10 @@ pub(super) enum Continuation {
         branch: BranchId,
         request: RequestId,
     },
-    /// Phase two. `queues` are those in which the branch held messages.
-    CommitPrepared {
+    PhaseTwo(PhaseTwo),
+    /// A heuristic record is deleted.
+    Forget {
         request: RequestId,
-        xid: Xid,
-        queues: Vec<QueueId>,
-    },
-    RollbackPrepared {
-        request: RequestId,
-        xid: Xid,
     },
     /// Counts the attempts of a rolled-back branch. The response is sent when its last command is applied.
     Return {
@@ -142,8 +138,8 @@ impl Continuation {
             | Continuation::Send { reply: SendReply::Pending(request), .. }
             | Continuation::CommitBranch { request, .. }
             | Continuation::PrepareBranch { request, .. }
-            | Continuation::CommitPrepared { request, .. }
-            | Continuation::RollbackPrepared { request, .. }
+            | Continuation::PhaseTwo(PhaseTwo { request, .. })
+            | Continuation::Forget { request }
             | Continuation::Arrive { request, .. }
             | Continuation::ReturnDeadLetters { request, .. } => Some(*request),
             Continuation::Receive { waiter, .. } => Some(waiter.request),
@@ -171,6 +167,10 @@ pub(super) struct InFlight {
 }
 
 impl InFlight {
+    pub fn next_proposal(&self) -> Proposal {
+        Proposal(self.next)
+    }
+
     pub fn propose(&mut self, out: &mut Vec<Action>, command: Command, continuation: Continuation) {
         let proposal = Proposal(self.next);
         self.next += 1;

@@ -176,6 +176,15 @@ pub const KEYS_LISTED_MAX: usize = 1_000;
 /// Messages read per batch of a reverse scan: 4 MiB with the largest inline bodies.
 pub const BACK_BATCH: usize = 64;
 
+/// The timeout of a branch that another coordinator starts without one, and the longest that it may ask for. Both are
+/// those of this server's own transactions.
+pub const BRANCH_TIMEOUT_DEFAULT: Duration = Duration::from_secs(60);
+pub const BRANCH_TIMEOUT_MAX: Duration = Duration::from_hours(24);
+
+/// The connections that may be associated with one branch at a time. A transaction manager needs one for each session
+/// that takes part in a transaction.
+pub const ASSOCIATIONS_MAX: usize = 64;
+
 /// The maximum number of prepared branches in one page.
 pub const RECOVER_MAX: usize = 10_000;
 

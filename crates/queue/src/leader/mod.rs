@@ -30,12 +30,14 @@ mod connections;
 mod context;
 mod coordination;
 mod dead_letters;
+mod deferred;
 mod dispatch;
 mod event;
 mod exclusive;
 mod expire;
 mod expiry;
 mod express;
+mod foreign;
 mod gauges;
 mod in_flight;
 mod invariants;
@@ -48,6 +50,7 @@ mod moves;
 mod ordinals;
 mod peeks;
 mod permissions;
+mod phase_two;
 mod purge;
 mod queues;
 mod quotas;
@@ -80,6 +83,7 @@ use uuid::Uuid;
 
 pub use batches::Batch;
 pub use event::{Action, Event, Proposal, Resolved, Space};
+pub use foreign::Unprepared;
 pub use invariants::Leak;
 pub use key_list::{Blocked, KeyView};
 pub use moves::MoveTarget;
@@ -96,6 +100,7 @@ use branches::LiveBranches;
 use budget::Budget;
 use capacity::Capacity;
 use connections::Connections;
+use deferred::Deferred;
 use exclusive::ExclusiveReaders;
 use expiry::Expiry;
 use in_flight::InFlight;
@@ -114,6 +119,7 @@ use waiting::Waiting;
 pub struct Manager {
     ordinals: Ordinals,
     branches: LiveBranches,
+    deferred: Deferred,
     connections: Connections,
     locks: Locks,
     ready: Ready,
@@ -162,6 +168,7 @@ impl Manager {
         Manager {
             ordinals: Ordinals::new(manager_id, epoch),
             branches: LiveBranches::default(),
+            deferred: Deferred::default(),
             connections: Connections::default(),
             locks: Locks::default(),
             ready: Ready::new(sizes),

@@ -54,6 +54,10 @@ impl WaitingPeeks {
         self.peeks.iter().map(|(id, peek)| (*id, peek))
     }
 
+    pub fn get(&self, id: WaitId) -> Option<&WaitingPeek> {
+        self.peeks.get(&id)
+    }
+
     pub fn count(&self, queue: QueueId) -> usize {
         self.by_queue.get(&queue).map_or(0, BTreeSet::len)
     }

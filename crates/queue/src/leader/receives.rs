@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use handfast_protocol::{Caller, QueueName, Xid};
+use handfast_protocol::{Caller, ConnectionId, QueueName, RequestId, Xid};
 
 use super::batches::Batch;
 use super::context::{Reply, StepContext};
@@ -119,6 +119,24 @@ impl Manager {
         self.close_wait(&waiter);
         self.active.release(RECEIVE_BYTES);
         cx.respond(waiter.request, response);
+    }
+
+    /// Ends a waiting receive or peek of this connection, if `request` is one.
+    pub(super) fn stop_waiting(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        connection: ConnectionId,
+        request: RequestId,
+    ) -> Reply {
+        let Some(open) = self.connections.get(connection) else { return Ok(Some(Response::Done)) };
+        let receive = open.waits.iter().find(|id| self.waiting.get(**id).is_some_and(|it| it.request == request));
+        let peek = open.peeks.iter().find(|id| self.peeks.get(**id).is_some_and(|it| it.caller.request == request));
+        match (receive.copied(), peek.copied()) {
+            (Some(wait), _) => self.end_wait(cx, wait, Ok(Response::NoMessage)),
+            (None, Some(wait)) => self.end_peek(cx, wait, Ok(None)),
+            (None, None) => {}
+        }
+        Ok(Some(Response::Done))
     }
 
     /// Refuses the waiting receives that `whose` selects, because their queue is closed to them now.

@@ -8,8 +8,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use handfast_protocol::limits::{DELAY_MAX, TEMPORARY_QUEUES_MAX, TEMPORARY_QUOTA_MAX};
 use handfast_protocol::{
-    AcknowledgmentClass, DeadLetterReason, DeliveryOptions, Message, MessageId, PrepareVote, Priority, ProducerName,
-    ProducerSequence, Properties, QueueName, RemoteName, RollbackReason, Settings, Timestamp, Xid, exact_byte_count,
+    AcknowledgmentClass, DeadLetterReason, DeliveryOptions, Message, MessageId, Outcome, PrepareVote, Priority,
+    ProducerName, ProducerSequence, Properties, QueueName, RemoteName, RequestId, RollbackReason, Settings, Timestamp,
+    UserId, Xid, exact_byte_count,
 };
 
 use super::batches::Batch;
@@ -131,6 +132,10 @@ pub enum Request {
         wait: Duration,
         batch: Batch,
     },
+    /// Ends a waiting receive or peek of the same connection, as if its time were up.
+    StopWaiting {
+        request: RequestId,
+    },
     /// Lists up to `limit` keys of a keyed queue whose first message follows the sequence `after`. With `blocked`, keys
     /// whose first message is receivable are omitted. -> [`Response::Keys`]
     ListKeys {
@@ -211,8 +216,12 @@ pub enum Request {
         xid: Xid,
         timeout: Duration,
     },
-    /// Ends the branch's work (TMSUCCESS). The branch accepts no more operations, and is no longer tied to the
-    /// connection that started it. It can still time out until it is prepared.
+    /// Associates the connection with an active or ended branch (TMJOIN, TMRESUME).
+    Join {
+        xid: Xid,
+    },
+    /// Ends the connection's association (TMSUCCESS, TMSUSPEND). A branch without any accepts no operations. It can
+    /// still time out until it is prepared.
     End {
         xid: Xid,
     },
@@ -229,13 +238,22 @@ pub enum Request {
         xid: Xid,
         blame: Option<Blame>,
     },
-    /// Lists at most `limit` prepared branches that follow `after`.
+    /// Lists at most `limit` prepared or forced branches that follow `after`.
     Recover {
+        /// Omits the branches of other users.
+        of: Option<UserId>,
         after: Option<Xid>,
         limit: usize,
     },
     Forget {
         xid: Xid,
+    },
+    /// An operator's decision about a branch (P104). Without an `outcome`, its heuristic record is deleted. ->
+    /// [`Response::Forced`] or [`Response::Done`]
+    Resolve {
+        xid: Xid,
+        outcome: Option<Outcome>,
+        force: bool,
     },
 
     /// Looks up a dead letter by message id. -> [`Response::Peeked`]
@@ -375,6 +393,11 @@ pub enum Response {
     BodyPart(Bytes),
     Voted(PrepareVote),
     Branches(Vec<Xid>),
+    /// An operator has completed a prepared branch.
+    Forced {
+        xid: Xid,
+        outcome: Outcome,
+    },
     Taken(Box<Taken>),
 }
 
@@ -524,6 +547,23 @@ pub enum RequestRefused {
     NotEnded { xid: Xid },
     #[error("transaction {xid} is already prepared and cannot be committed in one phase")]
     PreparedAlready { xid: Xid },
+    #[error("a branch cannot have the format id -1 or an empty gtrid, which denote the null xid")]
+    NullXid,
+    #[error("{limit} connections are associated with transaction {xid}, which is the limit; end one association first")]
+    TooManyAssociations { xid: Xid, limit: usize },
+    #[error("transaction {xid} was {outcome} by an operator; reconcile the data, and then forget the transaction")]
+    Heuristic { xid: Xid, outcome: Outcome },
+    #[error(
+        "transaction {xid} is prepared for another coordinator, and a decision that contradicts it loses messages or \
+         processes them twice; resolve it there, or add --force if that coordinator has lost its log for good"
+    )]
+    NeedsForce { xid: Xid },
+    #[error("transaction {xid} is not prepared, so an operator can only roll it back")]
+    OnlyRollback { xid: Xid },
+    #[error("transaction {xid} not found; see: handfast transaction list")]
+    BranchNotFound { xid: Xid },
+    #[error("transaction {xid} has no heuristic outcome to forget; see: handfast transaction list")]
+    NothingToForget { xid: Xid },
     #[error(
         "a producer sequence cannot be used inside transaction {xid}; a transaction already commits at most \
          once"

@@ -63,10 +63,19 @@ impl Manager {
         let open = in_flight.into_iter().chain(removals).chain(waiting).chain(peeks).chain(openers).chain(senders);
         let open = open.chain(self.reach_waits.drain());
         let unknown = |request| Action::Response { request, response: Err(super::RequestRefused::Unknown) };
-        out.extend(open.map(unknown));
+        out.extend(open.chain(self.deferred.drain()).map(unknown));
     }
 
-    fn request(&mut self, cx: &mut StepContext<'_>, caller: &Caller, req: Request) -> Result<(), StoreError> {
+    pub(super) fn request(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        caller: &Caller,
+        req: Request,
+    ) -> Result<(), StoreError> {
+        if let Some(waiting) = self.deferred.list_for(&req) {
+            waiting.push((*caller, req));
+            return Ok(());
+        }
         let reply = match req {
             Request::CreateQueue { name, settings } => self.create_queue(cx, caller, name, settings),
             Request::CreateTemporaryQueue { name, changes } => self.create_temporary(cx, caller, name, &changes),
@@ -94,6 +103,7 @@ impl Manager {
             Request::ReceiveMany { xid, queue, wait, batch } => {
                 self.receive(cx, caller, Some(&xid), &queue, wait, Some(&batch))
             }
+            Request::StopWaiting { request } => self.stop_waiting(cx, caller.connection, request),
             Request::ListKeys { queue, blocked, after, limit } => self.list_keys(cx, &queue, blocked, after, limit),
             Request::ReceiveAt { xid, queue, place } => self.receive_at(cx, caller, &xid, &queue, place),
             Request::Cancel { xid, queue, id } => self.cancel(cx, caller, &xid, &queue, id),
@@ -113,13 +123,15 @@ impl Manager {
             Request::OpenExclusive { queue, wait } => self.open_exclusive(cx, caller, &queue, wait),
             Request::CloseExclusive { queue } => self.close_exclusive(cx, caller, &queue),
 
-            Request::Start { xid, timeout } => self.start_branch(cx, caller, xid, timeout),
-            Request::End { xid } => self.end_branch(cx, &xid),
+            Request::Start { xid, timeout } => self.start_branch(cx, caller, &xid, timeout),
+            Request::Join { xid } => self.join_branch(caller.connection, &xid),
+            Request::End { xid } => self.end_branch(cx, caller.connection, &xid),
             Request::Prepare { xid } => self.prepare(cx, caller, &xid),
             Request::Commit { xid, one_phase } => self.commit(cx, caller, &xid, one_phase),
             Request::Rollback { xid, blame } => self.rollback_requested(cx, caller, &xid, blame),
-            Request::Recover { after, limit } => Ok(Some(Manager::recover(cx, after.as_ref(), limit))),
-            Request::Forget { xid: _ } => Ok(Some(super::Response::Done)),
+            Request::Recover { of, after, limit } => Ok(Some(Manager::recover(cx, of, after.as_ref(), limit))),
+            Request::Forget { xid } => self.forget(cx, caller, &xid),
+            Request::Resolve { xid, outcome, force } => self.resolve(cx, caller, &xid, outcome, force),
 
             Request::ShowDeadLetter { id } => Manager::show_dead_letter(cx, id),
             Request::ReturnDeadLetters { ids, to } => self.return_dead_letters(cx, caller, &ids, to),

@@ -290,7 +290,7 @@ impl Contents {
         for family in Family::ALL {
             let mut failed = None;
             let (start, end) = match family {
-                Family::State => (vec![KeyKind::ALL[0] as u8], vec![0x40]),
+                Family::State => (vec![KeyKind::ALL[0] as u8], vec![0x60]),
                 Family::Messages | Family::Bodies => (Vec::new(), Vec::new()),
             };
             store.scan(family, &start, &end, &mut |key, value| {
@@ -362,6 +362,7 @@ impl Contents {
             | Key::Queue(_)
             | Key::Counters(_)
             | Key::Held(_)
+            | Key::Foreign(_)
             | Key::HeldKeys(_)
             | Key::Temporary
             | Key::Producer(_)

@@ -31,10 +31,11 @@
 //! | State | 3b First | queue u32, sequence u64 | - | while the message is the first of its key, with no retry delay |
 //! | State | 3c Once | name | the first send with an idempotency key | 24 hours, or until there are too many (Q20) |
 //! | State | 3d OnceTime | time u64, name | - | as Once |
+//! | State | 50 Foreign | as Branch | user, an operator's decision | from prepare to phase two, or until forgotten (P104, P105) |
 //! | State | 2b ProducerResult | name with length byte, first sequence u64 | count, result | the window of its producer (P24) |
 //!
 //! Integers are big-endian, so byte order matches key order. Values start with a version byte. Prefixes are persisted
-//! and must never be reused. Prefixes 20 to 3f belong to the queue manager; the other prefixes in `State` belong to the
+//! and must never be reused. Prefixes 20 to 5f belong to the queue manager; the other prefixes in `State` belong to the
 //! coordinator and the enclosing state machine.
 
 use bytes::{BufMut, Bytes};
@@ -78,6 +79,7 @@ pub(crate) enum Key {
     First(QueueId, u64),
     Idempotency(ProducerName),
     IdempotencyTime(Timestamp, ProducerName),
+    Foreign(Xid),
 }
 
 /// The prefix byte of each kind of key in [`Family::State`].
@@ -109,6 +111,7 @@ pub(crate) enum KeyKind {
     First = 0x3b,
     Idempotency = 0x3c,
     IdempotencyTime = 0x3d,
+    Foreign = 0x50,
 }
 
 impl KeyKind {
@@ -138,6 +141,7 @@ impl KeyKind {
         KeyKind::First,
         KeyKind::Idempotency,
         KeyKind::IdempotencyTime,
+        KeyKind::Foreign,
     ];
 
     /// The half-open range of all keys of this kind.
@@ -160,6 +164,7 @@ impl Key {
             | Key::PlaceAt(..)
             | Key::Branch(_)
             | Key::Held(_)
+            | Key::Foreign(_)
             | Key::Stage(..)
             | Key::StagedBody(_)
             | Key::Producer(_)
@@ -211,6 +216,7 @@ impl Key {
             }
             Key::Branch(xid) => put_xid(&mut bytes, KeyKind::Branch, xid),
             Key::Held(xid) => put_xid(&mut bytes, KeyKind::Held, xid),
+            Key::Foreign(xid) => put_xid(&mut bytes, KeyKind::Foreign, xid),
             Key::Stage(stage, part) => {
                 put(&mut bytes, KeyKind::Stage, &stage.0.to_be_bytes());
                 bytes.put_u32(*part);
@@ -282,6 +288,7 @@ fn decode_state(rest: &mut Rest<'_>) -> Option<Key> {
         }
         KeyKind::Branch => Key::Branch(rest.xid()?),
         KeyKind::Held => Key::Held(rest.xid()?),
+        KeyKind::Foreign => Key::Foreign(rest.xid()?),
         KeyKind::Stage => Key::Stage(StageId(rest.u64()?), rest.u32()?),
         KeyKind::StagedBody => Key::StagedBody(BodyId(rest.u64()?)),
         KeyKind::Producer => Key::Producer(producer_name(rest.take(rest.0.len())?)?),
@@ -461,6 +468,7 @@ mod tests {
                 .prop_map(|(queue, name)| Key::ReturnQueue(QueueId(queue), RemoteName::new(name).unwrap())),
             xids().prop_map(Key::Branch),
             xids().prop_map(Key::Held),
+            xids().prop_map(Key::Foreign),
             any::<(u64, u32)>().prop_map(|(stage, part)| Key::Stage(StageId(stage), part)),
             any::<u64>().prop_map(|body| Key::StagedBody(BodyId(body))),
             names().prop_map(Key::Producer),
@@ -490,7 +498,7 @@ mod tests {
         }
 
         #[test]
-        fn any_bytes_are_a_key_or_none(bytes in prop::collection::vec(any::<u8>(), 0..40), kind in 0x20..0x40u8) {
+        fn any_bytes_are_a_key_or_none(bytes in prop::collection::vec(any::<u8>(), 0..40), kind in 0x20..0x60u8) {
             let prefixed: Vec<u8> = std::iter::once(kind).chain(bytes).collect();
             for family in Family::ALL {
                 if let Some(key) = Key::decode(family, &prefixed) {

@@ -15,6 +15,7 @@ mod branches;
 mod confirmations;
 mod empty_ranges;
 mod expiry;
+mod foreign;
 mod generated;
 mod groups;
 mod held_keys;
@@ -53,6 +54,8 @@ use std::sync::Arc;
 
 pub use acknowledgments::Settled;
 pub use branches::PreparedBranch;
+pub use foreign::Forced;
+pub(crate) use foreign::ForeignRecord;
 pub use groups::DeadLetterGroup;
 pub use invariants::{Invariant, Violation};
 pub(crate) use messages::expiry_of;
@@ -66,6 +69,7 @@ use crate::remote::RemoteCommand;
 use crate::{Command, Done, MessageKey, QueueId, Refused};
 use arrivals::Arrivals;
 use branches::PreparedBranches;
+use foreign::ForeignRecords;
 use generated::Generated;
 use groups::Groups;
 use held_keys::HeldKeys;
@@ -83,6 +87,7 @@ use sweep::Step;
 pub struct State {
     queues: Queues,
     branches: PreparedBranches,
+    foreign: ForeignRecords,
     staging: Staging,
     producers: Producers,
     groups: Groups,
@@ -118,6 +123,7 @@ impl State {
         Ok(State {
             queues,
             branches,
+            foreign: ForeignRecords::open(&overlay)?,
             staging,
             producers,
             groups,
@@ -218,6 +224,7 @@ impl State {
             Command::SetAside { messages } => self.apply_defer_retries(overlay, now, &messages).map(Ok),
             Command::SendOnce { once, sends } => self.apply_idempotent_send(overlay, now, &once, sends),
             Command::Remote(command) => self.apply_remote(overlay, now, command),
+            Command::Foreign(command) => self.apply_foreign(overlay, now, command),
         }
     }
 
@@ -263,6 +270,7 @@ impl State {
                 self.validate_return_dead_letters(overlay, messages, *to)?.map(|_| ())
             }
             Command::SendOnce { once, sends } => self.check_idempotent_send(overlay, once, sends)?,
+            Command::Foreign(command) => self.check_foreign(overlay, command)?,
             Command::Expire { .. }
             | Command::Unstage { .. }
             | Command::Release { .. }

@@ -247,10 +247,11 @@ impl State {
         Ok(staying)
     }
 
-    fn take_branch_record(&self, overlay: &mut Overlay<'_>, xid: &Xid) -> Result<Work, StoreError> {
+    fn take_branch_record(&mut self, overlay: &mut Overlay<'_>, xid: &Xid) -> Result<Work, StoreError> {
         let key = Key::Branch(xid.clone());
         let record = records::must_get(overlay, &key, codec::decode_branch)?;
         records::delete(overlay, &key);
+        self.foreign.remove(overlay, xid);
         Ok(record.work)
     }
 

@@ -9,7 +9,7 @@ use handfast_coordinator::{
 use handfast_protocol::{DeadLetterReason, Gauge, Rights, UserId};
 use handfast_queue::Tally;
 use handfast_queue::leader::{QueueView, Request as QueueRequest, Response as QueueResponse};
-use handfast_state_machine::{ForeignBranch, RemoteView, Request, Response};
+use handfast_state_machine::{ForeignBranch, ForeignState, RemoteView, Request, Response};
 
 use super::exposition::{MetricKind, Page};
 use super::members::write_members;
@@ -92,10 +92,13 @@ async fn ask_in_doubt(core: &Core) -> Option<Vec<TransactionView>> {
     Some(found)
 }
 
-/// Fetches the first page of foreign branches. A full page is already enough to raise an alert.
+/// Fetches the first page of prepared foreign branches. A full page is already enough to raise an alert.
 async fn ask_foreign(core: &Core) -> Option<Vec<ForeignBranch>> {
-    match core.send_request(Request::ListForeign { after: None, limit: IN_DOUBT_MAX }).await {
-        Ok(Ok(Response::Foreign(branches))) => Some(branches),
+    match core.send_request(Request::ListForeign { unprepared: false, after: None, limit: IN_DOUBT_MAX }).await {
+        Ok(Ok(Response::Foreign(mut branches))) => {
+            branches.retain(|branch| matches!(branch.state, ForeignState::Prepared { .. }));
+            Some(branches)
+        }
         Ok(Ok(_) | Err(_)) | Err(_) => None,
     }
 }

@@ -178,6 +178,13 @@ impl Reader {
                 let caller = self.core.caller(self.connection, self.principal.user);
                 self.core.send(Input::Request { caller, request: req, waiter }).await.is_ok()
             }
+            Ok(Decoded::StopWaiting { frame }) => {
+                let Ok(permit) = self.window.acquire().await else { return false };
+                permit.forget();
+                let waiter = Waiter::Session { frame: id, units: 1, responses: self.responses.clone(), messages: None };
+                let caller = self.core.caller(self.connection, self.principal.user);
+                self.core.send(Input::StopWaiting { caller, frame, waiter }).await.is_ok()
+            }
             Ok(asked) => {
                 self.take_shell(id, asked).await;
                 true

@@ -57,6 +57,7 @@ impl AdminService {
             },
             Decoded::Hello(_)
             | Decoded::KeepAlive
+            | Decoded::StopWaiting { .. }
             | Decoded::ShowServer
             | Decoded::ShowStatus
             | Decoded::AddResource { .. }
@@ -88,7 +89,11 @@ impl AdminService {
             Decoded::OpenConsole => return self.open_console(principal),
             // The leader authorizes the resulting change.
             Decoded::MakeKey(wanted) => return self.make_key(wanted.clone(), principal.user).await,
-            Decoded::StateMachine(_) | Decoded::Hello(_) | Decoded::KeepAlive | Decoded::ShowServer => {
+            Decoded::StateMachine(_)
+            | Decoded::Hello(_)
+            | Decoded::KeepAlive
+            | Decoded::StopWaiting { .. }
+            | Decoded::ShowServer => {
                 return convert::refused(Code::NotHere, "this request needs a session");
             }
         };

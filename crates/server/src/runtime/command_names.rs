@@ -29,7 +29,7 @@ fn names(command: &Command) -> Vec<&'static str> {
 }
 
 fn of_queue(command: &queue::Command) -> &'static str {
-    use queue::Command;
+    use queue::{Command, ForeignCommand};
     match command {
         Command::CreateQueue { .. } => "create-queue",
         Command::CreateTemporaryQueue { .. } => "create-temporary-queue",
@@ -52,6 +52,9 @@ fn of_queue(command: &queue::Command) -> &'static str {
         Command::SetAside { .. } => "set-aside",
         Command::SendOnce { .. } => "send-once",
         Command::Remote(command) => of_remote(command),
+        Command::Foreign(ForeignCommand::Prepare { .. }) => "prepare",
+        Command::Foreign(ForeignCommand::Force { .. }) => "force-branch",
+        Command::Foreign(ForeignCommand::Forget { .. }) => "forget-branch",
     }
 }
 

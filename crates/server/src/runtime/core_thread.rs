@@ -57,6 +57,16 @@ impl Waiter {
         *messages = None;
     }
 
+    /// Whether this is the request with this frame id in the session of `other`.
+    fn is_frame_of(&self, other: &Waiter, wanted: u64) -> bool {
+        match (self, other) {
+            (Waiter::Session { frame, responses, .. }, Waiter::Session { responses: of_other, .. }) => {
+                *frame == wanted && responses.same_channel(of_other)
+            }
+            _ => false,
+        }
+    }
+
     fn respond(self, resp: Result<Response, Refusal>) {
         match self {
             Waiter::Session { frame, units, responses: replies, messages } => {
@@ -87,6 +97,12 @@ pub enum Input {
     Request {
         caller: Caller,
         request: Request,
+        waiter: Waiter,
+    },
+    /// Ends the wait of the request that has this frame id in the same session.
+    StopWaiting {
+        caller: Caller,
+        frame: u64,
         waiter: Waiter,
     },
     Event(Event),
@@ -167,7 +183,9 @@ struct Inputs {
 impl Core {
     pub async fn send(&self, input: Input) -> Result<(), Stopped> {
         let channel = match &input {
-            Input::Request { .. } | Input::Event(Event::Disconnected { .. } | Event::Interrupted { .. }) => &self.asked,
+            Input::Request { .. }
+            | Input::StopWaiting { .. }
+            | Input::Event(Event::Disconnected { .. } | Event::Interrupted { .. }) => &self.asked,
             _ => &self.events,
         };
         channel.send(input).await.map_err(|_| Stopped)
@@ -496,6 +514,15 @@ impl<S: Store> CoreThread<S> {
                 let since = is_commit(&req).then(Instant::now);
                 self.waiters.insert(caller.request, (waiter, since));
                 self.node.step(now, Event::Request { caller, request: req }, &mut self.actions)?;
+            }
+            Input::StopWaiting { caller, frame, waiter } => {
+                match self.waiters.iter().rfind(|(_, (open, _))| open.is_frame_of(&waiter, frame)) {
+                    Some((request, _)) => {
+                        let request = Request::Queue(leader::Request::StopWaiting { request: *request });
+                        return self.take(Input::Request { caller, request, waiter });
+                    }
+                    None => waiter.respond(Ok(Response::Queue(leader::Response::Done))),
+                }
             }
             Input::Event(event) => self.node.step(now, event, &mut self.actions)?,
             Input::Lead { tenure, event } => {

@@ -155,13 +155,15 @@ impl Leader {
             Ownership::Coordinator(coordinator) if is_own(context, *coordinator) => Err(Refusal::OwnCoordinator),
             Ownership::End { xid, rolls_back } => {
                 let speaker = GlobalId::try_from(*xid).ok().and_then(|id| access.user_of_coordinator(id.coordinator));
-                let has_started = self.manager.user_of(xid) == Some(user);
+                let starter = self.manager.user_of(xid).or_else(|| context.state.queue.user_of_branch(xid));
+                let has_started = starter == Some(user);
                 let leads = || authorize_manager(context, user, Rights::COORDINATE, "end branches that others started");
                 match speaker {
                     Some(speaker) if speaker == user => leads(),
                     Some(_) if has_started && *rolls_back => Ok(()),
                     Some(_) => Err(Refusal::OtherUsers),
                     None if has_started => Ok(()),
+                    None if starter.is_some() && xid.format_id != Xid::FORMAT_HANDFAST => Err(Refusal::OtherUsers),
                     None => leads(),
                 }
             }
@@ -172,8 +174,8 @@ impl Leader {
         }
     }
 
-    /// Records what later requests need for authorization, and restricts a peek at dead letters or a queue search to
-    /// what the user may see (S12).
+    /// Records what later requests need for authorization, and restricts a peek at dead letters, a queue search or a
+    /// list of branches to what the user may see (S12, P105).
     fn prepare(&mut self, context: StepContext<'_>, caller: Caller, req: Request, out: &mut Vec<Action>) -> Request {
         match &req {
             Request::Attach { coordinator_identity, .. }
@@ -206,6 +208,11 @@ impl Leader {
                 let among = context.state.queue.queues().filter(|queue| may_look(context, caller.user, &queue.name));
                 let among = Some(among.map(|queue| queue.id).collect());
                 Request::Queue(leader::Request::FindQueues(QueueSearch { among, ..search }))
+            }
+            Request::Queue(leader::Request::Recover { after, limit, .. })
+                if !context.state.access.is_administrator(caller.user) =>
+            {
+                Request::Queue(leader::Request::Recover { of: Some(caller.user), after, limit })
             }
             req => req,
         }

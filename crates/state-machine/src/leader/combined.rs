@@ -76,6 +76,10 @@ impl Leader {
         out: &mut Vec<Action>,
     ) -> Option<GlobalId> {
         self.shown.answered(request, &response);
+        if let Ok(leader::Response::Forced { xid, outcome }) = &response {
+            let note = coordinator::Note::ForcedBranch { xid: xid.clone(), outcome: *outcome };
+            out.push(Action::Note { note, received: None });
+        }
         let mut unbegun = None;
         let response = match (self.beginning.remove(&request), response) {
             (Some((id, timeout)), Ok(leader::Response::Received(received))) => {

@@ -26,7 +26,7 @@ impl Leader {
         id: GlobalId,
         out: &mut Vec<Action>,
     ) -> Result<Result<(), Refusal>, StoreError> {
-        let started = self.manager.start(local_branch(id), user, None, Timestamp::MAX);
+        let started = self.manager.start(local_branch(id), user, context.now, Timestamp::MAX);
         if started.is_err() {
             self.abandon(context, id, out)?;
         }

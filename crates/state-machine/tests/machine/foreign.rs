@@ -4,13 +4,17 @@ use std::time::Duration;
 
 use handfast_coordinator::Identity;
 use handfast_protocol::{
-    Bqual, CoordinatorId, GlobalId, Gtrid, Incarnation, PrepareVote, ResourceKind, Timestamp, Xid,
+    Bqual, CoordinatorId, GlobalId, Gtrid, Incarnation, Outcome, PrepareVote, ResourceKind, Rights, Timestamp, UserId,
+    Xid,
 };
 use handfast_queue::leader;
-use handfast_state_machine::{Approach, Attached, Attachment, ForeignBranch, Refusal, Request, Response, local_branch};
+use handfast_state_machine::{
+    Approach, Attached, Attachment, ForeignBranch, ForeignState, Refusal, Request, Response, local_branch,
+};
 use uuid::Uuid;
 
-use crate::world::{World, queue, resource};
+use crate::rights::{add, grant};
+use crate::world::{World, message, queue, resource};
 
 fn identity_of(coordinator: u128, incarnation: u64, epoch: u64) -> Identity {
     Identity { coordinator: CoordinatorId(Uuid::from_u128(coordinator)), incarnation: Incarnation(incarnation), epoch }
@@ -133,13 +137,21 @@ fn g6_branches_of_other_coordinators_are_listed() {
 
     prepare(&mut world, &branch(3, 1));
     world.now = Timestamp(world.now.0 + 5_000);
-    let list = world.get(Request::ListForeign { after: None, limit: 10 });
+    let list = world.get(Request::ListForeign { unprepared: false, after: None, limit: 10 });
     let prepared_at = Timestamp(world.now.0 - 5_000);
     let age = Duration::from_secs(5);
-    let expected = ForeignBranch { xid: branch(3, 1), prepared_at, age, received: 1, sent: 0 };
+    let expected = ForeignBranch {
+        xid: branch(3, 1),
+        since: prepared_at,
+        age,
+        state: ForeignState::Prepared { received: 1, sent: 0 },
+    };
     assert_eq!(list, Ok(Response::Foreign(vec![expected])));
     let after = Some(branch(3, 1));
-    assert_eq!(world.get(Request::ListForeign { after, limit: 10 }), Ok(Response::Foreign(Vec::new())));
+    assert_eq!(
+        world.get(Request::ListForeign { unprepared: false, after, limit: 10 }),
+        Ok(Response::Foreign(Vec::new()))
+    );
     let foreign = GlobalId::try_from(&branch(3, 1)).unwrap();
     assert_ne!(foreign.coordinator, own.coordinator);
 }
@@ -157,7 +169,7 @@ fn p100_a_session_neither_lists_nor_ends_the_branches_of_handfasts_coordinators(
     prepare(&mut world, &standalone);
     prepare(&mut world, &foreign);
 
-    let listed = world.queues(leader::Request::Recover { after: None, limit: 1 });
+    let listed = world.queues(leader::Request::Recover { of: None, after: None, limit: 1 });
     assert_eq!(listed, Ok(leader::Response::Branches(vec![foreign.clone()])));
     let verbs = |xid: &Xid| {
         [
@@ -167,6 +179,8 @@ fn p100_a_session_neither_lists_nor_ends_the_branches_of_handfasts_coordinators(
             leader::Request::Forget { xid: xid.clone() },
         ]
     };
+    let resolve = leader::Request::Resolve { xid: own.clone(), outcome: Some(Outcome::RolledBack), force: true };
+    assert_eq!(world.queues(resolve), Err(Refusal::ReservedXid { xid: own.clone() }));
     for xid in [&own, &standalone] {
         for verb in verbs(xid) {
             assert_eq!(world.queues(verb), Err(Refusal::ReservedXid { xid: xid.clone() }));
@@ -176,7 +190,9 @@ fn p100_a_session_neither_lists_nor_ends_the_branches_of_handfasts_coordinators(
         assert_eq!(world.get(Request::Participant(verb)), Err(Refusal::ReservedXid { xid: own.clone() }));
     }
     let active = local_branch(world.begin());
-    assert_eq!(world.queues(leader::Request::End { xid: active.clone() }), Err(Refusal::ReservedXid { xid: active }));
+    for verb in [leader::Request::Join { xid: active.clone() }, leader::Request::End { xid: active.clone() }] {
+        assert_eq!(world.queues(verb), Err(Refusal::ReservedXid { xid: active.clone() }));
+    }
     assert!([&own, &standalone].iter().all(|xid| world.node.state().queue.is_prepared(xid)));
 
     let [rollback, ..] = verbs(&standalone);
@@ -184,4 +200,92 @@ fn p100_a_session_neither_lists_nor_ends_the_branches_of_handfasts_coordinators(
     let [rollback, ..] = verbs(&foreign);
     world.queues(rollback).unwrap();
     world.check();
+}
+
+/// Such a rollback would wait for the prepare (P102), and then end a branch that has voted to commit.
+#[test]
+fn p100_a_session_cannot_roll_back_a_branch_while_its_coordinator_prepares_it() {
+    let mut world = World::new();
+    world.create("orders");
+    let xid = branch(3, 1);
+    work(&mut world, UserId::ADMINISTRATOR, &xid);
+    world.send_request(Request::Participant(leader::Request::Prepare { xid: xid.clone() }));
+    let refused = world.queues(leader::Request::Rollback { xid: xid.clone(), blame: None });
+    assert_eq!(refused, Err(Refusal::ReservedXid { xid: xid.clone() }));
+    assert!(world.node.state().queue.is_prepared(&xid));
+}
+
+/// Leaves an ended branch that has sent a message.
+fn work(world: &mut World, user: UserId, xid: &Xid) {
+    for request in [
+        leader::Request::Start { xid: xid.clone(), timeout: Duration::ZERO },
+        leader::Request::Send { xid: Some(xid.clone()), producer: None, messages: vec![message("orders", "order")] },
+        leader::Request::End { xid: xid.clone() },
+    ] {
+        world.get_as(user, Request::Queue(request)).unwrap();
+    }
+}
+
+#[test]
+fn p105_a_prepared_or_forced_branch_belongs_to_its_user() {
+    let mut world = World::new();
+    world.create("orders");
+    let (ann, bob) = (add(&mut world, "ann"), add(&mut world, "bob"));
+    grant(&mut world, Some("orders"), "ann", Rights::WRITE_MESSAGE, Rights::NONE);
+    for name in ["ann", "bob"] {
+        grant(&mut world, None, name, Rights::COORDINATE, Rights::NONE);
+    }
+    let [prepared, forced] = [1, 2].map(|sequence| Xid { format_id: 9, ..branch(3, sequence) });
+    for xid in [&prepared, &forced] {
+        work(&mut world, ann, xid);
+        world.get_as(ann, Request::Queue(leader::Request::Prepare { xid: xid.clone() })).unwrap();
+    }
+    world
+        .queues(leader::Request::Resolve { xid: forced.clone(), outcome: Some(Outcome::RolledBack), force: true })
+        .unwrap();
+    world = world.crash(0);
+
+    let both = vec![prepared.clone(), forced.clone()];
+    for (user, xids) in [(ann, both.clone()), (bob, Vec::new()), (UserId::ADMINISTRATOR, both)] {
+        let listed = world.get_as(user, Request::Queue(leader::Request::Recover { of: None, after: None, limit: 9 }));
+        assert_eq!(listed, Ok(Response::Queue(leader::Response::Branches(xids))), "{user:?}");
+    }
+    let rollback = leader::Request::Rollback { xid: prepared.clone(), blame: None };
+    assert_eq!(world.get_as(bob, Request::Queue(rollback)), Err(Refusal::OtherUsers));
+    for verb in [leader::Request::Commit { xid: prepared, one_phase: false }, leader::Request::Forget { xid: forced }] {
+        assert_eq!(world.get_as(bob, Request::Queue(verb.clone())), Err(Refusal::OtherUsers));
+        assert_eq!(world.get_as(ann, Request::Queue(verb)), Ok(Response::Queue(leader::Response::Done)));
+    }
+    assert_eq!((world.count("orders"), world.node.state().queue.recoverable_after(None).count()), (1, 0));
+    world.check();
+}
+
+#[test]
+fn p104_branches_in_every_state_are_listed_in_pages() {
+    let mut world = World::new();
+    world.create("orders");
+    world.begin();
+    let xids = [1, 2, 3, 4].map(|sequence| Xid { format_id: 9, ..branch(3, sequence) });
+    prepare(&mut world, &xids[0]);
+    world
+        .queues(leader::Request::Resolve { xid: xids[0].clone(), outcome: Some(Outcome::Committed), force: true })
+        .unwrap();
+    work(&mut world, UserId::ADMINISTRATOR, &xids[1]);
+    prepare(&mut world, &xids[2]);
+    world.queues(leader::Request::Start { xid: xids[3].clone(), timeout: Duration::ZERO }).unwrap();
+
+    let deadline = world.now.after(Duration::from_secs(60));
+    let mut states = |unprepared, after: Option<&Xid>, limit| {
+        let Ok(Response::Foreign(page)) = world.get(Request::ListForeign { unprepared, after: after.cloned(), limit })
+        else {
+            panic!("no list")
+        };
+        page.into_iter().map(|branch| branch.state).collect::<Vec<_>>()
+    };
+    let (forced, prepared) =
+        (ForeignState::Forced(Outcome::Committed), ForeignState::Prepared { received: 1, sent: 0 });
+    let unprepared = |is_active| ForeignState::Unprepared { is_active, deadline, received: 0 };
+    assert_eq!(states(true, None, 2), [forced, unprepared(false)]);
+    assert_eq!(states(true, Some(&xids[1]), 9), [prepared, unprepared(true)]);
+    assert_eq!(states(false, None, 9), [forced, prepared]);
 }

@@ -8,7 +8,7 @@ use handfast_access::{self as access, Kind};
 use handfast_coordinator::{self as coordinator, Identity, Votes};
 use handfast_protocol::{
     Bqual, CoordinatorId, GlobalId, Gtrid, Incarnation, MessageId, Outcome, ProducerName, QueueName, RemoteName,
-    ResourceKind, ResourceName, Rights, Settings, UserId, UserName, Xid,
+    RequestId, ResourceKind, ResourceName, Rights, Settings, UserId, UserName, Xid,
 };
 use handfast_queue::leader::{self, QueueSearch, RequestRefused};
 use handfast_queue::{Blame, BodyId, Load};
@@ -157,12 +157,20 @@ fn of_queues(things: &Things) -> Vec<Row> {
             Q::Start { xid: Xid { format_id: 8, ..xid() }, timeout: WAIT },
             GIVEN,
         ),
+        ("branch-join", Given::Manager(Rights::COORDINATE), Q::Join { xid: xid() }, OWN),
+        (
+            "resolve-branch",
+            Given::Manager(Rights::RESOLVE),
+            Q::Resolve { xid: xid(), outcome: None, force: true },
+            GIVEN,
+        ),
+        ("stop-waiting", Given::Nothing, Q::StopWaiting { request: RequestId(0) }, ALL),
         ("branch-end", Given::Nothing, Q::End { xid: xid() }, OWN),
-        ("branch-prepare", Given::Manager(Rights::COORDINATE), Q::Prepare { xid: xid() }, Q_ONLY_NO),
-        ("branch-commit", Given::Manager(Rights::COORDINATE), Q::Commit { xid: xid(), one_phase: true }, Q_ONLY_NO),
-        ("branch-rollback", Given::Manager(Rights::COORDINATE), Q::Rollback { xid: xid(), blame: None }, Q_ONLY_NO),
-        ("branch-recover", Given::Manager(Rights::COORDINATE), Q::Recover { after: None, limit: 1 }, GIVEN),
-        ("branch-forget", Given::Manager(Rights::COORDINATE), Q::Forget { xid: xid() }, Q_ONLY_NO),
+        ("branch-prepare", Given::Manager(Rights::COORDINATE), Q::Prepare { xid: xid() }, STARTER),
+        ("branch-commit", Given::Manager(Rights::COORDINATE), Q::Commit { xid: xid(), one_phase: true }, STARTER),
+        ("branch-rollback", Given::Manager(Rights::COORDINATE), Q::Rollback { xid: xid(), blame: None }, STARTER),
+        ("branch-recover", Given::Manager(Rights::COORDINATE), Q::Recover { of: None, after: None, limit: 1 }, GIVEN),
+        ("branch-forget", Given::Manager(Rights::COORDINATE), Q::Forget { xid: xid() }, STARTER),
         ("show-dead-letter", Given::Queue(Rights::PEEK_MESSAGE), Q::ShowDeadLetter { id: things.letter }, Q_ONLY),
         (
             "return-dead-letters",
@@ -178,7 +186,7 @@ fn of_queues(things: &Things) -> Vec<Row> {
 const ALL: [&str; 3] = ["yes", "yes", "yes"];
 const OWN: [&str; 3] = ["yes", "hidden", "hidden"];
 const Q_ONLY: [&str; 3] = ["yes", "yes", "hidden"];
-const Q_ONLY_NO: [&str; 3] = ["yes", "yes", "no"];
+const STARTER: [&str; 3] = ["yes", "no", "no"];
 const GIVEN: [&str; 3] = ["no", "yes", "no"];
 const ADMINISTRATORS: [&str; 3] = ["no", "no", "no"];
 
@@ -275,7 +283,12 @@ fn of_machine(things: &Things) -> Vec<Row> {
             GIVEN,
         ),
         ("recover", Given::Manager(Rights::COORDINATE), Request::Recover { coordinator, after: None, limit: 1 }, GIVEN),
-        ("list-foreign", Given::Manager(Rights::GET_PROPERTIES), Request::ListForeign { after: None, limit: 1 }, GIVEN),
+        (
+            "list-foreign",
+            Given::Manager(Rights::GET_PROPERTIES),
+            Request::ListForeign { unprepared: true, after: None, limit: 1 },
+            GIVEN,
+        ),
     ]
 }
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use handfast_protocol::{
-    Bqual, Caller, ConnectionId, DeliveryOptions, Gtrid, MessageId, Priority, ProducerName, ProducerSequence,
+    Bqual, Caller, ConnectionId, DeliveryOptions, Gtrid, MessageId, Outcome, Priority, ProducerName, ProducerSequence,
     Properties, QueueName, RequestId, RollbackReason, Settings, Timestamp, UserId, Xid,
 };
 use handfast_queue::leader::{
@@ -63,6 +63,7 @@ impl Script {
                 self.deferred_results.clear();
                 return self.world.crash();
             }
+            ["level", level] => return self.world.state.set_level(level.parse().unwrap()),
             ["space", space] => {
                 let space = if space == "low" { Space::Low } else { Space::Ample };
                 return self.world.manager.set_space(space);
@@ -138,7 +139,7 @@ impl Script {
             ["start", name, timeout] => {
                 let deadline = now.after(millis(timeout));
                 self.world.work(|manager, _, _, _| {
-                    said = Some(format!("{:?}", manager.start(xid(name), UserId::ADMINISTRATOR, None, deadline)))
+                    said = Some(format!("{:?}", manager.start(xid(name), UserId::ADMINISTRATOR, now, deadline)))
                 })
             }
             ["end", name] => {
@@ -273,15 +274,17 @@ fn parse(words: &[&str]) -> Request {
         "start" => {
             Request::Start { xid: xid(words[1]), timeout: option("timeout").map_or(Duration::from_secs(60), millis) }
         }
+        "join" => Request::Join { xid: xid(words[1]) },
         "end" => Request::End { xid: xid(words[1]) },
         "prepare" => Request::Prepare { xid: xid(words[1]) },
         "commit" => Request::Commit { xid: xid(words[1]), one_phase: flag("one-phase") },
         "rollback" => {
             let failed = option("failed").map(|error| Blame::Message { error: error.to_owned() });
             let rejected = option("rejected").map(|error| Blame::Reject { error: error.to_owned() });
-            Request::Rollback { xid: xid(words[1]), blame: failed.or(rejected) }
+            let unknown = option("unknown").map(|error| Blame::Unknown { error: error.to_owned() });
+            Request::Rollback { xid: xid(words[1]), blame: failed.or(rejected).or(unknown) }
         }
-        "recover" => Request::Recover { after: option("after").map(xid), limit: 2 },
+        "recover" => Request::Recover { of: None, after: option("after").map(xid), limit: 2 },
         "forget" => Request::Forget { xid: xid(words[1]) },
         "dead-letter" => Request::ShowDeadLetter { id: message_id(words[1]) },
         "return" => Request::ReturnDeadLetters {
@@ -343,6 +346,13 @@ fn parse_place_or_group(words: &[&str]) -> Request {
             Request::PeekBack { queue, before, limit, body_bytes: 8, held: false }
         }
         "cancel" => Request::Cancel { xid: xid(option("in").unwrap()), queue: name(1), id: message_id(words[2]) },
+        "stop" => Request::StopWaiting { request: RequestId(words[1].parse().unwrap()) },
+        "resolve" => {
+            // resolve XID commit|rollback|forget [force]
+            let outcome = if words[2] == "commit" { Outcome::Committed } else { Outcome::RolledBack };
+            let outcome = (words[2] != "forget").then_some(outcome);
+            Request::Resolve { xid: xid(words[1]), outcome, force: words.contains(&"force") }
+        }
         "groups" => Request::ListGroups,
         "return-group" => Request::ReturnGroup {
             group: GroupId::of_text(words[1]).unwrap(),

@@ -4,7 +4,9 @@ use handfast_protocol::{MessageId, QueueName, Xid};
 use handfast_queue::command::RemovalFate;
 use handfast_queue::leader::{Blocked, KeyView, Received, RequestRefused, Response};
 use handfast_queue::state::DeadLetterGroup;
-use handfast_queue::{Blame, Body, Command, Done, GroupId, MessageKey, OutgoingMessage, QueueId, Refused, Work};
+use handfast_queue::{
+    Blame, Body, Command, Done, ForeignCommand, GroupId, MessageKey, OutgoingMessage, QueueId, Refused, Work,
+};
 
 use crate::leader::world::World;
 
@@ -61,6 +63,11 @@ impl World {
                 format!("ReturnDeadLetters {} to {to}", self.keys(messages))
             }
             Command::Remote(command) => format!("{command:?}"),
+            Command::Foreign(ForeignCommand::Prepare { xid, work, user }) => {
+                format!("Prepare {} of user {} {}", show_xid(xid), user.0, self.show_work(work))
+            }
+            Command::Foreign(ForeignCommand::Force { xid, outcome }) => format!("Force {} {outcome}", show_xid(xid)),
+            Command::Foreign(ForeignCommand::Forget { xid }) => format!("Forget {}", show_xid(xid)),
         }
     }
 
@@ -137,6 +144,7 @@ impl World {
                 };
                 format!("Groups [{}] older {older}", groups.iter().map(show).collect::<Vec<_>>().join(", "))
             }
+            Ok(Response::Forced { xid, outcome }) => format!("Forced {} {outcome}", show_xid(xid)),
             Ok(Response::BodyPart(bytes)) => format!("BodyPart of {} bytes", bytes.len()),
             Ok(Response::Branches(xids)) => {
                 format!("Branches [{}]", xids.iter().map(show_xid).collect::<Vec<_>>().join(" "))

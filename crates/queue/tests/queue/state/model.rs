@@ -127,6 +127,7 @@ impl Model {
             Command::SendOnce { once, sends } => self.send_once(once, sends),
             Command::CreateTemporaryQueue { name, .. } => unreachable!("the simulation of replies has {name}"),
             Command::Remote(command) => unreachable!("the simulation of delivery has {command:?}"),
+            Command::Foreign(command) => unreachable!("the simulation of transaction managers has {command:?}"),
         }
     }
 

@@ -11,12 +11,14 @@ use handfast_wire::v1::reply::Answer;
 pub const OLDEST: u32 = 1;
 
 /// Newer codes, each with the first version whose clients know it, and with the code that older ones get instead.
-const CODES: [(Code, u32, Code); 5] = [
+const CODES: &[(Code, u32, Code)] = &[
     (Code::TooLarge, 2, Code::Invalid),
     (Code::QueueFull, 4, Code::TooMuch),
     (Code::Closed, 4, Code::TooMuch),
     (Code::AccessDenied, 5, Code::Invalid),
     (Code::IdUsed, 6, Code::Invalid),
+    (Code::HeuristicCommit, 10, Code::Invalid),
+    (Code::HeuristicRollback, 10, Code::Invalid),
 ];
 
 /// Newer resource kinds, each with the first version that knows it. Older clients see the kind `service`.

@@ -1,5 +1,6 @@
 //! Encodes refusals. Each has a code for applications, and a message that names the object, the cause and the remedy.
 
+use handfast_protocol::Outcome;
 use handfast_queue as queue;
 use handfast_queue::leader;
 use handfast_state_machine::Refusal;
@@ -61,6 +62,13 @@ fn queue_refusal_code(refused: &leader::RequestRefused) -> Code {
         RequestRefused::RolledBack { .. } => Code::RolledBack,
         RequestRefused::DuplicateXid { .. } => Code::DuplicateXid,
         RequestRefused::NotEnded { .. } | RequestRefused::NotPrepared { .. } => Code::Invalid,
+        RequestRefused::NullXid | RequestRefused::NeedsForce { .. } | RequestRefused::OnlyRollback { .. } => {
+            Code::Invalid
+        }
+        RequestRefused::BranchNotFound { .. } | RequestRefused::NothingToForget { .. } => Code::NotFound,
+        RequestRefused::TooManyAssociations { .. } => Code::TooMuch,
+        RequestRefused::Heuristic { outcome: Outcome::Committed, .. } => Code::HeuristicCommit,
+        RequestRefused::Heuristic { outcome: Outcome::RolledBack, .. } => Code::HeuristicRollback,
         RequestRefused::Message(_) | RequestRefused::BodyNotStaged { .. } => Code::Invalid,
         RequestRefused::BodyApart { .. } | RequestRefused::Reason { .. } => Code::Invalid,
         RequestRefused::PreparedAlready { .. } | RequestRefused::ProducerInTransaction { .. } => Code::Invalid,

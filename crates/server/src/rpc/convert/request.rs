@@ -18,6 +18,10 @@ pub enum Decoded {
     StateMachine(Request),
     Hello(v1::Hello),
     KeepAlive,
+    /// The state machine knows the waiting request by another id than its frame has.
+    StopWaiting {
+        frame: u64,
+    },
     ShowServer,
     ShowStatus,
     /// A driver checks and prepares the resource, and the server then registers it with the coordinator.
@@ -95,6 +99,7 @@ pub fn request(wire: v1::Request) -> Result<Decoded, Malformed> {
 
         Ask::Receive(wire) => receiving::receive(wire)?,
         Ask::ReceiveMany(wire) => receiving::receive_many(wire)?,
+        Ask::StopWaiting(wire) => return Ok(Decoded::StopWaiting { frame: wire.request }),
         Ask::ListKeys(wire) => Request::Queue(receiving::list_keys(wire)?),
         Ask::ReceiveAt(wire) => Request::Queue(receiving::receive_at(wire)?),
         Ask::Peek(wire) => Request::Queue(receiving::peek(wire)?),
@@ -111,12 +116,14 @@ pub fn request(wire: v1::Request) -> Result<Decoded, Malformed> {
         Ask::EndDeadLetterGroup(wire) => Request::Queue(dead_letters::end_group(wire)?),
 
         Ask::BranchStart(wire) => Request::Queue(branches::start(wire)?),
+        Ask::BranchJoin(wire) => Request::Queue(branches::join(wire)?),
         Ask::BranchEnd(wire) => Request::Queue(branches::end(wire)?),
         Ask::BranchPrepare(wire) => Request::Queue(branches::prepare(wire)?),
         Ask::BranchCommit(wire) => Request::Queue(branches::commit(wire)?),
         Ask::BranchRollback(wire) => Request::Queue(branches::rollback(wire)?),
         Ask::BranchForget(wire) => Request::Queue(branches::forget(wire)?),
         Ask::BranchRecover(wire) => Request::Queue(branches::recover(wire)?),
+        Ask::ResolveBranch(wire) => Request::Queue(branches::resolve(wire)?),
         Ask::ListForeignBranches(wire) => branches::list_foreign(wire)?,
 
         Ask::Begin(wire) => Request::Coordinator(transactions::begin(wire)),

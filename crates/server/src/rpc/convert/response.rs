@@ -6,10 +6,11 @@ use handfast_state_machine::Response;
 use handfast_wire::v1;
 use handfast_wire::v1::reply::Answer as Wire;
 
+use super::branches::encode_foreign;
 use super::dead_letters::encode_group;
 use super::queues::encode_queue;
 use super::receiving::{encode_batch, encode_key_view, encode_received};
-use super::transactions::{encode_begun, encode_foreign};
+use super::transactions::encode_begun;
 use super::{access, branches, deliveries, remotes, sending, transactions};
 
 /// Encodes a response from the state machine.
@@ -38,7 +39,7 @@ pub fn reply(response: Response) -> v1::Reply {
 fn encode_queue_response(response: leader::Response) -> Wire {
     use leader::Response;
     match response {
-        Response::Done => Wire::Done(v1::Done::default()),
+        Response::Done | Response::Forced { .. } => Wire::Done(v1::Done::default()),
         Response::Queues(queues) | Response::Found { page: queues, .. } => {
             Wire::Queues(v1::Queues { queues: queues.iter().map(encode_queue).collect() })
         }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use handfast_coordinator::{self as coordinator, KnownOutcome, Remembered, TransactionState, Votes};
 use handfast_protocol::{GlobalId, Heuristic, Outcome, ResourceName, Timestamp};
-use handfast_state_machine::{ForeignBranch, Request};
+use handfast_state_machine::Request;
 use handfast_wire::v1::refusal::Code;
 use handfast_wire::v1::reply::Answer as Wire;
 use handfast_wire::{Malformed, v1};
@@ -174,41 +174,8 @@ fn encode_branch(view: coordinator::BranchView) -> v1::TransactionBranch {
     }
 }
 
-fn milliseconds(age: Duration) -> u64 {
+pub fn milliseconds(age: Duration) -> u64 {
     u64::try_from(age.as_millis()).unwrap_or(u64::MAX)
-}
-
-/// A branch of another coordinator's transaction, shown as a transaction.
-pub fn encode_foreign(branch: &ForeignBranch) -> v1::TransactionState {
-    let xid = &branch.xid;
-    let own = GlobalId::try_from(xid).ok();
-    let gtrid = xid.to_string();
-    let bqual = std::str::from_utf8(xid.bqual.as_bytes()).map_or_else(|_| xid.bqual.to_string(), str::to_owned);
-    let who = match own {
-        Some(id) => format!(
-            "coordinator {} decides and tells this server by itself; see there: handfast --server ITS-URL transaction show \
-             {gtrid}",
-            id.coordinator.0.simple()
-        ),
-        None => "the coordinator that prepared it decides; see there".to_owned(),
-    };
-    let (received, sent) = (branch.received, branch.sent);
-    v1::TransactionState {
-        gtrid,
-        state: state_text(TransactionState::InDoubt).to_owned(),
-        outcome: String::new(),
-        began_at_ms: Some(branch.prepared_at.0),
-        age_ms: Some(milliseconds(branch.age)),
-        branches: vec![v1::TransactionBranch {
-            resource: bqual,
-            state: "prepared here".to_owned(),
-            error: String::new(),
-            heuristic: v1::Heuristic::None.into(),
-        }],
-        suggestion: format!("{who}. Until then messages stay locked ({received}) or invisible ({sent})"),
-        foreign: Some(xid.into()),
-        steps: vec![v1::TransactionStep { at_ms: branch.prepared_at.0, step: "Prepared here".to_owned() }],
-    }
 }
 
 pub fn refusal_code(refused: &coordinator::RequestRefused) -> Code {
