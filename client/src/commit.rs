@@ -13,6 +13,7 @@
 //!    queries the database (P12).
 
 mod classify;
+mod finish;
 mod ready;
 pub(crate) mod request;
 
@@ -35,6 +36,7 @@ use crate::outcome::{CommitOutcome, InDoubt, KnownOutcome, known};
 use crate::pool::Pool;
 use crate::send::SendError;
 use crate::session::{Answer, Ask, Session};
+use crate::transaction::Role;
 
 /// The first protocol version in which an exclusive reader's next receive does not wait for phase two (P23).
 const READS_AHEAD_SINCE: u32 = 8;
@@ -45,6 +47,7 @@ pub(crate) struct Ending {
     pub session: Session,
     pub pool: Arc<Pool>,
     pub id: GlobalId,
+    pub role: Role,
     pub branches: Vec<(ResourceName, Branch)>,
     /// The last resource that joins with the request to commit.
     pub joining: Option<Arc<Resource>>,
@@ -64,6 +67,9 @@ pub(crate) struct Ending {
 
 impl Ending {
     pub async fn commit(mut self) -> CommitOutcome {
+        if let Role::Dependent(_) = self.role {
+            return self.fail(finish::misuse("only the owner commits; a dependent calls finish")).await;
+        }
         if let Some(failure) = self.failure.take() {
             return self.fail(failure).await;
         }
@@ -77,7 +83,7 @@ impl Ending {
             Err(failure) => return self.fail(failure).await,
         };
         reach(CrashPoint::ClientPrepared);
-        let releases_messages = !prepared.is_empty() || !self.branches.is_empty();
+        let releases_messages = !prepared.is_empty() || !self.branches.is_empty() || self.role == Role::Owner;
         if self.decided.is_some() && (releases_messages || blocks_reader(&self.session).await) {
             // Others would wait for the messages that phase two releases, so the caller waits for it too.
             self.decided = None;
@@ -191,7 +197,7 @@ impl Ending {
     async fn elsewhere(&self) -> Option<RollbackCause> {
         let known = self.joining.as_ref()?;
         let resource = known.name.clone();
-        let error = match Enlisted::ask(&self.session, self.id, &resource).await {
+        let error = match Enlisted::ask(&self.session, self.id, self.role.number(), &resource).await {
             Ok(found) if found.resource == *known => return None,
             Ok(_) => EnlistError::OtherResource { resource: resource.clone() }.to_string(),
             Err(RequestError::Refused(refused)) => refused.to_string(),
@@ -213,7 +219,11 @@ impl Ending {
         }
     }
 
-    async fn fail(mut self, failure: BranchFailure) -> CommitOutcome {
+    async fn fail(self, failure: BranchFailure) -> CommitOutcome {
+        CommitOutcome::RolledBack { why: self.roll_back_for(failure).await }
+    }
+
+    async fn roll_back_for(mut self, failure: BranchFailure) -> RollbackCause {
         roll_back_databases(&mut self.branches).await;
         let mut failure = self.classify_failure(failure).await;
         if !self.counts_attempts {
@@ -233,12 +243,13 @@ impl Ending {
             Ok(Err(error)) => tracing::debug!(id = %self.id, %error, "rollback not acknowledged"),
             Err(_) => tracing::debug!(id = %self.id, "rollback not acknowledged in time"),
         }
-        CommitOutcome::RolledBack { why: failure.cause }
+        failure.cause
     }
 
     fn blame_of(&self, failure: &BranchFailure) -> v1::Blame {
         match &failure.cause {
             RollbackCause::Send { error } if self.counts_refusals => v1::Blame::unknown(error.clone()),
+            RollbackCause::OtherRole { text } => v1::Blame::unknown((*text).to_owned()),
             _ => failure.blame.clone().into(),
         }
     }

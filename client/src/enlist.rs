@@ -20,8 +20,14 @@ pub(crate) struct Enlisted {
 }
 
 impl Enlisted {
-    pub async fn ask(session: &Session, id: GlobalId, name: &ResourceName) -> Result<Enlisted, RequestError> {
-        let ask = v1::Enlist { gtrid: id.to_string(), resource: name.as_str().to_owned() };
+    /// `dependent` is 0 for the owner of the transaction.
+    pub async fn ask(
+        session: &Session,
+        id: GlobalId,
+        dependent: u32,
+        name: &ResourceName,
+    ) -> Result<Enlisted, RequestError> {
+        let ask = v1::Enlist { gtrid: id.to_string(), resource: name.as_str().to_owned(), dependent };
         let answer = session.send_request(Ask::Enlist(ask)).await?;
         let wire = expect_response!(session, answer, Enlisted, "enlist")?;
         Enlisted::try_from(wire).map_err(|malformed| session.unreadable(malformed))

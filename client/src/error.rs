@@ -209,6 +209,7 @@ impl Refused {
             | RefusalCode::IdUsed
             | RefusalCode::HeuristicCommit
             | RefusalCode::HeuristicRollback
+            | RefusalCode::TokenInvalid
             | RefusalCode::TooLarge
             | RefusalCode::AccessDenied => false,
         }

@@ -116,6 +116,19 @@ impl Handfast {
         Transaction::begin_receive_unread(self.session.clone(), Arc::clone(&self.pool), queue, options).await
     }
 
+    /// Joins another process's transaction as a dependent, with a token from [`Transaction::export`].
+    ///
+    /// Work in the transaction as usual, with this client's own permissions and with two-phase databases, and end with
+    /// [`Transaction::finish`]. A rollback, a drop or a lost connection before that rolls back the whole transaction.
+    ///
+    /// # Errors
+    ///
+    /// A token that has been used, whose transaction has ended, or that another server has issued is refused with
+    /// [`RefusalCode::TokenInvalid`].
+    pub async fn join_transaction(&self, token: &str) -> Result<Transaction, RequestError> {
+        Transaction::join_with(self.session.clone(), Arc::clone(&self.pool), token).await
+    }
+
     /// A number that changes whenever the client reconnects. Used by triggers.
     #[doc(hidden)]
     pub fn connection_number(&self) -> u64 {

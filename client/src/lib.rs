@@ -109,7 +109,7 @@ pub use send::{SendError, Sent};
 pub use send_options::{SendOptions, WhenFull};
 pub use sender::{Receipt, Sender};
 pub use session::{InProcess, ServerFrames};
-pub use transaction::Transaction;
+pub use transaction::{FinishError, Transaction};
 #[doc(hidden)]
 pub use unread::Unread;
 pub use users::{MadeKey, NewKey, RightsView, UserKeyView, UserView};

@@ -254,14 +254,15 @@ impl Drop for Pending {
 
 /// Returns the request that ends the transaction or the temporary queue of an unread response, if any.
 fn unheard(answer: &Answer) -> Option<Ask> {
-    let begun = match answer {
-        Answer::Received(received) => received.begun.as_ref()?,
-        Answer::ReceivedMany(batch) => batch.begun.as_ref()?,
-        Answer::Begun(begun) => begun,
+    let gtrid = match answer {
+        Answer::Received(received) => &received.begun.as_ref()?.gtrid,
+        Answer::ReceivedMany(batch) => &batch.begun.as_ref()?.gtrid,
+        Answer::Begun(begun) => &begun.gtrid,
+        Answer::JoinedTransaction(joined) => &joined.gtrid,
         Answer::TemporaryQueue(queue) => return Some(delete_request(&queue.name)),
         _ => return None,
     };
-    Some(Ask::Rollback(v1::Rollback { gtrid: begun.gtrid.clone(), blame: Some(Blame::None.into()) }))
+    Some(Ask::Rollback(v1::Rollback { gtrid: gtrid.clone(), blame: Some(Blame::None.into()) }))
 }
 
 /// Extracts the expected response variant, or returns an error.

@@ -2,6 +2,7 @@
 
 mod abandon;
 mod join;
+mod shared;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,6 +16,8 @@ use handfast_protocol::{Blame, GlobalId, MessageId, PreparedName, Resource, Reso
 use handfast_wire::v1::move_message::To;
 use handfast_wire::{Malformed, v1};
 use join::other_kind;
+pub use shared::FinishError;
+pub(crate) use shared::Role;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -51,6 +54,7 @@ pub struct Transaction {
     own: QueueWork,
     pool: Arc<Pool>,
     id: GlobalId,
+    role: Role,
     branches: BTreeMap<ResourceName, Branch>,
     /// The last resource, if the coordinator has not been asked for it: it joins with the request to commit.
     joining: Option<Arc<Resource>>,
@@ -73,7 +77,7 @@ impl Transaction {
         let deadline = Instant::now() + timeout;
         let pending = session.start_ask(Ask::Begin(v1::Begin { timeout_ms: millis(timeout) }), None).await?;
         let begun = expect_response!(session, pending.await?, Begun, "begin")?;
-        Transaction::begun(session, pool, &begun, deadline)
+        Transaction::begun(session, pool, &begun.gtrid, deadline)
     }
 
     /// Begins a transaction with its first message. Without a message there is no transaction.
@@ -89,7 +93,7 @@ impl Transaction {
         let Some(mut wire) = receive::ask_for(&session, ask).await? else { return Ok(None) };
         let begun = wire.begun.take().ok_or_else(|| session.unreadable(Malformed::Missing("begun")))?;
         // From here on a drop rolls the transaction back.
-        let mut transaction = Transaction::begun(session, pool, &begun, Instant::now() + timeout)?;
+        let mut transaction = Transaction::begun(session, pool, &begun.gtrid, Instant::now() + timeout)?;
         let received = receive::whole(&transaction.own.session, *wire).await?;
         transaction.own.received = Some(received.id);
         Ok(Some((transaction, received)))
@@ -110,19 +114,14 @@ impl Transaction {
         }
         let begun = begun.ok_or_else(|| session.unreadable(Malformed::Missing("begun")))?;
         // From here on a drop rolls the transaction back.
-        let mut transaction = Transaction::begun(session, pool, &begun, Instant::now() + timeout)?;
+        let mut transaction = Transaction::begun(session, pool, &begun.gtrid, Instant::now() + timeout)?;
         let unread = Unread::new(transaction.own.session.clone(), messages);
         transaction.own.received = unread.first_id();
         Ok(Some((transaction, unread)))
     }
 
-    fn begun(
-        session: Session,
-        pool: Arc<Pool>,
-        begun: &v1::Begun,
-        deadline: Instant,
-    ) -> Result<Transaction, RequestError> {
-        let id = begun.gtrid.parse::<GlobalId>().map_err(|error| session.unreadable(Malformed::from(error)))?;
+    fn begun(session: Session, pool: Arc<Pool>, gtrid: &str, deadline: Instant) -> Result<Transaction, RequestError> {
+        let id = gtrid.parse::<GlobalId>().map_err(|error| session.unreadable(Malformed::from(error)))?;
         let own = QueueWork::new(session, id.into(), deadline);
         let (branches, joining, last_sends) = (BTreeMap::new(), None, LastSends::default());
         let (commit_request, counts_cuts, counts_attempts, is_ended) = (None, false, true, false);
@@ -130,6 +129,7 @@ impl Transaction {
             own,
             pool,
             id,
+            role: Role::Alone,
             branches,
             joining,
             last_sends,
@@ -439,7 +439,7 @@ impl Transaction {
         Ok(())
     }
 
-    /// Commits the transaction.
+    /// Commits the transaction. A dependent cannot commit: it calls [`Self::finish`].
     ///
     /// Once polled, the commit runs to completion even if the future is dropped. In that case, pass [`Self::id`] to
     /// [`Handfast::outcome`](crate::Handfast::outcome) to get the result.
@@ -455,9 +455,9 @@ impl Transaction {
     /// messages stay locked. If you begin the next transaction meanwhile, the server persists the end of this
     /// transaction together with the work of the next.
     ///
-    /// This waits for the whole commit when returning early would delay others: if a database has prepared, or a service
-    /// or another queue manager participates. With a server that is too old for keys, it also waits if this client has an exclusive
-    /// reader open.
+    /// This waits for the whole commit when returning early would delay others: if a database has prepared, or a service,
+    /// a dependent or another queue manager participates. With a server that is too old for keys, it also waits if this
+    /// client has an exclusive reader open.
     ///
     /// If the connection is lost before phase two completes, later sends may overtake this transaction. Await
     /// [`PhaseTwo::outcome`] before the process exits.
@@ -540,6 +540,7 @@ impl Transaction {
             session: self.own.session.clone(),
             pool: Arc::clone(&self.pool),
             id: self.id,
+            role: self.role,
             branches,
             joining: self.joining.take(),
             sends: std::mem::take(&mut self.last_sends),

@@ -14,6 +14,7 @@ pub mod limits;
 mod request;
 mod resource;
 pub mod state;
+mod token;
 
 pub use codec::{CommandUnreadable, decode_command, encode_command};
 pub use command::{Branch, Command, Done, Refused};
@@ -24,3 +25,4 @@ pub use request::{
     TransactionStep, TransactionView, Votes,
 };
 pub use resource::{CallId, Remembered};
+pub use token::Token;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use handfast_protocol::{GlobalId, Heuristic, Outcome, ResourceName, RollbackReason, Timestamp, Xid};
 
-use crate::{CallFailed, Identity, Refused, Remembered, Resource};
+use crate::{CallFailed, Identity, Refused, Remembered, Resource, Token};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Request {
@@ -41,6 +41,28 @@ pub enum Request {
     Outcome {
         id: GlobalId,
         wait: Duration,
+    },
+
+    /// Makes the token valid for one dependent of its transaction (P106). The host draws the secret. ->
+    /// [`Response::Exported`]
+    Export {
+        token: Token,
+    },
+    /// Makes the connection a dependent. `None` stands for a malformed token. -> [`Response::Joined`]
+    Join {
+        token: Option<Token>,
+    },
+    /// Like [`Request::Enlist`], by a dependent.
+    EnlistAs {
+        id: GlobalId,
+        dependent: u32,
+        resource: ResourceName,
+    },
+    /// Ends the work of a dependent, which has prepared its two-phase databases.
+    Finish {
+        id: GlobalId,
+        dependent: u32,
+        prepared: Vec<ResourceName>,
     },
 
     /// Registers a resource. The caller must first have the driver install Handfast's tables.
@@ -105,6 +127,13 @@ pub enum Response {
         deadline: Timestamp,
     },
     Enlisted(Enlisted),
+    Exported(Token),
+    /// Dependents are numbered from 1. `remaining` is the time until the transaction times out.
+    Joined {
+        id: GlobalId,
+        dependent: u32,
+        remaining: Duration,
+    },
     /// The delegation is durable: insert the marker row and commit.
     Go,
     Outcome(KnownOutcome),
@@ -206,6 +235,19 @@ pub enum RequestRefused {
     CommitInProgress { id: GlobalId },
     #[error("transaction {id} can only be committed by the session that started it; start a new transaction")]
     OtherSession { id: GlobalId },
+    #[error("only the owner commits transaction {id} and exports it; a dependent finishes")]
+    NotOwner { id: GlobalId },
+    #[error(
+        "this token is not valid here: it has been used, its transaction has ended, or it comes from another server; \
+         the owner exports a token for each call"
+    )]
+    TokenInvalid,
+    #[error("transaction {id} has reached the limit of {limit} tokens")]
+    TooManyTokens { id: GlobalId, limit: usize },
+    #[error("a dependent cannot use {name}, which decides by its own commit; register {name} with --two-phase")]
+    LastResourceOfDependent { name: ResourceName },
+    #[error("another process of transaction {id} already uses {name}; do all work at one resource in one process")]
+    OtherParty { id: GlobalId, name: ResourceName },
     #[error("resource {name} is not registered; add it with: handfast resource add {name} ...")]
     UnknownResource { name: ResourceName },
     #[error("resource {name} cannot be used now: {problem}")]

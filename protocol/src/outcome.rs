@@ -73,6 +73,8 @@ pub enum RollbackReason {
     Fenced,
     /// An operator rolled the transaction back.
     Operator,
+    /// The commit was requested although this dependent had not used its token, or had not finished.
+    Unfinished { dependent: u32 },
 }
 
 impl fmt::Display for RollbackReason {
@@ -87,6 +89,9 @@ impl fmt::Display for RollbackReason {
             RollbackReason::Conflict => f.write_str("a queue or message it used is gone"),
             RollbackReason::Fenced => f.write_str("it ended before its database had committed"),
             RollbackReason::Operator => f.write_str("an operator rolled it back"),
+            RollbackReason::Unfinished { dependent } => {
+                write!(f, "dependent {dependent} had not finished when the commit was requested")
+            }
         }
     }
 }

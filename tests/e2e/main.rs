@@ -8,6 +8,7 @@ mod cluster;
 mod coordinator;
 mod crash_points;
 mod crash_test;
+mod dependents;
 mod express;
 mod figures;
 mod harness;

@@ -42,6 +42,10 @@ impl Transaction {
 
     /// The blame for a drop that counts against the messages although no failure was seen.
     fn blame_of_drop(&self) -> Option<v1::Blame> {
+        // The owner has no way to count a rollback that a dependent has made.
+        if self.dependent().is_some() && !self.is_explained() {
+            return Some(v1::Blame::unknown(String::new()));
+        }
         let message = self.queue_work().find_map(|work| work.received).filter(|_| !self.is_explained())?;
         if std::thread::panicking() {
             return Some(v1::Blame::unknown("the consumer panicked".to_owned()));

@@ -118,6 +118,7 @@ impl Transaction {
     /// resource joins at once.
     async fn enlist_database(&mut self, name: &ResourceName) -> Result<Arc<Resource>, EnlistError> {
         if self.branches.is_empty()
+            && self.dependent().is_none()
             && let Some(known) = self.pool.known(name)
         {
             self.enter_join()?;
@@ -174,7 +175,7 @@ impl Transaction {
     }
 
     async fn ask_enlist(&mut self, name: &ResourceName) -> Result<Enlisted, EnlistError> {
-        let enlisted = Enlisted::ask(&self.own.session, self.id, name).await;
+        let enlisted = Enlisted::ask(&self.own.session, self.id, self.role.number(), name).await;
         enlisted.map_err(|error| {
             self.own.leave();
             self.own.has_met_outage |= error.is_retryable();

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::{ConnectionId, GlobalId, RequestId, ResourceName, Timestamp};
+use handfast_protocol::{Caller, ConnectionId, GlobalId, RequestId, ResourceName, Timestamp};
 use handfast_store::StoreError;
 
 use super::attachment::{AttachState, Waiter};
@@ -58,16 +58,21 @@ impl Coordinator {
     pub(super) fn enlist(
         &mut self,
         cx: &mut Context<'_>,
-        request: RequestId,
-        id: GlobalId,
+        caller: &Caller,
+        (id, party): (GlobalId, u32),
         name: &ResourceName,
     ) -> Result<(), StoreError> {
+        let request = caller.request;
         if !self.is_active(id) {
             let refused = self.not_active(cx, id)?;
             self.respond(cx, request, Err(refused));
             return Ok(());
         }
-        match self.may_join(id, name) {
+        let joining = self.may_enlist_as(id, (caller.connection, party), name).and_then(|()| self.may_join(id, name));
+        if joining.is_ok() {
+            self.transactions.get_mut(&id).expect("it is active").dependents.claim(party, name);
+        }
+        match joining {
             Err(refused) => self.respond(cx, request, Err(refused)),
             Ok(Joining::Now) => {
                 self.join(id, name);

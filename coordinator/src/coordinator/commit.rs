@@ -9,9 +9,10 @@ use handfast_protocol::{Caller, ConnectionId, GlobalId, PrepareVote, ResourceNam
 use handfast_store::StoreError;
 
 use super::calls::ResourceCall;
+use super::dependents::OWNER;
 use super::proposals::Pending;
 use super::timer::Timer;
-use super::transaction::{BranchPhase, Phase};
+use super::transaction::{BranchPhase, LiveTransaction, Phase};
 use super::{Context, Coordinator};
 use crate::{
     Branch, CallFailed, Command, Done, KnownOutcome, Refused, RequestRefused, ResourceResponse, Response, Votes,
@@ -34,6 +35,12 @@ impl Coordinator {
         }
         if let Err(refused) = self.may_commit(id, caller.connection, &votes) {
             self.respond(cx, caller.request, Err(refused));
+            return Ok(());
+        }
+        let unfinished = self.transactions[&id].dependents.first_unfinished();
+        if let Some(dependent) = unfinished.filter(|_| !is(Mutant::CommitsUnfinished)) {
+            self.transactions.get_mut(&id).expect("it is active").committers.push(caller.request);
+            self.rollback(cx, id, RollbackReason::Unfinished { dependent });
             return Ok(());
         }
         if let Some(last) = votes.joining.filter(|_| !is(Mutant::CommitsUnjoined)) {
@@ -84,26 +91,36 @@ impl Coordinator {
         votes: &Votes,
     ) -> Result<(), RequestRefused> {
         if !self.transactions[&id].is_led_by(connection) && !is(Mutant::CommitsForAnybody) {
-            return Err(RequestRefused::OtherSession { id });
+            return Err(self.not_owner(id, connection));
         }
         self.votes_fit(id, votes)
     }
 
-    /// Checks that the client has prepared all two-phase databases of the transaction and nothing else, and that the last
-    /// resource may join now.
+    /// Checks that the client has prepared its databases, and that the last resource may join now.
     fn votes_fit(&self, id: GlobalId, votes: &Votes) -> Result<(), RequestRefused> {
         let Votes { prepared, joining } = votes;
         if let Some(last) = joining {
             self.may_join_last(id, last)?;
         }
-        let branches = &self.transactions[&id].branches;
-        if let Some(name) = prepared.iter().find(|name| !branches.contains_key(name)) {
+        self.has_prepared(id, OWNER, prepared)
+    }
+
+    /// Checks that `prepared` lists all two-phase databases that this party has enlisted, and nothing else.
+    pub(super) fn has_prepared(
+        &self,
+        id: GlobalId,
+        party: u32,
+        prepared: &[ResourceName],
+    ) -> Result<(), RequestRefused> {
+        let LiveTransaction { branches, dependents, .. } = &self.transactions[&id];
+        let is_own = |name: &ResourceName| dependents.party_of(name) == party;
+        if let Some(name) = prepared.iter().find(|name| !branches.contains_key(name) || !is_own(name)) {
             return Err(RequestRefused::NotEnlisted { id, name: (*name).clone() });
         }
         let missing = |(name, branch): &(&ResourceName, &super::transaction::LiveBranch)| {
             branch.kind.is_database() && !prepared.contains(name)
         };
-        match branches.iter().find(missing) {
+        match branches.iter().filter(|(name, _)| is_own(name)).find(missing) {
             Some((name, _)) => Err(RequestRefused::NotPrepared { name: name.clone() }),
             None => Ok(()),
         }

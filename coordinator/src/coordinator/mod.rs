@@ -10,6 +10,7 @@ mod begin;
 mod calls;
 mod commit;
 mod delegation;
+mod dependents;
 mod event;
 mod markers;
 mod note;
@@ -38,6 +39,7 @@ use crate::state::State;
 use crate::{CallId, Identity, Request, RequestRefused, Response, Votes};
 use attachment::Attachment;
 use calls::ResourceCall;
+use dependents::OWNER;
 use proposals::Pending;
 use reasons::Reasons;
 use timer::{Timer, Timers};
@@ -61,6 +63,8 @@ pub struct Coordinator {
     unrecorded: BTreeSet<GlobalId>,
     /// The transactions that each connection leads.
     led: BTreeMap<ConnectionId, BTreeSet<GlobalId>>,
+    /// The live transactions that each connection has joined as a dependent.
+    shared: BTreeMap<ConnectionId, BTreeSet<GlobalId>>,
     attachments: BTreeMap<ResourceName, Attachment>,
     /// Resources whose registration is being changed. They cannot be enlisted meanwhile.
     changing: BTreeSet<ResourceName>,
@@ -116,6 +120,7 @@ impl Coordinator {
             transactions: BTreeMap::new(),
             unrecorded: BTreeSet::new(),
             led: BTreeMap::new(),
+            shared: BTreeMap::new(),
             attachments: BTreeMap::new(),
             changing: BTreeSet::new(),
             calls: BTreeMap::new(),
@@ -223,7 +228,11 @@ impl Coordinator {
                 let begun = self.begin(cx.now, caller.connection, timeout);
                 self.respond(cx, request, begun.map(|(id, deadline)| Response::Begun { id, deadline }));
             }
-            Request::Enlist { id, resource } => self.enlist(cx, request, id, &resource)?,
+            Request::Enlist { id, resource } => self.enlist(cx, caller, (id, OWNER), &resource)?,
+            Request::EnlistAs { id, dependent, resource } => self.enlist(cx, caller, (id, dependent), &resource)?,
+            Request::Export { token } => self.export(cx, caller, token)?,
+            Request::Join { token } => self.join_as_dependent(cx, caller, token.as_ref()),
+            Request::Finish { id, dependent, prepared } => self.finish(cx, caller, (id, dependent), &prepared)?,
             Request::Commit { id, votes } => self.commit(cx, caller, id, votes)?,
             Request::Report { id, report } => self.report(cx, caller, id, report)?,
             Request::Rollback { id } => self.rollback_requested(cx, caller, id)?,

@@ -1,11 +1,14 @@
 //! Rollback without a log record (presumed abort, D4). Each branch that may be prepared is rolled back by a call, or by
 //! the sweep if that call fails.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use handfast_protocol::{Caller, ConnectionId, GlobalId, Heuristic, Outcome, ResourceName, RollbackReason, Timestamp};
 use handfast_store::StoreError;
 
 use super::attachment::{AttachState, Attachment};
 use super::calls::ResourceCall;
+use super::dependents::refused_by;
 use super::timer::Timer;
 use super::transaction::{BranchPhase, Phase};
 use super::{Action, Context, Coordinator};
@@ -29,8 +32,13 @@ impl Coordinator {
             return Ok(());
         }
         if self.is_active(id) {
-            self.rollback(cx, id, RollbackReason::Requested);
-            let outcome = KnownOutcome::RolledBack(RollbackReason::Requested);
+            let transaction = &self.transactions[&id];
+            let reason = match transaction.dependents.working_on(caller.connection) {
+                Some(dependent) if !transaction.is_led_by(caller.connection) => refused_by(dependent, "it rolled back"),
+                Some(_) | None => RollbackReason::Requested,
+            };
+            self.rollback(cx, id, reason.clone());
+            let outcome = KnownOutcome::RolledBack(reason);
             self.respond(cx, caller.request, Ok(Response::Outcome(outcome)));
             return Ok(());
         }
@@ -89,6 +97,7 @@ impl Coordinator {
                 | Phase::Ending { .. } => {}
             }
         }
+        self.dependents_disconnected(cx, connection);
     }
 
     /// Rolls back a transaction that is not logged, or whose first record was refused.
@@ -139,17 +148,13 @@ impl Coordinator {
         if let Some(connection) = transaction.connection {
             self.unlead(connection, id);
         }
+        transaction.dependents.connections().for_each(|connection| unlist(&mut self.shared, connection, id));
         transaction
     }
 
     /// Removes the transaction from those that the connection leads.
     pub(super) fn unlead(&mut self, connection: ConnectionId, id: GlobalId) {
-        if let Some(led) = self.led.get_mut(&connection) {
-            led.remove(&id);
-            if led.is_empty() {
-                self.led.remove(&connection);
-            }
-        }
+        unlist(&mut self.led, connection, id);
     }
 
     /// Handles the result of a call that rolls back a branch. If the call failed, the sweep finds the branch (P8).
@@ -183,6 +188,15 @@ impl Coordinator {
             let resource = name.clone();
             let command = crate::Command::Acknowledge { id, resource, heuristic: Some(heuristic) };
             self.propose(cx.out, command, super::Pending::Contradiction { id, request: None });
+        }
+    }
+}
+
+fn unlist(lists: &mut BTreeMap<ConnectionId, BTreeSet<GlobalId>>, connection: ConnectionId, id: GlobalId) {
+    if let Some(list) = lists.get_mut(&connection) {
+        list.remove(&id);
+        if list.is_empty() {
+            lists.remove(&connection);
         }
     }
 }

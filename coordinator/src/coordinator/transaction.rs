@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{ConnectionId, Outcome, RequestId, ResourceKind, ResourceName, Timestamp};
 
+use super::dependents::Dependents;
 use crate::{CallFailed, TransactionState};
 
 /// The phase of a transaction. Each variant says what the transaction is waiting for.
@@ -53,6 +54,7 @@ pub(super) struct LiveTransaction {
     pub last: Option<ResourceName>,
     /// The branches of two-phase resources.
     pub branches: BTreeMap<ResourceName, LiveBranch>,
+    pub dependents: Dependents,
     /// Enlists that wait for a slot (P9).
     pub waiting: Vec<WaitingEnlist>,
     /// Commit requests and reports. They get their response when the outcome may be reported to the client (P19).
@@ -143,6 +145,7 @@ impl LiveTransaction {
             phase,
             last: None,
             branches: BTreeMap::new(),
+            dependents: Dependents::default(),
             waiting: Vec::new(),
             committers: Vec::new(),
             watchers: Vec::new(),

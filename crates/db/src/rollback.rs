@@ -31,6 +31,9 @@ pub enum RollbackCause {
     /// The client could not start its branch in the database.
     #[error("{resource} could not be used: {error}")]
     Enlist { resource: ResourceName, error: String },
+    /// A dependent asked to commit, or the owner to finish.
+    #[error("{text}")]
+    OtherRole { text: &'static str },
 }
 
 impl RollbackCause {
@@ -39,7 +42,7 @@ impl RollbackCause {
     pub fn is_retryable(&self) -> bool {
         match self {
             RollbackCause::Statement { blame, .. } => *blame == Blame::None,
-            RollbackCause::Send { .. } => false,
+            RollbackCause::Send { .. } | RollbackCause::OtherRole { .. } => false,
             RollbackCause::Server { .. }
             | RollbackCause::Database { .. }
             | RollbackCause::Fenced { .. }

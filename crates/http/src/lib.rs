@@ -9,6 +9,7 @@ mod caller;
 mod content_encoding;
 mod dead_letters;
 mod delivery_options;
+mod dependents;
 mod events;
 mod forms;
 mod limits;
@@ -21,6 +22,7 @@ mod order_keys;
 mod pages;
 mod parameters;
 mod participants;
+mod party;
 mod problem;
 mod properties;
 mod queue_settings;
@@ -121,6 +123,9 @@ fn described_routes() -> OpenApiRouter<Gateway> {
         .routes(routes!(requests::reply))
         .routes(routes!(participants::enlist))
         .routes(routes!(transactions::commit))
+        .routes(routes!(dependents::export))
+        .routes(routes!(dependents::join))
+        .routes(routes!(dependents::finish))
         .routes(routes!(operation::resolve))
         .routes(routes!(dead_letters::list))
         .routes(routes!(dead_letters::groups))

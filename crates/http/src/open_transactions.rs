@@ -5,14 +5,16 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use handfast_protocol::{GlobalId, Timestamp, UserId};
+use handfast_protocol::{Timestamp, UserId};
+
+use super::party::Party;
 
 /// `W` is the transaction handle. Dropping it rolls the transaction back.
 #[derive(Debug)]
 pub struct OpenTransactions<W> {
-    entries: BTreeMap<GlobalId, Entry<W>>,
+    entries: BTreeMap<Party, Entry<W>>,
     /// The most recently timed-out transactions, oldest first.
-    timed_out: VecDeque<(GlobalId, Timestamp)>,
+    timed_out: VecDeque<(Party, Timestamp)>,
     remembered_max: usize,
 }
 
@@ -41,17 +43,17 @@ impl<W> OpenTransactions<W> {
         OpenTransactions { entries: BTreeMap::new(), timed_out: VecDeque::new(), remembered_max }
     }
 
-    pub fn add(&mut self, id: GlobalId, user: UserId, deadline: Timestamp, work: W) {
+    pub fn add(&mut self, id: Party, user: UserId, deadline: Timestamp, work: W) {
         self.entries.insert(id, Entry { user, deadline, work: Some(work) });
     }
 
     /// `None` unless this user has the transaction open.
-    pub fn deadline(&self, id: GlobalId, user: UserId) -> Option<Timestamp> {
+    pub fn deadline(&self, id: Party, user: UserId) -> Option<Timestamp> {
         self.entries.get(&id).filter(|entry| entry.user == user).map(|entry| entry.deadline)
     }
 
     /// Takes the work out for one request. The transaction stays open until [`Self::remove`].
-    pub fn take(&mut self, id: GlobalId, user: UserId) -> Result<W, NotOpen> {
+    pub fn take(&mut self, id: Party, user: UserId) -> Result<W, NotOpen> {
         match self.entries.get_mut(&id).filter(|entry| entry.user == user) {
             Some(entry) => entry.work.take().ok_or(NotOpen::Busy),
             None => {
@@ -62,7 +64,7 @@ impl<W> OpenTransactions<W> {
     }
 
     /// Puts the handle back, or returns it if the transaction has timed out in the meantime.
-    pub fn put_back(&mut self, id: GlobalId, work: W) -> Option<W> {
+    pub fn put_back(&mut self, id: Party, work: W) -> Option<W> {
         match self.entries.get_mut(&id) {
             Some(entry) => {
                 entry.work = Some(work);
@@ -72,7 +74,7 @@ impl<W> OpenTransactions<W> {
         }
     }
 
-    pub fn remove(&mut self, id: GlobalId) {
+    pub fn remove(&mut self, id: Party) {
         self.entries.remove(&id);
     }
 
@@ -84,8 +86,8 @@ impl<W> OpenTransactions<W> {
 
     /// Removes the timed-out transactions. The queue manager rolls them back on its own (D6).
     pub fn expire(&mut self, now: Timestamp) -> Vec<W> {
-        let is_over = |_: &GlobalId, entry: &mut Entry<W>| entry.deadline <= now;
-        let mut over: Vec<(GlobalId, Entry<W>)> = self.entries.extract_if(.., is_over).collect();
+        let is_over = |_: &Party, entry: &mut Entry<W>| entry.deadline <= now;
+        let mut over: Vec<(Party, Entry<W>)> = self.entries.extract_if(.., is_over).collect();
         over.sort_by_key(|(_, entry)| entry.deadline);
         self.timed_out.extend(over.iter().map(|(id, entry)| (*id, entry.deadline)));
         let forgotten = self.timed_out.len().saturating_sub(self.remembered_max);
@@ -96,15 +98,20 @@ impl<W> OpenTransactions<W> {
 
 #[cfg(test)]
 mod tests {
-    use handfast_protocol::{CoordinatorId, Incarnation};
+    use handfast_protocol::{CoordinatorId, GlobalId, Incarnation};
 
     use super::*;
 
     const ANN: UserId = UserId(1);
     const BOB: UserId = UserId(2);
 
-    fn id(sequence: u64) -> GlobalId {
-        GlobalId { coordinator: CoordinatorId(uuid::Uuid::nil()), incarnation: Incarnation(1), epoch: 1, sequence }
+    fn id(sequence: u64) -> Party {
+        Party::owner(GlobalId {
+            coordinator: CoordinatorId(uuid::Uuid::nil()),
+            incarnation: Incarnation(1),
+            epoch: 1,
+            sequence,
+        })
     }
 
     #[test]

@@ -15,6 +15,7 @@ use super::caller::Caller;
 use super::openapi::{ErrorResponses, TransactionHeaders};
 use super::pages::{Pagination, page};
 use super::parameters::{NameInPath, Parameters, flag};
+use super::party::Party;
 use super::properties::TRANSACTION;
 use super::{Gateway, Problem};
 
@@ -185,7 +186,7 @@ pub async fn resolve(
     const EXAMPLE: &str = r#"{"decision": "commit"}"#;
     match name {
         TransactionName::Handfast(id) => {
-            gateway.transactions.named(&headers, Some(id), caller.user())?;
+            gateway.transactions.named(&headers, Some(Party::owner(id)), caller.user())?;
         }
         TransactionName::Foreign(_) if gateway.transactions.named(&headers, None, caller.user())?.is_some() => {
             return Err(Problem::malformed(format!("{TRANSACTION} and the path name different transactions")));

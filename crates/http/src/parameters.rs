@@ -6,7 +6,7 @@ use std::time::Duration;
 use axum::extract::{FromRequestParts, Path, Query};
 use axum::http::request::Parts;
 use handfast_client::TransactionName;
-use handfast_protocol::{GlobalId, GlobalIdError, MessageId, MessageIdError, QueueName, duration_text, parse_duration};
+use handfast_protocol::{GlobalIdError, MessageId, MessageIdError, QueueName, duration_text, parse_duration};
 use serde::de::DeserializeOwned;
 use utoipa::IntoParams;
 use utoipa::openapi::path::{Parameter, ParameterBuilder, ParameterIn};
@@ -14,6 +14,7 @@ use utoipa::openapi::schema::{ObjectBuilder, Type};
 use utoipa::openapi::{Required, Schema};
 
 use super::Problem;
+use super::party::Party;
 
 /// The queue that the path names, percent-encoded. A `+` there stands for itself.
 #[derive(Debug)]
@@ -43,7 +44,7 @@ impl<S: Send + Sync> FromRequestParts<S> for QueueToRead {
 
 /// The transaction that the path names.
 #[derive(Debug)]
-pub struct TransactionInPath(pub GlobalId);
+pub struct TransactionInPath(pub Party);
 
 impl<S: Send + Sync> FromRequestParts<S> for TransactionInPath {
     type Rejection = Problem;
@@ -98,7 +99,7 @@ macro_rules! described {
 described! {
     QueueInPath: "queue", "The name of the queue, percent-encoded";
     QueueToRead: "queue", "The name of the queue, or of its subqueue QUEUE+later or QUEUE+journal, percent-encoded";
-    TransactionInPath: "id", "The ID of the transaction";
+    TransactionInPath: "id", "The ID of the transaction, as in Handfast-Transaction";
     NameInPath: "id", "The ID of the transaction, or the xid of another coordinator's branch, as the list shows it";
     MessageInPath: "id", "The ID of the message";
 }

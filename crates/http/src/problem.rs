@@ -97,6 +97,7 @@ fn status(code: RefusalCode) -> StatusCode {
         | RefusalCode::DatabaseDisagrees
         | RefusalCode::HeuristicCommit
         | RefusalCode::HeuristicRollback
+        | RefusalCode::TokenInvalid
         | RefusalCode::Closed => StatusCode::CONFLICT,
         RefusalCode::IdUsed => StatusCode::UNPROCESSABLE_ENTITY,
         RefusalCode::TooLarge => StatusCode::PAYLOAD_TOO_LARGE,

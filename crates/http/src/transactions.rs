@@ -12,7 +12,7 @@ use handfast_client::{
     Blame, CommitOutcome, KnownOutcome, Properties, Received, RefusalCode, SendOptions, Transaction,
 };
 use handfast_json::{MessageCancelled, MessageSent, TransactionOutcome};
-use handfast_protocol::{GlobalId, QueueName, UserId};
+use handfast_protocol::{QueueName, UserId};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
@@ -22,6 +22,7 @@ use super::messages::{RequestMessages, Scheduling, read_messages, sent};
 use super::open_transactions::{NotOpen, OpenTransactions};
 use super::openapi::{ErrorResponses, MessageHeaders, MessageToSend, RawBody, TransactionHeaders};
 use super::parameters::{MessageInPath, Parameters, QueueInPath, TransactionInPath, duration};
+use super::party::Party;
 use super::properties::{DEADLINE, TRANSACTION, refuse_properties};
 use super::session_permits::{SessionPermit, SessionPermits};
 use super::{Gateway, Problem};
@@ -49,7 +50,7 @@ pub struct TransactionTable {
 #[derive(Debug)]
 pub struct InUse<'a> {
     table: &'a TransactionTable,
-    id: GlobalId,
+    id: Party,
     held: Option<Held>,
 }
 
@@ -97,7 +98,7 @@ impl TransactionTable {
         session: SessionWatch,
         permit: SessionPermit,
     ) -> [(HeaderName, HeaderValue); 2] {
-        let (id, ends) = (transaction.id(), wall_clock().after(transaction.time_left()));
+        let (id, ends) = (Party::of(&transaction), wall_clock().after(transaction.time_left()));
         self.open().add(
             id,
             user,
@@ -110,14 +111,9 @@ impl TransactionTable {
 
     /// The transaction that a request names in its path or its headers. A client may hand back the headers of [`Self::keep`], and they
     /// must then agree with the transaction.
-    pub fn named(
-        &self,
-        headers: &HeaderMap,
-        in_path: Option<GlobalId>,
-        user: UserId,
-    ) -> Result<Option<GlobalId>, Problem> {
+    pub fn named(&self, headers: &HeaderMap, in_path: Option<Party>, user: UserId) -> Result<Option<Party>, Problem> {
         let text = |name| headers.get(name).map(|value: &HeaderValue| String::from_utf8_lossy(value.as_bytes()));
-        let in_header = text(TRANSACTION).map(|id| id.parse::<GlobalId>()).transpose();
+        let in_header = text(TRANSACTION).map(|id| id.parse::<Party>()).transpose();
         let in_header = in_header.map_err(|error| Problem::malformed(format!("{TRANSACTION}: {error}")))?;
         let id = in_path.or(in_header);
         if in_header.is_some_and(|other| Some(other) != id) {
@@ -132,7 +128,7 @@ impl TransactionTable {
         Err(Problem::malformed(format!("{DEADLINE} is set by the server and must match its transaction; {remedy}")))
     }
 
-    pub fn take(&self, id: GlobalId, user: UserId) -> Result<InUse<'_>, NotOpen> {
+    pub fn take(&self, id: Party, user: UserId) -> Result<InUse<'_>, NotOpen> {
         let held = self.open().take(id, user)?;
         Ok(InUse { table: self, id, held: Some(held) })
     }
@@ -160,7 +156,7 @@ impl InUse<'_> {
     }
 
     /// The transaction ends with this request.
-    fn end(mut self) -> (Transaction, SessionWatch) {
+    pub fn end(mut self) -> (Transaction, SessionWatch) {
         self.table.open().remove(self.id);
         let held = self.held.take().expect("the transaction is held until the request ends");
         (held.transaction, held.session)
@@ -185,7 +181,7 @@ fn last_of(received: &[Received]) -> Option<Received> {
 }
 
 /// Builds the error for a request whose transaction is not available.
-pub fn not_open(id: GlobalId, reason: NotOpen) -> Problem {
+pub fn not_open(id: Party, reason: NotOpen) -> Problem {
     let (code, detail) = match reason {
         NotOpen::Busy => (
             RefusalCode::TransactionNotActive,
@@ -244,7 +240,7 @@ pub async fn begin(
     Ok((StatusCode::CREATED, headers, Json(record)).into_response())
 }
 
-fn active() -> KnownOutcome {
+pub fn active() -> KnownOutcome {
     KnownOutcome::Undecided { state: "active".to_owned() }
 }
 
@@ -321,7 +317,7 @@ pub async fn send(
 
 pub async fn send_in(
     table: &TransactionTable,
-    id: GlobalId,
+    id: Party,
     user: UserId,
     queue: &QueueName,
     incoming: RequestMessages,
@@ -357,6 +353,11 @@ pub async fn commit(
 ) -> Result<Response, Problem> {
     const NO_QUEUE: &str = "specify the queue for the messages, as in ?queue=orders";
     gateway.transactions.named(&headers, Some(id), caller.user())?;
+    if id.dependent.is_some() {
+        return Err(Problem::malformed(format!(
+            "only the owner commits; finish with: POST /v1/transactions/{id}/finish"
+        )));
+    }
     let last = match target.queue()? {
         Some(queue) => Some((queue, read_messages(&gateway.bodies, caller.user(), &scheduling, &headers, body).await?)),
         None if gateway.bodies.is_empty(caller.user(), &headers, body).await? && scheduling.options()?.is_none() => {
@@ -367,12 +368,12 @@ pub async fn commit(
     };
     let known = match gateway.transactions.take(id, caller.user()) {
         Ok(in_use) => commit_with(in_use.end(), last).await?,
-        Err(NotOpen::Unknown) => caller.client().await?.outcome(id).await?,
+        Err(NotOpen::Unknown) => caller.client().await?.outcome(id.transaction).await?,
         Err(reason) => return Err(not_open(id, reason)),
     };
     match known {
         KnownOutcome::Committed | KnownOutcome::Heuristic(_) => {
-            Ok(Json(TransactionOutcome::new(id, &known)).into_response())
+            Ok(Json(TransactionOutcome::new(id.transaction, &known)).into_response())
         }
         known => Err(not_committed(id, &known)),
     }
@@ -410,7 +411,7 @@ async fn commit_with(
     })
 }
 
-fn not_committed(id: GlobalId, known: &KnownOutcome) -> Problem {
+fn not_committed(id: Party, known: &KnownOutcome) -> Problem {
     match known {
         KnownOutcome::RolledBack { reason } => {
             let text = format!("transaction {id} was rolled back: {reason}");
@@ -480,12 +481,14 @@ pub async fn roll_back(
             }
             KnownOutcome::RolledBack { reason: "as asked".to_owned() }
         }
-        Err(NotOpen::Unknown) => caller.client().await?.outcome(id).await?,
+        // A dependent that has finished has no say any more.
+        Err(NotOpen::Unknown) if id.dependent.is_some() => return Err(not_open(id, NotOpen::Unknown)),
+        Err(NotOpen::Unknown) => caller.client().await?.outcome(id.transaction).await?,
         Err(NotOpen::TimedOut { at }) => KnownOutcome::RolledBack { reason: format!("its time was up at {at}") },
         Err(NotOpen::Busy) => return Err(not_open(id, NotOpen::Busy)),
     };
     match known {
-        KnownOutcome::RolledBack { .. } => Ok(Json(TransactionOutcome::new(id, &known)).into_response()),
+        KnownOutcome::RolledBack { .. } => Ok(Json(TransactionOutcome::new(id.transaction, &known)).into_response()),
         known => Err(not_committed(id, &known)),
     }
 }
@@ -507,6 +510,6 @@ pub async fn outcome(
 ) -> Result<Json<TransactionOutcome>, Problem> {
     gateway.transactions.named(&headers, Some(id), caller.user())?;
     let is_open = gateway.transactions.open().deadline(id, caller.user()).is_some();
-    let known = if is_open { active() } else { caller.client().await?.outcome(id).await? };
-    Ok(Json(TransactionOutcome::new(id, &known)))
+    let known = if is_open { active() } else { caller.client().await?.outcome(id.transaction).await? };
+    Ok(Json(TransactionOutcome::new(id.transaction, &known)))
 }

@@ -68,6 +68,10 @@ mutants! {
     TakesRefusalForVote = "takes-refusal-for-vote",
     /// Any session may commit a transaction, not only the one that began it (P11).
     CommitsForAnybody = "commits-for-anybody",
+    /// A transaction commits although a dependent has not finished (P106).
+    CommitsUnfinished = "commits-unfinished",
+    /// A token admits a second dependent (P106).
+    ReusesTokens = "reuses-tokens",
     /// The coordinator believes a report from any session (P11).
     BelievesAnybody = "believes-anybody",
     /// The client is told to commit its database before the delegation is durable (P11).

@@ -92,10 +92,10 @@ pub const STREAMS_MAX: usize = 100_000;
 /// The first feature level with delivery options, acknowledgments, replies, temporary queues and topics.
 pub const ACKNOWLEDGMENTS_LEVEL: u16 = 11;
 
+/// The first feature level with a [`ForeignCommand`](crate::ForeignCommand).
+pub const FOREIGN_RECORDS_LEVEL: u16 = 11;
+
 const _: () = assert!(PREPARED_INLINE_BYTES_MAX <= INLINE_BODY_BYTES_MAX);
 const _: () = assert!(INLINE_BODY_BYTES_MAX <= BODY_PART_BYTES);
 const _: () = assert!(BODY_PART_BYTES <= CHUNK_BYTES_MAX);
 const _: () = assert!(SWEEP_CHUNK <= SWEEP_MESSAGES_MAX as usize);
-
-/// The first feature level with a [`ForeignCommand`](crate::ForeignCommand).
-pub const FOREIGN_RECORDS_LEVEL: u16 = 11;

@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use handfast_coordinator as coordinator;
 use handfast_forwarder::Forwarder;
-use handfast_protocol::{Caller, ConnectionId, Gauge, GlobalId, Outcome, RemoteName, RequestId, Timestamp, UserId};
+use handfast_protocol::{
+    Caller, ConnectionId, Gauge, GlobalId, Outcome, RemoteName, RequestId, RollbackReason, Timestamp, UserId,
+};
 use handfast_queue as queue;
 use handfast_queue::QueueId;
 use handfast_queue::leader::{self, Manager, Resolved, Space};
@@ -479,7 +481,12 @@ impl Leader {
                 coordinator::Action::Barrier { barrier } => out.push(Action::Barrier { barrier }),
                 coordinator::Action::Note(note) => Leader::note(context, note, out)?,
                 coordinator::Action::RollbackLocal { id, reason, is_client_late } => {
-                    let blame = if is_client_late { Some(queue::Blame::timed_out()) } else { self.blame.clone() };
+                    let blame = match &reason {
+                        _ if is_client_late => Some(queue::Blame::timed_out()),
+                        // The owner has no way to count this rollback (P103).
+                        RollbackReason::Unfinished { .. } => Some(queue::Blame::Unknown { error: reason.to_string() }),
+                        _ => self.blame.clone(),
+                    };
                     self.rollback_local(context, id, reason, blame, out)?;
                 }
             }

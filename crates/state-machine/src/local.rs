@@ -24,6 +24,8 @@ pub(crate) fn complete(response: &mut Response, context: StepContext<'_>, manage
         Response::Done
         | Response::Begun { .. }
         | Response::Enlisted(_)
+        | Response::Exported(_)
+        | Response::Joined { .. }
         | Response::Go
         | Response::Outcome(_)
         | Response::Unnotified { .. }

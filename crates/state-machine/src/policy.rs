@@ -79,7 +79,7 @@ pub(crate) enum Permission<'a> {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Ownership<'a> {
     Nothing,
-    /// A transaction that the user began (S8).
+    /// A transaction that the user began, or in which the connection is a dependent (S8).
     Transaction(GlobalId),
     /// A branch that the user started (S8).
     Branch(&'a Xid),
@@ -264,6 +264,9 @@ fn coordinator_permissions(request: &coordinator::Request) -> Requirements<'_> {
     use coordinator::Request;
     match request {
         Request::Begin { .. } => ANY_USER,
+        // The token is the permission, and the coordinator knows the connection that has used it (P106).
+        Request::Join { .. } | Request::EnlistAs { .. } | Request::Finish { .. } => ANY_USER,
+        Request::Export { token } => own(Ownership::Transaction(token.id)),
         Request::Enlist { id, .. }
         | Request::Commit { id, .. }
         | Request::Report { id, .. }
@@ -357,7 +360,11 @@ pub(crate) fn holds_memory(request: &Request) -> bool {
         },
         Request::Coordinator(request) => match request {
             coordinator::Request::Begin { .. } => true,
-            coordinator::Request::Enlist { .. }
+            coordinator::Request::Export { .. }
+            | coordinator::Request::Join { .. }
+            | coordinator::Request::EnlistAs { .. }
+            | coordinator::Request::Finish { .. }
+            | coordinator::Request::Enlist { .. }
             | coordinator::Request::Commit { .. }
             | coordinator::Request::Report { .. }
             | coordinator::Request::Rollback { .. }
@@ -401,7 +408,12 @@ pub(crate) fn effect(request: &Request) -> Effect {
     match request {
         Request::Queue(request) | Request::Participant(request) => queue_effect(request),
         Request::Coordinator(request) => match request {
-            coordinator::Request::Begin { .. } | coordinator::Request::Enlist { .. } => Effect::InTransaction,
+            coordinator::Request::Begin { .. }
+            | coordinator::Request::Enlist { .. }
+            | coordinator::Request::Export { .. }
+            | coordinator::Request::Join { .. }
+            | coordinator::Request::EnlistAs { .. }
+            | coordinator::Request::Finish { .. } => Effect::InTransaction,
             coordinator::Request::Outcome { .. }
             | coordinator::Request::ListResources
             | coordinator::Request::ListTransactions { .. }
@@ -589,6 +601,10 @@ pub fn response_size(request: &Request) -> ResponseSize {
         Request::Coordinator(request) => match request {
             coordinator::Request::ListTransactions { .. } | coordinator::Request::ListResources => ResponseSize::List,
             coordinator::Request::Begin { .. }
+            | coordinator::Request::Export { .. }
+            | coordinator::Request::Join { .. }
+            | coordinator::Request::EnlistAs { .. }
+            | coordinator::Request::Finish { .. }
             | coordinator::Request::Enlist { .. }
             | coordinator::Request::Commit { .. }
             | coordinator::Request::Report { .. }
@@ -695,7 +711,11 @@ pub fn requires_session(request: &Request) -> bool {
             | leader::Request::ReturnDeadLetters { .. } => false,
         },
         Request::Coordinator(request) => match request {
-            coordinator::Request::Begin { .. } => true,
+            coordinator::Request::Begin { .. }
+            | coordinator::Request::Export { .. }
+            | coordinator::Request::Join { .. }
+            | coordinator::Request::EnlistAs { .. }
+            | coordinator::Request::Finish { .. } => true,
             coordinator::Request::Enlist { .. }
             | coordinator::Request::Commit { .. }
             | coordinator::Request::Report { .. }

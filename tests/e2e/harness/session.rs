@@ -67,7 +67,7 @@ impl Session {
             panic!("it begins")
         };
         let gtrid = begun.gtrid;
-        let enlist = v1::Enlist { gtrid: gtrid.clone(), resource: "ledger".to_owned() };
+        let enlist = v1::Enlist { gtrid: gtrid.clone(), resource: "ledger".to_owned(), dependent: 0 };
         assert!(matches!(session.request(Ask::Enlist(enlist)).await, Answer::Enlisted(_)));
         let transaction = Some(v1::Transaction { name: Some(v1::transaction::Name::Gtrid(gtrid.clone())) });
         let receive = v1::Receive { transaction, queue: "orders".to_owned(), wait_ms: 0, begin: None };

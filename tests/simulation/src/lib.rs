@@ -8,6 +8,7 @@
 //! - [`exhaustive`]: every single fault in a scenario. [`swarm`]: random plans generated from seeds.
 //! - [`delivery`]: forwarding between two queue managers.
 //! - [`times`]: scheduled messages, cancellation and idempotent sends.
+//! - [`parties`]: joined branches of external transaction managers, and transactions with dependents.
 //! - [`express`]: express sends, with power failures and clean stops.
 //! - [`replies`]: replies to queues that come and go.
 //! - [`throughput`]: simulated crash recoveries per second.
@@ -30,6 +31,7 @@ pub mod fixture;
 pub mod limits;
 mod member;
 mod names;
+pub mod parties;
 mod payload;
 pub mod plan;
 pub mod probes;

@@ -1,4 +1,4 @@
-//! A queue manager with an in-memory log and store, for the `delivery`, `express`, `replies` and `times`
+//! A queue manager with an in-memory log and store, for the `delivery`, `express`, `parties`, `replies` and `times`
 //! simulations. It is a single server, or the leader of a cluster.
 
 mod followers;

@@ -180,7 +180,10 @@ impl Peer {
 
     pub async fn expect_enlist(&mut self, gtrid: GlobalId, resource: &v1::Resource) {
         let (id, ask) = self.next().await;
-        assert_eq!(ask, Ask::Enlist(v1::Enlist { gtrid: gtrid.to_string(), resource: resource.name.clone() }));
+        assert_eq!(
+            ask,
+            Ask::Enlist(v1::Enlist { gtrid: gtrid.to_string(), resource: resource.name.clone(), dependent: 0 })
+        );
         let xid = gtrid.branch(Bqual::new(resource.name.clone()).unwrap());
         let enlisted = v1::Enlisted { xid: Some((&xid).into()), resource: Some(resource.clone()) };
         self.told = Some(resource.clone());

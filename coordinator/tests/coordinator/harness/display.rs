@@ -66,6 +66,8 @@ pub fn answer(answer: &Result<Response, RequestRefused>) -> String {
         Ok(Response::Done) => "done".to_owned(),
         Ok(Response::Begun { id, .. }) => format!("begun {}", id_text(*id)),
         Ok(Response::Enlisted(enlisted)) => format!("enlisted {}", xid_text(&enlisted.xid)),
+        Ok(Response::Exported(_)) => "exported".to_owned(),
+        Ok(Response::Joined { dependent, remaining, .. }) => format!("dependent {dependent}, {remaining:?} left"),
         Ok(Response::Go) => "go".to_owned(),
         Ok(Response::Outcome(known)) => known_text(known),
         Ok(Response::Unnotified { outcome, branches }) => {

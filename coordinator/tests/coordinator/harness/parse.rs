@@ -1,6 +1,7 @@
 //! Parses the commands of a scenario.
 
 use super::*;
+use handfast_coordinator::Token;
 use handfast_protocol::{Heuristic, PrepareVote};
 
 pub fn request(words: &[&str]) -> Option<Request> {
@@ -16,6 +17,15 @@ pub fn request(words: &[&str]) -> Option<Request> {
         ["commit", transaction, "joining", resource, kind] => {
             let joining = Some(resource_of(resource, kind).into());
             Request::Commit { id: id(transaction), votes: Votes { prepared: Vec::new(), joining } }
+        }
+        ["export", transaction, secret] => Request::Export { token: token(transaction, secret) },
+        ["join", transaction, secret] => Request::Join { token: Some(token(transaction, secret)) },
+        ["enlist", transaction, resource, "as", dependent] => {
+            Request::EnlistAs { id: id(transaction), dependent: dependent.parse().unwrap(), resource: name(resource) }
+        }
+        ["finish", transaction, dependent, prepared @ ..] => {
+            let prepared = prepared.iter().map(|text| name(text)).collect();
+            Request::Finish { id: id(transaction), dependent: dependent.parse().unwrap(), prepared }
         }
         ["report", transaction, "committed"] => Request::Report { id: id(transaction), report: Report::Committed },
         ["report", transaction, "uncertain"] => Request::Report { id: id(transaction), report: Report::Uncertain },
@@ -34,6 +44,10 @@ pub fn request(words: &[&str]) -> Option<Request> {
         ["forget", transaction] => Request::Forget { id: id(transaction) },
         _ => return None,
     })
+}
+
+fn token(transaction: &str, secret: &str) -> Token {
+    Token { id: id(transaction), secret: [secret.parse().unwrap(); 16] }
 }
 
 fn resolve(transaction: &str, to: &str, force: bool) -> Request {

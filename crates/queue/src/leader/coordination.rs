@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use handfast_protocol::{ConnectionId, QueueName, RollbackReason, Timestamp, UserId, Xid};
+use handfast_protocol::{Caller, QueueName, RollbackReason, Timestamp, UserId, Xid};
 use handfast_store::{Store, StoreError};
 
 use super::applied::ANY_DEAD_LETTER;
@@ -63,14 +63,14 @@ impl Manager {
         state: &State,
         store: &dyn Store,
         now: Timestamp,
-        connection: ConnectionId,
+        caller: &Caller,
         xid: &Xid,
         messages: Vec<NewMessage>,
         out: &mut Vec<Action>,
     ) -> Result<Result<(), RequestRefused>, StoreError> {
         let mut cx = StepContext { state, store, now, out };
         self.resume_deletes(&mut cx);
-        let sent = self.send_in_branch(&mut cx, connection, xid, messages, SendKind::Plain);
+        let sent = self.send_in_branch(&mut cx, caller, xid, messages, SendKind::Plain);
         self.finish_step(&mut cx)?;
         Ok(sent.map(drop))
     }

@@ -65,7 +65,7 @@ impl Manager {
         message.properties.correlation_id = correlation_id.map_or(id.to_string().into(), |id| id.to_vec().into());
         message.queue = queue;
         let is_allowed = more.is_some_and(|more| more.may_reply) || !needs_mark || is(Mutant::RepliesAnywhere);
-        Ok(Some(self.send_in_branch(cx, caller.connection, &xid, vec![message], SendKind::Reply { is_allowed })?))
+        Ok(Some(self.send_in_branch(cx, caller, &xid, vec![message], SendKind::Reply { is_allowed })?))
     }
 
     fn request_of(

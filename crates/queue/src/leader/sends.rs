@@ -84,7 +84,7 @@ impl Manager {
         match (xid, producer) {
             (Some(xid), Some(_)) => Err(RequestRefused::ProducerInTransaction { xid }.into()),
             (Some(xid), None) => {
-                Ok(Some(self.send_in_branch(cx, caller.connection, &xid, messages, SendKind::Plain)?))
+                Ok(Some(self.send_in_branch(cx, caller, &xid, messages, SendKind::Plain)?))
             }
             (None, producer) => {
                 let own = |at: ProducerSequence| ProducerSequence { producer: at.producer.of(caller.user), ..at };
@@ -150,15 +150,15 @@ impl Manager {
     pub(super) fn send_in_branch(
         &mut self,
         cx: &mut StepContext<'_>,
-        connection: ConnectionId,
+        caller: &Caller,
         xid: &Xid,
         messages: Vec<NewMessage>,
         kind: SendKind,
     ) -> Result<Response, RequestRefused> {
         let bodies = staged_bodies(&messages);
-        let sent = self.add_to_branch(cx, connection, xid, messages, kind);
+        let sent = self.add_to_branch(cx, caller, xid, messages, kind);
         if let Err(refused) = &sent {
-            self.forget_bodies(cx, connection, &bodies);
+            self.forget_bodies(cx, caller.connection, &bodies);
             self.capacity.refused += u64::from(refused.is_full());
         }
         sent
@@ -168,7 +168,7 @@ impl Manager {
     fn add_to_branch(
         &mut self,
         cx: &mut StepContext<'_>,
-        connection: ConnectionId,
+        caller: &Caller,
         xid: &Xid,
         mut messages: Vec<NewMessage>,
         kind: SendKind,
@@ -178,7 +178,7 @@ impl Manager {
         if messages.iter().any(is_awaited) {
             return Err(RequestRefused::AwaitCombined);
         }
-        let origin = Origin { connection, user: branch.user, branch: Some(id), kind, is_repeated: false };
+        let origin = Origin { connection: caller.connection, user: caller.user, branch: Some(id), kind, is_repeated: false };
         let (targets, capacity) = self.validate_opening_outgoing(cx, origin, &messages)?;
         let sizes: Vec<usize> = messages.iter().zip(&targets).map(entry_bytes).collect();
         let bytes = sizes.iter().sum();
@@ -191,7 +191,7 @@ impl Manager {
         self.charge(bytes, staged)?;
         let outgoing = self.outgoing(cx, messages, targets, usize::MAX);
         let mut outgoing = outgoing.inspect_err(|_| self.discharge(bytes, staged))?;
-        self.take_capacity_in(connection, id, &capacity);
+        self.take_capacity_in(caller.connection, id, &capacity);
         let ids = outgoing.messages.iter().map(|message| message.id).collect();
         let branch = self.branches.get_mut(id).expect("it was found active above");
         branch.charge += bytes;

@@ -12,7 +12,7 @@ use handfast_protocol::{
 };
 use handfast_queue::leader::{self, QueueSearch, RequestRefused};
 use handfast_queue::limits::WAY_BACK_LEVEL;
-use handfast_queue::{QueueId, QueueRecord};
+use handfast_queue::{Blame, QueueId, QueueRecord};
 use handfast_store::StoreError;
 
 use super::Leader;
@@ -82,7 +82,16 @@ impl Leader {
             return Ok(Ok(()));
         }
         let Requirements { permission, ownership } = required_permissions(req);
-        if let Err(refusal) = self.check_ownership(context, caller.user, &ownership) {
+        if let Err(refusal) = self.check_ownership(context, caller, &ownership) {
+            return Ok(Err(refusal));
+        }
+        // A dependent could otherwise move a message that the owner has received to where it can read it.
+        if let Request::Queue(leader::Request::MoveReceived { xid, from, .. }) = req
+            && self.is_others(caller.user, xid)
+            && let Some(queue) = context.state.queue.queue(from.queue)
+            && let Err(refusal) =
+                authorize_queue(context, caller.user, &queue.name, Rights::RECEIVE_MESSAGE, "receive from")
+        {
             return Ok(Err(refusal));
         }
         Ok(match permission {
@@ -129,15 +138,22 @@ impl Leader {
         })
     }
 
+    /// Whether the branch is in memory and another user has started it.
+    fn is_others(&self, user: UserId, xid: &Xid) -> bool {
+        self.manager.user_of(xid).is_some_and(|owner| owner != user)
+    }
+
     /// Checks ownership. Another user's transaction is refused as if it did not exist (S7).
     fn check_ownership(
         &self,
         context: StepContext<'_>,
-        user: UserId,
+        Caller { user, connection, .. }: Caller,
         ownership: &Ownership<'_>,
     ) -> Result<(), Refusal> {
         let access = &context.state.access;
-        let is_others = |xid: &Xid| self.manager.user_of(xid).is_some_and(|owner| owner != user);
+        let is_dependent =
+            |xid: &Xid| GlobalId::try_from(xid).is_ok_and(|id| self.coordinator.is_dependent(id, connection));
+        let is_others = |xid: &Xid| self.is_others(user, xid) && !is_dependent(xid);
         match ownership {
             Ownership::Nothing => Ok(()),
             Ownership::Transaction(id) if is_others(&local_branch(*id)) => {
@@ -213,6 +229,13 @@ impl Leader {
                 if !context.state.access.is_administrator(caller.user) =>
             {
                 Request::Queue(leader::Request::Recover { of: Some(caller.user), after, limit })
+            }
+            // A dependent does not dead-letter what another user has received.
+            Request::Rollback { id, blame: Some(Blame::Reject { error }) }
+                if self.is_others(caller.user, &local_branch(id))
+                    && !context.state.access.is_administrator(caller.user) =>
+            {
+                Request::Rollback { id, blame: Some(Blame::Message { error }) }
             }
             req => req,
         }

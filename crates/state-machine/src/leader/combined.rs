@@ -52,9 +52,9 @@ impl Leader {
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         if self.coordinator.takes_commit(id, caller.connection, &votes) {
-            let (sender, xid, mut actions) = (caller.connection, local_branch(id), Vec::new());
+            let (xid, mut actions) = (local_branch(id), Vec::new());
             let StepContext { state, store, now } = context;
-            let sent = self.manager.send_in(&state.queue, store, now, sender, &xid, messages, &mut actions)?;
+            let sent = self.manager.send_in(&state.queue, store, now, &caller, &xid, messages, &mut actions)?;
             self.carry_manager(context, actions, out)?;
             if let Err(refused) = sent
                 && !is(Mutant::CommitsUnsent)

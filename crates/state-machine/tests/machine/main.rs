@@ -8,6 +8,7 @@ mod cluster;
 mod codec;
 mod combined;
 mod conditions;
+mod dependents;
 mod epochs;
 mod express;
 mod foreign;

@@ -134,7 +134,10 @@ fn asks() -> Vec<(&'static str, Ask)> {
         ("show_dead", Ask::ShowDeadLetter(v1::ShowDeadLetter { id: message_id() })),
         ("return_dead", Ask::ReturnDeadLetters(v1::ReturnDeadLetters { ids: vec![message_id()], to: Some(queue) })),
         ("begin", Ask::Begin(v1::Begin { timeout_ms: 60_000 })),
-        ("enlist", Ask::Enlist(v1::Enlist { gtrid: gtrid.clone(), resource: resource.clone() })),
+        ("export", Ask::ExportTransaction(v1::ExportTransaction { gtrid: gtrid.clone() })),
+        ("join_transaction", Ask::JoinTransaction(v1::JoinTransaction { token: format!("hft_{}", "07".repeat(56)) })),
+        ("finish", Ask::FinishDependent(v1::FinishDependent { gtrid: gtrid.clone(), dependent: 1, prepared: vec![] })),
+        ("enlist", Ask::Enlist(v1::Enlist { gtrid: gtrid.clone(), resource: resource.clone(), dependent: 0 })),
         (
             "commit",
             Ask::Commit(v1::Commit {

@@ -12,6 +12,7 @@ mod impostors;
 mod instructions;
 mod mutants;
 mod pairs;
+mod parties;
 mod regressions;
 mod replies;
 mod rules;

@@ -115,11 +115,14 @@ const IN_CLUSTERS: [(&str, &str); 6] = [
     ("outcome-unasked", "A25"),
 ];
 
-/// These mutants are covered by `cluster.rs`, `delivery.rs`, `express.rs`, `times.rs` and `impostors.rs`.
+/// These mutants are covered by `cluster.rs`, `delivery.rs`, `express.rs`, `parties.rs`, `replies.rs`, `times.rs` and
+/// `impostors.rs`.
 const OF_OTHERS: &[&str] = &[
     "forgives-prepared",
     "forgives-lost-association",
     "overtakes-command",
+    "commits-unfinished",
+    "reuses-tokens",
     "express-ignores-delete",
     "express-ignores-removal",
     "express-while-stopping",

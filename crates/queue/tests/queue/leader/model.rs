@@ -399,7 +399,9 @@ fn message(queue: &str, priority: u8, lives: Option<u64>) -> NewMessage {
 
 fn names(command: &Command, key: &MessageKey) -> bool {
     match command {
-        Command::Commit { work, .. } | Command::Prepare { work, .. } => work.receives.contains(key),
+        Command::Commit { work, .. } | Command::Foreign(handfast_queue::ForeignCommand::Prepare { work, .. }) => {
+            work.receives.contains(key)
+        }
         Command::Return { messages, .. }
         | Command::Expire { messages }
         | Command::ReturnDeadLetters { messages, .. } => messages.contains(key),

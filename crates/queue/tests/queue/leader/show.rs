@@ -50,7 +50,9 @@ impl World {
             Command::Commit { xid, work, hold } => {
                 format!("Commit {} {}{}", show_xid(xid), self.show_work(work), held(*hold))
             }
-            Command::Prepare { xid, work } => format!("Prepare {} {}", show_xid(xid), self.show_work(work)),
+            Command::Prepare { xid, work } => {
+                format!("Prepare {} without user {}", show_xid(xid), self.show_work(work))
+            }
             Command::CommitPrepared { xid, hold } => format!("CommitPrepared {}{}", show_xid(xid), held(*hold)),
             Command::RollbackPrepared { xid } => format!("RollbackPrepared {}", show_xid(xid)),
             Command::Release { xid } => format!("Release {}", show_xid(xid)),
@@ -63,8 +65,8 @@ impl World {
                 format!("ReturnDeadLetters {} to {to}", self.keys(messages))
             }
             Command::Remote(command) => format!("{command:?}"),
-            Command::Foreign(ForeignCommand::Prepare { xid, work, user }) => {
-                format!("Prepare {} of user {} {}", show_xid(xid), user.0, self.show_work(work))
+            Command::Foreign(ForeignCommand::Prepare { xid, work, .. }) => {
+                format!("Prepare {} {}", show_xid(xid), self.show_work(work))
             }
             Command::Foreign(ForeignCommand::Force { xid, outcome }) => format!("Force {} {outcome}", show_xid(xid)),
             Command::Foreign(ForeignCommand::Forget { xid }) => format!("Forget {}", show_xid(xid)),

@@ -19,6 +19,7 @@ const CODES: &[(Code, u32, Code)] = &[
     (Code::IdUsed, 6, Code::Invalid),
     (Code::HeuristicCommit, 10, Code::Invalid),
     (Code::HeuristicRollback, 10, Code::Invalid),
+    (Code::TokenInvalid, 10, Code::Invalid),
 ];
 
 /// Newer resource kinds, each with the first version that knows it. Older clients see the kind `service`.

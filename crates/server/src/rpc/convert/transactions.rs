@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use handfast_coordinator::{self as coordinator, KnownOutcome, Remembered, TransactionState, Votes};
+use handfast_coordinator::{self as coordinator, KnownOutcome, Remembered, Token, TransactionState, Votes};
 use handfast_protocol::{GlobalId, Heuristic, Outcome, ResourceName, Timestamp};
 use handfast_state_machine::Request;
 use handfast_wire::v1::refusal::Code;
@@ -18,7 +18,27 @@ pub fn begin(wire: v1::Begin) -> coordinator::Request {
 }
 
 pub fn enlist(wire: v1::Enlist) -> Result<coordinator::Request, Malformed> {
-    Ok(coordinator::Request::Enlist { id: wire.gtrid.parse()?, resource: ResourceName::new(wire.resource)? })
+    let (id, resource) = (wire.gtrid.parse()?, ResourceName::new(wire.resource)?);
+    Ok(match wire.dependent {
+        0 => coordinator::Request::Enlist { id, resource },
+        dependent => coordinator::Request::EnlistAs { id, dependent, resource },
+    })
+}
+
+/// Draws the token's secret, because the state machine has no randomness.
+pub fn export(wire: &v1::ExportTransaction) -> Result<coordinator::Request, Malformed> {
+    let mut token = Token { id: wire.gtrid.parse()?, secret: Default::default() };
+    getrandom::fill(&mut token.secret).expect("the system has supplied random bytes since the server started");
+    Ok(coordinator::Request::Export { token })
+}
+
+pub fn join(wire: &v1::JoinTransaction) -> coordinator::Request {
+    coordinator::Request::Join { token: Token::parse(&wire.token) }
+}
+
+pub fn finish(wire: v1::FinishDependent) -> Result<coordinator::Request, Malformed> {
+    let prepared = votes(wire.prepared, None)?.prepared;
+    Ok(coordinator::Request::Finish { id: wire.gtrid.parse()?, dependent: wire.dependent, prepared })
 }
 
 pub fn commit(wire: v1::Commit) -> Result<Request, Malformed> {
@@ -89,6 +109,12 @@ pub fn encode_response(response: coordinator::Response) -> Wire {
         Response::Enlisted(enlisted) => Wire::Enlisted(v1::Enlisted {
             xid: Some((&enlisted.xid).into()),
             resource: Some((&enlisted.resource).into()),
+        }),
+        Response::Exported(token) => Wire::Exported(v1::Exported { token: token.to_string() }),
+        Response::Joined { id, dependent, remaining } => Wire::JoinedTransaction(v1::JoinedTransaction {
+            gtrid: id.to_string(),
+            dependent,
+            remaining_ms: milliseconds(remaining),
         }),
         Response::Go => Wire::Go(v1::Go {}),
         Response::Outcome(outcome) => Wire::Outcome(encode_outcome(outcome)),
@@ -184,6 +210,11 @@ pub fn refusal_code(refused: &coordinator::RequestRefused) -> Code {
         RequestRefused::NotActive { .. } | RequestRefused::OtherSession { .. } => Code::TransactionNotActive,
         RequestRefused::RolledBack { .. } => Code::RolledBack,
         RequestRefused::CommitInProgress { .. } => Code::CommitUnderWay,
+        RequestRefused::TokenInvalid => Code::TokenInvalid,
+        RequestRefused::NotOwner { .. }
+        | RequestRefused::LastResourceOfDependent { .. }
+        | RequestRefused::OtherParty { .. } => Code::Invalid,
+        RequestRefused::TooManyTokens { .. } => Code::TooLarge,
         RequestRefused::UnknownResource { .. } => Code::NotFound,
         RequestRefused::NotAttached { .. }
         | RequestRefused::Ahead { .. }

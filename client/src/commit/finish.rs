@@ -1,0 +1,60 @@
+//! The end of a dependent's work: the first step of a commit, after which the owner takes over (P106).
+
+use handfast_db::{BranchFailure, RollbackCause};
+use handfast_wire::v1;
+use tokio::time::timeout;
+
+use super::Ending;
+use super::request::last_sends;
+use crate::error::{Cause, RequestError};
+use crate::limits::COMMIT_ANSWERED_WITHIN;
+use crate::send::SendError;
+use crate::session::{Ask, expect_response};
+use crate::transaction::{FinishError, Role};
+
+impl Ending {
+    pub async fn finish(mut self) -> Result<(), FinishError> {
+        let failure = match self.prepare_as_dependent().await {
+            Ok(ask) => match self.ask_to_finish(ask).await {
+                Ok(()) => return Ok(()),
+                // The owner may commit, so the prepared databases are left to the coordinator.
+                Err(error) if error.may_have_happened() => return Err(FinishError::Unknown(error)),
+                Err(error) => BranchFailure::blameless(RollbackCause::Server { reason: error.to_string() }),
+            },
+            Err(failure) => failure,
+        };
+        Err(FinishError::RolledBack { why: self.roll_back_for(failure).await })
+    }
+
+    async fn prepare_as_dependent(&mut self) -> Result<v1::FinishDependent, BranchFailure> {
+        let Role::Dependent(dependent) = self.role else {
+            return Err(misuse("only a dependent finishes; the owner calls commit"));
+        };
+        self.failure.take().map_or(Ok(()), Err)?;
+        self.send_last().await.map_err(|error| BranchFailure::blameless(error.into()))?;
+        // The coordinator gives a dependent no last resource.
+        let (prepared, _) = self.make_ready().await?;
+        Ok(v1::FinishDependent { gtrid: self.id.to_string(), dependent, prepared })
+    }
+
+    /// Sends the messages that would go out with a commit.
+    async fn send_last(&mut self) -> Result<(), SendError> {
+        let messages = last_sends(&self.session, self.id, std::mem::take(&mut self.sends)).await?;
+        if !messages.is_empty() {
+            let ask = v1::Send { transaction: Some(self.id.into()), messages, ..v1::Send::default() };
+            self.session.send_request(Ask::Send(ask)).await?;
+        }
+        Ok(())
+    }
+
+    async fn ask_to_finish(&self, ask: v1::FinishDependent) -> Result<(), RequestError> {
+        let late = |_| RequestError::Lost { server: self.session.server().clone(), cause: Cause::TimedOut };
+        let answer = timeout(COMMIT_ANSWERED_WITHIN, self.session.send_request(Ask::FinishDependent(ask))).await;
+        expect_response!(self.session, answer.map_err(late)??, Done, "finish").map(drop)
+    }
+}
+
+/// The failure of a call that is not for this party, and that no retry can cure.
+pub(super) fn misuse(text: &'static str) -> BranchFailure {
+    BranchFailure::blameless(RollbackCause::OtherRole { text })
+}

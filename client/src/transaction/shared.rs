@@ -1,0 +1,93 @@
+//! One transaction in several processes: its owner exports tokens, with which dependents join and finish (P106).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use handfast_db::RollbackCause;
+use handfast_wire::v1;
+use tokio::time::Instant;
+
+use super::Transaction;
+use crate::admin::or_older;
+use crate::error::{Cause, RefusalCode, Refused, RequestError};
+use crate::pool::Pool;
+use crate::session::{Ask, Session, expect_response};
+
+const OLDER_THAN_TOKENS: &str = "this server is too old to share a transaction between processes; upgrade it";
+
+/// The part that this client has in a transaction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Role {
+    Alone,
+    /// It has begun the transaction, and exported it.
+    Owner,
+    Dependent(u32),
+}
+
+impl Role {
+    /// The number by which the server knows the party.
+    pub fn number(self) -> u32 {
+        match self {
+            Role::Alone | Role::Owner => 0,
+            Role::Dependent(number) => number,
+        }
+    }
+}
+
+/// Why a dependent is not known to have finished. In either case, report a failure to the owner.
+#[derive(Debug, Clone, thiserror::Error)]
+#[non_exhaustive]
+pub enum FinishError {
+    /// The whole transaction is rolled back.
+    #[error("rolled back: {why}")]
+    RolledBack { why: RollbackCause },
+    /// The response was lost. If the owner commits, the transaction either includes this work or rolls back.
+    #[error("the dependent may or may not have finished: {0}")]
+    Unknown(RequestError),
+}
+
+impl Transaction {
+    pub(crate) async fn join_with(session: Session, pool: Arc<Pool>, token: &str) -> Result<Transaction, RequestError> {
+        let asked_at = Instant::now();
+        let answer = session.send_request(Ask::JoinTransaction(v1::JoinTransaction { token: token.trim().to_owned() }));
+        let answer = answer.await.map_err(|error| or_older(error, OLDER_THAN_TOKENS))?;
+        let joined = expect_response!(session, answer, JoinedTransaction, "join transaction")?;
+        let deadline = asked_at + Duration::from_millis(joined.remaining_ms);
+        let mut transaction = Transaction::begun(session, pool, &joined.gtrid, deadline)?;
+        transaction.role = Role::Dependent(joined.dependent);
+        Ok(transaction)
+    }
+
+    /// Returns a token with which one other process can join this transaction, once. See
+    /// [`Handfast::join_transaction`](crate::Handfast::join_transaction).
+    ///
+    /// The commit rolls back unless the dependent of every token has finished, so export a token only for a call that
+    /// you make, and wait for that call. A transaction has at most 16 tokens.
+    pub async fn export(&mut self) -> Result<String, RequestError> {
+        if self.dependent().is_some() {
+            let text = "only the owner exports a transaction; ask it for one more token".to_owned();
+            return Err(Refused { code: RefusalCode::Invalid, text, expected: 0 }.into());
+        }
+        self.role = Role::Owner;
+        let session = &self.own.session;
+        let answer = session.send_request(Ask::ExportTransaction(v1::ExportTransaction { gtrid: self.id.to_string() }));
+        let answer = answer.await.map_err(|error| or_older(error, OLDER_THAN_TOKENS))?;
+        Ok(expect_response!(session, answer, Exported, "export transaction")?.token)
+    }
+
+    /// Returns this client's number among the dependents of the transaction, or `None` if it is the owner.
+    pub fn dependent(&self) -> Option<u32> {
+        Some(self.role.number()).filter(|number| *number > 0)
+    }
+
+    /// Ends a dependent's work: prepares its databases, and lets the owner commit. The work takes effect only with that
+    /// commit, and its locks are held until then.
+    ///
+    /// Once polled, this runs to completion even if the future is dropped. Called by the owner, it rolls back.
+    pub async fn finish(self) -> Result<(), FinishError> {
+        let server = Arc::clone(self.own.session.server());
+        let (ending, in_doubt) = self.end();
+        let ended = FinishError::Unknown(RequestError::Lost { server, cause: Cause::RuntimeEnded });
+        in_doubt.runtime().spawn(ending.finish()).await.unwrap_or(Err(ended))
+    }
+}

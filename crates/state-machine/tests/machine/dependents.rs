@@ -1,0 +1,91 @@
+//! What a dependent of another user may do in a transaction (P106, S8).
+
+use std::time::Duration;
+
+use handfast_coordinator::limits::TOKENS_MAX;
+use handfast_coordinator::{self as coordinator, KnownOutcome, Token};
+use handfast_protocol::{GlobalId, Rights, RollbackReason, UserId};
+use handfast_queue::Blame;
+use handfast_queue::leader::{self, MoveTarget, Received, RequestRefused};
+use handfast_state_machine::{Refusal, Request, Response, local_branch};
+
+use crate::rights::{add, grant};
+use crate::world::{World, message, queue};
+
+fn token(id: GlobalId, secret: usize) -> Token {
+    Token { id, secret: (secret as u128).to_be_bytes() }
+}
+
+/// A transaction that has received an order, and a user who has joined it and may only send to `picks`.
+fn joined() -> (World, GlobalId, Received, UserId) {
+    let mut world = World::new();
+    world.create("orders");
+    world.create("picks");
+    let bob = add(&mut world, "bob");
+    grant(&mut world, Some("picks"), "bob", Rights::WRITE_MESSAGE, Rights::NONE);
+    world.send(None, "orders", "order");
+    let begin = Request::BeginReceive { timeout: Duration::ZERO, queue: queue("orders"), wait: Duration::ZERO };
+    let Ok(Response::Begun { id, received, .. }) = world.get(begin) else { panic!("no order") };
+    world.coordinator(coordinator::Request::Export { token: token(id, 0) }).unwrap();
+    assert!(is_hidden(&send(&mut world, bob, id, "picks")));
+    world.get_as(bob, Request::Coordinator(coordinator::Request::Join { token: Some(token(id, 0)) })).unwrap();
+    (world, id, *received, bob)
+}
+
+fn send(world: &mut World, user: UserId, id: GlobalId, to: &str) -> Result<Response, Refusal> {
+    let send = leader::Request::Send { xid: Some(local_branch(id)), producer: None, messages: vec![message(to, "x")] };
+    world.get_as(user, Request::Queue(send))
+}
+
+fn is_hidden(response: &Result<Response, Refusal>) -> bool {
+    matches!(
+        response,
+        Err(Refusal::Queue(RequestRefused::TransactionNotActive { .. } | RequestRefused::QueueNotFound { .. }))
+    )
+}
+
+fn commit(world: &mut World, id: GlobalId) -> coordinator::Response {
+    world.coordinator(coordinator::Request::Commit { id, votes: Default::default() }).unwrap()
+}
+
+/// The `attempts` and `abandoned` of the order.
+fn counts(world: &mut World) -> (u32, u32) {
+    let peek = leader::Request::Peek { queue: queue("orders"), after: None, limit: 1, body_bytes: 0, held: true };
+    let Ok(leader::Response::Peeked(page)) = world.queues(peek) else { panic!("no page") };
+    (page[0].message.attempts, page[0].message.abandoned)
+}
+
+#[test]
+fn s8_a_dependent_works_with_its_own_permissions_until_it_finishes() {
+    let (mut world, id, order, bob) = joined();
+    send(&mut world, bob, id, "picks").unwrap();
+    assert!(is_hidden(&send(&mut world, bob, id, "orders")));
+    let way = MoveTarget::To(queue("picks"));
+    let take = leader::Request::MoveReceived { xid: local_branch(id), id: order.message.id, from: order.key, way };
+    assert!(is_hidden(&world.get_as(bob, Request::Queue(take))));
+
+    let finish = coordinator::Request::Finish { id, dependent: 1, prepared: Vec::new() };
+    world.get_as(bob, Request::Coordinator(finish)).unwrap();
+    assert!(is_hidden(&send(&mut world, bob, id, "picks")));
+    world.get_as(bob, Request::Rollback { id, blame: None }).unwrap_err();
+    assert_eq!(commit(&mut world, id), coordinator::Response::Outcome(KnownOutcome::Committed));
+    assert_eq!((world.count("orders"), world.count("picks")), (0, 1));
+}
+
+#[test]
+fn p106_the_reject_of_another_users_dependent_is_one_failed_attempt() {
+    let (mut world, id, _, bob) = joined();
+    world.get_as(bob, Request::Rollback { id, blame: Some(Blame::Reject { error: "no".to_owned() }) }).unwrap();
+    assert_eq!(counts(&mut world), (1, 0));
+}
+
+#[test]
+fn p106_tokens_are_limited_and_an_unfinished_one_counts_as_abandoned() {
+    let (mut world, id, ..) = joined();
+    let exported =
+        (1..=TOKENS_MAX).map(|secret| world.coordinator(coordinator::Request::Export { token: token(id, secret) }));
+    assert_eq!(exported.filter(Result::is_ok).count(), TOKENS_MAX - 1);
+    let unfinished = KnownOutcome::RolledBack(RollbackReason::Unfinished { dependent: 1 });
+    assert_eq!(commit(&mut world, id), coordinator::Response::Outcome(unfinished));
+    assert_eq!(counts(&mut world), (0, 1));
+}
