@@ -10,8 +10,8 @@ with psycopg.connect("dbname=shop") as db, hf.transaction() as tx:
     tx.send("shipments", "ship it")
 """
 
-from ._asyncio import AsyncExclusiveReader, AsyncHandfast, AsyncTransaction
-from ._blocking import ExclusiveReader, Handfast, Transaction
+from ._asyncio import AsyncDependent, AsyncExclusiveReader, AsyncHandfast, AsyncTransaction
+from ._blocking import Dependent, ExclusiveReader, Handfast, Transaction
 from ._foreign import Branch, Xid
 from ._operations import AsyncQueuesBranch, QueuesBranch
 from ._producer import AsyncProducer, Producer
@@ -40,6 +40,7 @@ from .views import KeyView, MembersView, MemberView, QueueView
 connect = Handfast
 
 __all__ = [
+    "AsyncDependent",
     "AsyncExclusiveReader",
     "AsyncHandfast",
     "AsyncProducer",
@@ -47,6 +48,7 @@ __all__ = [
     "AsyncTransaction",
     "Branch",
     "DeadLetter",
+    "Dependent",
     "EndedByProgram",
     "ExclusiveReader",
     "Handfast",

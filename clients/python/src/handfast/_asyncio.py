@@ -14,6 +14,7 @@ from ._administration import AsyncAdministration
 from ._arguments import as_text
 from ._blame import blame
 from ._blocking import server_url
+from ._dependent import DependentWork
 from ._ending import ask_outcome
 from ._io import Asyncio, clean_up
 from ._lease import Lease
@@ -42,6 +43,14 @@ class AsyncHandfast(AsyncAdministration):
     def transaction(self, timeout: float = TIMEOUT) -> AsyncTransaction:
         """Creates a transaction for an `async with` block. The server rolls it back after `timeout` seconds."""
         return AsyncTransaction(Work(self._server, timeout))
+
+    def join_transaction(self, token: str) -> AsyncDependent:
+        """Joins another process's transaction in an `async with` block, with a token from its `export()`.
+
+        Leaving the block finishes this part of the work, and an exception rolls back the whole transaction. Entering it
+        raises `Refused` if the token has been used, or if its transaction has ended.
+        """
+        return AsyncDependent(DependentWork(self._server, token))
 
     async def send(
         self,
@@ -187,6 +196,14 @@ class AsyncTransaction(AsyncQueueOperations):
         """
         await self._work.send_with_commit(Outgoing(queue, [message], key, after, at, 0))
 
+    async def export(self) -> str:
+        """Returns a token with which one other process can join this transaction, once.
+
+        The commit rolls back unless the dependent of every token has finished, so export a token only for a call that
+        you make, and wait for that call. A transaction has at most 16 tokens.
+        """
+        return await self._work.export()
+
     async def commit(self) -> None:
         """Commits without waiting for the block to exit. Raises `NotCommitted` unless the commit is confirmed."""
         await self._to_its_end(self._work.commit())
@@ -227,6 +244,20 @@ class AsyncTransaction(AsyncQueueOperations):
             # A loop that shuts down cancels every task, so the end may not have begun.
             await clean_up(io, error, self._work.leave(error))
             raise
+
+
+class AsyncDependent(AsyncTransaction):
+    """The asyncio version of `Dependent`."""
+
+    _work: DependentWork
+
+    async def finish(self) -> None:
+        """Prepares this part without waiting for the block to exit. Raises `NotCommitted` unless that is confirmed."""
+        await self._to_its_end(self._work.finish())
+
+    async def __aenter__(self) -> AsyncDependent:
+        await self._work.begin()
+        return self
 
 
 class AsyncExclusiveReader:

@@ -15,6 +15,7 @@ from . import _wire as wire
 from ._administration import Administration
 from ._arguments import as_text, as_wanted_key
 from ._blame import blame
+from ._dependent import DependentWork
 from ._ending import ask_outcome
 from ._foreign import Branch
 from ._io import Blocking, run
@@ -55,6 +56,14 @@ class Handfast(Administration):
     def transaction(self, timeout: float = TIMEOUT) -> Transaction:
         """Creates a transaction for a `with` block. The server rolls it back after `timeout` seconds."""
         return Transaction(Work(self._server, timeout))
+
+    def join_transaction(self, token: str) -> Dependent:
+        """Joins another process's transaction in a `with` block, with a token from its `export()`.
+
+        Leaving the block finishes this part of the work, and an exception rolls back the whole transaction. Entering it
+        raises `Refused` if the token has been used, or if its transaction has ended.
+        """
+        return Dependent(DependentWork(self._server, token))
 
     def send(
         self,
@@ -227,6 +236,14 @@ class Transaction(QueueOperations):
         """
         run(self._work.send_with_commit(Outgoing(queue, [message], key, after, at, 0)))
 
+    def export(self) -> str:
+        """Returns a token with which one other process can join this transaction, once.
+
+        The commit rolls back unless the dependent of every token has finished, so export a token only for a call that
+        you make, and wait for that call. A transaction has at most 16 tokens.
+        """
+        return run(self._work.export())
+
     def commit(self) -> None:
         """Commits without waiting for the block to exit. Raises `NotCommitted` unless the commit is confirmed."""
         run(self._work.commit())
@@ -254,6 +271,20 @@ class Transaction(QueueOperations):
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         run(self._work.leave(error))
+
+
+class Dependent(Transaction):
+    """This process's part in a transaction that another one commits. Its databases must use two-phase commit."""
+
+    _work: DependentWork
+
+    def finish(self) -> None:
+        """Prepares this part without waiting for the block to exit. Raises `NotCommitted` unless that is confirmed."""
+        run(self._work.finish())
+
+    def __enter__(self) -> Dependent:
+        run(self._work.begin())
+        return self
 
 
 class ExclusiveReader:

@@ -555,6 +555,27 @@ class Enlist(Ask):
     ASKS = 51
     gtrid: str = _text(1)
     resource: str = _text(2)
+    dependent: int = _number(3)
+
+
+@dataclasses.dataclass
+class ExportTransaction(Ask):
+    ASKS = 56
+    gtrid: str = _text(1)
+
+
+@dataclasses.dataclass
+class JoinTransaction(Ask):
+    ASKS = 57
+    token: str = _text(1)
+
+
+@dataclasses.dataclass
+class FinishDependent(Ask):
+    ASKS = 58
+    gtrid: str = _text(1)
+    dependent: int = _number(2)
+    prepared: list[str] = _texts(3)
 
 
 @dataclasses.dataclass
@@ -650,6 +671,20 @@ class DeadLetter(Message):
 class Begun(Answer):
     ANSWERS = 50
     gtrid: str = _text(1)
+
+
+@dataclasses.dataclass
+class Exported(Answer):
+    ANSWERS = 56
+    token: str = _text(1)
+
+
+@dataclasses.dataclass
+class JoinedTransaction(Answer):
+    ANSWERS = 57
+    gtrid: str = _text(1)
+    dependent: int = _number(2)
+    remaining_ms: int = _number(3)
 
 
 @dataclasses.dataclass

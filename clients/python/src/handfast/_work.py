@@ -39,6 +39,9 @@ JOIN_MARGIN = 2.0
 # The most messages that travel with the commit request.
 LAST_SENDS_MAX = 1_000
 
+# The first version of the wire that has tokens.
+TOKENS_SINCE = 10
+
 HAS_ENDED = "this transaction has ended; begin another one"
 
 Receive = Union[wire.Receive, wire.ReceiveMany]
@@ -71,6 +74,10 @@ class Work:
     Concurrent calls take turns, and so does the end. The `remote` of a call is the resource name of another queue
     manager, or `None` for the coordinator's own queues.
     """
+
+    # The number by which the server knows this party of the transaction. The owner has 0.
+    _dependent = 0
+    _ending_kind = Ending
 
     def __init__(
         self, server: Server, timeout: float, take_session: Callable[[], Awaitable[Session]] | None = None
@@ -307,6 +314,18 @@ class Work:
         async with self._turn():
             await self._begin()
 
+    async def export(self) -> str:
+        async with self._turn():
+            session, transaction = await self._begin()
+            session.require(TOKENS_SINCE, "transactions in several processes")
+            # The rows of a dependent stay locked until the coordinator knows the outcome.
+            self.commits_ahead = False
+            try:
+                return (await session.ask(wire.ExportTransaction(transaction.gtrid), wire.Exported)).token
+            except BaseException as error:
+                self._fail_unless_refused("an export", error)
+                raise
+
     @property
     def open_branches(self) -> list[Branch]:
         """The databases at which the transaction may hold locks. Any thread may ask."""
@@ -504,7 +523,7 @@ class Work:
             if resource != cached:
                 raise JoinError(f"{cached.name} was registered anew during the transaction", is_retryable=True)
             self._cached = None
-        return await _enlist(session, wire.Enlist(self.id, name), until)
+        return await _enlist(session, wire.Enlist(self.id, name, self._dependent), until)
 
     def _begun(self, name: wire.Transaction) -> None:
         self._name, self.id = name, name.gtrid or None
@@ -553,7 +572,9 @@ class Work:
                 return False
             has_batch = any(size > 1 for size in self._batch_sizes.values())
             branches, remotes = list(self._branches.values()), list(self._remotes.values())
-            ending = Ending(self._server, self._session, self.id, branches, remotes, self._cached, has_batch=has_batch)
+            ending = self._ending_kind(
+                self._server, self._session, self.id, branches, remotes, self._cached, has_batch=has_batch
+            )
             try:
                 self._is_over = True
                 await end(ending)

@@ -1,0 +1,89 @@
+"""A dependent's part in another process's transaction (P106). It ends with the first step of a commit."""
+
+from __future__ import annotations
+
+from . import _wire as wire
+from ._arguments import as_text
+from ._blame import blame, is_outage
+from ._ending import ANSWERED_WITHIN, UNDECIDED, Ending
+from ._session import Server, Session
+from ._work import TIMEOUT, TOKENS_SINCE, Work
+from .errors import HandfastError, Outcome, Refused, RequestError, RolledBack
+
+FINISHED = Outcome("undecided", "finished; the owner decides")
+
+
+class Finishing(Ending):
+    _finish_request: wire.FinishDependent | None = None
+
+    async def finish(self, dependent: int, sends: list[wire.NewMessage]) -> None:
+        assert self._session
+        await self._reject_if_given_away()
+        try:
+            if sends:
+                await self._session.ask(wire.Send(wire.Transaction(self._id), sends), wire.Sent)
+            await self._finish()
+            self._finish_request = wire.FinishDependent(self._id, dependent, [each.name for each in self._branches])
+            await self._session.ask(self._finish_request, wire.Done, ANSWERED_WITHIN)
+        except RequestError as error:
+            if self._finish_request and error.may_have_happened:
+                # The owner may commit, so the prepared databases are left to the coordinator.
+                raise self._unknown() from error
+            await self._roll_back_databases()
+            await self._tell_rollback(blame(None if is_outage(error) else error, wire.Blame.UNKNOWN), str(error))
+            raise RolledBack(f"rolled back: {error}", self._id, is_retryable=False) from error
+        self.outcome = FINISHED
+
+    async def recover(self) -> None:
+        """Once the finish may have reached the server, only the owner rolls back."""
+        if self._finish_request is None or self._session is None:
+            await super().recover()
+        elif self.outcome == UNDECIDED:
+            await self._session.settle()
+            if isinstance(self._session.late_answer(self._finish_request), wire.Done):
+                self.outcome = FINISHED
+
+
+class DependentWork(Work):
+    """It joins with its first call, and finishes where an owner commits."""
+
+    _ending_kind = Finishing
+
+    def __init__(self, server: Server, token: str) -> None:
+        super().__init__(server, TIMEOUT)
+        self._token = as_text("token", token).strip()
+
+    async def commit(self) -> None:
+        raise HandfastError("only the owner commits; leave the block, or call finish()")
+
+    async def export(self) -> str:
+        raise HandfastError("only the owner exports a transaction; ask it for one more token")
+
+    async def finish(self) -> None:
+        if self.id is None:
+            await self.begin()
+        await super().commit()
+
+    async def _enter(self) -> Session:
+        session = await super()._enter()
+        if self.id is not None:
+            return session
+        try:
+            session.require(TOKENS_SINCE, "transactions in several processes")
+            joined = await session.ask(wire.JoinTransaction(self._token), wire.JoinedTransaction)
+        except BaseException as error:
+            if not isinstance(error, Refused):
+                session.close()  # If it has joined, the server rolls back.
+            self._session = None
+            self._server.keep(session)
+            raise
+        # Zero would select the default.
+        self._dependent, self._timeout = joined.dependent, max(1, joined.remaining_ms) / 1000
+        self._begun(wire.Transaction(joined.gtrid))
+        return session
+
+    async def _commit(self, ending: Ending) -> None:
+        if self._fault is not None:
+            await super()._commit(ending)
+        assert isinstance(ending, Finishing)
+        await ending.finish(self._dependent, self._last_sends)
