@@ -78,6 +78,18 @@ const RULES: [(&str, &str, &[&str]); 73] = [
          twice",
         &["ends-for-anybody"],
     ),
+    ("P101", "one of two processes dies, and half of its work commits", &["forgives-lost-association"]),
+    (
+        "P102",
+        "a rollback during the prepare hears that the branch is not active, the manager is satisfied, and the branch \
+         stays prepared",
+        &["overtakes-command"],
+    ),
+    (
+        "P106",
+        "a call times out and the owner commits half of its work, or a repeated call works twice",
+        &["commits-unfinished", "reuses-tokens"],
+    ),
     (
         "P17",
         "a message expires between PREPARE and the decision, so both its dead letter and its row exist",
@@ -90,7 +102,11 @@ const RULES: [(&str, &str, &[&str]); 73] = [
         &["notifies-out-of-order", "responds-before-services"],
     ),
     ("P22", "PostgreSQL is down for five retries, and a valid order is dead-lettered", &["blames-for-outages"]),
-    ("P103", "one message that its consumer cannot handle blocks the queue forever", &["ignores-unknown-causes"]),
+    (
+        "P103",
+        "one message that its consumer cannot handle blocks the queue forever",
+        &["ignores-unknown-causes", "forgives-prepared"],
+    ),
     (
         "P23",
         "the reader takes the second message while the first is undecided, the first rolls back, and their rows are \
