@@ -1,6 +1,7 @@
 //! The XA operations, with which an external transaction manager uses this server's queues as a resource.
 
 use std::ops::{Deref, DerefMut};
+use std::sync::Arc;
 use std::time::Duration;
 
 use handfast_protocol::{Blame, PrepareVote, Xid};
@@ -8,7 +9,7 @@ use handfast_wire::v1;
 use tokio::time::Instant;
 
 use crate::admin::or_older;
-use crate::error::{RefusalCode, Refused, RequestError};
+use crate::error::{Cause, RefusalCode, Refused, RequestError};
 use crate::handfast::Handfast;
 use crate::limits::{BRANCH_TIMEOUT_MAX, PAGE_MAX};
 use crate::queues::QueuesBranch;
@@ -74,7 +75,12 @@ impl Handfast {
     /// Commits an ended branch without preparing it (`xa_commit` with `TMONEPHASE`). If the response is lost, the outcome
     /// stays unknown.
     pub async fn commit_branch_one_phase(&self, xid: &Xid) -> Result<(), RequestError> {
-        self.done(Ask::BranchCommit(v1::BranchCommit { xid: Some(xid.into()), one_phase: true })).await
+        match self.done(Ask::BranchCommit(v1::BranchCommit { xid: Some(xid.into()), one_phase: true })).await {
+            Err(RequestError::Lost { server, cause }) => {
+                Err(RequestError::Lost { server, cause: Cause::Unconfirmed(Arc::new(cause)) })
+            }
+            result => result,
+        }
     }
 
     /// Rolls back a branch (`xa_rollback`). `blame` has no effect once the branch is prepared.

@@ -45,6 +45,7 @@ pub struct Command {
     pub producer: String,
     pub take_over: bool,
     pub max_attempts: Option<u32>,
+    pub xid: (u32, String, String),
     pub resource: String,
     pub connection: String,
     pub sql: String,

@@ -6,6 +6,7 @@ mod command;
 mod database;
 mod failure;
 mod transaction;
+mod xa;
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -27,6 +28,7 @@ enum Object {
     Reader(Handfast, Arc<ExclusiveReader>),
     Producer(Arc<AsyncMutex<Producer>>),
     Transaction(Arc<AsyncMutex<Work>>),
+    Branch(Arc<AsyncMutex<xa::Branch>>),
     Connection(Arc<AsyncMutex<Connection>>),
 }
 
@@ -96,6 +98,11 @@ impl Driver {
                 self.keep(command, Object::Producer(Arc::new(producer.into())));
                 Ok(answer)
             }
+            (Object::Client(client), "xa_start") => {
+                Ok(self.keep(command, Object::Branch(Arc::new(xa::Branch::start(client, command).await?.into()))))
+            }
+            (Object::Client(client), "xa_commit" | "xa_rollback" | "xa_recover") => xa::call(&client, command).await,
+            (Object::Branch(branch), _) => branch.lock().await.call(command).await,
             (Object::Client(client), _) => client::call(&client, command).await,
             (Object::Reader(_, reader), "is_held") => Ok(json!({ "held": reader.is_held() })),
             (Object::Producer(producer), "send") => {
