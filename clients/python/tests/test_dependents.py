@@ -40,7 +40,11 @@ def test_a_dependent_prepares_its_database_and_may_not_use_a_marker(
 ) -> None:
     marker, stock = databases("postgres"), databases("two-phase")
     hf.send(queue, "order")
-    with contextlib.closing(marker.connect()) as ledger, contextlib.closing(stock.connect()) as db, hf.transaction() as owner:
+    with (
+        contextlib.closing(marker.connect()) as ledger,
+        contextlib.closing(stock.connect()) as db,
+        hf.transaction() as owner,
+    ):
         with hf.join_transaction(owner.export()) as tx:
             with pytest.raises(handfast.Refused, match=f"register {marker.name} with --two-phase"):
                 tx.join(marker.name, ledger)

@@ -113,7 +113,8 @@ fn send(xid: Option<Xid>, body: String) -> leader::Request {
         body,
         deliver: None,
         order_key: None,
-        options: Default::default(),
+        options: None,
+        may_reply: false,
     }];
     leader::Request::Send { xid, producer: None, messages }
 }
