@@ -268,7 +268,7 @@ impl World {
         self.server.crash(self.now, more, kept);
         self.caller.1.0 += 1;
         self.observe();
-        let found = self.ask(leader::Request::Recover { after: None, limit: 1 });
+        let found = self.ask(leader::Request::Recover { of: None, after: None, limit: 1 });
         let is_prepared = matches!(found, Some(leader::Response::Branches(xids)) if !xids.is_empty());
         self.phase = match self.phase {
             Phase::Prepared(id) | Phase::Committing(id, _) if is_prepared => Phase::Prepared(id),

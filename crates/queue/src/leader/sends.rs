@@ -83,9 +83,7 @@ impl Manager {
     ) -> Reply {
         match (xid, producer) {
             (Some(xid), Some(_)) => Err(RequestRefused::ProducerInTransaction { xid }.into()),
-            (Some(xid), None) => {
-                Ok(Some(self.send_in_branch(cx, caller, &xid, messages, SendKind::Plain)?))
-            }
+            (Some(xid), None) => Ok(Some(self.send_in_branch(cx, caller, &xid, messages, SendKind::Plain)?)),
             (None, producer) => {
                 let own = |at: ProducerSequence| ProducerSequence { producer: at.producer.of(caller.user), ..at };
                 self.send_outside(cx, caller, producer.map(|at| SendName::Producer(own(at))), messages)
@@ -178,7 +176,8 @@ impl Manager {
         if messages.iter().any(is_awaited) {
             return Err(RequestRefused::AwaitCombined);
         }
-        let origin = Origin { connection: caller.connection, user: caller.user, branch: Some(id), kind, is_repeated: false };
+        let origin =
+            Origin { connection: caller.connection, user: caller.user, branch: Some(id), kind, is_repeated: false };
         let (targets, capacity) = self.validate_opening_outgoing(cx, origin, &messages)?;
         let sizes: Vec<usize> = messages.iter().zip(&targets).map(entry_bytes).collect();
         let bytes = sizes.iter().sum();
