@@ -77,6 +77,7 @@ mod send;
 mod send_options;
 mod sender;
 mod session;
+mod topics;
 mod transaction;
 mod unclaimed;
 mod unread;
@@ -109,6 +110,7 @@ pub use send::{SendError, Sent};
 pub use send_options::{SendOptions, WhenFull};
 pub use sender::{Receipt, Sender};
 pub use session::{InProcess, ServerFrames};
+pub use topics::SubscriptionView;
 pub use transaction::{FinishError, Transaction};
 #[doc(hidden)]
 pub use unread::Unread;

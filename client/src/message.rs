@@ -106,6 +106,8 @@ pub struct Received {
     pub message: handfast_protocol::Message,
     /// Set only for a message read from a journal.
     pub journaled: Option<Journaled>,
+    /// The topic that made this copy. In a chain of topics, it is the last one.
+    pub topic: Option<String>,
     /// The key that the sender gave with [`SendOptions::key`](crate::SendOptions::key).
     pub order_key: Option<String>,
     /// The sender's delivery options, or `None` if it set none.

@@ -87,6 +87,7 @@ pub fn received(mut wire: v1::Received) -> Result<Received, Malformed> {
     let place = QueuePosition(wire.key.ok_or(Malformed::Missing("key"))?);
     let transaction = std::mem::take(&mut wire.transaction);
     let journaled = wire.received_at_ms.map(|at| Journaled { received_at: Timestamp(at), transaction });
+    let topic = Some(std::mem::take(&mut wire.topic)).filter(|topic| !topic.is_empty());
     let deliver_at = wire.deliver_at_ms.map(Timestamp);
     let order_key = Some(std::mem::take(&mut wire.order_key)).filter(|key| !key.is_empty());
     let (delivery, acknowledgment_class) =
@@ -96,6 +97,7 @@ pub fn received(mut wire: v1::Received) -> Result<Received, Malformed> {
         place,
         deliver_at,
         journaled,
+        topic,
         order_key,
         delivery,
         acknowledgment_class,

@@ -8,6 +8,7 @@
 mod again;
 pub mod certificate;
 mod draws;
+pub mod filter;
 pub mod import;
 pub mod log_entry;
 mod log_format;
@@ -34,6 +35,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "wire", check: wire::check, mutations: 100_000 },
     Target { name: "raft", check: raft::check, mutations: 100_000 },
     Target { name: "names", check: names::check, mutations: 100_000 },
+    Target { name: "filter", check: filter::check, mutations: 50_000 },
     Target { name: "certificate", check: certificate::check, mutations: 5_000 },
     Target { name: "import", check: import::check, mutations: 20_000 },
     Target { name: "trigger", check: trigger::check, mutations: 20_000 },

@@ -31,6 +31,8 @@ pub enum DeadLetterReason {
     ReachQueueTimeout,
     /// The message's queue was full and refused it.
     QueueExceedMaximumSize,
+    /// The message has passed too many topics, whose subscriptions may form a cycle over several servers.
+    TooManyTopics,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -38,7 +40,7 @@ pub enum DeadLetterReason {
 pub struct UnknownReason(pub String);
 
 impl DeadLetterReason {
-    pub const ALL: [DeadLetterReason; 11] = [
+    pub const ALL: [DeadLetterReason; 12] = [
         DeadLetterReason::ReceiveTimeout,
         DeadLetterReason::MaxAttempts,
         DeadLetterReason::MaxAbandoned,
@@ -50,6 +52,7 @@ impl DeadLetterReason {
         DeadLetterReason::BodyTooLarge,
         DeadLetterReason::ReachQueueTimeout,
         DeadLetterReason::QueueExceedMaximumSize,
+        DeadLetterReason::TooManyTopics,
     ];
 
     pub fn as_str(self) -> &'static str {
@@ -65,6 +68,7 @@ impl DeadLetterReason {
             DeadLetterReason::BodyTooLarge => "BodyTooLarge",
             DeadLetterReason::ReachQueueTimeout => "ReachQueueTimeout",
             DeadLetterReason::QueueExceedMaximumSize => "QueueExceedMaximumSize",
+            DeadLetterReason::TooManyTopics => "TooManyTopics",
         }
     }
 }

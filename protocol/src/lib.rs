@@ -2,7 +2,7 @@
 //!
 //! - Transactions: [`GlobalId`], [`Xid`], [`PrepareVote`] and [`Outcome`].
 //! - Messages: [`Message`], [`MessageId`], [`Properties`], [`DeliveryOptions`] and [`DeadLetter`].
-//! - Queues: [`QueueName`] and [`settings`].
+//! - Queues: [`QueueName`], [`settings`], and the [`Filter`] of a subscription.
 //! - Databases and services that take part in transactions: [`Resource`].
 //! - Users and permissions: [`UserName`] and [`Rights`].
 //! - The addresses of a cluster: [`ServerList`].
@@ -21,6 +21,7 @@ mod caller;
 mod dead_letter;
 mod delivery_options;
 mod duration;
+mod filter;
 mod gauge;
 mod gtrid;
 pub mod limits;
@@ -50,6 +51,7 @@ pub use caller::{Caller, ConnectionId, RequestId, UserId, UserName, UserNameErro
 pub use dead_letter::{DeadLetter, DeadLetterReason, UnknownReason};
 pub use delivery_options::DeliveryOptions;
 pub use duration::{DurationError, duration_text, parse_duration};
+pub use filter::{Filter, FilterInput, FilterInvalid};
 pub use gauge::Gauge;
 pub use gtrid::{CoordinatorId, GlobalId, GlobalIdError, Incarnation};
 #[expect(deprecated, reason = "exported for compatibility")]

@@ -34,6 +34,11 @@ pub const CORRELATION_BYTES_MAX: usize = 64;
 /// The maximum length of an order key. It fits an account number, a UUID or most e-mail addresses.
 pub const ORDER_KEY_BYTES_MAX: usize = 128;
 
+/// The maximum number and total size of the conditions of one filter. The server keeps all filters in memory, and tests
+/// each message of a topic against them.
+pub const FILTER_CONDITIONS_MAX: usize = 8;
+pub const FILTER_BYTES_MAX: usize = 1 << 10;
+
 /// The maximum number of messages that one receive returns. Larger batches would not commit measurably faster.
 pub const RECEIVE_MESSAGES_MAX: usize = 1_000;
 

@@ -56,6 +56,9 @@ enum Action {
         /// Use express delivery, which does not wait until a message is durable
         #[arg(long, conflicts_with = "window")]
         express: bool,
+        /// Send to a topic with N subscribers, each of which gets a copy of every message
+        #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1000))]
+        subscribers: Option<u16>,
         #[command(flatten)]
         run: Run,
     },
@@ -143,6 +146,7 @@ struct LoadReport<'a> {
     concurrency: usize,
     window: usize,
     keys: Option<NonZeroU64>,
+    subscribers: Option<u16>,
     /// Whether a client starts its next transaction as soon as the database has committed.
     phase_one: bool,
     express: bool,
@@ -163,11 +167,12 @@ impl Args {
     pub fn run(self, options: &Options) -> Result<Ended, CommandError> {
         let own = options.clone();
         let keys = if let Action::Transfer { keys, .. } = self.action { keys } else { None };
+        let subscribers = if let Action::Send { subscribers, .. } = self.action { subscribers } else { None };
         let (kind, load, run) = match self.action {
             Action::Compare(compare) => {
                 return options.block_on_one_thread(async move { compare.run(&own).await });
             }
-            Action::Send { run, window, express } => {
+            Action::Send { run, window, express, .. } => {
                 (Kind::Send, Load { window: usize::from(window), express, ..run.load() }, run)
             }
             Action::Receive { run, journal } => (Kind::Receive { journal }, run.load(), run),
@@ -179,7 +184,7 @@ impl Args {
                 (Kind::Pair(database), Load { goes_on: phase_one, ..run.load() }, run)
             }
         };
-        options.block_on_one_thread(async move { run.run(&own, kind, keys, load).await })
+        options.block_on_one_thread(async move { run.run(&own, kind, keys, subscribers, load).await })
     }
 }
 
@@ -189,6 +194,7 @@ impl Run {
         options: &Options,
         kind: Kind,
         keys: Option<NonZeroU64>,
+        subscribers: Option<u16>,
         load: Load,
     ) -> Result<Ended, CommandError> {
         load.check(&kind)?;
@@ -200,7 +206,7 @@ impl Run {
         let display = Display::start();
         let (limit, limit_dir) = measure_limit(&self, &load, &place, &display, &mut stopped).await?;
         let name = kind.name();
-        let fixture = Fixture::new(handfast.clone(), kind).with_keys(keys);
+        let fixture = Fixture::new(handfast.clone(), kind).with_keys(keys).with_subscribers(subscribers);
         let measured = measure(handfast, fixture, &load, &display, stopped).await?;
         drop(display);
         let report = LoadReport {
@@ -208,6 +214,7 @@ impl Run {
             concurrency: load.concurrency,
             window: load.window,
             keys,
+            subscribers,
             phase_one: load.goes_on,
             express: load.express,
             size: load.size,
@@ -336,8 +343,10 @@ impl LoadReport<'_> {
         let phase_one = if *phase_one { " after phase one" } else { "" };
         let express = if self.express { "express " } else { "" };
         let keys = self.keys.map(|keys| format!(", {keys} keys")).unwrap_or_default();
+        let subscribers = self.subscribers.map(|count| format!(", {count} subscribers")).unwrap_or_default();
         let mut text = format!(
-            "{express}{benchmark}{phase_one}, concurrency {concurrency}{window}{keys}, {size} bytes, {seconds:.1} s\n\n"
+            "{express}{benchmark}{phase_one}, concurrency {concurrency}{window}{keys}{subscribers}, \
+             {size} bytes, {seconds:.1} s\n\n"
         );
         text.push_str("              per second     p50 us     p99 us\n");
         text.push_str(&line("handfast", &self.figures));

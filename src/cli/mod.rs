@@ -47,6 +47,7 @@ mod server_place;
 mod settings;
 mod status;
 mod stop_signal;
+mod subscriptions;
 mod terminal;
 mod transaction;
 mod trigger;
@@ -100,6 +101,10 @@ enum Command {
     Receive(receive::Args),
     /// Print messages without removing them from their queue
     Peek(peek::Args),
+    /// Subscribe a queue to a topic
+    Subscribe(subscriptions::SubscribeArgs),
+    /// End a subscription, or remove one of its filters
+    Unsubscribe(subscriptions::UnsubscribeArgs),
     /// Manage the databases and services that participate in transactions
     Resource(resource::Args),
     /// Manage the remote queue managers that this server forwards messages to
@@ -144,6 +149,8 @@ impl Command {
             Command::Cancel(args) => options.block_on(args.run(options)),
             Command::Receive(args) => options.block_on(args.run(options)),
             Command::Peek(args) => options.block_on(args.run(options)),
+            Command::Subscribe(args) => options.block_on(args.run(options)),
+            Command::Unsubscribe(args) => options.block_on(args.run(options)),
             Command::Resource(args) => options.block_on(args.run(options)),
             Command::Remote(args) => options.block_on(args.run(options)),
             Command::Member(args) => options.block_on(args.run(options)),

@@ -38,6 +38,10 @@ impl clap::Args for SettingFlags {
 }
 
 fn flag(row: &'static SettingRow) -> Arg {
+    if row.is_flag() {
+        let flag = Arg::new(row.name).long(row.name).help(row.help).value_parser(clap::value_parser!(String));
+        return flag.action(clap::ArgAction::Set).num_args(0).default_missing_value("true");
+    }
     let help = format!("{} [default: {}]", row.help, row.shown(&SettingsInForce::default()));
     let value = |text: &str| row.canonical(text);
     Arg::new(row.name).long(row.name).value_name(row.place).help(help).value_parser(value).allow_negative_numbers(true)

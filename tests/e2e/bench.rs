@@ -9,11 +9,12 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 /// The fields that every benchmark prints, in their order.
-const FIELDS: [&str; 17] = [
+const FIELDS: [&str; 18] = [
     "benchmark",
     "concurrency",
     "window",
     "keys",
+    "subscribers",
     "phase_one",
     "express",
     "size",
@@ -89,6 +90,13 @@ fn queues_are_measured_beside_the_disk_of_the_server() {
 fn sends_can_be_express() {
     let server = Server::start();
     assert_eq!(bench(&server, &["send", "--express"])["express"], true);
+    assert_clean(&server);
+}
+
+#[test]
+fn sends_can_go_to_a_topic() {
+    let server = Server::start();
+    assert_eq!(bench(&server, &["send", "--subscribers", "3"])["subscribers"], 3);
     assert_clean(&server);
 }
 

@@ -16,5 +16,6 @@ mod http;
 mod in_process;
 mod pressure;
 mod reference;
+mod topics;
 mod trigger;
 mod xa;

@@ -39,7 +39,7 @@ async fn gauge(handfast: &Handfast, name: &str) -> GaugeView {
     gauges.into_iter().find(|gauge| gauge.name == name).unwrap_or_else(|| panic!("no gauge {name}"))
 }
 
-fn peak_memory(server: &Server) -> u64 {
+pub fn peak_memory(server: &Server) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{}/status", server.pid())).unwrap();
     let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
     peak.trim().trim_end_matches(" kB").parse::<u64>().unwrap() << 10

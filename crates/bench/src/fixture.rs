@@ -25,6 +25,8 @@ pub struct Fixture {
     kind: Kind,
     /// The number of order keys in the queue that the run receives from.
     keys: Option<NonZeroU64>,
+    /// The number of subscribers, if the run sends to a topic.
+    subscribers: Option<u16>,
     queues: Vec<String>,
     /// The destination server and queue of the delivery benchmark.
     there: Option<(Handfast, String)>,
@@ -44,13 +46,19 @@ struct DatabaseSetup {
 
 impl Fixture {
     pub fn new(handfast: Handfast, kind: Kind) -> Fixture {
-        Fixture { handfast, kind, keys: None, queues: Vec::new(), there: None, ledger: None }
+        Fixture { handfast, kind, keys: None, subscribers: None, queues: Vec::new(), there: None, ledger: None }
     }
 
     /// Spreads the messages of [`Kind::Transfer`] over this many order keys, in a queue that keeps each key's order.
     #[must_use]
     pub fn with_keys(self, keys: Option<NonZeroU64>) -> Fixture {
         Fixture { keys: keys.filter(|_| self.kind == Kind::Transfer), ..self }
+    }
+
+    /// Makes [`Kind::Send`] send to a topic with this many subscribers, which get every message.
+    #[must_use]
+    pub fn with_subscribers(self, subscribers: Option<u16>) -> Fixture {
+        Fixture { subscribers, ..self }
     }
 
     /// Creates everything the run needs. If the future is dropped halfway, [`Self::clear`] still removes what was
@@ -60,7 +68,10 @@ impl Fixture {
             if self.keys.is_some() { Settings::new().order(handfast_protocol::Order::Key) } else { Settings::new() };
         match self.kind.clone() {
             Kind::Send => {
-                let to = self.queue("to", Settings::new()).await?;
+                let to = match self.subscribers {
+                    Some(subscribers) => self.topic(subscribers).await?,
+                    None => self.queue("to", Settings::new()).await?,
+                };
                 Ok(Work::Send { to, size: load.size, noise: Noise::new(load.size) })
             }
             Kind::Deliver { remote } => {
@@ -125,6 +136,19 @@ impl Fixture {
         self.queues.push(name.clone());
         self.handfast.create_queue_with(&name, settings).await?;
         Ok(name)
+    }
+
+    /// Creates the topic last, so that [`Self::clear`] deletes it first.
+    async fn topic(&mut self, subscribers: u16) -> Result<String, BenchError> {
+        let mut queues = Vec::new();
+        for number in 0..subscribers {
+            queues.push(self.queue(&format!("subscriber-{number}"), Settings::new()).await?);
+        }
+        let topic = self.queue("to", Settings::new().topic(true)).await?;
+        for queue in &queues {
+            self.handfast.subscribe(&topic, queue, &[]).await?;
+        }
+        Ok(topic)
     }
 
     /// Registers the database if it is not registered yet, and waits until it can be used.

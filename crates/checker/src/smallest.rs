@@ -121,6 +121,7 @@ fn names(event: &Event) -> Vec<Name<'_>> {
                 let names = messages.iter().map(|entry| (Name::Transaction(&entry.transaction), &entry.message));
                 names.flat_map(|(transaction, message)| [transaction].into_iter().chain(names_of(message))).collect()
             }
+            Finding::Copies { copies, .. } => copies.iter().map(|copy| Name::Message(&copy.key)).collect(),
             Finding::Rows { rows, .. } => {
                 rows.iter().flat_map(|row| [Name::Transaction(&row.by), Name::Message(&row.key)]).collect()
             }
@@ -152,6 +153,7 @@ fn part_of(finding: &Finding, is_kept: &impl Fn(Name<'_>) -> bool) -> Option<Fin
         Finding::Journal { messages, .. } => {
             messages.retain(|entry| has_message(&entry.message) && is_kept(Name::Transaction(&entry.transaction)))
         }
+        Finding::Copies { copies, .. } => copies.retain(|copy| is_kept(Name::Message(&copy.key))),
         Finding::Rows { rows, .. } => {
             rows.retain(|row| is_kept(Name::Transaction(&row.by)) && is_kept(Name::Message(&row.key)))
         }

@@ -32,6 +32,7 @@ mod message;
 mod overview;
 mod queue;
 mod queues;
+mod subscriptions;
 mod topology;
 mod user;
 

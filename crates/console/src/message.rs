@@ -84,6 +84,7 @@ impl MessageDetails {
         let lives = properties.time_to_be_received.map(|span| ("Time to be received".to_owned(), duration_text(span)));
         others.extend([key, sender, reply, lives].into_iter().flatten());
         others.extend(delivery_facts(received).map(|(name, value)| (name.to_owned(), value)));
+        others.extend(received.topic.as_deref().map(|topic| ("Topic".to_owned(), visible(topic))));
         if !properties.correlation_id.is_empty() {
             others.push(("Correlation ID".to_owned(), text_of(&properties.correlation_id)));
         }

@@ -18,6 +18,7 @@ use super::layout::{At, Layout};
 use super::limits::{BODY_SHOWN_BYTES, MESSAGES_SHOWN, PREVIEW_BYTES};
 use super::message::at_place;
 use super::queues::redirect;
+use super::subscriptions::SubscriptionRow;
 use super::user::{ConsoleUser, if_allowed};
 use super::{Console, page};
 
@@ -32,6 +33,8 @@ struct QueuePage {
     has_scheduled: bool,
     charts: Vec<Chart>,
     blocked: Option<BlockedKeys>,
+    is_topic: bool,
+    subscriptions: Vec<SubscriptionRow>,
     /// `None` if the user may not peek at the messages.
     messages: Option<Vec<MessageRow>>,
     after: String,
@@ -107,6 +110,8 @@ pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fie
         has_scheduled: queue.scheduled > 0,
         charts: console.history.charts(Some(&name), Past::Hour),
         blocked: BlockedKeys::of(client, &queue).await?,
+        is_topic: queue.settings.topic,
+        subscriptions: SubscriptionRow::all(client, &name).await?,
         messages,
         after: next.unwrap_or_default(),
         is_later_page: after.is_some(),

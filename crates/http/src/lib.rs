@@ -31,6 +31,7 @@ mod receive;
 mod remotes;
 mod requests;
 mod session_permits;
+mod subscriptions;
 mod transactions;
 
 use std::fmt::Display;
@@ -117,6 +118,9 @@ fn described_routes() -> OpenApiRouter<Gateway> {
         .routes(routes!(receive::receive))
         .routes(routes!(requests::request))
         .routes(routes!(order_keys::list))
+        .routes(routes!(subscriptions::list))
+        .routes(routes!(subscriptions::subscribe))
+        .routes(routes!(subscriptions::unsubscribe))
         .routes(routes!(operation::transactions, transactions::begin))
         .routes(routes!(transactions::outcome, transactions::roll_back))
         .routes(routes!(transactions::send))

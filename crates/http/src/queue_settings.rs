@@ -50,6 +50,7 @@ pub fn settings(fields: &SettingMembers) -> Result<Settings, Problem> {
         })?;
         let text = match value {
             Value::Null if !matches!(row.figure(&SettingsInForce::default()), Figure::Text(_)) => "none".to_owned(),
+            Value::Bool(flag) if row.is_flag() => flag.to_string(),
             Value::String(text) => text.clone(),
             Value::Number(number) if field.ends_with("_ms") => format!("{number}ms"),
             Value::Number(number) => number.to_string(),

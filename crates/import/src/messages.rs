@@ -52,6 +52,7 @@ const HISTORY_MEMBERS: &[&str] = &[
     "transaction",
     "class",
     "class_number",
+    "topic",
 ];
 
 /// Reads messages with their properties, delivery times and order keys.

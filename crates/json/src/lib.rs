@@ -8,6 +8,7 @@
 //! - Messages and dead letters: [`MessageRecord`], [`DeadLettersReturned`], [`DeadLettersDiscarded`],
 //!   [`DeadLetterGroupRecord`]
 //! - Sending: [`MessageSent`], [`MessageCancelled`], [`MessagesImported`], [`ImportPreview`]
+//! - Topics: [`SubscriptionRecord`], [`SubscriptionChanged`]
 //! - Resources: [`ResourceRecord`], [`FindingRecord`], [`ResourceChanged`]
 //! - Remotes: [`RemoteRecord`], [`RemoteChanged`]
 //! - Transactions: [`TransactionRecord`], [`TransactionOutcome`], [`TransactionResolved`]
@@ -26,6 +27,7 @@ mod remote;
 mod resource;
 mod sending;
 mod server;
+mod subscription;
 mod transaction;
 mod user;
 
@@ -37,5 +39,6 @@ pub use remote::{RemoteChanged, RemoteRecord};
 pub use resource::{FindingRecord, ResourceChanged, ResourceRecord};
 pub use sending::{ImportPreview, MessageCancelled, MessageSent, MessagesImported, PreviewRecord, ReachRecord};
 pub use server::{BackupRecord, ConsoleOpened, GaugeRecord, StatusRecord};
+pub use subscription::{SubscriptionChanged, SubscriptionRecord};
 pub use transaction::{TransactionOutcome, TransactionRecord, TransactionResolved};
 pub use user::{KeyRecord, RightsChanged, RightsRecord, UserChanged, UserKeyRecord, UserRecord};

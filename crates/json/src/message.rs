@@ -63,6 +63,9 @@ pub struct MessageRecord {
     /// MSMQ's number for that class.
     #[serde(skip_serializing_if = "Option::is_none")]
     class_number: Option<u16>,
+    /// The topic that made this copy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    topic: Option<String>,
     #[serde(flatten)]
     #[schema(value_type = DeadLetterFields)]
     dead_letter: Option<DeadLetterRecord>,
@@ -151,6 +154,7 @@ impl From<&Received> for MessageRecord {
             dead_letter_at_source: delivery.dead_letter_at_source.then_some(true),
             class: received.acknowledgment_class.map(AcknowledgmentClass::as_str),
             class_number: received.acknowledgment_class.map(AcknowledgmentClass::number),
+            topic: received.topic.clone(),
             dead_letter,
             journaled: received.journaled.as_ref().map(|journaled| JournalRecord {
                 queue: received.queue.to_string(),

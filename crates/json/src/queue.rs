@@ -56,6 +56,7 @@ impl PartialSchema for SettingFields {
         let default = SettingsInForce::default();
         let kinds = |row: &SettingRow| match row.figure(&default) {
             Figure::Text(_) => SchemaType::from(Type::String),
+            Figure::Flag(_) => SchemaType::from(Type::Boolean),
             Figure::Rank(_) => SchemaType::from(Type::Integer),
             Figure::Null | Figure::Number(_) => SchemaType::from_iter([Type::Integer, Type::String, Type::Null]),
         };
@@ -72,6 +73,7 @@ impl Serialize for FigureRecord {
         match &self.0 {
             Figure::Null => serializer.serialize_none(),
             Figure::Number(number) => serializer.serialize_u64(*number),
+            Figure::Flag(flag) => serializer.serialize_bool(*flag),
             Figure::Rank(rank) => serializer.serialize_i16(*rank),
             Figure::Text(text) => serializer.serialize_str(text),
         }

@@ -189,6 +189,18 @@ mutants! {
     /// A reply is sent although its requester may not send to the response queue (Q29).
     RepliesAnywhere = "replies-anywhere",
 
+    // Topics.
+    /// All copies of a message have its id (Q22).
+    CopiesKeepId = "copies-keep-id",
+    /// The copies of all messages of a transaction are written in one entry (Q23).
+    DistributesAllAtOnce = "distributes-all-at-once",
+    /// Half of the subscribers get their copy in a later entry (Q23).
+    DistributesInTwo = "distributes-in-two",
+    /// The copy for a full or closed subscriber is dropped (Q24).
+    DropsRefusedCopies = "drops-refused-copies",
+    /// A subscription also gets the messages that were in its topic before it (Q28).
+    CopiesOlderMessages = "copies-older-messages",
+
     // Delivery to other queue managers.
     /// A message may expire or be purged while it is in flight (P32).
     ExpiresInFlight = "expires-in-flight",

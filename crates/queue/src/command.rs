@@ -13,6 +13,7 @@ use handfast_protocol::{
 use std::sync::Arc;
 
 use crate::remote::{Arrived, RemoteCommand};
+use crate::topic::{TopicCommand, TopicRefused};
 use crate::{BodyId, GroupId, MessageKey, More, QueueId, SettingsInForce, StageId};
 
 /// A durable change of the queue manager.
@@ -93,6 +94,8 @@ pub enum Command {
     CreateTemporaryQueue { name: QueueName, settings: Arc<SettingsInForce>, principal: String },
     /// Delivery between queue managers. -> [`Done::Remote`], [`Done::Arrived`] or [`Done::Removed`]
     Remote(RemoteCommand),
+    /// Subscriptions, and the distribution of a topic's messages.
+    Topic(TopicCommand),
     /// The branches of other coordinators.
     Foreign(ForeignCommand),
 }
@@ -298,10 +301,18 @@ pub enum Refused {
     NoRemote { name: RemoteName },
     #[error("the name of local queue {queue} would conflict with a remote named {name}; choose another name")]
     LocalQueue { name: RemoteName, queue: QueueName },
+    #[error(transparent)]
+    Topic(Box<TopicRefused>),
     #[error("the server has reached its limit of {count} remotes")]
     TooManyRemotes { count: usize },
     #[error("{waiting} messages are waiting for {name}; pause the remote instead, or pass --dead-letter")]
     MessagesWait { name: RemoteName, waiting: u64 },
     #[error("{name} has {messages} messages; discard them first: handfast queue purge {name}")]
     JournalInUse { name: QueueName, messages: u64 },
+}
+
+impl From<TopicRefused> for Refused {
+    fn from(refused: TopicRefused) -> Refused {
+        Refused::Topic(Box::new(refused))
+    }
 }

@@ -19,6 +19,7 @@ mod record;
 pub mod remote;
 pub mod state;
 mod tally;
+pub mod topic;
 
 pub use codec::{CommandUnreadable, decode_command, encode_command};
 pub use command::{Blame, Body, Command, Done, ForeignCommand, Moved, Once, OutgoingMessage, Refused, Work};

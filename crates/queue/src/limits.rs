@@ -66,6 +66,26 @@ pub const PRODUCERS_MAX: usize = 10_000;
 /// How many sequences have their results retained for retries: the largest window of in-flight sends (P24).
 pub const PRODUCER_WINDOW: u64 = 1_000;
 
+/// The first feature level that has topics.
+pub const TOPICS_LEVEL: u16 = 11;
+
+/// The most subscriptions of one topic. All copies of a message are written in one log entry (Q23).
+pub const TOPIC_SUBSCRIPTIONS_MAX: usize = 1_000;
+
+/// The most subscriptions of all topics, and the total size of their filters. They are mirrored in memory: about 50 MB
+/// at these limits.
+pub const SUBSCRIPTIONS_MAX: usize = 100_000;
+pub const FILTERS_BYTES_MAX: usize = 24 << 20;
+
+/// The most filters of one subscription. A request to a remote carries all of them in one message.
+pub const FILTERS_MAX: usize = 64;
+
+/// How many topics a message may pass. This ends cycles over several servers, which none of them can see.
+pub const TOPICS_PASSED_MAX: u8 = 8;
+
+/// The largest body that each copy of a message stores itself. The copies of a larger one share it.
+pub const COPIED_INLINE_BYTES_MAX: usize = 4 << 10;
+
 /// The maximum number of remotes, enough for a head office and its branch offices. They are mirrored in memory.
 pub const REMOTES_MAX: usize = 10_000;
 
@@ -99,3 +119,6 @@ const _: () = assert!(PREPARED_INLINE_BYTES_MAX <= INLINE_BODY_BYTES_MAX);
 const _: () = assert!(INLINE_BODY_BYTES_MAX <= BODY_PART_BYTES);
 const _: () = assert!(BODY_PART_BYTES <= CHUNK_BYTES_MAX);
 const _: () = assert!(SWEEP_CHUNK <= SWEEP_MESSAGES_MAX as usize);
+
+/// The conditions of a subscription to a remote's topic. With their names, they must fit into the headers of a message.
+pub const REMOTE_FILTERS_BYTES_MAX: usize = 24 << 10;

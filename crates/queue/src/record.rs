@@ -11,6 +11,7 @@ use handfast_protocol::{
 
 use crate::command::RemovalFate;
 use crate::remote::{Departure, LetterRoute, ReturnedLetter};
+use crate::topic::{Copied, RequestMark};
 use crate::{Body, OutgoingMessage, QueueId};
 
 /// A queue and its counters, which include locked messages.
@@ -43,6 +44,11 @@ impl QueueRecord {
     /// received or not yet delivered.
     pub(crate) fn has_journal(&self) -> bool {
         self.settings.journal.is_some() && self.id.part().is_none()
+    }
+
+    /// Never true for a part, although it has its queue's settings during a delete.
+    pub fn is_topic(&self) -> bool {
+        self.settings.topic && self.id.part().is_none()
     }
 
     /// The order in force. A part is never keyed, although it has its queue's settings during a delete.
@@ -78,6 +84,10 @@ pub struct More {
     /// In a journal, when the message was received and by which transaction.
     pub received_at: Option<Timestamp>,
     pub transaction: Option<String>,
+    /// Set if the message is a copy that a topic has made.
+    pub copied: Option<Box<Copied>>,
+    /// Set if the message asks a remote's topic for a subscription.
+    pub subscription: Option<RequestMark>,
     /// The grouping rules of a dead letter. They are fixed when the message is dead-lettered, so an upgrade never moves
     /// it to another group.
     pub grouping: Grouping,
@@ -149,6 +159,7 @@ impl StoredMessage {
         self.change_more(|more| {
             (more.deliver_at, more.retry_at, more.received_at, more.transaction) = (None, None, None, None);
             more.grouping = Grouping::Numbers;
+            more.copied.iter_mut().for_each(|copied| copied.passed = 0);
         });
         self.properties.time_to_be_received = None;
         self.arrived_at = now;

@@ -15,8 +15,10 @@ pub struct Tally {
     pub failed_attempts: u64,
     /// Messages of an outgoing queue that its remote has accepted.
     pub delivered: u64,
-    /// Messages that the server made, such as acknowledgments, and discarded because no queue would take them.
+    /// Messages that the server made, such as acknowledgments and copies, and discarded because no queue would take them.
     pub dropped: u64,
+    /// Messages of a topic that no subscriber wanted.
+    pub unmatched: u64,
     dead_lettered: [u64; DeadLetterReason::ALL.len()],
 }
 
@@ -37,6 +39,7 @@ impl AddAssign for Tally {
         self.failed_attempts += other.failed_attempts;
         self.delivered += other.delivered;
         self.dropped += other.dropped;
+        self.unmatched += other.unmatched;
         for (sum, count) in self.dead_lettered.iter_mut().zip(other.dead_lettered) {
             *sum += count;
         }

@@ -45,6 +45,7 @@ mod outbound;
 mod remote_views;
 mod remotes;
 mod sources;
+mod topics;
 mod users;
 
 #[derive(Debug, Clone)]
@@ -202,6 +203,11 @@ impl Leader {
                 out.push(Action::Response { request: caller.request, response });
                 Ok(())
             }
+            Request::ListSubscriptions { queue, after } => {
+                let response = topics::list(context, caller.user, &queue, after);
+                out.push(Action::Response { request: caller.request, response });
+                Ok(())
+            }
             Request::ListForeign { unprepared, after, limit } => {
                 let unprepared = unprepared.then_some(&self.manager);
                 let found = context.state.foreign_branches(unprepared, context.now, after.as_ref(), limit);
@@ -308,6 +314,7 @@ impl Leader {
     pub fn tick(&mut self, context: StepContext<'_>, out: &mut Vec<Action>) -> Result<(), StoreError> {
         self.step_manager(context, leader::Event::Tick, out)?;
         self.step_coordinator(context, coordinator::Event::Tick, out)?;
+        self.distribute(context, out)?;
         self.drive(context, out)
     }
 
@@ -341,6 +348,7 @@ impl Leader {
         let mut actions = Vec::new();
         self.manager.caught_up(&context.state.queue, context.store, context.now, promoted, &mut actions)?;
         self.carry_manager(context, actions, out)?;
+        self.distribute(context, out)?;
         self.drive(context, out)
     }
 

@@ -54,6 +54,8 @@ pub use remotes::{
     Fetched, LinkAction, LinkEvent, Outbound, OutboundBundle, OutboundMessage, Probed, RemoteQueueView, RemoteRequest,
     RemoteResponse, RemoteView, StopCause,
 };
-pub use request::{Denied, ForeignBranch, ForeignState, Refusal, Request, Response};
+pub use request::{
+    Denied, ForeignBranch, ForeignState, Refusal, Request, Response, SubscriptionState, SubscriptionView,
+};
 pub use sizes::Sizes;
 pub use state::{AppliedBatch, State, local_branch};

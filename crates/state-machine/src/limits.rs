@@ -45,5 +45,11 @@ pub const ATTACHMENTS_MAX: usize = 10_000;
 /// that the session can have open, with at most 48 such bodies each.
 pub const BODIES_SHOWN_MAX: usize = 4_096;
 
+/// The size at which a page of subscriptions ends. With the longest names, it stays below gRPC's default limit.
+pub const SUBSCRIPTIONS_PAGE_BYTES: usize = 512 << 10;
+
+/// The most copies of a topic's messages that linger. More of them are worth an fsync of their own.
+pub const LINGERING_COPIES_MAX: usize = 64;
+
 /// The number of branches in one page of a response to a coordinator or an operator.
 pub const FOREIGN_PAGE_MAX: usize = 1_000;

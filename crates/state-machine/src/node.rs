@@ -8,6 +8,7 @@ use handfast_coordinator as coordinator;
 use handfast_protocol::{Gauge, QueueName, Timestamp, Xid};
 use handfast_queue::Tally;
 use handfast_queue::leader::Space;
+use handfast_queue::limits::{FILTERS_BYTES_MAX, SUBSCRIPTIONS_MAX};
 use handfast_store::{Store, StoreError};
 use uuid::Uuid;
 
@@ -150,9 +151,17 @@ impl<S: Store> Node<S> {
         let low = Gauge::new("disk_refuses_messages", low, u64::from(self.space == Space::Low));
         let scarce = "1 while new messages for remotes are refused for lack of disk space";
         let scarce = Gauge::new("disk_refuses_remote_messages", scarce, u64::from(self.space != Space::Ample));
+        let (subscriptions, bytes) = self.state.queue.subscription_usage();
+        let subscriptions = Gauge::new("subscriptions", "Subscriptions to topics", subscriptions).of(SUBSCRIPTIONS_MAX);
+        let filters =
+            Gauge::new("filter_bytes", "Memory used by the filters of subscriptions", bytes).of(FILTERS_BYTES_MAX);
         let held = "Responses that wait until a quorum confirms that this member leads";
         let held = Gauge::new("responses_held", held, self.held.as_ref().map_or(0, Held::responses));
-        self.leader.iter().flat_map(Leader::gauges).chain([held, prepared, low, scarce]).collect()
+        self.leader
+            .iter()
+            .flat_map(Leader::gauges)
+            .chain([subscriptions, filters, held, prepared, low, scarce])
+            .collect()
     }
 
     /// When the next [`Event::Tick`] is due.

@@ -15,7 +15,7 @@ use handfast_access as access;
 use handfast_coordinator as coordinator;
 use handfast_protocol::{CoordinatorId, GlobalId, MessageId, QueueName, Rights, Xid};
 use handfast_queue::BodyId;
-use handfast_queue::leader::{self, MoveTarget, NewMessage};
+use handfast_queue::leader::{self, MoveTarget, NewMessage, SubscriptionRequest};
 use handfast_queue::limits::INLINE_BODY_BYTES_MAX;
 
 use crate::remotes::RemoteRequest;
@@ -71,6 +71,8 @@ pub(crate) enum Permission<'a> {
         queue: &'a QueueName,
         id: MessageId,
     },
+    /// Permissions on the topic and the subscriber, which also depend on whose subscription it is.
+    Subscription(&'a SubscriptionRequest),
     /// The body must belong to a message that this session has received or peeked (S10).
     Body(BodyId),
 }
@@ -147,6 +149,7 @@ pub(crate) fn required_permissions(request: &Request) -> Requirements<'_> {
             Requirements { ownership, ..on_manager(Rights::COORDINATE, "recover branches") }
         }
         Request::Remote(request) => remote_permissions(request),
+        Request::ListSubscriptions { queue: name, .. } => queue(name, Rights::GET_QUEUE_PROPERTIES, "look at"),
         Request::ListForeign { .. } => on_manager(Rights::GET_PROPERTIES, "see transactions"),
     }
 }
@@ -180,6 +183,9 @@ fn queue_permissions(request: &leader::Request) -> Requirements<'_> {
         Request::CreateTemporaryQueue { .. } => ANY_USER,
         Request::DeleteQueue { name, .. } => queue(name, Rights::DELETE_QUEUE, "delete"),
         Request::Purge { name, .. } => queue(name, Rights::RECEIVE_MESSAGE, "purge"),
+        Request::Subscription(request) => {
+            Requirements { permission: Permission::Subscription(request), ownership: Ownership::Nothing }
+        }
         Request::MoveQueue { name, to, .. } => moves(Some(name), Some(to)),
         Request::MoveReceived { xid, way: MoveTarget::To(name), .. } => {
             Requirements { ownership: Ownership::Branch(xid), ..queue(name, Rights::WRITE_MESSAGE, "send to") }
@@ -325,6 +331,7 @@ pub(crate) fn holds_memory(request: &Request) -> bool {
             | leader::Request::SetQueue { .. }
             | leader::Request::DeleteQueue { .. }
             | leader::Request::Purge { .. }
+            | leader::Request::Subscription(_)
             | leader::Request::MoveQueue { .. }
             | leader::Request::ListQueues
             | leader::Request::FindQueues(_)
@@ -387,6 +394,7 @@ pub(crate) fn holds_memory(request: &Request) -> bool {
         | Request::Attach { .. }
         | Request::Recover { .. }
         | Request::ListForeign { .. }
+        | Request::ListSubscriptions { .. }
         | Request::Remote(_) => false,
     }
 }
@@ -457,7 +465,10 @@ pub(crate) fn effect(request: &Request) -> Effect {
             | RemoteRequest::TakeBack { .. } => Effect::Durable,
         },
         Request::BeginReceive { .. } | Request::BeginReceiveMany { .. } => Effect::InTransaction,
-        Request::Attach { .. } | Request::Recover { .. } | Request::ListForeign { .. } => Effect::None,
+        Request::Attach { .. }
+        | Request::Recover { .. }
+        | Request::ListForeign { .. }
+        | Request::ListSubscriptions { .. } => Effect::None,
         Request::SendCommit { .. } | Request::ReportAhead { .. } | Request::Rollback { .. } => Effect::Durable,
     }
 }
@@ -499,6 +510,7 @@ fn queue_effect(request: &leader::Request) -> Effect {
         | Request::CreateTemporaryQueue { .. } | Request::SetQueue { .. }
         | Request::DeleteQueue { .. }
         | Request::Purge { .. }
+        | Request::Subscription(_)
         | Request::MoveQueue { .. }
         | Request::Send { xid: None, .. }
         | Request::SendPipelined { .. }
@@ -568,6 +580,7 @@ pub fn response_size(request: &Request) -> ResponseSize {
             | leader::Request::SetQueue { .. }
             | leader::Request::DeleteQueue { .. }
             | leader::Request::Purge { .. }
+            | leader::Request::Subscription(_)
             | leader::Request::MoveQueue { .. }
             | leader::Request::MoveReceived { .. }
             | leader::Request::ShowQueue { .. }
@@ -647,7 +660,7 @@ pub fn response_size(request: &Request) -> ResponseSize {
         },
         Request::BeginReceive { .. } => ResponseSize::Message,
         Request::BeginReceiveMany { batch, .. } => batch_size(batch),
-        Request::Recover { .. } | Request::ListForeign { .. } => ResponseSize::List,
+        Request::Recover { .. } | Request::ListForeign { .. } | Request::ListSubscriptions { .. } => ResponseSize::List,
         Request::Participant(_)
         | Request::SendCommit { .. }
         | Request::ReportAhead { .. }
@@ -676,6 +689,7 @@ pub fn requires_session(request: &Request) -> bool {
             | leader::Request::SetQueue { .. }
             | leader::Request::DeleteQueue { .. }
             | leader::Request::Purge { .. }
+            | leader::Request::Subscription(_)
             | leader::Request::MoveQueue { .. }
             | leader::Request::MoveReceived { .. }
             | leader::Request::ListQueues
@@ -753,6 +767,7 @@ pub fn requires_session(request: &Request) -> bool {
         | Request::Rollback { .. }
         | Request::Attach { .. }
         | Request::Recover { .. }
+        | Request::ListSubscriptions { .. }
         | Request::ListForeign { .. } => false,
     }
 }
@@ -769,6 +784,7 @@ pub fn requires_queue_manager(request: &Request) -> bool {
         | Request::SendCommit { .. }
         | Request::Attach { .. }
         | Request::Remote(_)
+        | Request::ListSubscriptions { .. }
         | Request::Recover { .. } => true,
         Request::Coordinator(_)
         | Request::Access(_)

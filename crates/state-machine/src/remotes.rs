@@ -235,6 +235,7 @@ pub struct OutboundMessage {
     pub path: ReturnPath,
     /// The temporary queue that it is for.
     pub addressee: Option<QueueName>,
+    pub topic: handfast_queue::topic::TopicRole,
 }
 
 /// A response from a remote, or a change in the state of its connection.

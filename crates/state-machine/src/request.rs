@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use handfast_access as access;
 use handfast_coordinator as coordinator;
-use handfast_protocol::{CoordinatorId, GlobalId, Outcome, QueueName, Rights, RightsOn, Timestamp, UserName, Xid};
+use handfast_protocol::{
+    CoordinatorId, Filter, GlobalId, Outcome, QueueName, Rights, RightsOn, Timestamp, UserName, Xid,
+};
 use handfast_queue as queue;
 use handfast_queue::leader as queues;
 
@@ -73,6 +75,12 @@ pub enum Request {
         after: Option<Xid>,
         limit: usize,
     },
+    /// Lists the subscriptions in which the queue is the topic or the subscriber. `after` is the `next` of the previous
+    /// page, or 0. -> [`Response::Subscriptions`]
+    ListSubscriptions {
+        queue: QueueName,
+        after: u64,
+    },
     /// Manages remotes, or accepts messages from another queue manager.
     Remote(RemoteRequest),
 }
@@ -87,6 +95,7 @@ pub enum Response {
     Attached(Attached),
     Recovered(Vec<Xid>),
     Foreign(Vec<ForeignBranch>),
+    Subscriptions { page: Vec<SubscriptionView>, next: Option<u64> },
     Remote(RemoteResponse),
 }
 
@@ -114,6 +123,26 @@ pub enum ForeignState {
     },
     /// An operator has completed the branch (P104).
     Forced(Outcome),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SubscriptionView {
+    pub topic: QueueName,
+    pub queue: QueueName,
+    pub filters: Vec<Filter>,
+    /// `None` for the local administrator.
+    pub user: Option<UserName>,
+    pub state: SubscriptionState,
+    pub on_demand: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SubscriptionState {
+    Active,
+    /// The user lacks a permission, so the subscriber gets no copies.
+    Suspended,
+    /// The topic is on a remote, which evaluates the subscription.
+    Remote,
 }
 
 /// Why a request was refused. The request had no effect, unless the variant says that the result is unknown.

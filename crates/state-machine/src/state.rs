@@ -126,7 +126,7 @@ impl State {
             && self.identity.is_some_and(|identity| identity.level >= ReceivedMessages::LEVEL)
     }
 
-    /// Applies committed entries, in order, as one atomic write.
+    /// Applies committed entries in order. Each write to the store has whole entries, and their position.
     pub fn apply(&mut self, store: &mut dyn Store, entries: Vec<Entry>) -> Result<Vec<AppliedBatch>, Fatal> {
         Ok(self.apply_knowing(store, entries, &mut |_, _| None)?.0)
     }
@@ -139,32 +139,35 @@ impl State {
         entries: Vec<Entry>,
         known: &mut dyn FnMut(u64, u64) -> Option<Vec<Command>>,
     ) -> Result<(Vec<AppliedBatch>, Promoted), Fatal> {
-        let Some(last) = entries.last().map(|entry| entry.position.clone()) else { return Ok(Default::default()) };
-        let mut applied = Vec::with_capacity(entries.len());
-        let mut overlay = Overlay::new(store);
-        for entry in entries {
-            let Some(payload) = entry.payload else { continue };
-            let batch = decode_batch_knowing(&payload, &mut *known);
-            let batch = batch.map_err(|cause| Fatal::Entry { index: entry.index, cause })?;
-            applied.push(self.apply_batch(&mut overlay, batch)?);
-        }
-        let promoted = self.queue.finish(&mut overlay);
-        if let Some(identity) = &self.identity {
-            overlay.put(Family::State, IDENTITY_KEY, encode_identity(identity));
-        }
-        if is(Mutant::WritesInTwo) {
-            let mut position = WriteBatch::default();
-            position.put(Family::State, POSITION_KEY, last.clone());
-            let effects = overlay.into_batch();
-            store.write(position)?;
-            store.write(effects)?;
+        let (mut applied, mut promoted) = (Vec::with_capacity(entries.len()), Promoted::default());
+        let mut entries = entries.into_iter().peekable();
+        while entries.peek().is_some() {
+            let (mut overlay, mut last) = (Overlay::new(store), Bytes::new());
+            while !self.queue.has_distributed()
+                && let Some(Entry { index, position, payload }) = entries.next()
+            {
+                last = position;
+                let Some(payload) = payload else { continue };
+                let batch =
+                    decode_batch_knowing(&payload, &mut *known).map_err(|cause| Fatal::Entry { index, cause })?;
+                applied.push(self.apply_batch(&mut overlay, batch)?);
+            }
+            promoted.merge(self.queue.finish(&mut overlay));
+            if let Some(identity) = &self.identity {
+                overlay.put(Family::State, IDENTITY_KEY, encode_identity(identity));
+            }
+            if is(Mutant::WritesInTwo) {
+                let (mut position, effects) = (WriteBatch::default(), overlay.into_batch());
+                position.put(Family::State, POSITION_KEY, last.clone());
+                store.write(position)?;
+                store.write(effects)?;
+            } else {
+                overlay.put(Family::State, POSITION_KEY, last.clone());
+                let writes = overlay.into_batch();
+                store.write(writes)?;
+            }
             self.position = Some(last);
-            return Ok((applied, promoted));
         }
-        overlay.put(Family::State, POSITION_KEY, last.clone());
-        let writes = overlay.into_batch();
-        store.write(writes)?;
-        self.position = Some(last);
         Ok((applied, promoted))
     }
 

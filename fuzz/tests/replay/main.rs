@@ -77,6 +77,11 @@ fn trigger() {
 }
 
 #[test]
+fn filter() {
+    replay("filter");
+}
+
+#[test]
 fn schedule() {
     replay("schedule");
 }

@@ -44,6 +44,7 @@ pub enum Figure {
     Number(u64),
     Rank(i16),
     Text(String),
+    Flag(bool),
 }
 
 /// The text for "no limit".
@@ -111,6 +112,32 @@ impl Kind for Amount {
     }
 
     fn given(value: u64) -> String {
+        value.to_string()
+    }
+}
+
+/// A property that a queue has or lacks.
+#[derive(Debug)]
+pub enum Flag {}
+
+impl Kind for Flag {
+    type Value = bool;
+    type Given<'a> = bool;
+    const PLACE: &'static str = "true|false";
+
+    fn read(text: &str) -> Result<bool, SettingInvalid> {
+        text.parse().or_else(|_| invalid("true or false"))
+    }
+
+    fn text(value: &bool) -> String {
+        value.to_string()
+    }
+
+    fn figure(value: &bool) -> Figure {
+        Figure::Flag(*value)
+    }
+
+    fn given(value: bool) -> String {
         value.to_string()
     }
 }

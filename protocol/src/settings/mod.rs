@@ -16,7 +16,9 @@ use std::collections::BTreeMap;
 
 pub use form::{FormValues, WebForm, WebFormError};
 pub use full_queue::FullQueue;
-use kind::{Amount, ByteSize, Closing, Count, Delays, FieldTypes, Kind, Letters, Ordering, PageForm, Rank, Span, Text};
+use kind::{
+    Amount, ByteSize, Closing, Count, Delays, FieldTypes, Flag, Kind, Letters, Ordering, PageForm, Rank, Span, Text,
+};
 pub use kind::{Closed, Figure};
 pub use order::Order;
 pub use retry::{RetryDelays, RetryDelaysError};
@@ -147,6 +149,9 @@ settings! {
     15 order "order": Ordering = Order::Queue,
         "Scope of message order: queue, key (one transaction at a time for each key) or correlation (the correlation \
          id is the key)";
+    /// Whether the queue is a topic, whose messages are copied to its subscribers. It is fixed when the queue is created.
+    16 topic "topic": Flag = false,
+        "Make the queue a topic, which copies each message to its subscribers; only when it is created";
     /// The web form that may send to the queue.
     20 form "form": PageForm = None,
         "Web form that may send to this queue; see: queue form";
@@ -261,6 +266,11 @@ impl SettingsInForce {
 }
 
 impl SettingRow {
+    /// Whether the setting is true or false. Its command-line flag takes no value.
+    pub fn is_flag(&self) -> bool {
+        self.place == Flag::PLACE
+    }
+
     /// Returns the setting's JSON field name.
     pub fn field(&self) -> String {
         format!("{}{}", self.name.replace('-', "_"), self.unit)
@@ -310,6 +320,7 @@ mod tests {
             "100MiB",
             "-10",
             "key",
+            "true",
             "https://shop.example https://shop.example/thanks",
             "text",
             "1h",
@@ -341,6 +352,7 @@ mod tests {
             "100 MiB",
             "-10",
             "key",
+            "true",
             "https://shop.example https://shop.example/thanks",
             "text",
             "1h",

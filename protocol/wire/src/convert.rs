@@ -44,6 +44,10 @@ pub enum Malformed {
     ExpressCombined,
     #[error("{0} is not a set of events to acknowledge; the bits are 1, 2 and 4")]
     Events(u32),
+    #[error(transparent)]
+    Filter(#[from] handfast_protocol::FilterInvalid),
+    #[error("a subscription on demand takes its filters from the subscriptions of its own topic; omit the conditions")]
+    DemandWithFilter,
     #[error("a resource id has 16 bytes, not {0}")]
     ResourceId(usize),
     #[error("{0:?} is no group of dead letters; see: handfast dead-letter groups")]

@@ -16,6 +16,8 @@ fn help_and_version_are_there_for_every_command() {
         "receive",
         "request",
         "peek",
+        "subscribe",
+        "unsubscribe",
         "remote",
         "member",
         "resource",

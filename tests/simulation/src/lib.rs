@@ -43,6 +43,7 @@ mod server;
 pub mod swarm;
 pub mod throughput;
 pub mod times;
+pub mod topics;
 pub mod trial;
 mod watcher;
 pub mod world;

@@ -1,5 +1,5 @@
-//! A queue manager with an in-memory log and store, for the `delivery`, `express`, `parties`, `replies` and `times`
-//! simulations. It is a single server, or the leader of a cluster.
+//! A queue manager with an in-memory log and store, for the `delivery`, `express`, `parties`, `replies`, `times` and
+//! `topics` simulations. It is a single server, or the leader of a cluster.
 
 mod followers;
 

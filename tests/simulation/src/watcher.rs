@@ -189,6 +189,7 @@ fn of_queue(command: &queue::Command) -> Option<(String, Stage)> {
         | queue::Command::SetAside { .. }
         | queue::Command::SendOnce { .. }
         | queue::Command::Foreign(_)
+        | queue::Command::Topic(_)
         | queue::Command::Remote(_) => None,
     }
 }

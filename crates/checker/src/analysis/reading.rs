@@ -144,6 +144,8 @@ impl<'h> Analysis<'h> {
             | Fact::Replied { .. }
             | Fact::ReplyRefused { .. }
             | Fact::ReplySeen { .. }
+            | Fact::Subscription { .. }
+            | Fact::Drained { .. }
             | Fact::Corrupted
             | Fact::Repaired
             | Fact::Leads { .. }
@@ -175,6 +177,7 @@ impl<'h> Analysis<'h> {
             Finding::Branches { .. }
             | Finding::Transactions { .. }
             | Finding::Keys { .. }
+            | Finding::Copies { .. }
             | Finding::Counted { .. }
             | Finding::Log { .. }
             | Finding::Upgraded { .. }

@@ -57,6 +57,10 @@ pub enum Fact {
     ReplyRefused { request: String },
     /// A reply to this request was seen for the first time, in `queue` or among the dead letters.
     ReplySeen { request: String, queue: Option<String> },
+    /// A queue's subscription to those messages of a topic whose keys begin with `prefix` has reached this step.
+    Subscription { topic: String, queue: String, prefix: String, step: SubscriptionStep },
+    /// The topic had no message left to distribute.
+    Drained { topic: String },
     /// The coordinator gave the transaction up because of its timeout.
     TimedOut { transaction: String },
     /// A member of the cluster has begun this epoch, and serves.
@@ -106,4 +110,16 @@ impl std::fmt::Display for Outcome {
             Outcome::RolledBack => "rolled back",
         })
     }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum SubscriptionStep {
+    Requested,
+    /// It is known to exist.
+    Active,
+    /// Its end was requested.
+    Ending,
+    /// It is known not to exist.
+    Ended,
 }

@@ -17,6 +17,8 @@ pub enum Finding {
     Journal { queue: String, messages: Vec<Journaled> },
     /// The keys that the process lists for a keyed queue.
     Keys { queue: String, keys: Vec<ListedKey> },
+    /// The copies that a subscriber has got from a topic. Those that are not dead letters are in the queue's order.
+    Copies { topic: String, queue: String, copies: Vec<Copied> },
     /// The table of a database. The rows are in the order in which they came.
     Rows { resource: String, rows: Vec<Row> },
     /// Branches that are still prepared at the process, and branches that still hold something there.
@@ -62,6 +64,16 @@ pub struct Journaled {
     pub message: Message,
     /// The transaction that received it.
     pub transaction: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Copied {
+    /// The key of the original.
+    pub key: String,
+    pub id: String,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dead: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]

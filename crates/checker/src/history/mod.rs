@@ -14,8 +14,8 @@ mod op;
 
 pub use event::{Event, EventKind};
 pub use expectations::Expectations;
-pub use fact::{Fact, Outcome, State};
-pub use finding::{DeadLetter, Finding, Journaled, Known, ListedKey, Size};
+pub use fact::{Fact, Outcome, State, SubscriptionStep};
+pub use finding::{Copied, DeadLetter, Finding, Journaled, Known, ListedKey, Size};
 pub use op::{Message, Op, Row};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

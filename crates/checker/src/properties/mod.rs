@@ -32,6 +32,7 @@ mod a41_keys;
 mod a42_journals;
 mod a44_replies;
 mod a45_express;
+mod a46_topics;
 mod a50_permissions;
 mod substance;
 
@@ -50,7 +51,7 @@ const fn property(id: &'static str, name: &'static str, check: fn(&Analysis<'_>,
     Property { id, name, check }
 }
 
-const PROPERTIES: [Property; 33] = [
+const PROPERTIES: [Property; 34] = [
     property("S", "substance", substance::check),
     property("A1", "atomicity", a01_atomicity::check),
     property("A2", "votes", a02_votes::check),
@@ -83,6 +84,7 @@ const PROPERTIES: [Property; 33] = [
     property("A42", "journals", a42_journals::check),
     property("A44", "replies", a44_replies::check),
     property("A45", "express", a45_express::check),
+    property("A46", "topics", a46_topics::check),
     property("A50", "rights", a50_permissions::check),
 ];
 

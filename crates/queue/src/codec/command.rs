@@ -12,6 +12,7 @@ use super::parts::{
     message_keys, outgoing_messages, outgoing_records, queue_name, setting_pairs, settings_in_force, settings_of,
 };
 use super::remote::RemoteRecord;
+use super::topic::TopicRecord;
 use crate::{Blame, BodyId, Command, Once, QueueId, StageId};
 
 /// A variant is stored by its index, so new variants go at the end.
@@ -123,6 +124,7 @@ pub(super) enum CommandRecord<'a> {
         principal: &'a str,
     },
     Foreign(#[serde(borrow)] ForeignCommandRecord<'a>),
+    Topic(#[serde(borrow)] TopicRecord<'a>),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -231,6 +233,7 @@ impl<'a> From<&'a Command> for CommandRecord<'a> {
                 principal,
             },
             Command::Foreign(command) => R::Foreign(command.into()),
+            Command::Topic(command) => R::Topic(command.into()),
         }
     }
 }
@@ -300,6 +303,7 @@ impl CommandRecord<'_> {
             },
             R::Remote(record) => Command::Remote(record.into_command(source)?),
             R::Foreign(record) => Command::Foreign(record.into_command(source)?),
+            R::Topic(record) => Command::Topic(record.into_command()?),
         })
     }
 }

@@ -12,6 +12,7 @@ mod order;
 mod parts;
 mod remote;
 mod stored;
+mod topic;
 
 #[cfg(test)]
 mod codec_test;
@@ -35,6 +36,7 @@ pub(crate) use stored::{
     encode_held, encode_message, encode_message_key, encode_meta, encode_producer, encode_producer_result,
     encode_queue, encode_staged_body, encode_status, encode_work, presence,
 };
+pub(crate) use topic::{decode_references, decode_subscription, encode_references, encode_subscription};
 
 /// A log command that this version cannot decode.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -1,13 +1,14 @@
 //! Serialization of a message's optional properties as tag-value pairs. A new property needs only a new tag, not a new
 //! message format.
 
-use handfast_protocol::{Acknowledge, DeadLetterReason, DeliveryOptions, QueueName, Timestamp};
+use handfast_protocol::{Acknowledge, DeadLetterReason, DeliveryOptions, QueueName, Timestamp, UserId};
 use serde::Serialize;
 use uuid::Uuid;
 
 use super::parts::{ReasonRecord, queue_name};
 use super::{Unreadable, read_form};
 use crate::remote::{Departure, LetterRoute, ReturnedLetter};
+use crate::topic::{Copied, RequestMark};
 use crate::{Grouping, More, QueueId};
 
 pub(super) type MorePairs = Vec<(u32, Vec<u8>)>;
@@ -24,6 +25,8 @@ const ACKNOWLEDGE_QUEUE: u32 = 8;
 const CLASS: u32 = 9;
 const ADDRESSEE: u32 = 10;
 const UNDELIVERABLE: u32 = 11;
+const COPIED: u32 = 12;
+const SUBSCRIPTION: u32 = 13;
 const DEPARTURE: u32 = 16;
 const TIME_TO_REACH_QUEUE: u32 = 17;
 const JOURNAL: u32 = 18;
@@ -40,6 +43,8 @@ pub(super) fn more_pairs(more: &More) -> MorePairs {
         received_at,
         transaction,
         departure,
+        copied,
+        subscription,
         grouping,
         order_key,
         options,
@@ -56,6 +61,8 @@ pub(super) fn more_pairs(more: &More) -> MorePairs {
     add(&mut pairs, RETRY_AT, retry_at.map(|at| at.0).as_ref());
     add(&mut pairs, RECEIVED_AT, received_at.map(|at| at.0).as_ref());
     add(&mut pairs, TRANSACTION, transaction.as_ref());
+    add(&mut pairs, COPIED, copied.as_ref().map(|copied| (copied.topic.as_str(), copied.passed)).as_ref());
+    add(&mut pairs, SUBSCRIPTION, subscription.map(|mark| (mark.outgoing.0, mark.user.0)).as_ref());
     add(&mut pairs, GROUPED_BY_VALUES, (*grouping == Grouping::Values).then_some(&()));
     add(&mut pairs, ORDER_KEY, order_key.as_ref());
     add(&mut pairs, ADDRESSEE, addressee.as_ref().map(QueueName::as_str).as_ref());
@@ -98,6 +105,14 @@ pub(super) fn more_of(pairs: MorePairs) -> Result<Option<Box<More>>, Unreadable>
             ADDRESSEE => more.addressee = Some(queue_name(read_form(&value)?)?),
             UNDELIVERABLE => {
                 more.undeliverable = Some(read_form::<&str>(&value)?.parse().map_err(Unreadable::malformed)?)
+            }
+            COPIED => {
+                let (topic, passed): (&str, u8) = read_form(&value)?;
+                more.copied = Some(Box::new(Copied { topic: queue_name(topic)?, passed }));
+            }
+            SUBSCRIPTION => {
+                let (outgoing, user): (u32, u32) = read_form(&value)?;
+                more.subscription = Some(RequestMark { outgoing: QueueId(outgoing), user: UserId(user) });
             }
             DEPARTURE => {
                 let (leadership, bundle): ([u8; 16], u64) = read_form(&value)?;

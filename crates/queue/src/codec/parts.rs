@@ -405,6 +405,7 @@ pub(super) enum ReasonRecord {
     BodyTooLarge,
     ReachQueueTimeout,
     QueueExceedMaximumSize,
+    TooManyTopics,
 }
 
 impl From<DeadLetterReason> for ReasonRecord {
@@ -421,6 +422,7 @@ impl From<DeadLetterReason> for ReasonRecord {
             DeadLetterReason::BodyTooLarge => ReasonRecord::BodyTooLarge,
             DeadLetterReason::ReachQueueTimeout => ReasonRecord::ReachQueueTimeout,
             DeadLetterReason::QueueExceedMaximumSize => ReasonRecord::QueueExceedMaximumSize,
+            DeadLetterReason::TooManyTopics => ReasonRecord::TooManyTopics,
         }
     }
 }
@@ -439,6 +441,7 @@ impl From<ReasonRecord> for DeadLetterReason {
             ReasonRecord::BodyTooLarge => DeadLetterReason::BodyTooLarge,
             ReasonRecord::ReachQueueTimeout => DeadLetterReason::ReachQueueTimeout,
             ReasonRecord::QueueExceedMaximumSize => DeadLetterReason::QueueExceedMaximumSize,
+            ReasonRecord::TooManyTopics => DeadLetterReason::TooManyTopics,
         }
     }
 }

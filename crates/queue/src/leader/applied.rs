@@ -73,6 +73,7 @@ impl Manager {
                 self.arrived_by(cx.state, fate);
             }
             Continuation::Expire { messages, from_scan } => self.expire_applied(cx, &messages, from_scan, result),
+            Continuation::Distribute { topic, step } => self.step_applied(cx, topic, *step, result),
             Continuation::Due { messages } => self.due_applied(cx, &messages, result),
             Continuation::ReturnDeadLetters { request, messages } => {
                 self.dead_letters_returned(cx, request, &messages, result);

@@ -294,7 +294,16 @@ impl Manager {
         received(&queue.name, key, reading)
     }
 
-    fn receive_autocommit(&mut self, cx: &mut StepContext<'_>, waiter: Waiter, received: Box<Received>) {
+    fn receive_autocommit(&mut self, cx: &mut StepContext<'_>, waiter: Waiter, mut received: Box<Received>) {
+        // Copies share a body that their original had inline, and must be as easy to receive.
+        if let Some((body, length)) =
+            received.apart.filter(|(_, length)| *length <= crate::limits::INLINE_BODY_BYTES_MAX as u64)
+            && received.topic.is_some()
+            && let Ok(Some(bytes)) = cx.state.body_part(cx.store, body, 0)
+            && bytes.len() as u64 == length
+        {
+            (received.message.body, received.apart) = (bytes, None);
+        }
         // The commit would delete an out-of-line body before the client could read its parts.
         let whole = match received.apart {
             None => self.ordinals.allocate_xid(),

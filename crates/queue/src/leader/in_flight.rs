@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use handfast_protocol::{MessageId, ProducerName, ProducerSequence, QueueName, RequestId, Timestamp};
 
 use super::branch::BranchId;
+use super::distribution::Step;
 use super::limits::RECEIVE_BYTES;
 use super::phase_two::PhaseTwo;
 use super::waiting::Waiter;
@@ -15,6 +16,7 @@ use crate::{BodyId, Command, Loads, MessageKey, QueueId};
 /// What the leader does once a command is applied.
 #[derive(Debug, Clone)]
 pub(super) enum Continuation {
+    /// A queue is created, or a subscription changes.
     Create {
         request: RequestId,
     },
@@ -98,6 +100,10 @@ pub(super) enum Continuation {
         request: RequestId,
         messages: Vec<MessageKey>,
     },
+    Distribute {
+        topic: QueueId,
+        step: Box<Step>,
+    },
     /// An outgoing queue is created for a send.
     OpenOutgoing {
         name: QueueName,
@@ -153,6 +159,7 @@ impl Continuation {
             | Continuation::Sweep { .. }
             | Continuation::SweepFreed { .. }
             | Continuation::Due { .. }
+            | Continuation::Distribute { .. }
             | Continuation::OpenOutgoing { .. }
             | Continuation::Expire { .. } => None,
         }
@@ -194,6 +201,11 @@ impl InFlight {
         continuation
     }
 
+    /// The number of commands that were proposed in this epoch.
+    pub fn proposed(&self) -> u64 {
+        self.next
+    }
+
     pub fn is_empty(&self) -> bool {
         self.queue.is_empty()
     }
@@ -225,6 +237,7 @@ impl InFlight {
     pub fn reservations(&self) -> impl Iterator<Item = &Loads> {
         self.queue.iter().filter_map(|(_, continuation)| match continuation {
             Continuation::Send { capacity, .. } | Continuation::Arrive { capacity, .. } => Some(capacity),
+            Continuation::Distribute { step, .. } => Some(&step.capacity),
             _ => None,
         })
     }

@@ -138,6 +138,19 @@ pub const REMOVE_BATCH: usize = 256;
 /// Messages per step of a move. Larger than [`REMOVE_BATCH`], because users wait for moves of a million messages.
 pub const MOVE_BATCH: usize = 1_000;
 
+/// The cost at which a step of a topic's distribution ends, and at which no further step is started. One unit stands for
+/// a message that is removed or placed, for 4 KiB that are read or written, or for [`FILTERS_PER_COST`] filters that are
+/// tested. A step has at least one message with all its copies (Q23).
+pub const DISTRIBUTION_COST_MAX: usize = 1_000;
+pub const FILTERS_PER_COST: usize = 128;
+
+/// While clients are active, distribution pauses for a millisecond after this much work. The pause is then a little longer
+/// than the work.
+pub const DISTRIBUTION_COST_PER_MS: usize = 100;
+
+/// The interval at which distribution checks whether a full disk or server has room again.
+pub const DISTRIBUTION_RETRY: Duration = Duration::from_millis(100);
+
 /// The maximum number of locked messages that one sweep step lists. The step ends early to stay within this limit.
 pub const SWEEP_LOCKED_MAX: usize = 1_024;
 

@@ -11,6 +11,7 @@
 //!               -> applied: results of proposed commands
 //!               -> tick: timeouts, leases, expiry
 //!          then -> dispatch: serve the waiting peeks and receives of every queue that changed
+//! distribute -> copy the messages of topics to their subscribers
 //! ```
 
 #![allow(
@@ -32,6 +33,7 @@ mod coordination;
 mod dead_letters;
 mod deferred;
 mod dispatch;
+mod distribution;
 mod event;
 mod exclusive;
 mod expire;
@@ -70,6 +72,7 @@ mod sends;
 mod sizes;
 mod staging;
 mod step;
+mod subscriptions;
 mod temporary;
 mod timers;
 mod waiting;
@@ -82,6 +85,7 @@ use handfast_protocol::{ConnectionId, QueueName, Xid};
 use uuid::Uuid;
 
 pub use batches::Batch;
+pub use distribution::IsActive;
 pub use event::{Action, Event, Proposal, Resolved, Space};
 pub use foreign::Unprepared;
 pub use invariants::Leak;
@@ -93,6 +97,7 @@ pub use request::{Deliver, NewBody, NewMessage, QueueLimit, QueueView, Received,
 pub use return_paths::SourceName;
 pub use search::{QueueOrder, QueueSearch};
 pub use sizes::Sizes;
+pub use subscriptions::{SubscriptionChange, SubscriptionRequest};
 
 use crate::QueueId;
 use bodies::StagedBodies;
@@ -101,6 +106,7 @@ use budget::Budget;
 use capacity::Capacity;
 use connections::Connections;
 use deferred::Deferred;
+use distribution::Distribution;
 use exclusive::ExclusiveReaders;
 use expiry::Expiry;
 use in_flight::InFlight;
@@ -134,6 +140,7 @@ pub struct Manager {
     removals: Removals,
     expiry: Expiry,
     journal_checks: JournalChecks,
+    distribution: Distribution,
     bodies: StagedBodies,
     capacity: Capacity,
     in_flight: InFlight,
@@ -181,6 +188,7 @@ impl Manager {
             removals: Removals::default(),
             expiry: Expiry::default(),
             journal_checks: JournalChecks::default(),
+            distribution: Distribution::default(),
             bodies: StagedBodies::default(),
             capacity: Capacity::default(),
             in_flight: InFlight::default(),

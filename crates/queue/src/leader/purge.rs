@@ -70,6 +70,7 @@ impl Manager {
             return;
         }
         self.check_all_journals(cx);
+        self.dirty_queues.extend(cx.state.topics());
         let going: Vec<(QueueId, RemovalFate)> = cx.state.deleting().collect();
         for (queue, fate) in going {
             self.removals.push(queue, Removal::resumed_delete(queue, fate));
@@ -296,6 +297,7 @@ impl Manager {
                 let watched = self.ready.windows().map(|(queue, _)| queue).chain(self.peeks.queues());
                 watched.collect::<Vec<_>>().into_iter().for_each(|queue| self.search_anew(queue));
                 self.dirty_queues.extend(state.outgoing_queues().map(|(queue, _)| queue));
+                self.dirty_queues.extend(state.topics());
             }
             // New dead letters sort after all older ones, in a single priority level.
             RemovalFate::DeadLetter(_) => {

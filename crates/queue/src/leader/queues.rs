@@ -19,6 +19,7 @@ use super::{Manager, QueueView, Received, RequestRefused, Response};
 use crate::limits::ACKNOWLEDGMENTS_LEVEL;
 use crate::remote::Remote;
 use crate::state::expiry_of;
+use crate::topic::TopicRefused;
 use crate::{Body, BodyId, Command, MessageKey, QueueId, QueueRecord, SettingsInForce, StoredMessage, Tally};
 
 /// The limits of one peek.
@@ -44,6 +45,9 @@ impl Manager {
         {
             return Err(RequestRefused::CreatedThere { queue, remote: name, address: address_of(remote) }.into());
         }
+        if settings.topic {
+            cx.require_level(crate::limits::TOPICS_LEVEL)?;
+        }
         validate_dead_letter_queue(cx, &name, settings.dead_letter_queue())?;
         require_level_of(cx, &settings.differences(), false)?;
         let principal = if caller.user == UserId::ADMINISTRATOR { String::new() } else { caller.user.0.to_string() };
@@ -66,6 +70,9 @@ impl Manager {
                 *self.opening.get(name).ok_or(refused)?
             }
         };
+        if changes.changes().any(|(row, _)| row.name == "topic") {
+            cx.require_level(crate::limits::TOPICS_LEVEL)?;
+        }
         let is_quota = |row: &SettingRow| matches!(row.name, "quota" | "quota-messages");
         if queue == QueueId::DEAD_LETTER && changes.changes().any(|(row, _)| is_quota(row)) {
             return Err(RequestRefused::DeadLetterQuota.into());
@@ -277,7 +284,10 @@ fn validate_dead_letter_queue(
     if to == *name || *name == QueueName::dead_letter() || is_temporary {
         return Err(RequestRefused::InvalidDeadLetterQueue { name: name.clone(), to });
     }
-    named(cx, &to).map(|_| ())
+    match named(cx, &to)?.is_topic() {
+        true => Err(TopicRefused::IsTopic { name: to }.into()),
+        false => Ok(()),
+    }
 }
 
 /// The view of a queue that will be created by its first message.
@@ -323,6 +333,7 @@ pub(super) fn receivable(cx: &StepContext<'_>, name: &QueueName) -> Result<Queue
         Some(RequestRefused::SentOn { name: name.clone(), queue, remote, address })
     };
     match cx.state.queue_named(name) {
+        Some(record) if record.is_topic() => Err(TopicRefused::IsTopic { name: name.clone() }.into()),
         Some(record) if !record.id.is_outgoing() => Ok(record.id),
         _ => {
             let refused = name.at_remote().and_then(|(queue, remote)| sent_on(queue, remote));
@@ -355,6 +366,7 @@ pub(super) fn scan(
 pub(super) fn received(queue: &QueueName, key: MessageKey, reading: Reading) -> Received {
     let Reading { message, status } = reading;
     let deliver_at = message.due_at();
+    let topic = message.more.as_ref().and_then(|more| Some(Box::new(more.copied.as_ref()?.topic.clone())));
     let journaled = message.more.as_ref().and_then(|more| Some((more.received_at?, more.transaction.clone()?)));
     let class = message.class();
     let (order_key, options) = message.more.map_or((None, None), |mut more| {
@@ -388,6 +400,7 @@ pub(super) fn received(queue: &QueueName, key: MessageKey, reading: Reading) -> 
         journaled,
         order_key,
         options,
+        topic,
         class,
     }
 }

@@ -73,6 +73,13 @@ impl Manager {
         Ok(())
     }
 
+    /// Whether a subscriber's own settings admit a copy (Q24).
+    pub(super) fn accepts_copy(&self, cx: &StepContext<'_>, record: &QueueRecord, body_bytes: u64, load: Load) -> bool {
+        !record.settings.closed.to_sends()
+            && record.settings.max_body.is_none_or(|limit| body_bytes <= limit)
+            && beyond(self.used(cx, record.id) + load, self.limit(cx, record.id).for_growth_of(load)).is_none()
+    }
+
     /// Whether the queue cannot fit even the smallest message.
     pub(super) fn is_full(&self, cx: &StepContext<'_>, queue: QueueId) -> bool {
         beyond(self.used(cx, queue) + Load::of(1), self.limit(cx, queue)).is_some()

@@ -17,9 +17,10 @@ use super::in_flight::Continuation;
 use super::limits::{DELIVERY_BYTES_MAX, DELIVERY_MESSAGE_BYTES, REMOTE_BUNDLE_BYTES_MAX, REMOTE_BUNDLE_MESSAGES_MAX};
 use super::window::WindowEntry;
 use super::{Manager, NewBody, RequestRefused, Response, SourceName, Space};
-use crate::limits::{ACKNOWLEDGMENTS_LEVEL, INLINE_BODY_BYTES_MAX, REFUSALS_RETAINED, STREAMS_MAX};
+use crate::limits::{ACKNOWLEDGMENTS_LEVEL, INLINE_BODY_BYTES_MAX, REFUSALS_RETAINED, STREAMS_MAX, TOPICS_LEVEL};
 use crate::remote::{Arrived, Bundle, Delivery, Refusal, RemoteCommand, ReturnPath};
 use crate::state::State;
+use crate::topic::TopicRole;
 use crate::{Body, BodyId, Command, Done, Load, Loads, MessageKey, More, OutgoingMessage, QueueId, Refused};
 
 /// A delivery as received from its source.
@@ -60,6 +61,7 @@ pub struct IncomingMessage {
     pub path: ReturnPath,
     /// The temporary queue that it is for.
     pub addressee: Option<QueueName>,
+    pub topic: TopicRole,
     /// If nonzero, the length of a body that was refused during its upload and is therefore missing.
     pub too_large: usize,
 }
@@ -72,7 +74,12 @@ impl IncomingMessage {
             NewBody::Staged(_) => 0,
         };
         let letter = self.path.letter.as_ref().map_or(0, |letter| letter.size());
-        envelope_bytes(&self.properties) + self.options.as_deref().map_or(0, DeliveryOptions::size) + letter + inline
+        let topic = if let TopicRole::Copy(copied) = &self.topic { copied.topic.as_str().len() } else { 0 };
+        envelope_bytes(&self.properties)
+            + self.options.as_deref().map_or(0, DeliveryOptions::size)
+            + letter
+            + topic
+            + inline
     }
 
     fn is_late(&self) -> bool {
@@ -214,6 +221,7 @@ impl Manager {
             since_commit: Duration::ZERO,
             path: ReturnPath::default(),
             addressee: None,
+            topic: TopicRole::None,
             too_large: 0,
         };
         let delivery = Delivery {
@@ -278,10 +286,12 @@ impl Manager {
         for IncomingBundle { first, last, messages } in incoming {
             let is_temporary = Manager::is_for_temporary(cx, &delivery.queue, &messages);
             // A bundle that has arrived before keeps its first response when the command is applied (P85).
-            let refused = denied
-                .filter(|_| !is_temporary)
-                .cloned()
-                .or_else(|| messages.iter().any(IncomingMessage::is_late).then(late));
+            let requests = || messages.iter().filter(|message| message.topic.is_request());
+            let needs_write = messages.is_empty() || requests().count() < messages.len();
+            let refused = denied.filter(|_| needs_write && !is_temporary).cloned();
+            let refused =
+                refused.or_else(|| requests().find_map(|request| request.request_refusal(cx, &delivery.queue)));
+            let refused = refused.or_else(|| messages.iter().any(IncomingMessage::is_late).then(late));
             let mut bundle = Bundle { first, last, messages: Vec::new(), refused };
             let is_newer = is_temporary
                 || messages.iter().any(|message| {
@@ -386,13 +396,17 @@ impl Manager {
         mut message: IncomingMessage,
     ) -> OutgoingMessage {
         let path = self.open_return_path(cx, (queue, source), &mut message);
-        let IncomingMessage { id, properties, body, age, deliver_in, order_key, options, class, .. } = message;
+        let IncomingMessage { id, properties, body, age, deliver_in, order_key, options, class, topic, .. } = message;
+        let copied = match topic {
+            TopicRole::Copy(copied) if cx.state.level() >= TOPICS_LEVEL => Some(copied),
+            _ => None,
+        };
         let deliver_at = deliver_in.map(|duration| cx.now.after(duration));
         let mut options = options.map(|options| *options).unwrap_or_default();
         // These options have served their purpose, and must not act again if the message is moved to a remote.
         (options.journal, options.await_reached) = (false, false);
         options.time_to_reach_queue = options.time_to_reach_queue.filter(|_| path.returned.is_some());
-        let more = More { deliver_at, order_key, options, class, ..path }.boxed();
+        let more = More { deliver_at, order_key, options, class, copied, ..path }.boxed();
         let age = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
         let sent_at = Timestamp(cx.now.0.saturating_sub(age));
         let body = match body {

@@ -22,6 +22,7 @@ use super::remotes::{Incoming, Taken};
 use super::replies::NewReply;
 use super::return_paths::SourceName;
 use super::search::QueueSearch;
+use super::subscriptions::SubscriptionRequest;
 use crate::remote::Refusal;
 use crate::state::{DeadLetterGroup, ProducerPlace, Settled};
 use crate::{Blame, BodyId, GroupId, Load, MessageKey, Refused, SettingsInForce, Tally};
@@ -54,6 +55,7 @@ pub enum Request {
         name: QueueName,
         to_dead_letter: bool,
     },
+    Subscription(Box<SubscriptionRequest>),
     ListQueues,
     /// Returns one page of the queues that match a search.
     FindQueues(QueueSearch),
@@ -417,6 +419,8 @@ pub struct Received {
     pub deliver_at: Option<Timestamp>,
     /// In a journal: the time at which the message was received, and the transaction that received it.
     pub journaled: Option<(Timestamp, String)>,
+    /// The topic that made this copy.
+    pub topic: Option<Box<QueueName>>,
     pub order_key: Option<String>,
     pub options: Option<Box<DeliveryOptions>>,
     /// Set if the message is an acknowledgment.

@@ -8,6 +8,7 @@ use super::remotes::IncomingMessage;
 use super::{Manager, RequestRefused};
 use crate::limits::{QUEUES_MAX, WAY_BACK_LEVEL};
 use crate::remote::{LetterRoute, Refusal, ReturnedLetter};
+use crate::topic::{RequestMark, TopicRole};
 use crate::{More, QueueId, Refused};
 
 /// The name of a delivery's source (P86), or the reason why it cannot have one now.
@@ -24,7 +25,8 @@ impl IncomingMessage {
         let options = self.options.as_deref();
         let acknowledgments = options.and_then(|options| options.acknowledge_to.clone());
         let acknowledgments = acknowledgments.filter(|_| !self.path.acknowledge_at_destination);
-        acknowledgments.into_iter().chain(self.returns_letter().then(QueueName::dead_letter))
+        let subscriber = self.properties.response_queue.as_ref().filter(|_| self.topic.is_request()).cloned();
+        acknowledgments.into_iter().chain(self.returns_letter().then(QueueName::dead_letter)).chain(subscriber)
     }
 
     /// A returned dead letter keeps this option for its next attempt, and does not travel back again.
@@ -73,6 +75,11 @@ impl Manager {
         let complete = |name: &QueueName| name.at(source?);
         let mut more =
             More { may_reply: message.path.may_reply && cx.state.level() >= WAY_BACK_LEVEL, ..More::default() };
+        if let TopicRole::PermittedRequest(user) = message.topic
+            && let Some(subscriber) = message.properties.response_queue.as_ref().and_then(complete)
+        {
+            more.subscription = Some(RequestMark { outgoing: self.outgoing_ahead(cx, &subscriber), user });
+        }
         if let Some(responses) = message.properties.response_queue.as_mut().filter(|_| message.path.response_at_source)
         {
             match complete(responses) {

@@ -43,7 +43,8 @@ impl Manager {
         if !self.resumed {
             return Some(Timestamp::default());
         }
-        earlier(earlier(self.timers.next(), self.expiry.next()), self.journal_checks.next())
+        let of_queues = earlier(self.journal_checks.next(), self.distribution.next_tick());
+        earlier(earlier(self.timers.next(), self.expiry.next()), of_queues)
     }
 
     /// Tells the leader whether there is disk space for sends and prepares (P18).
@@ -82,6 +83,7 @@ impl Manager {
             Request::SetQueue { name, changes } => self.set_queue(cx, caller, &name, changes),
             Request::DeleteQueue { name, discard, journal } => self.delete_queue(cx, caller, &name, discard, journal),
             Request::Purge { name, to_dead_letter } => self.purge(cx, caller, &name, to_dead_letter),
+            Request::Subscription(request) => self.change_subscription(cx, caller, *request),
             Request::ListQueues => Ok(Some(self.list_queues(cx))),
             Request::FindQueues(search) => self.find_queues(cx, &search),
             Request::ShowQueue { name } => self.show_queue(cx, &name),
@@ -213,6 +215,9 @@ impl Manager {
         while let Some(queue) = self.dirty_queues.pop_first() {
             if queue.is_outgoing() {
                 self.departures.insert(queue);
+            }
+            if cx.state.topics().contains(&queue) {
+                self.distribution.due.insert(queue);
             }
             self.serve_peeks(cx, queue)?;
             self.serve(cx, queue)?;

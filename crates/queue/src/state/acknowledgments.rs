@@ -120,7 +120,7 @@ fn class_of(reason: DeadLetterReason, is_outgoing: bool) -> AcknowledgmentClass 
         Reason::QueueDeleted => Class::QueueDeleted,
         Reason::MaxAttempts => Class::MaxAttempts,
         Reason::MaxAbandoned => Class::MaxAbandoned,
-        Reason::Rejected => Class::Rejected,
+        Reason::Rejected | Reason::TooManyTopics => Class::Rejected,
         Reason::BadDestinationQueue => Class::BadDestinationQueue,
         Reason::AccessDenied => Class::AccessDenied,
         Reason::BodyTooLarge => Class::BodyTooLarge,

@@ -156,9 +156,14 @@ impl State {
                 }
                 continue;
             }
-            match self.unless_refused(self.target_of(&delivery.queue, &messages), refused) {
+            let target = self.unless_refused(self.target_of(&delivery.queue, &messages), refused);
+            match target.and_then(|queue| self.take_requests(overlay, queue, &messages)) {
                 Ok(queue) => {
                     for mut message in messages {
+                        if message.request_mark().is_some() {
+                            self.drop_body_of(overlay, &message);
+                            continue;
+                        }
                         arrived.places.extend(match message.more.as_mut().and_then(|more| more.returned.take()) {
                             None if queue == QueueId::NOWHERE => self.place_or_drop(overlay, now, message)?,
                             None => Some(self.place_send(overlay, now, OutgoingMessage { queue, ..message })?),

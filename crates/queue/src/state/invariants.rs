@@ -29,7 +29,8 @@ pub enum Invariant {
     Times,
     /// I4: a status belongs to a message, and is not the default.
     Statuses,
-    /// I5: every out-of-line body is complete and has exactly one owner, and no other body parts exist.
+    /// I5: every out-of-line body is complete, and no other body parts exist. It has one owner, or as many as its
+    /// reference count says.
     Bodies,
     /// I6: the `Place` index lists exactly the dead letters and the messages in `+later` parts. Every message in the
     /// dead-letter queue has a dead-letter reason.
@@ -54,6 +55,8 @@ pub enum Invariant {
     Groups,
     /// I15: each idempotency key has exactly one entry in the time index, and the count matches.
     Idempotency,
+    /// I16: both queues of a subscription exist and are not being deleted.
+    Subscriptions,
     /// I12: the state in memory equals one that is opened from the store, and its recent messages equal those in the
     /// store.
     Mirror,
@@ -80,6 +83,7 @@ struct Contents {
     /// Work of stages and of prepared branches.
     work: Vec<Work>,
     staged_bodies: BTreeMap<BodyId, u64>,
+    references: BTreeMap<BodyId, u64>,
     /// Lengths of the parts, by their numbers.
     parts: BTreeMap<BodyId, BTreeMap<u32, usize>>,
     /// Idempotency keys with their times.
@@ -112,6 +116,10 @@ impl State {
         hold(found == counted, Invariant::Groups, || format!("the groups count {counted:?}, and have {found:?}"))?;
         self.check_holders(&contents)?;
         self.check_stages(&contents)?;
+        for id in self.subscriptions.ids() {
+            let exists = [id.topic, id.queue].into_iter().all(|queue| self.queues.open_for_use(queue).is_some());
+            hold(exists, Invariant::Subscriptions, || format!("{id:?} has outlived its queue"))?;
+        }
         self.check_producers(store)?;
         let is_counted = contents.once == contents.idempotency_times && contents.once.len() as u64 == self.once.count();
         hold(is_counted, Invariant::Idempotency, || {
@@ -333,6 +341,9 @@ impl Contents {
             Key::StagedBody(body) => {
                 self.staged_bodies.insert(*body, codec::decode_staged_body(value).map_err(unreadable)?);
             }
+            Key::References(body) => {
+                self.references.insert(*body, codec::decode_references(value).map_err(unreadable)?);
+            }
             Key::Idempotency(id) => {
                 let first = codec::decode_first_send(value).map_err(unreadable)?;
                 self.once.insert((first.sent_at, id.clone()));
@@ -365,6 +376,7 @@ impl Contents {
             | Key::Foreign(_)
             | Key::HeldKeys(_)
             | Key::Temporary
+            | Key::Subscription(_)
             | Key::Producer(_)
             | Key::ProducerResult(..) => {}
         }
@@ -396,11 +408,15 @@ fn check_bodies(contents: &Contents) -> Result<(), Violation> {
         Body::Apart { body, length } => Some((*body, *length)),
         Body::Inline(_) => None,
     });
-    let mut owned = BTreeMap::new();
+    let (mut owned, mut shared) = (BTreeMap::new(), BTreeMap::new());
     for (body, length) in named.chain(contents.staged_bodies.iter().map(|(body, length)| (*body, *length))) {
-        let other = owned.insert(body, length);
-        hold(other.is_none(), Invariant::Bodies, || format!("{body:?} has two owners"))?;
+        if owned.insert(body, length).is_some() {
+            *shared.entry(body).or_insert(1) += 1;
+        }
     }
+    hold(shared == contents.references, Invariant::Bodies, || {
+        format!("the bodies have the owners {shared:?}, and count {:?}", contents.references)
+    })?;
     for (body, length) in &owned {
         let parts = contents.parts.get(body).cloned().unwrap_or_default();
         let full =

@@ -3,7 +3,7 @@
 //! | family | prefix | key | value | lifetime |
 //! |---|---|---|---|---|
 //! | Messages | - | queue u32, priority u8, sequence u64 | `StoredMessage` | until received, expired, purged, dead-lettered |
-//! | Bodies | - | body u64, part u32 | at most `BODY_PART_BYTES` bytes | as long as its one owner |
+//! | Bodies | - | body u64, part u32 | at most `BODY_PART_BYTES` bytes | as long as it has an owner |
 //! | State | 20 Meta | - | next queue id | permanent |
 //! | State | 21 Queue | queue u32 | name, settings, owner, `RemovalFate` of a delete | until the last sweep of its delete |
 //! | State | 22 Counters | queue u32 | next sequences, heads, counts | with its queue |
@@ -31,6 +31,8 @@
 //! | State | 3b First | queue u32, sequence u64 | - | while the message is the first of its key, with no retry delay |
 //! | State | 3c Once | name | the first send with an idempotency key | 24 hours, or until there are too many (Q20) |
 //! | State | 3d OnceTime | time u64, name | - | as Once |
+//! | State | 3e Subscription | topic u32, subscriber u32 | filters with their first sequences, user | until it ends, or either queue is deleted |
+//! | State | 3f References | body u64 | the number of messages that share the body | while there are several |
 //! | State | 50 Foreign | as Branch | user, an operator's decision | from prepare to phase two, or until forgotten (P104, P105) |
 //! | State | 2b ProducerResult | name with length byte, first sequence u64 | count, result | the window of its producer (P24) |
 //!
@@ -45,6 +47,7 @@ use uuid::Uuid;
 
 use super::arrivals::StreamKey;
 use super::empty_ranges::PRIORITY_LEVELS;
+use crate::topic::SubscriptionId;
 use crate::{BodyId, GroupId, KeyHash, MessageKey, QueueId, QueueKey, StageId};
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -79,6 +82,8 @@ pub(crate) enum Key {
     First(QueueId, u64),
     Idempotency(ProducerName),
     IdempotencyTime(Timestamp, ProducerName),
+    Subscription(SubscriptionId),
+    References(BodyId),
     Foreign(Xid),
 }
 
@@ -111,6 +116,8 @@ pub(crate) enum KeyKind {
     First = 0x3b,
     Idempotency = 0x3c,
     IdempotencyTime = 0x3d,
+    Subscription = 0x3e,
+    References = 0x3f,
     Foreign = 0x50,
 }
 
@@ -141,6 +148,8 @@ impl KeyKind {
         KeyKind::First,
         KeyKind::Idempotency,
         KeyKind::IdempotencyTime,
+        KeyKind::Subscription,
+        KeyKind::References,
         KeyKind::Foreign,
     ];
 
@@ -182,6 +191,8 @@ impl Key {
             | Key::Front(_)
             | Key::Follower(..)
             | Key::First(..)
+            | Key::Subscription(_)
+            | Key::References(_)
             | Key::Idempotency(_)
             | Key::IdempotencyTime(..) => Family::State,
         }
@@ -253,6 +264,11 @@ impl Key {
                 put(&mut bytes, KeyKind::First, &queue.0.to_be_bytes());
                 bytes.put_u64(*sequence);
             }
+            Key::Subscription(id) => {
+                put(&mut bytes, KeyKind::Subscription, &id.topic.0.to_be_bytes());
+                bytes.put_u32(id.queue.0);
+            }
+            Key::References(body) => put(&mut bytes, KeyKind::References, &body.0.to_be_bytes()),
             Key::Idempotency(id) => put(&mut bytes, KeyKind::Idempotency, id.as_str().as_bytes()),
             Key::IdempotencyTime(time, id) => {
                 put(&mut bytes, KeyKind::IdempotencyTime, &time.0.to_be_bytes());
@@ -309,6 +325,10 @@ fn decode_state(rest: &mut Rest<'_>) -> Option<Key> {
             if rest.0.is_empty() { Key::Front(key) } else { Key::Follower(key, rest.u64()?) }
         }
         KeyKind::First => Key::First(QueueId(rest.u32()?), rest.u64()?),
+        KeyKind::Subscription => {
+            Key::Subscription(SubscriptionId { topic: QueueId(rest.u32()?), queue: QueueId(rest.u32()?) })
+        }
+        KeyKind::References => Key::References(BodyId(rest.u64()?)),
         KeyKind::Idempotency => Key::Idempotency(producer_name(rest.take(rest.0.len())?)?),
         KeyKind::IdempotencyTime => {
             Key::IdempotencyTime(Timestamp(rest.u64()?), producer_name(rest.take(rest.0.len())?)?)
@@ -485,6 +505,9 @@ mod tests {
             order_keys().prop_map(Key::Front),
             (order_keys(), any::<u64>()).prop_map(|(key, sequence)| Key::Follower(key, sequence)),
             any::<(u32, u64)>().prop_map(|(queue, sequence)| Key::First(QueueId(queue), sequence)),
+            any::<[u32; 2]>()
+                .prop_map(|ids| Key::Subscription(SubscriptionId { topic: QueueId(ids[0]), queue: QueueId(ids[1]) })),
+            any::<u64>().prop_map(|body| Key::References(BodyId(body))),
             names().prop_map(Key::Idempotency),
             (any::<u64>(), names()).prop_map(|(time, id)| Key::IdempotencyTime(Timestamp(time), id)),
         ]

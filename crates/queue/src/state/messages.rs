@@ -5,10 +5,10 @@ use handfast_protocol::{DeadLetter, DeadLetterReason, MessageId, Order, Priority
 use handfast_store::{Overlay, StoreError};
 
 use super::State;
+use super::copies::release_body;
 use super::empty_ranges::PRIORITY_LEVELS;
 use super::keys::Key;
 use super::records;
-use super::staging::delete_body;
 use crate::codec;
 use crate::command::RemovalFate;
 use crate::limits::{INLINE_BODY_BYTES_MAX, READ_ALONG};
@@ -143,6 +143,8 @@ impl State {
         queue: QueueId,
         message: &StoredMessage,
     ) -> Result<MessageKey, StoreError> {
+        let request = self.current_request(queue, message);
+        let message = request.as_ref().unwrap_or(message);
         let (key, order) = self.queues.arrive(queue, priority_in(queue, message), message.size());
         let leaving = queue.is_outgoing().then(|| {
             self.open_return_queues(overlay, queue, message);
@@ -166,7 +168,7 @@ impl State {
     }
 
     /// Returns a message as its outgoing queue stores it: with its bundle, and the queue's time to reach the queue if it
-    /// has none. Acknowledgments have no time limit.
+    /// has none. Acknowledgments and subscription requests have no time limit.
     fn leaving(&mut self, key: &MessageKey, message: &StoredMessage) -> StoredMessage {
         let mut leaving = message.clone();
         let more = leaving.more.get_or_insert_default();
@@ -175,7 +177,7 @@ impl State {
         more.departure = Some(self.outgoing.depart(key, is_alone));
         let default = self.queues.settings_of(key.queue).and_then(|settings| settings.ttrq);
         let limit = &mut more.options.time_to_reach_queue;
-        *limit = limit.or(default.filter(|_| more.class.is_none()));
+        *limit = limit.or(default.filter(|_| more.class.is_none() && more.subscription.is_none()));
         self.promoted.has_retries |= limit.is_some();
         leaving
     }
@@ -217,7 +219,7 @@ impl State {
     pub(super) fn discard(&mut self, overlay: &mut Overlay<'_>, message: &RemovableMessage) -> Result<(), StoreError> {
         self.take(overlay, message)?;
         if let Some(body) = &message.apart {
-            delete_body(overlay, body);
+            release_body(overlay, body)?;
         }
         Ok(())
     }
@@ -272,7 +274,7 @@ impl State {
             return Some(QueueId::DEAD_LETTER);
         }
         let named = settings.dead_letter_queue().and_then(|name| self.queues.named(&name));
-        let named = named.filter(|named| *named != queue.whole())?;
+        let named = named.filter(|named| *named != queue.whole() && !self.topics().contains(named))?;
         self.dead_letter_queues.0.insert(named);
         Some(named)
     }

@@ -13,6 +13,7 @@ mod acknowledgments;
 mod arrivals;
 mod branches;
 mod confirmations;
+mod copies;
 mod empty_ranges;
 mod expiry;
 mod foreign;
@@ -33,6 +34,7 @@ mod queues;
 mod reads;
 mod recent;
 mod records;
+mod remote_topics;
 mod replies;
 mod return_queues;
 mod returned_letters;
@@ -40,6 +42,7 @@ mod returns;
 mod reverse_scan;
 mod scheduled;
 mod staging;
+mod subscriptions;
 mod sweep;
 mod temporary;
 mod times;
@@ -66,6 +69,7 @@ pub use producers::ProducerPlace;
 use crate::command::RemovalFate;
 use crate::limits::QUEUES_MAX;
 use crate::remote::RemoteCommand;
+use crate::topic::{TopicCommand, TopicRefused};
 use crate::{Command, Done, MessageKey, QueueId, Refused};
 use arrivals::Arrivals;
 use branches::PreparedBranches;
@@ -80,6 +84,7 @@ use queues::Queues;
 use recent::Recent;
 use return_queues::ReturnQueues;
 use staging::Staging;
+use subscriptions::Subscriptions;
 use sweep::Step;
 
 /// Invariant: after [`State::finish`] it equals a state that [`State::open`] reads from the written store.
@@ -102,6 +107,8 @@ pub struct State {
     arrivals: Arrivals,
     return_queues: ReturnQueues,
     recent: Recent,
+    subscriptions: Subscriptions,
+    has_distributed: Aside<bool>,
     /// Custom dead-letter queues that have received dead letters since startup.
     dead_letter_queues: Aside<BTreeSet<QueueId>>,
     /// A lower bound for the time index, so that scans skip deleted entries and those of messages in flight. `None`
@@ -136,6 +143,8 @@ impl State {
             arrivals,
             return_queues: ReturnQueues::open(&overlay)?,
             recent,
+            subscriptions: Subscriptions::open(&overlay)?,
+            has_distributed: Aside::default(),
             dead_letter_queues,
             first_time,
         })
@@ -167,7 +176,9 @@ impl State {
         }
         self.delete_temporary_queues(overlay);
         self.queues.begin_tallies();
-        self.drop_staged(overlay)
+        self.drop_staged(overlay)?;
+        self.generate_requests(overlay, now);
+        self.place_pending(overlay).map(drop)
     }
 
     /// Applies one command. A refused command changes nothing, except that the refusal of a producer's send may be
@@ -182,6 +193,7 @@ impl State {
             self.place_pending(overlay)?;
         }
         let result = self.execute(overlay, now, command);
+        self.generate_requests(overlay, now);
         if self.generated.has_pending() {
             self.place_generated(overlay)?;
         }
@@ -225,6 +237,13 @@ impl State {
             Command::SendOnce { once, sends } => self.apply_idempotent_send(overlay, now, &once, sends),
             Command::Remote(command) => self.apply_remote(overlay, now, command),
             Command::Foreign(command) => self.apply_foreign(overlay, now, command),
+            Command::Topic(TopicCommand::Subscribe { id, filter, user }) => {
+                Ok(self.apply_subscribe(overlay, id, filter, user))
+            }
+            Command::Topic(TopicCommand::Unsubscribe { id, filter }) => Ok(self.apply_unsubscribe(overlay, id, filter)),
+            Command::Topic(TopicCommand::Distribute { xid, messages }) => {
+                self.apply_distribute(overlay, now, &xid, messages).map(Ok)
+            }
         }
     }
 
@@ -277,6 +296,7 @@ impl State {
             | Command::Return { .. }
             | Command::Due { .. }
             | Command::SetAside { .. }
+            | Command::Topic(_)
             | Command::Remote(_) => Ok(()),
         })
     }
@@ -284,6 +304,7 @@ impl State {
     /// Finishes a log entry by writing the counters of each changed queue once. The leader must pass the result to
     /// [`Manager::caught_up`](crate::leader::Manager::caught_up).
     pub fn finish(&mut self, overlay: &mut Overlay<'_>) -> Promoted {
+        self.has_distributed.0 = false;
         self.queues.finish(overlay);
         self.generated.finish(overlay);
         std::mem::take(&mut self.promoted)
@@ -303,6 +324,9 @@ impl State {
 
     fn validate_set_queue(&self, queue: QueueId, changes: &Settings) -> Result<(), Refused> {
         let record = &self.queues.open_for_use(queue).ok_or(Refused::QueueGone { queue })?.record;
+        if record.settings.changed(changes).is_ok_and(|after| after.topic != record.settings.topic) {
+            return Err(TopicRefused::Fixed { name: record.name.clone() }.into());
+        }
         let reorders = record.settings.changed(changes).is_ok_and(|after| after.order != record.settings.order);
         let is_in_use = record.messages > 0 || self.branches.blocking_delete_of(queue).is_some();
         if reorders && is_in_use && !is(Mutant::ReordersNonEmpty) {
@@ -350,6 +374,7 @@ impl State {
     ) -> Result<Done, Refused> {
         self.validate_delete_queue(queue)?;
         if self.queues.open_for_use(queue).is_some() {
+            self.end_subscriptions(overlay, queue);
             self.queues.begin_delete(overlay, queue, fate);
             self.close_return_queue(overlay, queue);
         }

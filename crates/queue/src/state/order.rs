@@ -28,6 +28,16 @@ pub struct Promoted {
     pub settled: Vec<Settled>,
 }
 
+impl Promoted {
+    /// Adds the changes of later entries.
+    pub fn merge(&mut self, Promoted { mut first, has_retries, mut placed, mut settled }: Promoted) {
+        self.first.append(&mut first);
+        self.has_retries |= has_retries;
+        self.placed.append(&mut placed);
+        self.settled.append(&mut settled);
+    }
+}
+
 /// The first message of a key, and the number of all its messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KeyFront {

@@ -306,6 +306,7 @@ impl State {
         }
         queues.iter().try_for_each(|id| self.validate_delete_queue(*id))?;
         for id in queues {
+            self.end_subscriptions(overlay, id);
             self.queues.begin_delete(overlay, id, crate::command::RemovalFate::Discard);
             for emptied in self.queues.parts_of(id).chain([id]).collect::<Vec<_>>() {
                 self.queues.remove(overlay, emptied);

@@ -23,6 +23,7 @@ pub(super) struct Queues {
     parts: usize,
     /// By folded name. Queues that are being deleted are not in it, so their names are free.
     by_name: BTreeMap<String, QueueId>,
+    topics: BTreeSet<QueueId>,
     /// The queues whose counters this log entry changed.
     changed: BTreeSet<QueueId>,
     /// The counts of the queues that were removed.
@@ -59,7 +60,17 @@ impl Queues {
         let next_id = records::get(overlay, &Key::Meta, |bytes| codec::decode_meta(bytes))?.unwrap_or(0);
         let (by_id, by_name, changed) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
         let (tally_of_removed, settings) = (Aside::default(), Aside::default());
-        let mut queues = Queues { next_id, by_id, parts: 0, by_name, changed, tally_of_removed, bytes: 0, settings };
+        let mut queues = Queues {
+            next_id,
+            by_id,
+            parts: 0,
+            by_name,
+            topics: BTreeSet::new(),
+            changed,
+            tally_of_removed,
+            bytes: 0,
+            settings,
+        };
         for (key, value) in records::all(overlay, KeyKind::Queue)? {
             let Key::Queue(id) = key else { unreachable!("the range holds only keys of its kind") };
             let mut record = codec::decode_queue(id, &value).map_err(|cause| records::unreadable(&key, &cause))?;
@@ -67,6 +78,7 @@ impl Queues {
             if record.deleting.is_none() {
                 queues.by_name.insert(record.name.folded().to_owned(), id);
             }
+            queues.topics.extend(record.is_topic().then_some(id));
             queues.parts += usize::from(id.part().is_some());
             queues.by_id.insert(id, QueueEntry::new(record));
         }
@@ -142,6 +154,10 @@ impl Queues {
         self.by_id.values()
     }
 
+    pub(super) fn topics(&self) -> &BTreeSet<QueueId> {
+        &self.topics
+    }
+
     pub(super) fn next_id(&self) -> u32 {
         self.next_id
     }
@@ -206,6 +222,7 @@ impl Queues {
         };
         records::put(overlay, &Key::Queue(id), codec::encode_queue(&record));
         self.by_name.insert(record.name.folded().to_owned(), id);
+        self.topics.extend(record.is_topic().then_some(id));
         self.by_id.insert(id, QueueEntry::new(record));
         if id.is_outgoing() {
             // The queue's counters do not start at zero, so they must be written.
@@ -251,6 +268,7 @@ impl Queues {
         assert!(entry.record.deleting.is_some(), "a queue goes only after its delete was applied");
         assert_eq!(entry.record.messages, 0, "a queue goes only when its messages are gone");
         self.changed.remove(&id);
+        self.topics.remove(&id);
         self.parts -= usize::from(id.part().is_some());
         self.tally_of_removed.0 += entry.tally.0;
         records::delete(overlay, &Key::Queue(id));

@@ -1,7 +1,7 @@
 //! Staged data of branches and sends that have not completed. It is invisible and has no effect until committed (P26).
 //!
-//! An out-of-line body always has exactly one owner: first its `StagedBody` record, then the staged work, prepared
-//! branch or message that references it. Staged data that no prepared branch owns is dropped when the epoch ends.
+//! An out-of-line body has one owner, unless a topic copies its message: first its `StagedBody` record, then the staged
+//! work, prepared branch or message that references it. Staged data that no prepared branch owns is dropped when the epoch ends.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -253,6 +253,11 @@ async fn write_busiest(page: &mut Page, core: &Core, mut queues: Vec<QueueView>)
             page.line(name, &[("queue", queue.name.as_str())], value(queue));
         }
     }
+    let name = "handfast_topic_unmatched_total";
+    page.head(MetricKind::Counter, name, "Messages of the topic that were dropped because no subscriber wanted them");
+    for topic in queues.iter().filter(|queue| queue.settings.topic) {
+        page.line(name, &[("queue", topic.name.as_str())], topic.tally.unmatched);
+    }
     let name = "handfast_queue_dead_lettered_total";
     page.head(MetricKind::Counter, name, "Messages from the queue that were dead-lettered, by reason");
     for queue in &queues {

@@ -5,6 +5,7 @@ use handfast_access as access;
 use handfast_coordinator as coordinator;
 use handfast_queue as queue;
 use handfast_queue::remote::RemoteCommand;
+use handfast_queue::topic::TopicCommand;
 use handfast_state_machine::{Command, Entry, decode_batch};
 
 /// The names of an entry's commands; none if the entry cannot be read.
@@ -51,6 +52,9 @@ fn of_queue(command: &queue::Command) -> &'static str {
         Command::Due { .. } => "due",
         Command::SetAside { .. } => "set-aside",
         Command::SendOnce { .. } => "send-once",
+        Command::Topic(TopicCommand::Subscribe { .. }) => "subscribe",
+        Command::Topic(TopicCommand::Unsubscribe { .. }) => "unsubscribe",
+        Command::Topic(TopicCommand::Distribute { .. }) => "distribute",
         Command::Remote(command) => of_remote(command),
         Command::Foreign(ForeignCommand::Prepare { .. }) => "prepare",
         Command::Foreign(ForeignCommand::Force { .. }) => "force-branch",

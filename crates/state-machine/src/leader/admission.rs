@@ -8,6 +8,7 @@ use handfast_protocol::{
 use handfast_queue::QueueId;
 use handfast_queue::leader::{self, Incoming, IncomingMessage, RequestRefused};
 use handfast_queue::remote::Refusal as DeliveryRefusal;
+use handfast_queue::topic::TopicRole;
 use handfast_store::StoreError;
 
 use super::Leader;
@@ -61,7 +62,12 @@ impl Leader {
             let addressee = message.addressee.as_ref().filter(|_| incoming.queue.is_all_temporary());
             let is_for_temporary =
                 addressee.and_then(|name| queues.queue_named(name)).is_some_and(|record| record.id.is_temporary());
-            needs_name |= message.needs_source_name() && (denied.is_none() || is_for_temporary);
+            if message.topic.is_request() {
+                message.topic = sender.judge_request(context, &incoming.queue);
+            }
+            let is_permitted =
+                denied.is_none() || is_for_temporary || matches!(message.topic, TopicRole::PermittedRequest(_));
+            needs_name |= message.needs_source_name() && is_permitted;
         }
         let source_name = needs_name.then(|| self.name_source(context, incoming.source, out));
         let req = leader::Request::TakeIn { incoming: Box::new(incoming), denied, source_name };
@@ -109,6 +115,33 @@ impl Sender<'_> {
             ),
         };
         Some(DeliveryRefusal { reason: DeadLetterReason::BadDestinationQueue, text: shortened(text) })
+    }
+
+    /// A subscription needs ReceiveMessage in place of WriteMessage. That the topic is a return queue does not help.
+    fn judge_request(&self, context: StepContext<'_>, topic: &QueueName) -> TopicRole {
+        let access = &context.state.access;
+        let may = |user| {
+            access.is_administrator(user)
+                || context.state.queue.queue_named(topic).is_some()
+                    && authorize_queue(context, user, topic, Rights::RECEIVE_MESSAGE, "").is_ok()
+        };
+        // One text serves for a missing topic and a missing permission (S7).
+        let text = match self.user {
+            Some(user) if may(user) => return TopicRole::PermittedRequest(user),
+            Some(user) => {
+                let user = access.name_of(user);
+                format!(
+                    "topic {topic} does not exist at the remote, or user {user} lacks the permission ReceiveMessage on \
+                     it; run there: handfast queue grant {topic} {user} ReceiveMessage"
+                )
+            }
+            None => format!(
+                "the remote has no user for this server's subscriptions; run there: handfast remote add {} URL --as USER",
+                self.remote.map_or("NAME", RemoteName::as_str)
+            ),
+        };
+        let reason = DeadLetterReason::BadDestinationQueue;
+        TopicRole::DeniedRequest(Box::new(DeliveryRefusal { reason, text: shortened(text) }))
     }
 
     /// The sender header. Without a user, it names the remote in a form that no user's name has.

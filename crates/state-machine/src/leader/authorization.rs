@@ -133,6 +133,7 @@ impl Leader {
             Permission::Cancel { queue, .. } => {
                 authorize_queue(context, caller.user, queue, Rights::RECEIVE_MESSAGE, "cancel messages of")
             }
+            Permission::Subscription(request) => super::topics::authorize_subscription(context, caller.user, request),
             Permission::Body(body) if self.shown.includes(caller, body) => Ok(()),
             Permission::Body(body) => Err(Refusal::Queue(RequestRefused::BodyNotStaged { body })),
         })
@@ -330,7 +331,7 @@ fn origins(context: StepContext<'_>, user: UserId) -> BTreeMap<QueueName, Timest
     seen.map(|queue| (queue.name.clone(), queue.created_at)).collect()
 }
 
-fn may_look(context: StepContext<'_>, user: UserId, queue: &QueueName) -> bool {
+pub(super) fn may_look(context: StepContext<'_>, user: UserId, queue: &QueueName) -> bool {
     authorize_queue(context, user, queue, Rights::GET_QUEUE_PROPERTIES, "look at").is_ok()
 }
 

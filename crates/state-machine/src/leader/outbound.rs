@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use handfast_protocol::{Acknowledge, DeliveryOptions, QueueName, RemoteName};
 use handfast_queue::remote::{Departure, OutgoingQueue, ReturnPath, ReturnedLetter};
+use handfast_queue::topic::TopicRole;
 use handfast_queue::{More, StoredMessage};
 
 use crate::limits::{KEYS_VERSION, WAY_BACK_VERSION};
@@ -37,6 +38,7 @@ fn required_version(message: &StoredMessage) -> Option<(u32, &'static str)> {
         (has(needs_destination), WAY_BACK_VERSION, "asks for acknowledgments"),
         (has(|options| options.time_to_reach_queue.is_some()), WAY_BACK_VERSION, "has a time to reach its queue"),
         (has(|options| options.dead_letter_at_source), WAY_BACK_VERSION, "returns if it is dead-lettered"),
+        (more.subscription.is_some(), WAY_BACK_VERSION, "subscribes to a topic"),
         (more.class.is_some(), WAY_BACK_VERSION, "is an acknowledgment"),
         (more.letter_route.is_some() && options.is_none(), WAY_BACK_VERSION, "is a dead letter that returns"),
         (more.addressee.is_some(), WAY_BACK_VERSION, "is for a temporary queue"),
@@ -84,7 +86,7 @@ fn outbound_message(context: StepContext<'_>, outgoing: &OutgoingQueue, message:
     let deliver_in = deliver_at.map(|at| at.since(context.now)).filter(|span| !span.is_zero());
     let since_commit = message.reach_deadline().map_or(Duration::ZERO, |_| context.now.since(message.arrived_at));
     let StoredMessage { id, mut properties, body, more, dead_letter, dead_attempts, dead_abandoned, .. } = message;
-    let More { order_key, mut options, class, may_reply, letter_route, addressee, .. } =
+    let More { order_key, mut options, class, may_reply, letter_route, addressee, copied, subscription, .. } =
         more.map(|more| *more).unwrap_or_default();
     let mut path = ReturnPath { may_reply, ..ReturnPath::default() };
     match (dead_letter, letter_route.filter(|_| outgoing.name == QueueName::dead_letter())) {
@@ -111,7 +113,23 @@ fn outbound_message(context: StepContext<'_>, outgoing: &OutgoingQueue, message:
         strip_remote(queue, &outgoing.remote);
     }
     let (options, addressee) = (options.boxed(), addressee.filter(|_| outgoing.name.is_all_temporary()));
-    OutboundMessage { id, properties, body, age, deliver_in, order_key, options, class, since_commit, path, addressee }
+    // An older destination has no topics, and ignores that a message is a copy.
+    let topic =
+        if subscription.is_some() { TopicRole::Request } else { copied.map_or(TopicRole::None, TopicRole::Copy) };
+    OutboundMessage {
+        id,
+        properties,
+        body,
+        age,
+        deliver_in,
+        order_key,
+        options,
+        class,
+        since_commit,
+        path,
+        addressee,
+        topic,
+    }
 }
 
 /// Turns `QUEUE@REMOTE` into `QUEUE`, and returns whether the name had that form.

@@ -16,5 +16,6 @@ mod limits;
 mod marker;
 mod one_log;
 mod rights;
+mod topics;
 mod users;
 mod world;

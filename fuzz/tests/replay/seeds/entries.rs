@@ -7,11 +7,12 @@ use bytes::Bytes;
 use handfast_access as access;
 use handfast_coordinator as coordinator;
 use handfast_protocol::{
-    DeadLetterReason, Heuristic, Incarnation, MessageId, Outcome, ProducerName, ProducerSequence, Properties,
+    DeadLetterReason, Filter, Heuristic, Incarnation, MessageId, Outcome, ProducerName, ProducerSequence, Properties,
     QueueName, ResourceKind, ResourceName, Rights, Timestamp, UserId, UserName,
 };
 use handfast_queue as queue;
 use handfast_queue::command::RemovalFate;
+use handfast_queue::topic::{Recipients, SubscriptionId, TopicCommand};
 use handfast_queue::{BodyId, MessageKey, OutgoingMessage, QueueId, StageId, Work};
 use handfast_state_machine::{Approach, Batch, Command, encode_batch, local_branch};
 use uuid::Uuid;
@@ -105,6 +106,8 @@ fn queue_commands() -> Vec<queue::Command> {
     let fate = RemovalFate::DeadLetter(DeadLetterReason::Purged);
     let producer = ProducerName::new("import").unwrap();
     let producer = Some(ProducerSequence { producer, epoch: 1, sequence: 2, mark: 3 });
+    let (subscription, filter) = (SubscriptionId { topic: QueueId(1), queue: QueueId(2) }, Filter::new(&["a=b"]).ok());
+    let recipients = Recipients { message: key(7), accepting: vec![QueueId(2)], refusing: vec![QueueId(3)] };
     vec![
         Command::CreateQueue { name, settings: Arc::default(), principal: "ann".to_owned() },
         Command::DeleteQueue { queue: QueueId(1), fate: RemovalFate::Discard },
@@ -124,6 +127,9 @@ fn queue_commands() -> Vec<queue::Command> {
             blame: queue::Blame::Message { error: "no such customer".to_owned() },
         },
         Command::ReturnDeadLetters { messages: vec![key(7)], to: Some(QueueId(2)) },
+        Command::Topic(TopicCommand::Subscribe { id: subscription, filter: filter.clone(), user: UserId(16) }),
+        Command::Topic(TopicCommand::Unsubscribe { id: subscription, filter }),
+        Command::Topic(TopicCommand::Distribute { xid: local_branch(id()), messages: vec![recipients] }),
     ]
 }
 

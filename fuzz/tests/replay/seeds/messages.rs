@@ -122,6 +122,20 @@ fn asks() -> Vec<(&'static str, Ask)> {
             }),
         ),
         ("keys", Ask::ListKeys(v1::ListKeys { queue: queue.clone(), blocked: true, after: Some(7), limit: 100 })),
+        (
+            "subscribe",
+            Ask::Subscribe(v1::Subscribe {
+                topic: topic(),
+                queue: queue.clone(),
+                conditions: conditions(),
+                on_demand: false,
+            }),
+        ),
+        (
+            "unsubscribe",
+            Ask::Unsubscribe(v1::Unsubscribe { topic: topic(), queue: queue.clone(), conditions: conditions() }),
+        ),
+        ("subscriptions", Ask::ListSubscriptions(v1::ListSubscriptions { queue: topic(), after: 7 })),
         ("exclusive", Ask::OpenExclusive(v1::OpenExclusive { queue: queue.clone(), wait_ms: 5_000 })),
         ("start", Ask::BranchStart(v1::BranchStart { xid: Some(xid()), timeout_ms: 60_000 })),
         ("join_branch", Ask::BranchJoin(v1::BranchJoin { xid: Some(xid()) })),
@@ -327,4 +341,12 @@ fn answers() -> Vec<Answer> {
         Answer::Branches(v1::Branches { xids: vec![xid()] }),
         Answer::Voted(v1::Voted { vote: v1::PrepareVote::ReadOnly.into() }),
     ]
+}
+
+fn topic() -> String {
+    "prices".to_owned()
+}
+
+fn conditions() -> Vec<String> {
+    vec!["region=emea".to_owned(), "priority>=5".to_owned()]
 }

@@ -1,4 +1,4 @@
-//! Seeds for `names`: valid names, ids, keys and settings.
+//! Seeds for `names`: valid names, ids, keys and settings. Seeds for `filter`.
 
 use handfast_protocol::{MessageId, PreparedName, ResourceName};
 use handfast_state_machine::local_branch;
@@ -11,6 +11,8 @@ pub fn seeds() -> Vec<Seed> {
     let message = MessageId { manager: Uuid::from_u128(2), ordinal: 1 << 40 };
     let xid = local_branch(id());
     vec![
+        seed("filter", "matching", "region=emea\nlabel^=oil.\npriority>=0\n\noil.brent\nshop=a=b\nregion=emea"),
+        seed("filter", "differing", "label=gas\npriority>=5\nempty=\n\ngas\nempty=not"),
         seed("names", "bytes", id().to_bytes()),
         seed("names", "global_id", id().to_string()),
         seed("names", "prepared", prepared.to_string()),

@@ -225,6 +225,7 @@ fn incoming(outbound: Outbound) -> Incoming {
             since_commit: message.since_commit,
             path: message.path,
             addressee: message.addressee,
+            topic: message.topic,
             too_large: 0,
         }
     };

@@ -19,4 +19,5 @@ mod rules;
 mod storm;
 mod swarm;
 mod times;
+mod topics;
 mod upgrade;

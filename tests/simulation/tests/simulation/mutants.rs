@@ -115,8 +115,8 @@ const IN_CLUSTERS: [(&str, &str); 6] = [
     ("outcome-unasked", "A25"),
 ];
 
-/// These mutants are covered by `cluster.rs`, `delivery.rs`, `express.rs`, `parties.rs`, `replies.rs`, `times.rs` and
-/// `impostors.rs`.
+/// These mutants are covered by `cluster.rs`, `delivery.rs`, `express.rs`, `parties.rs`, `replies.rs`, `times.rs`,
+/// `topics.rs` and `impostors.rs`.
 const OF_OTHERS: &[&str] = &[
     "forgives-prepared",
     "forgives-lost-association",
@@ -129,6 +129,11 @@ const OF_OTHERS: &[&str] = &[
     "refuses-late-replies",
     "drops-undeliverable-replies",
     "replies-anywhere",
+    "copies-keep-id",
+    "distributes-all-at-once",
+    "distributes-in-two",
+    "drops-refused-copies",
+    "copies-older-messages",
     "reports-unapplied",
     "sessions-end-first",
     "ends-for-anybody",

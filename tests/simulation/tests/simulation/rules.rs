@@ -7,7 +7,7 @@ use std::fs;
 use handfast_simulation::plan::Mutant;
 
 /// The rule, the fault that it prevents, and the mutants that cause this fault, or tests as `FILE::FUNCTION`.
-const RULES: [(&str, &str, &[&str]); 76] = [
+const RULES: [(&str, &str, &[&str]); 81] = [
     ("P1", "a delayed message about an old transaction ends a new transaction", &["reuses-transaction-ids"]),
     (
         "P2",
@@ -180,6 +180,15 @@ const RULES: [(&str, &str, &[&str]); 76] = [
         "a caller names `payments` as its response queue, and the responder writes there for it",
         &["replies-anywhere"],
     ),
+    ("Q22", "two copies are dead-lettered, and one hides the other in the index", &["copies-keep-id"]),
+    (
+        "Q23",
+        "a transaction sends 10,000 messages to 1,000 subscribers, and one entry has ten million writes",
+        &["distributes-all-at-once"],
+    ),
+    ("Q23", "a crash serves half of the subscribers", &["distributes-in-two"]),
+    ("Q24", "a subscriber misses messages, and nobody can tell which", &["drops-refused-copies"]),
+    ("Q28", "what a new subscriber gets depends on how far distribution has fallen behind", &["copies-older-messages"]),
     (
         "P32",
         "a message expires at the source while it is in the destination's log, and is both delivered and \

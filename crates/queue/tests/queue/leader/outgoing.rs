@@ -125,6 +125,7 @@ fn a_delivery_is_bounded() {
         since_commit: Duration::ZERO,
         path: ReturnPath::default(),
         addressee: None,
+        topic: handfast_queue::topic::TopicRole::None,
         too_large: 0,
     };
     let incoming = Incoming {

@@ -10,11 +10,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use handfast_protocol::{
-    Bqual, Caller, ConnectionId, DeliveryOptions, Gtrid, MessageId, Outcome, Priority, ProducerName, ProducerSequence,
-    Properties, QueueName, RequestId, RollbackReason, Settings, Timestamp, UserId, Xid,
+    Bqual, Caller, ConnectionId, DeliveryOptions, Filter, Gtrid, MessageId, Outcome, Priority, ProducerName,
+    ProducerSequence, Properties, QueueName, RequestId, RollbackReason, Settings, Timestamp, UserId, Xid,
 };
 use handfast_queue::leader::{
     Action, Batch, Deliver, Event, MoveTarget, NewBody, NewMessage, NewReply, Proposal, Request, Resolved, Space,
+    SubscriptionChange, SubscriptionRequest,
 };
 use handfast_queue::{
     Blame, BodyId, Command, Done, GroupId, Load, MessageKey, QueueId, Refused, SettingsInForce, Work,
@@ -219,10 +220,9 @@ fn parse(words: &[&str]) -> Request {
             let default = SettingsInForce::default();
             let max_attempts = small("attempts").unwrap_or(default.max_attempts);
             let max_abandoned = small("abandoned").unwrap_or(default.max_abandoned);
-            Request::CreateQueue {
-                name: name(1),
-                settings: SettingsInForce::allowing(max_attempts, max_abandoned).into(),
-            }
+            let mut settings = SettingsInForce::allowing(max_attempts, max_abandoned);
+            settings.topic = flag("topic");
+            Request::CreateQueue { name: name(1), settings: settings.into() }
         }
         "set" => Request::SetQueue { name: name(1), changes: settings(&words[2..]) },
         "temporary" => Request::CreateTemporaryQueue { name: name(1), changes: settings(&words[2..]) },
@@ -359,12 +359,23 @@ fn parse_place_or_group(words: &[&str]) -> Request {
             to: option("to").map(|name| QueueName::new(name).unwrap()),
         },
         "discard-group" => Request::DiscardGroup { group: GroupId::of_text(words[1]).unwrap() },
+        "subscribe" | "unsubscribe" => {
+            // subscribe TOPIC QUEUE [CONDITION...]
+            let filter = || Filter::new(&words[3..]).unwrap();
+            let change = match words {
+                [.., "on-demand"] => SubscriptionChange::OnDemand,
+                ["subscribe", ..] => SubscriptionChange::Add(filter()),
+                [_, _, _] => SubscriptionChange::End,
+                _ => SubscriptionChange::Remove(filter()),
+            };
+            Request::Subscription(Box::new(SubscriptionRequest { topic: name(1), queue: name(2), change }))
+        }
         verb => panic!("unknown request: {verb}"),
     }
 }
 
 /// `send QUEUE BODY [size N] [body N] [priority N] [ttbr MS] [drop yes] [after MS] [key KEY] [correlation ID]
-/// [acknowledge EVENTS] [acknowledge-to QUEUE] [ttrq MS] [journal] [awaited] [respond-to QUEUE]`
+/// [acknowledge EVENTS] [acknowledge-to QUEUE] [ttrq MS] [journal] [awaited] [respond-to QUEUE] [label TEXT]`
 fn new_message(words: &[&str]) -> NewMessage {
     let option = |word: &str| words.iter().position(|found| *found == word).map(|place| words[place + 1]);
     let body = match (option("size"), option("body")) {
@@ -377,6 +388,7 @@ fn new_message(words: &[&str]) -> NewMessage {
             .map_or_else(Priority::default, |value| Priority::new(value.parse().unwrap()).unwrap()),
         time_to_be_received: option("ttbr").map(millis),
         correlation_id: option("correlation").map(|id| Bytes::copy_from_slice(id.as_bytes())).unwrap_or_default(),
+        label: option("label").map(Into::into).unwrap_or_default(),
         drop_expired: words.contains(&"drop"),
         response_queue: option("respond-to").map(|name| QueueName::new(name).unwrap()),
         ..Properties::default()

@@ -1,9 +1,10 @@
 //! Formats commands, results and responses as single lines for the scenario files.
 
-use handfast_protocol::{MessageId, QueueName, Xid};
+use handfast_protocol::{Filter, MessageId, QueueName, Xid};
 use handfast_queue::command::RemovalFate;
 use handfast_queue::leader::{Blocked, KeyView, Received, RequestRefused, Response};
 use handfast_queue::state::DeadLetterGroup;
+use handfast_queue::topic::{Recipients, SubscriptionId, TopicCommand};
 use handfast_queue::{
     Blame, Body, Command, Done, ForeignCommand, GroupId, MessageKey, OutgoingMessage, QueueId, Refused, Work,
 };
@@ -70,6 +71,30 @@ impl World {
             }
             Command::Foreign(ForeignCommand::Force { xid, outcome }) => format!("Force {} {outcome}", show_xid(xid)),
             Command::Foreign(ForeignCommand::Forget { xid }) => format!("Forget {}", show_xid(xid)),
+            Command::Topic(command) => self.show_topic_command(command),
+        }
+    }
+
+    fn show_topic_command(&self, command: &TopicCommand) -> String {
+        let show = |verb: &str, id: &SubscriptionId, filter: &Option<Filter>| {
+            let filter = filter.as_ref().map(|filter| format!(" {filter}")).unwrap_or_default();
+            format!("{verb} {} {}{filter}", self.queue(id.topic), self.queue(id.queue))
+        };
+        let names = |queues: &[QueueId]| queues.iter().map(|queue| self.queue(*queue)).collect::<Vec<_>>().join(" ");
+        match command {
+            TopicCommand::Subscribe { id, filter, .. } => show("Subscribe", id, filter),
+            TopicCommand::Unsubscribe { id, filter } => show("Unsubscribe", id, filter),
+            TopicCommand::Distribute { messages, .. } if messages.len() > 8 => {
+                format!("Distribute {}", self.keys(&messages.iter().map(|to| to.message).collect::<Vec<_>>()))
+            }
+            TopicCommand::Distribute { messages, .. } => {
+                let show = |Recipients { message, accepting, refusing }: &Recipients| {
+                    let refused =
+                        if refusing.is_empty() { String::new() } else { format!(" not [{}]", names(refusing)) };
+                    format!("{} to [{}]{refused}", self.key(message), names(accepting))
+                };
+                format!("Distribute {}", messages.iter().map(show).collect::<Vec<_>>().join(", "))
+            }
         }
     }
 
@@ -174,10 +199,11 @@ impl World {
         let dead = dead.map(|dead| format!(" dead from {} by {} {:?}", dead.queue, dead.reason, dead.error));
         let held = received.held_by.as_ref().map(|xid| format!(" held by {}", show_xid(xid)));
         format!(
-            "{} m{} {body}{}{}{}{}{}{}",
+            "{} m{} {body}{}{}{}{}{}{}{}",
             self.key(&received.key),
             ordinal(message.id.ordinal),
             answered.unwrap_or_default(),
+            received.topic.as_ref().map(|topic| format!(" of {topic}")).unwrap_or_default(),
             count("attempts", message.attempts),
             count("abandoned", message.abandoned),
             dead.unwrap_or_default(),

@@ -61,8 +61,13 @@ impl World {
     }
 
     pub fn step(&mut self, event: Event) -> Vec<Action> {
-        let now = self.now;
-        self.work(|manager, state, store, out| manager.step(state, store, now, event, out).unwrap())
+        let (now, is_tick) = (self.now, matches!(event, Event::Tick));
+        self.work(|manager, state, store, out| {
+            manager.step(state, store, now, event, out).unwrap();
+            if is_tick {
+                manager.distribute(state, store, now, &|_, _| true, out).unwrap();
+            }
+        })
     }
 
     /// Runs a call on the leader, and queues the commands that it proposes.
@@ -103,11 +108,7 @@ impl World {
     pub fn apply_command(&mut self, command: Command) -> Result<Done, Refused> {
         let mut overlay = Overlay::new(&self.store);
         let result = self.state.apply(&mut overlay, self.now, command).unwrap();
-        let Promoted { first, has_retries, placed, settled } = self.state.finish(&mut overlay);
-        self.promoted.placed.extend(placed);
-        self.promoted.settled.extend(settled);
-        self.promoted.first.extend(first);
-        self.promoted.has_retries |= has_retries;
+        self.promoted.merge(self.state.finish(&mut overlay));
         let batch = overlay.into_batch();
         self.store.write(batch).unwrap();
         result
@@ -116,7 +117,10 @@ impl World {
     /// Tells the leader what the applied commands changed beyond their results. Call it after their results.
     pub fn catch_up(&mut self) -> Vec<Action> {
         let (now, promoted) = (self.now, std::mem::take(&mut self.promoted));
-        self.work(|manager, state, store, out| manager.caught_up(state, store, now, promoted, out).unwrap())
+        self.work(|manager, state, store, out| {
+            manager.caught_up(state, store, now, promoted, out).unwrap();
+            manager.distribute(state, store, now, &|_, _| true, out).unwrap();
+        })
     }
 
     fn check(&self) {

@@ -9,6 +9,7 @@ use handfast_protocol::{CoordinatorId, DeliveryPlace, Incarnation, MessageId, Qu
 use handfast_queue::Body;
 use handfast_queue::leader::{Incoming, IncomingBundle, IncomingMessage, Taken};
 use handfast_queue::remote::{BundleRefused, Gap, Refusal, ReturnPath, ReturnedLetter};
+use handfast_queue::topic::{Copied, TopicRole};
 use handfast_state_machine::{
     Approach, Attached, Attachment, Fetched, LinkEvent, Outbound, OutboundBundle, OutboundMessage, RemoteRequest,
 };
@@ -162,6 +163,14 @@ fn message(wire: v1::DeliveredMessage) -> Result<IncomingMessage, Malformed> {
         since_commit: Duration::from_millis(wire.since_commit_ms),
         path: wire.return_path.map(|path| return_path(*path)).transpose()?.unwrap_or_default(),
         addressee: Some(wire.temporary_queue).filter(|name| !name.is_empty()).map(QueueName::new).transpose()?,
+        topic: match (wire.subscription_request, wire.topic.is_empty()) {
+            (true, _) => TopicRole::Request,
+            (false, true) => TopicRole::None,
+            (false, false) => {
+                let passed = u8::try_from(wire.topics_passed).unwrap_or(u8::MAX);
+                TopicRole::Copy(Box::new(Copied { topic: QueueName::new(wire.topic)?, passed }))
+            }
+        },
         too_large: usize::try_from(wire.too_large).unwrap_or(usize::MAX),
     })
 }
@@ -179,7 +188,9 @@ fn encode_message(message: OutboundMessage) -> v1::DeliveredMessage {
         since_commit,
         path,
         addressee,
+        topic,
     } = message;
+    let copied = if let TopicRole::Copy(copied) = &topic { Some(copied) } else { None };
     let (content, body_length) = match body {
         Body::Inline(bytes) => (Content::Body(bytes), 0),
         Body::Apart { body, length } => (Content::StagedBody(body.0), length),
@@ -204,6 +215,9 @@ fn encode_message(message: OutboundMessage) -> v1::DeliveredMessage {
         return_path: (path != ReturnPath::default()).then(|| Box::new(encode_return_path(path))),
         body_length,
         temporary_queue: addressee.as_ref().map(QueueName::to_string).unwrap_or_default(),
+        topic: copied.map(|copied| copied.topic.to_string()).unwrap_or_default(),
+        topics_passed: copied.map_or(0, |copied| copied.passed.into()),
+        subscription_request: topic.is_request(),
     }
 }
 

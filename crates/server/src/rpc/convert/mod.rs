@@ -17,6 +17,7 @@ mod request;
 mod resources;
 mod response;
 mod sending;
+mod topics;
 mod transactions;
 
 pub use older::{OLDEST, for_version};

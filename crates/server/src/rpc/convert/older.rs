@@ -30,9 +30,10 @@ const KINDS: [(ResourceKind, u32); 3] =
 pub const REASONS_SINCE: u32 = 10;
 
 /// Newer reasons of dead letters, each with the reason that older clients get instead.
-const REASONS: [(DeadLetterReason, DeadLetterReason); 2] = [
+const REASONS: [(DeadLetterReason, DeadLetterReason); 3] = [
     (DeadLetterReason::ReachQueueTimeout, DeadLetterReason::ReceiveTimeout),
     (DeadLetterReason::QueueExceedMaximumSize, DeadLetterReason::BodyTooLarge),
+    (DeadLetterReason::TooManyTopics, DeadLetterReason::Rejected),
 ];
 
 /// Translates a reply for a client with this wire version.

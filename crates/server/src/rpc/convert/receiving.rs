@@ -120,8 +120,20 @@ pub fn message_key(wire: v1::MessageKey) -> MessageKey {
 }
 
 pub fn encode_received(received: Received) -> v1::Received {
-    let Received { key, queue, message, apart, body_length, held_by, deliver_at, journaled, order_key, options, class } =
-        received;
+    let Received {
+        key,
+        queue,
+        message,
+        apart,
+        body_length,
+        held_by,
+        deliver_at,
+        journaled,
+        topic,
+        order_key,
+        options,
+        class,
+    } = received;
     let (received_at_ms, transaction) =
         journaled.map(|(at, transaction)| (Some(at.0), transaction)).unwrap_or_default();
     v1::Received {
@@ -143,6 +155,7 @@ pub fn encode_received(received: Received) -> v1::Received {
         deliver_at_ms: deliver_at.map(|at| at.0),
         received_at_ms,
         transaction,
+        topic: topic.map(|topic| topic.to_string()).unwrap_or_default(),
         order_key: order_key.unwrap_or_default(),
         options: encode_options(options.as_deref()),
         acknowledgment_class: encode_class(class),

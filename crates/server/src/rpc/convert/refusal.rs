@@ -7,7 +7,7 @@ use handfast_state_machine::Refusal;
 use handfast_wire::v1::refusal::Code;
 use handfast_wire::{Malformed, v1};
 
-use super::{access, transactions};
+use super::{access, topics, transactions};
 
 /// Encodes a refusal from the state machine.
 pub fn refusal(refusal: &Refusal) -> v1::Reply {
@@ -125,6 +125,7 @@ fn queue_command_refusal_code(refused: &queue::Refused) -> Code {
         Refused::LocalQueue { .. } | Refused::MessagesWait { .. } | Refused::JournalInUse { .. } => Code::Invalid,
         Refused::QueueGone { .. } | Refused::OriginGone { .. } => Code::QueueNotFound,
         Refused::DeadLetterQueue | Refused::OrderInUse { .. } => Code::Invalid,
+        Refused::Topic(refused) => topics::refusal_code(refused),
         Refused::QueueInDoubt { .. } => Code::InDoubt,
         Refused::Conflict | Refused::StageGone => Code::RolledBack,
         Refused::UnknownXid { .. } => Code::TransactionNotActive,

@@ -9,7 +9,9 @@ use handfast_state_machine::{RemoteRequest, Request};
 use handfast_wire::v1::request::Ask;
 use handfast_wire::{Malformed, v1};
 
-use super::{access, branches, dead_letters, deliveries, queues, receiving, remotes, resources, sending, transactions};
+use super::{
+    access, branches, dead_letters, deliveries, queues, receiving, remotes, resources, sending, topics, transactions,
+};
 use crate::auth::keys::KeyRequest;
 
 /// A decoded request. Most requests go to the state machine, and the server handles the others itself.
@@ -109,6 +111,10 @@ pub fn request(wire: v1::Request) -> Result<Decoded, Malformed> {
         Ask::OpenExclusive(wire) => Request::Queue(receiving::open_exclusive(wire)?),
         Ask::CloseExclusive(wire) => Request::Queue(receiving::close_exclusive(wire)?),
         Ask::MoveMessage(wire) => Request::Queue(receiving::move_received(wire)?),
+
+        Ask::Subscribe(wire) => topics::subscribe(wire)?,
+        Ask::Unsubscribe(wire) => topics::unsubscribe(wire)?,
+        Ask::ListSubscriptions(wire) => topics::list(wire)?,
 
         Ask::ShowDeadLetter(wire) => Request::Queue(dead_letters::show(&wire)?),
         Ask::ReturnDeadLetters(wire) => Request::Queue(dead_letters::return_to_queue(wire)?),

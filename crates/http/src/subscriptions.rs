@@ -1,0 +1,99 @@
+//! The routes that list and change the subscriptions of topics.
+
+use axum::Json;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::HeaderMap;
+use axum::response::{IntoResponse, Response};
+use handfast_json::{SubscriptionChanged, SubscriptionRecord};
+use serde::Deserialize;
+use utoipa::ToSchema;
+
+use super::caller::Caller;
+use super::openapi::ErrorResponses;
+use super::parameters::QueueInPath;
+use super::{Gateway, Problem};
+
+const EXAMPLE: &str = r#"{"queue": "emea", "where": ["region=emea"]}"#;
+
+/// A subscriber and one of its filters.
+#[derive(Debug, Default, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Subscriber {
+    /// The queue or topic that gets the copies.
+    queue: String,
+    /// Conditions that must all hold: `HEADER=VALUE`, `label=TEXT`, `label^=PREFIX` or `priority>=N`.
+    #[serde(default, rename = "where")]
+    conditions: Vec<String>,
+    /// Ask a remote's topic for what the subscribers of the local topic `queue` want. Only for subscribing.
+    #[serde(default)]
+    on_demand: bool,
+}
+
+impl Subscriber {
+    fn conditions(&self) -> Vec<&str> {
+        self.conditions.iter().map(String::as_str).collect()
+    }
+
+    fn changed(&self, topic: &str, subscribed: bool) -> Response {
+        Json(SubscriptionChanged { topic, queue: &self.queue, subscribed, conditions: &self.conditions })
+            .into_response()
+    }
+}
+
+/// Lists the subscriptions in which a queue is the topic or the subscriber.
+#[utoipa::path(
+    get, path = "/queues/{queue}/subscriptions", tag = "queues", operation_id = "listSubscriptions",
+    params(QueueInPath),
+    responses((status = OK, description = "The subscriptions", body = Vec<SubscriptionRecord>), ErrorResponses),
+)]
+pub async fn list(caller: Caller, QueueInPath(queue): QueueInPath) -> Result<Json<Vec<SubscriptionRecord>>, Problem> {
+    let views = caller.client().await?.subscriptions(queue.as_str()).await?;
+    Ok(Json(views.into_iter().map(SubscriptionRecord::from).collect()))
+}
+
+/// Subscribes a queue to the topic in the path, or adds a filter to that subscription.
+#[utoipa::path(
+    post, path = "/queues/{queue}/subscribe", tag = "queues", operation_id = "subscribe",
+    params(QueueInPath),
+    request_body = Subscriber,
+    responses((status = OK, description = "The filter was added", body = SubscriptionChanged), ErrorResponses),
+)]
+pub async fn subscribe(
+    State(gateway): State<Gateway>,
+    caller: Caller,
+    QueueInPath(topic): QueueInPath,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Response, Problem> {
+    let subscriber: Subscriber = gateway.bodies.json(caller.user(), &headers, body, EXAMPLE).await?;
+    let (client, topic) = (caller.client().await?, topic.as_str());
+    match subscriber.on_demand {
+        false => client.subscribe(topic, &subscriber.queue, &subscriber.conditions()).await?,
+        true if subscriber.conditions.is_empty() => client.subscribe_on_demand(topic, &subscriber.queue).await?,
+        true => return Err(Problem::malformed("on_demand: such a subscription has no conditions of its own")),
+    }
+    Ok(subscriber.changed(topic, true))
+}
+
+/// Removes a filter from a subscription to the topic in the path. Without conditions, ends the whole subscription.
+#[utoipa::path(
+    post, path = "/queues/{queue}/unsubscribe", tag = "queues", operation_id = "unsubscribe",
+    params(QueueInPath),
+    request_body = Subscriber,
+    responses((status = OK, description = "The filter was removed", body = SubscriptionChanged), ErrorResponses),
+)]
+pub async fn unsubscribe(
+    State(gateway): State<Gateway>,
+    caller: Caller,
+    QueueInPath(topic): QueueInPath,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Response, Problem> {
+    let subscriber: Subscriber = gateway.bodies.json(caller.user(), &headers, body, EXAMPLE).await?;
+    if subscriber.on_demand {
+        return Err(Problem::malformed("on_demand: omit it to unsubscribe"));
+    }
+    caller.client().await?.unsubscribe(topic.as_str(), &subscriber.queue, &subscriber.conditions()).await?;
+    Ok(subscriber.changed(topic.as_str(), false))
+}

@@ -1,0 +1,152 @@
+//! Applies the distribution of a topic's messages. A message leaves its topic in the same command that places all its
+//! copies (Q23), and copies share a large body.
+
+use handfast_mutants::{Mutant, is};
+use handfast_protocol::{DeadLetterReason, Timestamp, Xid};
+use handfast_store::{Overlay, StoreError};
+
+use super::keys::Key;
+use super::staging::delete_body;
+use super::{State, records};
+use crate::limits::{COPIED_INLINE_BYTES_MAX, TOPICS_PASSED_MAX};
+use crate::topic::{Copied, Recipients};
+use crate::{Body, BodyId, Done, MessageKey, More, QueueId, Status, StoredMessage, codec};
+
+impl State {
+    /// Skips messages that no longer exist or have a holder, and subscribers that are being deleted.
+    pub(super) fn apply_distribute(
+        &mut self,
+        overlay: &mut Overlay<'_>,
+        now: Timestamp,
+        xid: &Xid,
+        messages: Vec<Recipients>,
+    ) -> Result<Done, StoreError> {
+        let mut removed = Vec::with_capacity(messages.len());
+        for recipients in messages {
+            let key = recipients.message;
+            let topic = self.queues.open_for_use(key.queue).filter(|_| self.branches.holder(&key).is_none());
+            let Some(topic) = topic.map(|entry| entry.record.name.clone()) else { continue };
+            let Some(message) = self.read_message(overlay, &key)? else { continue };
+            let passed = message.topics_passed();
+            if passed >= TOPICS_PASSED_MAX {
+                let error = format!("the message has passed {passed} topics; their subscriptions may form a cycle");
+                let status = Status { error, ..Status::default() };
+                self.move_to_dead_letters(overlay, now, &key, message, DeadLetterReason::TooManyTopics, status)?;
+            } else {
+                let original = self.removable(&key, &message);
+                self.place_copies(
+                    overlay,
+                    now,
+                    message.into_copy(now, Copied { topic, passed: passed + 1 }),
+                    recipients,
+                )?;
+                let journaled = self.consume(overlay, now, xid, &original)?;
+                self.promoted.placed.extend(journaled);
+            }
+            removed.push(key);
+        }
+        self.has_distributed.0 = true;
+        Ok(Done::Removed(removed))
+    }
+
+    fn place_copies(
+        &mut self,
+        overlay: &mut Overlay<'_>,
+        now: Timestamp,
+        mut copy: StoredMessage,
+        Recipients { message: original, mut accepting, mut refusing }: Recipients,
+    ) -> Result<(), StoreError> {
+        accepting.retain(|queue| self.queues.open_for_use(*queue).is_some());
+        refusing.retain(|queue| self.queues.open_for_use(*queue).is_some());
+        self.queues.tally(original.queue).unmatched += u64::from(accepting.is_empty() && refusing.is_empty());
+        if copy.properties.drop_expired || is(Mutant::DropsRefusedCopies) {
+            refusing.drain(..).for_each(|_| self.queues.count_dropped());
+        }
+        copy.body = self.share_body(overlay, copy.body, (accepting.len() + refusing.len()) as u64)?;
+        for queue in accepting {
+            let key = self.place_copy(overlay, queue, &mut copy)?;
+            self.queues.tally(queue).sent += 1;
+            self.promoted.placed.push(key);
+        }
+        for queue in refusing {
+            // The copy passes through the subscriber, whose settings say where its dead letters go.
+            let key = self.place_copy(overlay, queue, &mut copy)?;
+            let error = "the subscriber was full, closed to sends, or had a lower --max-body".to_owned();
+            let (reason, status) = (DeadLetterReason::QueueExceedMaximumSize, Status { error, ..Status::default() });
+            let stored = records::must_get(overlay, &Key::Message(key), codec::decode_message)?;
+            self.move_to_dead_letters(overlay, now, &key, stored, reason, status)?;
+        }
+        Ok(())
+    }
+
+    fn place_copy(
+        &mut self,
+        overlay: &mut Overlay<'_>,
+        queue: QueueId,
+        copy: &mut StoredMessage,
+    ) -> Result<MessageKey, StoreError> {
+        if !is(Mutant::CopiesKeepId) {
+            copy.id = self.generated_id();
+        }
+        self.place(overlay, queue, copy)
+    }
+
+    /// Returns the body for this number of copies, and counts them as its owners if it is stored out of line.
+    fn share_body(&mut self, overlay: &mut Overlay<'_>, body: Body, copies: u64) -> Result<Body, StoreError> {
+        match &body {
+            Body::Apart { body: id, .. } if copies > 0 => {
+                let owners = references(overlay, *id)?;
+                set_references(overlay, *id, owners + copies);
+            }
+            Body::Inline(bytes) if copies > 1 && bytes.len() > COPIED_INLINE_BYTES_MAX => {
+                let id = self.generated_id();
+                set_references(overlay, BodyId(id.ordinal), copies);
+                return Ok(self.staging.settle(overlay, id, body, 0));
+            }
+            Body::Apart { .. } | Body::Inline(_) => {}
+        }
+        Ok(body)
+    }
+
+    /// Whether messages were distributed since the last [`State::finish`]. Such a command is small and writes much, so
+    /// the caller must not collect many of them in one overlay.
+    pub fn has_distributed(&self) -> bool {
+        self.has_distributed.0
+    }
+}
+
+impl StoredMessage {
+    pub(crate) fn topics_passed(&self) -> u8 {
+        self.more.as_ref().and_then(|more| more.copied.as_ref()).map_or(0, |copied| copied.passed)
+    }
+
+    /// A copy has none of the original's delivery options. It keeps the delivery time, from which it expires (Q12).
+    fn into_copy(self, now: Timestamp, copied: Copied) -> StoredMessage {
+        let More { deliver_at, order_key, class, may_reply, .. } = self.more.map(|more| *more).unwrap_or_default();
+        let more =
+            More { deliver_at, order_key, class, may_reply, copied: Some(Box::new(copied)), ..More::default() }.boxed();
+        StoredMessage { arrived_at: now, dead_letter: None, dead_attempts: 0, dead_abandoned: 0, more, ..self }
+    }
+}
+
+/// Deletes the out-of-line body of a removed message, unless other messages share it.
+pub(super) fn release_body(overlay: &mut Overlay<'_>, body: &Body) -> Result<(), StoreError> {
+    let Body::Apart { body: id, .. } = body else { return Ok(()) };
+    match references(overlay, *id)? {
+        1 => delete_body(overlay, body),
+        owners => set_references(overlay, *id, owners - 1),
+    }
+    Ok(())
+}
+
+fn references(overlay: &Overlay<'_>, body: BodyId) -> Result<u64, StoreError> {
+    Ok(records::get(overlay, &Key::References(body), |bytes| codec::decode_references(bytes))?.unwrap_or(1))
+}
+
+/// A body with one owner has no record.
+fn set_references(overlay: &mut Overlay<'_>, body: BodyId, owners: u64) {
+    match owners {
+        1 => records::delete(overlay, &Key::References(body)),
+        owners => records::put(overlay, &Key::References(body), codec::encode_references(owners)),
+    }
+}

@@ -1,0 +1,189 @@
+//! Subscriptions to the topics of remotes. The subscriber's server keeps the filters, and sends the whole set to the
+//! topic after each change. Such a request is a message whose response queue is the subscriber (P87), and whose headers
+//! are the filters. A request without filters ends the subscription.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use handfast_protocol::{DeadLetterReason, Filter, Properties, QueueName, Timestamp, UserId};
+use handfast_store::Overlay;
+
+use super::State;
+use crate::limits::{FILTERS_MAX, REMOTE_FILTERS_BYTES_MAX};
+use crate::remote::Refusal;
+use crate::topic::{Alternative, RequestMark, Subscription, SubscriptionId, SubscriptionKind, TopicRefused};
+use crate::{Body, Done, More, OutgoingMessage, QueueId, Refused, StoredMessage};
+
+/// A header of the first name begins a filter. Each header of the second name adds a condition to it.
+const FILTER: &str = "filter";
+const CONDITION: &str = "where";
+
+impl State {
+    /// Always sends a request, so that subscribing again repairs one that was refused or purged.
+    pub(super) fn subscribe_to_remote(
+        &mut self,
+        overlay: &mut Overlay<'_>,
+        id: SubscriptionId,
+        filter: Option<Filter>,
+        user: UserId,
+    ) -> Result<Done, Refused> {
+        let ([_, queue], before) = (self.ends_of(id)?, self.subscription(id));
+        if queue.id.is_outgoing() || queue.id.is_temporary() {
+            return Err(TopicRefused::RemoteSubscriber.into());
+        }
+        let subscription = match filter {
+            None if !queue.is_topic() => return Err(TopicRefused::NoDemand.into()),
+            None => self.with_filters(id, self.demand(id.queue), user, SubscriptionKind::OnDemand)?,
+            Some(_) if before.is_some_and(|before| before.kind == SubscriptionKind::OnDemand) => {
+                return Err(TopicRefused::FollowsDemand { queue: queue.name.clone() }.into());
+            }
+            Some(filter) => {
+                let filters = before.into_iter().flat_map(Subscription::filters).cloned().chain([filter]).collect();
+                if !fit_into_request(&filters) {
+                    return Err(TopicRefused::RequestTooLarge.into());
+                }
+                self.with_filters(id, filters, user, SubscriptionKind::Local)?
+            }
+        };
+        self.subscriptions.put(overlay, id, subscription);
+        self.request_later(id);
+        Ok(Done::Set)
+    }
+
+    /// The filters of all subscriptions to a local topic, or one for every message if they are too many.
+    fn demand(&self, topic: QueueId) -> BTreeSet<Filter> {
+        let mut filters = BTreeSet::new();
+        for filter in self.subscribers(topic).flat_map(|(_, subscription)| subscription.filters()) {
+            if !filters.contains(filter) {
+                filters.insert(filter.clone());
+                if filters.len() > FILTERS_MAX || !fit_into_request(&filters) {
+                    return BTreeSet::from([Filter::default()]);
+                }
+            }
+        }
+        filters
+    }
+
+    /// Notes a change that the topic's server has to learn, if that is a remote.
+    pub(super) fn request_later(&mut self, id: SubscriptionId) {
+        if let Some(queue) = self.queue(id.queue).filter(|_| id.topic.is_outgoing()) {
+            self.subscriptions.unsent.push((id.topic, queue.name.clone()));
+        }
+    }
+
+    /// Concludes a command: subscriptions on demand follow the topics that it has changed, and remotes get requests.
+    pub(super) fn generate_requests(&mut self, overlay: &mut Overlay<'_>, now: Timestamp) {
+        if self.subscriptions.changed.is_empty() {
+            return;
+        }
+        for topic in std::mem::take(&mut self.subscriptions.changed) {
+            let follows = self.subscribed_to(topic).filter(|(_, found)| found.kind == SubscriptionKind::OnDemand);
+            for (id, before) in follows.map(|(id, found)| (id, found.clone())).collect::<Vec<_>>() {
+                // Nobody can be told of a limit here. The smallest set that loses nothing is always accepted.
+                let after = self.with_filters(id, self.demand(topic), before.user, before.kind).unwrap_or_else(|_| {
+                    let alternatives = vec![Alternative { filter: Filter::default(), from: [0; 8] }];
+                    Subscription { alternatives, ..before }
+                });
+                if !after.filters().eq(before.filters()) {
+                    self.subscriptions.put(overlay, id, after);
+                    self.request_later(id);
+                }
+            }
+        }
+        self.subscriptions.changed.clear();
+        for (topic, queue) in std::mem::take(&mut self.subscriptions.unsent) {
+            let request = self.new_request(now, topic, queue);
+            self.generate(topic, request);
+        }
+    }
+
+    fn new_request(&mut self, now: Timestamp, topic: QueueId, queue: QueueName) -> StoredMessage {
+        let label = format!("Subscription of {queue}");
+        let subscription = Some(RequestMark { outgoing: topic, user: UserId::ADMINISTRATOR });
+        StoredMessage {
+            id: self.generated_id(),
+            properties: Properties { label, response_queue: Some(queue), ..Properties::default() },
+            body: Body::Inline(Bytes::new()),
+            sent_at: now,
+            arrived_at: now,
+            dead_letter: None,
+            dead_attempts: 0,
+            dead_abandoned: 0,
+            more: More { subscription, ..More::default() }.boxed(),
+        }
+    }
+
+    /// If a request enters an outgoing queue, returns it with the filters of this moment. So a returned dead letter
+    /// never undoes a later change. In any other outgoing queue than its own, it becomes an ordinary message.
+    pub(super) fn current_request(&self, outgoing: QueueId, message: &StoredMessage) -> Option<StoredMessage> {
+        let mark = message.request_mark().filter(|_| outgoing.is_outgoing())?;
+        let mut request = message.clone();
+        if mark.outgoing != outgoing || message.dead_letter.is_some() {
+            request.change_more(|more| (more.subscription, more.may_reply) = (None, false));
+            return Some(request);
+        }
+        let queue = message.properties.response_queue.as_ref().and_then(|name| self.queues.named(name));
+        let subscription = queue.and_then(|queue| self.subscription(SubscriptionId { topic: outgoing, queue }));
+        request.properties.extension =
+            subscription.into_iter().flat_map(Subscription::filters).flat_map(headers).collect();
+        request.change_more(|more| more.may_reply = subscription.is_some());
+        Some(request)
+    }
+
+    /// Executes the requests among the delivered messages of a topic.
+    pub(super) fn take_requests(
+        &mut self,
+        overlay: &mut Overlay<'_>,
+        topic: QueueId,
+        messages: &[OutgoingMessage],
+    ) -> Result<QueueId, Refusal> {
+        let refusal = |text: String| Refusal { reason: DeadLetterReason::Rejected, text };
+        for message in messages {
+            let Some(RequestMark { outgoing, user }) = message.request_mark() else { continue };
+            let id = SubscriptionId { topic, queue: outgoing };
+            let filters = filters_of(&message.properties).ok_or_else(|| refusal("a filter is not valid".to_owned()))?;
+            if filters.is_empty() {
+                self.subscriptions.remove(overlay, id);
+                continue;
+            }
+            let ends = self.ends_of(id).and_then(|[topic, _]| topic.require_topic());
+            let subscription = ends.and_then(|()| self.with_filters(id, filters, user, SubscriptionKind::Requested));
+            self.subscriptions.put(overlay, id, subscription.map_err(|refused| refusal(refused.to_string()))?);
+        }
+        Ok(topic)
+    }
+}
+
+impl StoredMessage {
+    pub fn request_mark(&self) -> Option<RequestMark> {
+        self.more.as_ref()?.subscription
+    }
+}
+
+impl OutgoingMessage {
+    pub(super) fn request_mark(&self) -> Option<RequestMark> {
+        self.more.as_ref()?.subscription
+    }
+}
+
+fn headers(filter: &Filter) -> impl Iterator<Item = (String, Bytes)> {
+    let conditions = filter.conditions().map(|text| (CONDITION.to_owned(), Bytes::from(text.to_owned())));
+    [(FILTER.to_owned(), Bytes::new())].into_iter().chain(conditions)
+}
+
+fn fit_into_request(filters: &BTreeSet<Filter>) -> bool {
+    filters.iter().flat_map(Filter::conditions).map(str::len).sum::<usize>() <= REMOTE_FILTERS_BYTES_MAX
+}
+
+/// Other headers are ignored, such as the one that names the sender.
+fn filters_of(request: &Properties) -> Option<BTreeSet<Filter>> {
+    let mut filters: Vec<Vec<&str>> = Vec::new();
+    for (name, value) in &request.extension {
+        match name.as_str() {
+            FILTER => filters.push(Vec::new()),
+            CONDITION => filters.last_mut()?.push(std::str::from_utf8(value).ok()?),
+            _ => {}
+        }
+    }
+    filters.iter().map(|conditions| Filter::new(conditions).ok()).collect()
+}

@@ -1,0 +1,212 @@
+//! The subscriptions of all topics. They are mirrored in memory, because the leader tests every message against them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use handfast_protocol::{Filter, QueueName, UserId};
+use handfast_store::{Overlay, StoreError};
+
+use super::keys::{Key, KeyKind};
+use super::{State, records};
+use crate::limits::{FILTERS_BYTES_MAX, FILTERS_MAX, SUBSCRIPTIONS_MAX, TOPIC_SUBSCRIPTIONS_MAX};
+use crate::topic::{Alternative, Subscription, SubscriptionId, SubscriptionKind, TopicRefused};
+use crate::{Done, QueueId, QueueRecord, Refused, codec};
+
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(super) struct Subscriptions {
+    by_topic: BTreeMap<SubscriptionId, Subscription>,
+    /// The subscriber and the topic of each subscription.
+    by_queue: BTreeSet<(QueueId, QueueId)>,
+    /// The sum of [`Subscription::bytes`].
+    bytes: usize,
+    /// The topics whose subscriptions the current command has changed.
+    pub(super) changed: BTreeSet<QueueId>,
+    /// The remotes' topics and the subscribers for which the current command has to send a request.
+    pub(super) unsent: Vec<(QueueId, QueueName)>,
+}
+
+impl Subscriptions {
+    pub(super) fn open(overlay: &Overlay<'_>) -> Result<Subscriptions, StoreError> {
+        let mut subscriptions = Subscriptions::default();
+        for (key, value) in records::all(overlay, KeyKind::Subscription)? {
+            let subscription = codec::decode_subscription(&value).map_err(|cause| records::unreadable(&key, &cause))?;
+            let Key::Subscription(id) = key else { unreachable!("the range holds only keys of its kind") };
+            subscriptions.insert(id, subscription);
+        }
+        Ok(subscriptions)
+    }
+
+    fn insert(&mut self, id: SubscriptionId, subscription: Subscription) {
+        self.bytes += subscription.bytes();
+        self.bytes -= self.by_topic.insert(id, subscription).map_or(0, |before| before.bytes());
+        self.by_queue.insert((id.queue, id.topic));
+    }
+
+    pub(super) fn put(&mut self, overlay: &mut Overlay<'_>, id: SubscriptionId, subscription: Subscription) {
+        records::put(overlay, &Key::Subscription(id), codec::encode_subscription(&subscription));
+        self.changed.insert(id.topic);
+        self.insert(id, subscription);
+    }
+
+    pub(super) fn remove(&mut self, overlay: &mut Overlay<'_>, id: SubscriptionId) {
+        if let Some(subscription) = self.by_topic.remove(&id) {
+            self.bytes -= subscription.bytes();
+            self.by_queue.remove(&(id.queue, id.topic));
+            self.changed.insert(id.topic);
+            records::delete(overlay, &Key::Subscription(id));
+        }
+    }
+
+    pub(super) fn ids(&self) -> impl Iterator<Item = SubscriptionId> {
+        self.by_topic.keys().copied()
+    }
+}
+
+impl State {
+    pub fn subscription(&self, id: SubscriptionId) -> Option<&Subscription> {
+        self.subscriptions.by_topic.get(&id)
+    }
+
+    /// The number of subscriptions, and the size of their filters.
+    pub fn subscription_usage(&self) -> (usize, usize) {
+        (self.subscriptions.by_topic.len(), self.subscriptions.bytes)
+    }
+
+    /// The subscriptions to a topic, in the order of their subscribers' ids.
+    pub fn subscribers(&self, topic: QueueId) -> impl Iterator<Item = (SubscriptionId, &Subscription)> {
+        let id = |queue| SubscriptionId { topic, queue: QueueId(queue) };
+        self.subscriptions.by_topic.range(id(0)..=id(u32::MAX)).map(|(id, subscription)| (*id, subscription))
+    }
+
+    /// The subscriptions in which the queue is the subscriber, in the order of their topics' ids.
+    pub fn subscribed_to(&self, queue: QueueId) -> impl Iterator<Item = (SubscriptionId, &Subscription)> {
+        let topics = self.subscriptions.by_queue.range((queue, QueueId(0))..=(queue, QueueId(u32::MAX)));
+        let ids = topics.map(|&(queue, topic)| SubscriptionId { topic, queue });
+        ids.map(|id| (id, &self.subscriptions.by_topic[&id]))
+    }
+
+    /// All topics, including those that are being deleted.
+    pub fn topics(&self) -> &BTreeSet<QueueId> {
+        self.queues.topics()
+    }
+
+    /// Returns the topic and the subscriber, unless one of them is being deleted.
+    pub(super) fn ends_of(&self, id: SubscriptionId) -> Result<[&QueueRecord; 2], Refused> {
+        let record =
+            |queue| self.queues.open_for_use(queue).map(|entry| &entry.record).ok_or(Refused::QueueGone { queue });
+        Ok([record(id.topic)?, record(id.queue)?])
+    }
+
+    pub(super) fn apply_subscribe(
+        &mut self,
+        overlay: &mut Overlay<'_>,
+        id: SubscriptionId,
+        filter: Option<Filter>,
+        user: UserId,
+    ) -> Result<Done, Refused> {
+        let [topic, queue] = self.ends_of(id)?;
+        if queue.id == QueueId::DEAD_LETTER {
+            return Err(Refused::DeadLetterQueue);
+        }
+        if id.topic.is_outgoing() {
+            return self.subscribe_to_remote(overlay, id, filter, user);
+        }
+        topic.require_topic()?;
+        if self.leads_to(id.queue, id.topic) {
+            return Err(TopicRefused::Cycle { topic: topic.name.clone(), queue: queue.name.clone() }.into());
+        }
+        let filter = filter.ok_or(TopicRefused::NoDemand)?;
+        let kept = self.subscription(id).into_iter().flat_map(Subscription::filters).cloned();
+        let subscription = self.with_filters(id, kept.chain([filter]).collect(), user, SubscriptionKind::Local)?;
+        self.subscriptions.put(overlay, id, subscription);
+        Ok(Done::Set)
+    }
+
+    /// Returns the subscription with exactly these filters, if it stays within the limits. A new filter begins at the
+    /// topic's next message, and the others keep their beginning (Q28). A filter that replaces others begins where they
+    /// did, so that a subscription on demand misses nothing that waits in the topic.
+    pub(super) fn with_filters(
+        &self,
+        id: SubscriptionId,
+        filters: BTreeSet<Filter>,
+        user: UserId,
+        kind: SubscriptionKind,
+    ) -> Result<Subscription, Refused> {
+        let ([topic, _], before) = (self.ends_of(id)?, self.subscription(id));
+        if filters.len() > FILTERS_MAX {
+            return Err(TopicRefused::TooManyFilters.into());
+        }
+        if before.is_none() && self.subscribers(id.topic).count() >= TOPIC_SUBSCRIPTIONS_MAX {
+            return Err(TopicRefused::TopicFull { topic: topic.name.clone() }.into());
+        }
+        let replaced =
+            before.into_iter().flat_map(|before| &before.alternatives).filter(|old| !filters.contains(&old.filter));
+        let from = replaced.fold(topic.next_sequence, |from, old| std::array::from_fn(|at| from[at].min(old.from[at])));
+        let alternative = |filter| {
+            let known = before.into_iter().flat_map(|before| &before.alternatives).find(|known| known.filter == filter);
+            Alternative { from: known.map_or(from, |known| known.from), filter }
+        };
+        let mut alternatives: Vec<Alternative> = filters.into_iter().map(alternative).collect();
+        alternatives.shrink_to_fit();
+        let subscription = Subscription { alternatives, user, kind };
+        let (count, bytes) = self.subscription_usage();
+        let growth = subscription.bytes().saturating_sub(before.map_or(0, Subscription::bytes));
+        if (before.is_none() && count >= SUBSCRIPTIONS_MAX) || (growth > 0 && bytes + growth > FILTERS_BYTES_MAX) {
+            return Err(TopicRefused::ServerFull.into());
+        }
+        Ok(subscription)
+    }
+
+    /// Whether messages of `from` reach `to` through local subscriptions.
+    fn leads_to(&self, from: QueueId, to: QueueId) -> bool {
+        let (mut open, mut seen) = (vec![from], BTreeSet::new());
+        while let Some(queue) = open.pop() {
+            if queue == to {
+                return true;
+            }
+            if self.topics().contains(&queue) && seen.insert(queue) {
+                open.extend(self.subscribers(queue).map(|(id, _)| id.queue));
+            }
+        }
+        false
+    }
+
+    pub(super) fn apply_unsubscribe(
+        &mut self,
+        overlay: &mut Overlay<'_>,
+        id: SubscriptionId,
+        filter: Option<Filter>,
+    ) -> Result<Done, Refused> {
+        let [topic, queue]: [QueueName; 2] = self.ends_of(id)?.map(|record| record.name.clone());
+        let Some(mut subscription) = self.subscription(id).cloned() else {
+            return Err(TopicRefused::NotSubscribed { topic, queue }.into());
+        };
+        match filter {
+            None => subscription.alternatives.clear(),
+            Some(_) if subscription.kind == SubscriptionKind::OnDemand => {
+                return Err(TopicRefused::FollowsDemand { queue }.into());
+            }
+            Some(filter) => match subscription.alternatives.iter().position(|known| known.filter == filter) {
+                Some(at) => drop(subscription.alternatives.remove(at)),
+                None => return Err(TopicRefused::NoFilter { queue, filter }.into()),
+            },
+        }
+        if subscription.alternatives.is_empty() {
+            self.subscriptions.remove(overlay, id);
+        } else {
+            self.subscriptions.put(overlay, id, subscription);
+        }
+        self.request_later(id);
+        Ok(Done::Set)
+    }
+
+    /// Ends the subscriptions of a queue whose delete begins, as a topic and as a subscriber.
+    pub(super) fn end_subscriptions(&mut self, overlay: &mut Overlay<'_>, queue: QueueId) {
+        let ended: Vec<_> = self.subscribers(queue).chain(self.subscribed_to(queue)).map(|(id, _)| id).collect();
+        for id in ended {
+            self.subscriptions.remove(overlay, id);
+            if id.queue == queue {
+                self.request_later(id);
+            }
+        }
+    }
+}

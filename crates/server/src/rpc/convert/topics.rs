@@ -1,0 +1,71 @@
+//! Topics: subscribing, unsubscribing, and the list of subscriptions.
+
+use handfast_protocol::{Filter, QueueName};
+use handfast_queue::leader::{self, SubscriptionChange, SubscriptionRequest};
+use handfast_queue::topic::TopicRefused;
+use handfast_state_machine::{Request, SubscriptionState, SubscriptionView};
+use handfast_wire::v1::refusal::Code;
+use handfast_wire::{Malformed, v1};
+
+pub fn subscribe(wire: v1::Subscribe) -> Result<Request, Malformed> {
+    let change = match wire.on_demand {
+        false => SubscriptionChange::Add(Filter::new(&wire.conditions)?),
+        true if wire.conditions.is_empty() => SubscriptionChange::OnDemand,
+        true => return Err(Malformed::DemandWithFilter),
+    };
+    request(wire.topic, wire.queue, change)
+}
+
+pub fn unsubscribe(wire: v1::Unsubscribe) -> Result<Request, Malformed> {
+    let change = match wire.conditions.is_empty() {
+        true => SubscriptionChange::End,
+        false => SubscriptionChange::Remove(Filter::new(&wire.conditions)?),
+    };
+    request(wire.topic, wire.queue, change)
+}
+
+fn request(topic: String, queue: String, change: SubscriptionChange) -> Result<Request, Malformed> {
+    let request = SubscriptionRequest { topic: QueueName::new(topic)?, queue: QueueName::new(queue)?, change };
+    Ok(Request::Queue(leader::Request::Subscription(Box::new(request))))
+}
+
+pub fn list(wire: v1::ListSubscriptions) -> Result<Request, Malformed> {
+    Ok(Request::ListSubscriptions { queue: QueueName::new(wire.queue)?, after: wire.after })
+}
+
+pub fn encode_filter(filter: &Filter) -> v1::Filter {
+    v1::Filter { conditions: filter.conditions().map(str::to_owned).collect() }
+}
+
+pub fn encode_page(page: &[SubscriptionView], next: Option<u64>) -> v1::Subscriptions {
+    let subscription = |view: &SubscriptionView| v1::Subscription {
+        topic: view.topic.to_string(),
+        queue: view.queue.to_string(),
+        filters: view.filters.iter().map(encode_filter).collect(),
+        user: view.user.as_ref().map(ToString::to_string).unwrap_or_default(),
+        state: match view.state {
+            SubscriptionState::Active => "active",
+            SubscriptionState::Suspended => "suspended",
+            SubscriptionState::Remote => "remote",
+        }
+        .to_owned(),
+        on_demand: view.on_demand,
+    };
+    v1::Subscriptions { subscriptions: page.iter().map(subscription).collect(), next: next.unwrap_or(0) }
+}
+
+pub fn refusal_code(refused: &TopicRefused) -> Code {
+    match refused {
+        TopicRefused::NotSubscribed { .. } | TopicRefused::NoFilter { .. } => Code::NotFound,
+        TopicRefused::TooManyFilters | TopicRefused::TopicFull { .. } | TopicRefused::ServerFull => Code::TooMuch,
+        TopicRefused::IsTopic { .. }
+        | TopicRefused::NotTopic { .. }
+        | TopicRefused::Fixed { .. }
+        | TopicRefused::Cycle { .. }
+        | TopicRefused::RemoteSubscriber
+        | TopicRefused::RemoteTemporary
+        | TopicRefused::RequestTooLarge
+        | TopicRefused::NoDemand
+        | TopicRefused::FollowsDemand { .. } => Code::Invalid,
+    }
+}

@@ -1,0 +1,155 @@
+//! Topics: the permissions of subscriptions, their limits, and the size of a distribution's entries.
+
+use handfast_protocol::{Filter, Rights, Settings, SettingsInForce, UserId};
+use handfast_queue::leader::{self, SubscriptionChange, SubscriptionRequest};
+use handfast_queue::limits::{FILTERS_MAX, TOPIC_SUBSCRIPTIONS_MAX, TOPICS_PASSED_MAX};
+use handfast_state_machine::{Event, Refusal, Request, Response, SubscriptionState};
+
+use crate::rights::{add, grant};
+use crate::world::{World, queue};
+
+fn create_topic(world: &mut World, name: &str) {
+    let settings = SettingsInForce::default().changed(&Settings::new().topic(true)).unwrap().into();
+    world.queues(leader::Request::CreateQueue { name: queue(name), settings }).unwrap();
+}
+
+fn change(topic: &str, subscriber: &str, change: SubscriptionChange) -> Request {
+    let request = SubscriptionRequest { topic: queue(topic), queue: queue(subscriber), change };
+    Request::Queue(leader::Request::Subscription(Box::new(request)))
+}
+
+fn subscribe(topic: &str, subscriber: &str, conditions: &[&str]) -> Request {
+    change(topic, subscriber, SubscriptionChange::Add(Filter::new(conditions).unwrap()))
+}
+
+fn states(world: &mut World, user: UserId, name: &str) -> Result<Vec<SubscriptionState>, Refusal> {
+    match world.get_as(user, Request::ListSubscriptions { queue: queue(name), after: 0 })? {
+        Response::Subscriptions { page, next: None } => Ok(page.iter().map(|view| view.state).collect()),
+        other => panic!("{other:?}"),
+    }
+}
+
+/// Sends a message, and lets time pass until no topic has any.
+fn publish(world: &mut World, topic: &str, body: &str) {
+    world.send(None, topic, body);
+    distribute(world);
+}
+
+fn distribute(world: &mut World) {
+    let has_messages = |world: &World| {
+        let queues = &world.node.state().queue;
+        queues.topics().iter().any(|topic| queues.queue(*topic).unwrap().messages > 0)
+    };
+    while has_messages(world) {
+        world.now.0 += 100;
+        world.step(Event::Tick);
+        world.settle();
+    }
+    world.check();
+}
+
+fn prices_and_mine() -> (World, UserId) {
+    let mut world = World::new();
+    create_topic(&mut world, "prices");
+    world.create("mine");
+    let ann = add(&mut world, "ann");
+    (world, ann)
+}
+
+#[test]
+fn subscribing_needs_receive_on_the_topic_and_write_on_the_subscriber() {
+    let (mut world, ann) = prices_and_mine();
+    for (on, right) in [("prices", Rights::RECEIVE_MESSAGE), ("mine", Rights::WRITE_MESSAGE)] {
+        grant(&mut world, Some(on), "ann", right, Rights::NONE);
+        assert!(world.get_as(ann, subscribe("prices", "mine", &[])).is_err(), "with only {on}");
+        grant(&mut world, Some(on), "ann", Rights::NONE, right);
+    }
+    grant(&mut world, Some("prices"), "ann", Rights::RECEIVE_MESSAGE, Rights::NONE);
+    grant(&mut world, Some("mine"), "ann", Rights::WRITE_MESSAGE, Rights::NONE);
+    world.get_as(ann, subscribe("prices", "mine", &[])).unwrap();
+
+    // Another user with the same permissions can neither widen nor end it, unless that user reads the subscriber.
+    let bob = add(&mut world, "bob");
+    assert!(states(&mut world, bob, "prices").is_err());
+    grant(&mut world, Some("prices"), "bob", Rights::RECEIVE_MESSAGE, Rights::NONE);
+    grant(&mut world, Some("mine"), "bob", Rights::WRITE_MESSAGE, Rights::NONE);
+    assert!(world.get_as(bob, subscribe("prices", "mine", &["a=b"])).is_err());
+    assert!(world.get_as(bob, change("prices", "mine", SubscriptionChange::End)).is_err());
+    grant(&mut world, Some("mine"), "bob", Rights::RECEIVE_MESSAGE, Rights::NONE);
+    world.get_as(bob, change("prices", "mine", SubscriptionChange::End)).unwrap();
+}
+
+#[test]
+fn a_subscription_is_suspended_while_its_user_lacks_a_permission() {
+    let (mut world, ann) = prices_and_mine();
+    let needed = [("prices", Rights::RECEIVE_MESSAGE), ("mine", Rights::WRITE_MESSAGE)];
+    for (on, right) in needed {
+        grant(&mut world, Some(on), "ann", right, Rights::NONE);
+    }
+    world.get_as(ann, subscribe("prices", "mine", &[])).unwrap();
+    for (on, right) in needed {
+        grant(&mut world, Some(on), "ann", Rights::NONE, right);
+        assert_eq!(states(&mut world, UserId::ADMINISTRATOR, "mine").unwrap(), [SubscriptionState::Suspended]);
+        publish(&mut world, "prices", "missed");
+        grant(&mut world, Some(on), "ann", right, Rights::NONE);
+        assert_eq!(states(&mut world, UserId::ADMINISTRATOR, "prices").unwrap(), [SubscriptionState::Active]);
+        publish(&mut world, "prices", "copied");
+        assert_eq!(world.receive(None, "mine").as_deref(), Some("copied"));
+    }
+    let remove =
+        handfast_access::Request::Remove { name: handfast_protocol::UserName::new("ann").unwrap(), heir: None };
+    world.get(Request::Access(remove)).unwrap();
+    publish(&mut world, "prices", "missed");
+    assert_eq!(world.count("mine"), 0);
+    // Subscribing again takes the subscription over.
+    world.get(subscribe("prices", "mine", &[])).unwrap();
+    assert_eq!(states(&mut world, UserId::ADMINISTRATOR, "prices").unwrap(), [SubscriptionState::Active]);
+}
+
+#[test]
+fn filters_and_subscriptions_are_limited() {
+    let (mut world, _) = prices_and_mine();
+    for number in 0..FILTERS_MAX {
+        world.get(subscribe("prices", "mine", &[&format!("n={number}")])).unwrap();
+    }
+    world.get(subscribe("prices", "mine", &["n=0"])).expect("the filter is known");
+    let refused = world.get(subscribe("prices", "mine", &["n=more"])).unwrap_err();
+    assert!(refused.to_string().contains("at most 64 filters"), "{refused}");
+
+    for number in 1..=TOPIC_SUBSCRIPTIONS_MAX {
+        let name = format!("q{number}");
+        world.create(&name);
+        let result = world.get(subscribe("prices", &name, &[]));
+        assert_eq!(result.is_ok(), number < TOPIC_SUBSCRIPTIONS_MAX, "{number}: {result:?}");
+    }
+    // Each message has an entry of its own, and the subscriptions survive a crash.
+    let id = world.begin();
+    (0..3).for_each(|_| world.send(Some(id), "prices", "x"));
+    let entries = world.log.len();
+    world
+        .coordinator(handfast_coordinator::Request::Commit { id, votes: handfast_coordinator::Votes::default() })
+        .unwrap();
+    let mut world = world.crash(0);
+    distribute(&mut world);
+    assert!(world.log.len() >= entries + 4);
+    assert_eq!((world.count("q1"), world.count("q999"), world.count("mine")), (3, 3, 0));
+}
+
+#[test]
+fn a_copy_that_has_passed_eight_topics_is_dead_lettered() {
+    let mut world = World::new();
+    let name = |number: u8| format!("t{number}");
+    create_topic(&mut world, "t0");
+    for number in 1..=TOPICS_PASSED_MAX {
+        create_topic(&mut world, &name(number));
+        world.get(subscribe(&name(number - 1), &name(number), &[])).unwrap();
+    }
+    world.create("end");
+    world.get(subscribe(&name(TOPICS_PASSED_MAX), "end", &[])).unwrap();
+    let refused = world.get(subscribe("t5", "t2", &[])).unwrap_err();
+    assert!(refused.to_string().starts_with("t2 already sends to t5"), "{refused}");
+    publish(&mut world, "t0", "nine topics");
+    publish(&mut world, "t1", "eight topics");
+    assert_eq!(world.receive(None, "end").as_deref(), Some("eight topics"));
+    assert_eq!(world.node.state().queue.queue(handfast_queue::QueueId::DEAD_LETTER).unwrap().messages, 1);
+}

@@ -1,0 +1,172 @@
+//! The filters of subscriptions: conditions on a message's label, priority and headers.
+
+use std::fmt;
+
+use crate::limits::{FILTER_BYTES_MAX, FILTER_CONDITIONS_MAX};
+use crate::{Priority, Properties};
+
+/// Conditions that must all hold. A filter without conditions matches every message. Filters with the same conditions
+/// are equal, in whichever order they were given.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub struct Filter {
+    /// Sorted, without duplicates.
+    conditions: Box<[Condition]>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Condition {
+    text: Box<str>,
+    /// The position of the first `=`.
+    equals: usize,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum FilterInvalid {
+    #[error("{0:?} is not a condition, such as region=emea, label=TEXT, label^=PREFIX or priority>=5")]
+    Condition(String),
+    #[error("a filter has at most {FILTER_CONDITIONS_MAX} conditions")]
+    TooMany,
+    #[error("the conditions of a filter have at most {FILTER_BYTES_MAX} bytes together")]
+    TooLong,
+}
+
+/// A message's properties, prepared for being tested against many filters.
+#[derive(Debug)]
+pub struct FilterInput<'a> {
+    properties: &'a Properties,
+    /// Sorted, so that the time for a condition hardly depends on the number of headers.
+    headers: Vec<(&'a str, &'a [u8])>,
+}
+
+impl<'a> From<&'a Properties> for FilterInput<'a> {
+    fn from(properties: &'a Properties) -> FilterInput<'a> {
+        let mut headers: Vec<_> =
+            properties.extension.iter().map(|(name, value)| (name.as_str(), &value[..])).collect();
+        headers.sort_unstable();
+        FilterInput { properties, headers }
+    }
+}
+
+impl Filter {
+    /// Parses conditions of the forms `HEADER=VALUE`, `label=TEXT`, `label^=PREFIX` and `priority>=N`.
+    pub fn new(conditions: &[impl AsRef<str>]) -> Result<Filter, FilterInvalid> {
+        if conditions.len() > FILTER_CONDITIONS_MAX {
+            return Err(FilterInvalid::TooMany);
+        }
+        if conditions.iter().map(|text| text.as_ref().len()).sum::<usize>() > FILTER_BYTES_MAX {
+            return Err(FilterInvalid::TooLong);
+        }
+        let mut conditions =
+            conditions.iter().map(|text| Condition::new(text.as_ref())).collect::<Result<Vec<_>, _>>()?;
+        conditions.sort_unstable();
+        conditions.dedup();
+        Ok(Filter { conditions: conditions.into() })
+    }
+
+    /// Returns the text of each condition, in sorted order.
+    pub fn conditions(&self) -> impl ExactSizeIterator<Item = &str> {
+        self.conditions.iter().map(|condition| &*condition.text)
+    }
+
+    pub fn matches_everything(&self) -> bool {
+        self.conditions.is_empty()
+    }
+
+    pub fn matches(&self, message: &FilterInput<'_>) -> bool {
+        self.conditions.iter().all(|condition| condition.holds(message))
+    }
+}
+
+impl fmt::Display for Filter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.matches_everything() {
+            return f.write_str("all messages");
+        }
+        f.write_str(&self.conditions().collect::<Vec<_>>().join(" and "))
+    }
+}
+
+impl Condition {
+    fn new(text: &str) -> Result<Condition, FilterInvalid> {
+        let is_valid = |(name, value): &(&str, &str)| match *name {
+            "label" | "label^" => true,
+            "priority>" => priority(value).is_some(),
+            // These would be read as the name of a header, and never match: `priority=5`, `a!=b`, `a = b`, `a==b`.
+            "" | "priority" => false,
+            name => {
+                !name.ends_with(['!', '<', '>', '^', '~', '$', '*']) && name.trim() == name && !value.starts_with('=')
+            }
+        };
+        match text.split_once('=').filter(is_valid) {
+            Some((name, _)) => Ok(Condition { text: text.into(), equals: name.len() }),
+            None => Err(FilterInvalid::Condition(text.to_owned())),
+        }
+    }
+
+    fn holds(&self, FilterInput { properties, headers }: &FilterInput<'_>) -> bool {
+        let value = &self.text[self.equals + 1..];
+        match &self.text[..self.equals] {
+            "label" => properties.label == value,
+            "label^" => properties.label.starts_with(value),
+            "priority>" => Some(properties.priority) >= priority(value),
+            name => headers.binary_search(&(name, value.as_bytes())).is_ok(),
+        }
+    }
+}
+
+fn priority(text: &str) -> Option<Priority> {
+    match text.as_bytes() {
+        [digit] => Priority::new(digit.checked_sub(b'0')?),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn all_conditions_must_hold() {
+        let headers = [("region", "emea"), ("query", "a=b"), ("region", "apac"), ("empty", "")];
+        let properties = Properties {
+            label: "price.oil".to_owned(),
+            priority: Priority::new(5).unwrap(),
+            extension: headers.map(|(name, value)| (name.to_owned(), value.into())).into(),
+            ..Properties::default()
+        };
+        let table: [(&[&str], bool); 12] = [
+            (&[], true),
+            (&["region=emea", "region=apac", "query=a=b", "empty="], true),
+            (&["region=emea", "priority>=6"], false),
+            (&["region=EMEA"], false),
+            (&["Region=emea"], false),
+            (&["missing="], false),
+            (&["label=price.oil"], true),
+            (&["label=price."], false),
+            (&["label^=price."], true),
+            (&["label^=oil"], false),
+            (&["priority>=5"], true),
+            (&["priority>=0"], true),
+        ];
+        for (conditions, matches) in table {
+            assert_eq!(Filter::new(conditions).unwrap().matches(&(&properties).into()), matches, "{conditions:?}");
+        }
+    }
+
+    #[test]
+    fn the_order_of_conditions_does_not_matter() {
+        let filter = Filter::new(&["b=1", "a=2", "b=1"]).unwrap();
+        assert_eq!((filter.to_string(), Ok(filter)), ("a=2 and b=1".to_owned(), Filter::new(&["a=2", "b=1"])));
+    }
+
+    #[test]
+    fn what_could_never_match_is_refused() {
+        let others = ["a!=b", "a==b", "a = b", "a^=b", "size>=5", "priority=5", "priority<=5", "priority>5"];
+        for text in ["", "colour", "=red", "priority>=8", "priority>=05", "priority>="].into_iter().chain(others) {
+            assert_eq!(Filter::new(&[text]), Err(FilterInvalid::Condition(text.to_owned())));
+        }
+        assert_eq!(Filter::new(&["a=b"; 9]), Err(FilterInvalid::TooMany));
+        assert_eq!(Filter::new(&[format!("a={}", "b".repeat(1023))]), Err(FilterInvalid::TooLong));
+    }
+}
