@@ -459,6 +459,7 @@ impl<P: Fn(Progress)> KillPhase<'_, P> {
             Pace::start(self.handfast.clone(), queue, orders.per_kill(), allow.clone(), self.sent.clone())
         });
         for turn in 1.. {
+            self.supervisor.await_worker().await?;
             if pace.is_some() {
                 // This commit ends the gap of the previous fault.
                 self.supervisor.await_commit().await?;

@@ -201,6 +201,19 @@ impl Supervisor {
         }
     }
 
+    /// Waits until the worker of `--program` has recorded its first step. A JVM starts more slowly than the kills come.
+    pub async fn await_worker(&mut self) -> Result<(), CrashTestError> {
+        let (history, began) = (self.trigger_process.history_file(self.generation), Instant::now());
+        while self.trigger_process.worker.is_some() && !std::fs::metadata(&history).is_ok_and(|file| file.len() > 0) {
+            self.check()?;
+            if began.elapsed() > STALL_TIMEOUT {
+                return Err(CrashTestError::Stuck { waited: STALL_TIMEOUT, last_words: self.program.tail("trigger") });
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+
     /// Waits until the trigger has committed one more transaction.
     pub async fn await_commit(&mut self) -> Result<(), CrashTestError> {
         let history = self.trigger_process.history_file(self.generation);
