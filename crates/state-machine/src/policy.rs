@@ -559,6 +559,7 @@ pub fn shrink_batch(request: &mut Request) {
 
 /// Returns the flow-control class of a request.
 #[inline]
+#[expect(clippy::too_many_lines, reason = "one flat match over all requests")]
 pub fn response_size(request: &Request) -> ResponseSize {
     match request {
         Request::Queue(request) => match request {
