@@ -1,6 +1,7 @@
 package handfast.jms;
 
 import handfast.Blame;
+import handfast.Handfast;
 import handfast.Received;
 import handfast.Transaction;
 import handfast.UnknownOutcomeException;
@@ -13,7 +14,7 @@ import java.util.function.Consumer;
  * @param own the transaction that has only this message; null if the message is part of the session's transaction,
  *     and then the methods do nothing
  */
-record Delivery(Received received, Transaction own) {
+record Delivery(Handfast client, Received received, Transaction own) {
     /** If the answer is lost, the message counts as acknowledged: it may be gone, so the application must get it. */
     void acknowledge() throws JMSException {
         end(transaction -> {
@@ -30,9 +31,9 @@ record Delivery(Received received, Transaction own) {
         end(transaction -> transaction.rollback(Blame.NONE, ""));
     }
 
-    /** Has the message redelivered, and counts this delivery (P103). */
+    /** Has the message redelivered, and counts this delivery. */
     void abandon(String reason) throws JMSException {
-        end(transaction -> transaction.rollback(Blame.UNKNOWN, reason));
+        end(transaction -> Redelivery.rollBack(client, transaction, reason));
     }
 
     private void end(Consumer<Transaction> how) throws JMSException {

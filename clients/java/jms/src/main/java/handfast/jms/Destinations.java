@@ -25,6 +25,7 @@ final class Destinations {
 
     private final Handfast client;
     private final Set<JmsSession> sessions;
+    private final Deletions deletions;
     private final Map<String, handfast.TemporaryQueue> temporary = new ConcurrentHashMap<>();
     /** The temporary queues that have not been used for replies yet. */
     private final Set<String> unordered = ConcurrentHashMap.newKeySet();
@@ -33,9 +34,10 @@ final class Destinations {
     private final Map<String, Boolean> known = new ConcurrentHashMap<>();
     private volatile boolean closed;
 
-    Destinations(Handfast client, Set<JmsSession> sessions) {
+    Destinations(Handfast client, Set<JmsSession> sessions, Deletions deletions) {
         this.client = client;
         this.sessions = sessions;
+        this.deletions = deletions;
     }
 
     static String checkName(String name) throws InvalidDestinationException {
@@ -202,7 +204,7 @@ final class Destinations {
         if (queue == null) {
             throw new JMSException("only the connection that has created " + name + " deletes it");
         }
-        queue.close();
+        deletions.delete(queue);
         unordered.remove(name);
         synchronized (deleted) {
             if (deleted.add(name) && deleted.size() > REMEMBERED_MAX) {
@@ -213,6 +215,7 @@ final class Destinations {
 
     void close() {
         closed = true;
-        temporary.values().forEach(handfast.TemporaryQueue::close);
+        temporary.values().forEach(deletions::delete);
+        temporary.clear();
     }
 }

@@ -29,6 +29,7 @@ class JmsConnection implements QueueConnection, TopicConnection {
     private final Domain domain;
     private final TrustedPackages trusted;
     private final Set<JmsSession> sessions = ConcurrentHashMap.newKeySet();
+    private final Deletions deletions;
     private final Destinations destinations;
     private final Subscriptions subscriptions;
     private final ExecutorService reporter = AsyncSends.thread("handfast-jms-exception");
@@ -50,8 +51,9 @@ class JmsConnection implements QueueConnection, TopicConnection {
         this.client = client;
         this.domain = domain;
         this.trusted = trusted;
-        destinations = new Destinations(client, sessions);
-        subscriptions = new Subscriptions(client, destinations);
+        deletions = new Deletions(client);
+        destinations = new Destinations(client, sessions, deletions);
+        subscriptions = new Subscriptions(client, destinations, deletions);
     }
 
     final Handfast client() {
@@ -283,7 +285,7 @@ class JmsConnection implements QueueConnection, TopicConnection {
                 clientIdClaim.release();
             }
             destinations.close();
-            client.close();
+            deletions.closeClient();
         }
     }
 

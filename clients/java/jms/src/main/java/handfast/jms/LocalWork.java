@@ -1,6 +1,5 @@
 package handfast.jms;
 
-import handfast.Blame;
 import handfast.Handfast;
 import handfast.HandfastException;
 import handfast.ReceiveOptions;
@@ -29,6 +28,7 @@ final class LocalWork extends Work {
     private volatile Stop waiting;
     private Transaction transaction;
     private boolean hasWork;
+    private boolean hasReceived;
     /** Why work has been lost since the last commit or rollback. Later work must then not commit without it. */
     private RuntimeException lost;
 
@@ -54,8 +54,12 @@ final class LocalWork extends Work {
             }
             ReceiveOptions options = source.options(wait.compareTo(WAIT_MAX) < 0 ? wait : WAIT_MAX, stop);
             Received received = transaction().receive(source.queue(), options);
-            hasWork |= received != null;
-            return received == null ? null : new Delivery(received, null);
+            if (received == null) {
+                return null;
+            }
+            hasWork = true;
+            hasReceived = true;
+            return new Delivery(client(), received, null);
         } catch (WaitInterruptedException interrupted) {
             throw Errors.translate(interrupted);
         } catch (HandfastException error) {
@@ -119,8 +123,8 @@ final class LocalWork extends Work {
         lockUrgently();
         try {
             lost = null;
-            if (transaction != null) {
-                transaction.rollback(Blame.UNKNOWN, reason);
+            if (hasReceived) {
+                Redelivery.rollBack(client(), transaction, reason);
             }
         } finally {
             discard();
@@ -148,6 +152,7 @@ final class LocalWork extends Work {
         }
         transaction = null;
         hasWork = false;
+        hasReceived = false;
     }
 
     private void lockUrgently() {

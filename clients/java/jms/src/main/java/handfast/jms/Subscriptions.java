@@ -48,10 +48,12 @@ final class Subscriptions {
 
     private final Handfast client;
     private final Destinations destinations;
+    private final Deletions deletions;
 
-    Subscriptions(Handfast client, Destinations destinations) {
+    Subscriptions(Handfast client, Destinations destinations, Deletions deletions) {
         this.client = client;
         this.destinations = destinations;
+        this.deletions = deletions;
     }
 
     /** Subscribes a temporary queue, which ends with its consumer. */
@@ -61,7 +63,7 @@ final class Subscriptions {
         handfast.TemporaryQueue queue = Errors.checked(() -> client.createTemporaryQueue(Map.of()));
         try {
             client.subscribe(topic.getTopicName(), queue.name(), conditions.toArray(String[]::new));
-            return new Source(queue.name(), null, queue::close);
+            return new Source(queue.name(), null, () -> deletions.delete(queue));
         } catch (HandfastException error) {
             queue.close();
             throw Destinations.invalidDestination(error);
@@ -107,8 +109,9 @@ final class Subscriptions {
         if (claim.isContested() && !oldLabel.equals(label)) {
             throw new IllegalStateException(subscription + " has consumers with another topic or selector");
         }
-        // A subscription that is not durable and has no consumer was left by a process that was killed.
-        if (existing != null && !claim.isContested() && !(identity.durable() && oldLabel.equals(label))) {
+        // A subscription that is not durable, and has neither consumer nor transaction, was left by a killed process.
+        boolean left = existing != null && !identity.durable() && existing.locked() + existing.inDoubt() == 0;
+        if (!claim.isContested() && (left || !oldLabel.equals(label))) {
             client.deleteQueue(existing.name(), true);
             existing = null;
         }
@@ -144,17 +147,23 @@ final class Subscriptions {
     /** Returns what ends a consumer of a shared subscription that is not durable. The last one deletes the queue. */
     private Runnable leave(Identity identity, Claim claim, String queue) {
         return () -> {
-            synchronized (identity.lock()) {
-                claim.release();
-                try {
-                    if (Claim.find(client.queues(), identity.claimType()).isEmpty()) {
-                        client.deleteQueue(queue, true);
-                    }
-                } catch (HandfastException error) {
-                    Errors.LOG.log(System.Logger.Level.WARNING, queue + " was not deleted: " + error.getMessage());
-                }
-            }
+            claim.release();
+            deletions.whenUnlocked(queue, () -> deleteIfUnused(identity, queue));
         };
+    }
+
+    private void deleteIfUnused(Identity identity, String queue) {
+        synchronized (identity.lock()) {
+            try {
+                List<QueueInfo> queues = client.queues();
+                if (Claim.find(queues, identity.claimType()).isEmpty()
+                        && Claim.find(queues, identity.queueType()).isPresent()) {
+                    client.deleteQueue(queue, true);
+                }
+            } catch (HandfastException error) {
+                Errors.LOG.log(System.Logger.Level.WARNING, queue + " was not deleted: " + error.getMessage());
+            }
+        }
     }
 
     void unsubscribe(String clientId, String name) throws JMSException {
