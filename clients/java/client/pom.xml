@@ -100,6 +100,16 @@
             </manifestEntries>
           </archive>
         </configuration>
+        <executions>
+          <!-- Other modules' tests start servers with these classes, and need the jar even if they are skipped. -->
+          <execution>
+            <goals><goal>test-jar</goal></goals>
+            <configuration>
+              <skip>false</skip>
+              <includes><include>handfast/Child*</include><include>handfast/Test*</include></includes>
+            </configuration>
+          </execution>
+        </executions>
       </plugin>
     </plugins>
   </build>

@@ -1,0 +1,57 @@
+package handfast.jms;
+
+import static org.junit.jupiter.api.Assertions.assertNotNull;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import handfast.Handfast;
+import handfast.TestServer;
+import jakarta.jms.JMSConsumer;
+import jakarta.jms.JMSContext;
+import jakarta.jms.JMSException;
+import jakarta.jms.JMSRuntimeException;
+import jakarta.jms.Message;
+import jakarta.jms.Queue;
+import jakarta.jms.TransactionRolledBackRuntimeException;
+import java.nio.file.Path;
+import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.LinkedBlockingQueue;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.io.TempDir;
+
+/** What connections, listeners and transactions do when the server is killed and comes back. */
+@Timeout(180)
+class RestartTest {
+    @Test
+    void listenersGoOnAndATransactionThatHasLostWorkRollsBack(@TempDir Path directory) throws Exception {
+        BlockingQueue<JMSException> reported = new LinkedBlockingQueue<>();
+        BlockingQueue<Message> heard = new LinkedBlockingQueue<>();
+        Queue orders = new HandfastQueue("orders");
+        Queue shipments = new HandfastQueue("shipments");
+        try (TestServer server = new TestServer(directory);
+                JMSContext listening = new HandfastConnectionFactory(server.url()).createContext();
+                JMSContext working = listening.createContext(JMSContext.SESSION_TRANSACTED)) {
+            Handfast client = server.client();
+            client.createQueue("orders");
+            client.createQueue("shipments");
+            client.send("orders", handfast.Message.text("order"));
+            listening.setExceptionListener(reported::add);
+            listening.createConsumer(shipments).setMessageListener(heard::add);
+            JMSConsumer consumer = working.createConsumer(orders);
+            assertNotNull(consumer.receive());
+
+            server.child().close();
+            assertTrue(reported.take().getMessage().contains("was lost"));
+            assertThrows(JMSException.class, new HandfastConnectionFactory(server.url())::createConnection);
+            assertThrows(JMSRuntimeException.class, consumer::receiveNoWait);
+            server.child().start();
+
+            working.createProducer().send(shipments, "without its receive");
+            assertThrows(TransactionRolledBackRuntimeException.class, working::commit);
+            working.createProducer().send(shipments, consumer.receiveBody(String.class));
+            working.commit();
+            ServerFixture.assertDelivery("order", 1, heard.take());
+        }
+    }
+}

@@ -1,0 +1,130 @@
+package handfast.jms;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import jakarta.jms.Destination;
+import jakarta.jms.IllegalStateException;
+import jakarta.jms.InvalidDestinationException;
+import jakarta.jms.InvalidDestinationRuntimeException;
+import jakarta.jms.InvalidSelectorException;
+import jakarta.jms.JMSConsumer;
+import jakarta.jms.JMSContext;
+import jakarta.jms.JMSException;
+import jakarta.jms.JMSRuntimeException;
+import jakarta.jms.Message;
+import jakarta.jms.MessageConsumer;
+import jakarta.jms.Session;
+import jakarta.jms.Topic;
+import java.util.List;
+import java.util.Map;
+import org.junit.jupiter.api.Test;
+
+/** The four kinds of subscription. */
+class TopicTest extends ServerFixture {
+    private Topic newTopic() throws JMSException {
+        return session.createTopic(newQueue(Map.of("topic", "true")).getQueueName());
+    }
+
+    private JMSContext context(String clientId) {
+        JMSContext context = factory.createContext();
+        context.setClientID(clientId);
+        return context;
+    }
+
+    @Test
+    void subscribersGetTheLaterMessagesThatTheySelect() throws JMSException {
+        for (Topic topic : List.of(newTopic(), session.createTemporaryTopic())) {
+            send(topic, "early");
+            MessageConsumer all = session.createConsumer(topic);
+            MessageConsumer some = session.createConsumer(topic, "region = 'emea' AND JMSType = 'price'");
+            send(topic, "plain");
+            Message sent = session.createTextMessage("selected");
+            sent.setStringProperty("region", "emea");
+            sent.setJMSType("price");
+            session.createProducer(topic).send(sent);
+            assertDelivery("plain", 1, all.receive(WAIT));
+            assertDelivery("selected", 1, all.receive(WAIT));
+            Message received = some.receive(WAIT);
+            assertEquals(sent.getJMSMessageID(), received.getJMSMessageID());
+            assertEquals(topic, received.getJMSDestination());
+            all.close();
+            some.close();
+            assertEquals(List.of(), client.subscriptions(topic.getTopicName()));
+        }
+    }
+
+    @Test
+    void aTransactionCommitsAfterItsSubscriberIsClosed() throws JMSException {
+        Topic topic = newTopic();
+        Session transacted = connection.createSession(Session.SESSION_TRANSACTED);
+        MessageConsumer consumer = transacted.createConsumer(topic);
+        send(topic, "a");
+        transacted.createProducer(queue).send(consumer.receive(WAIT));
+        consumer.close();
+        transacted.commit();
+        assertEquals(List.of("a"), texts(queue));
+    }
+
+    @Test
+    void aDurableSubscriptionKeepsMessagesUntilItChangesOrEnds() throws JMSException {
+        Topic topic = newTopic();
+        assertThrows(IllegalStateException.class, () -> session.createDurableConsumer(topic, "s"));
+        try (JMSContext context = context("shop")) {
+            context.createDurableConsumer(topic, "s");
+            assertThrows(JMSRuntimeException.class, () -> context.createDurableConsumer(topic, "s"));
+            assertThrows(JMSRuntimeException.class, () -> context.unsubscribe("s"));
+        }
+        send(topic, "a", "b");
+        try (JMSContext context = context("shop")) {
+            assertThrows(JMSRuntimeException.class, () -> context.createSharedDurableConsumer(topic, "s"));
+            try (JMSConsumer consumer = context.createDurableConsumer(topic, "s")) {
+                assertDelivery("a", 1, consumer.receive(WAIT));
+            }
+            assertTrue(exists(topic.getTopicName() + ".shop.s"));
+            Topic other = newTopic();
+            try (JMSConsumer consumer = context.createDurableConsumer(other, "s")) {
+                send(other, "c");
+                assertDelivery("c", 1, consumer.receive(WAIT));
+            }
+            assertFalse(exists(topic.getTopicName() + ".shop.s"));
+            context.unsubscribe("s");
+            assertThrows(InvalidDestinationRuntimeException.class, () -> context.unsubscribe("s"));
+        }
+    }
+
+    @Test
+    void sharedSubscriptionsDivideTheMessagesAndOnlyTheDurableOneOutlivesItsConsumers() throws JMSException {
+        Topic topic = newTopic();
+        String name = "any, even \"odd\" name@" + "x".repeat(150);
+        session.createSharedDurableConsumer(topic, name).close();
+        try (JMSContext other = factory.createContext()) {
+            MessageConsumer first = session.createSharedConsumer(topic, name);
+            JMSConsumer second = other.createSharedConsumer(topic, name);
+            assertThrows(JMSException.class, () -> session.createSharedConsumer(topic, name, "a = 'b'"));
+            send(topic, "a", "b", "c");
+            assertDelivery("a", 1, first.receive(WAIT));
+            first.close();
+            assertDelivery("b", 1, second.receive(WAIT));
+        }
+        assertEquals(1, client.subscriptions(topic.getTopicName()).size());
+        try (MessageConsumer consumer = session.createSharedDurableConsumer(topic, name)) {
+            assertDelivery("a", 1, consumer.receive(WAIT));
+        }
+        session.unsubscribe(name);
+    }
+
+    @Test
+    void whatTheServerLacksIsRefusedByName() throws JMSException {
+        Topic topic = newTopic();
+        JMSException refusal = assertThrows(JMSException.class, () -> session.createConsumer(topic, null, true));
+        assertTrue(refusal.getMessage().contains("noLocal"));
+        assertThrows(InvalidSelectorException.class, () -> session.createConsumer(topic, "price > 5"));
+        for (Destination wrong : List.of(session.createTopic("missing"), session.createTopic(queue.getQueueName()),
+                session.createQueue(topic.getTopicName()))) {
+            assertThrows(InvalidDestinationException.class, () -> session.createConsumer(wrong));
+        }
+    }
+}

@@ -1,0 +1,86 @@
+package handfast.jms;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import jakarta.jms.Queue;
+import jakarta.jms.TransactionInProgressException;
+import jakarta.jms.TransactionInProgressRuntimeException;
+import jakarta.jms.TransactionRolledBackRuntimeException;
+import jakarta.jms.XAConnection;
+import jakarta.jms.XAJMSContext;
+import jakarta.jms.XASession;
+import java.util.List;
+import java.util.Map;
+import java.util.UUID;
+import javax.transaction.xa.XAException;
+import javax.transaction.xa.XAResource;
+import javax.transaction.xa.Xid;
+import org.junit.jupiter.api.Test;
+
+/** XA sessions, with the test as the transaction manager. The native client's tests cover the verbs themselves. */
+class XaTest extends ServerFixture {
+    private record Branch(int getFormatId, byte[] getGlobalTransactionId, byte[] getBranchQualifier) implements Xid {}
+
+    private static Xid start(XAResource resource) throws XAException {
+        Xid xid = new Branch(1, UUID.randomUUID().toString().getBytes(UTF_8), new byte[1]);
+        resource.start(xid, XAResource.TMNOFLAGS);
+        return xid;
+    }
+
+    @Test
+    void theManagerDecidesEvenAfterTheConnectionIsClosed() throws Exception {
+        Queue shipments = newQueue(Map.of());
+        send(queue, "order");
+        for (int delivery = 1; delivery <= 2; delivery++) {
+            XAResource resource;
+            Xid xid;
+            try (XAConnection own = factory.createXAConnection()) {
+                own.start();
+                XASession xa = own.createXASession();
+                resource = xa.getXAResource();
+                xid = start(resource);
+                assertDelivery("order", delivery, xa.getSession().createConsumer(queue).receive(WAIT));
+                xa.createProducer(shipments).send(xa.createTextMessage("shipment " + delivery));
+                assertTrue(xa.getTransacted());
+                assertThrows(TransactionInProgressException.class, xa::commit);
+            }
+            resource.end(xid, XAResource.TMSUCCESS);
+            assertEquals(XAResource.XA_OK, resource.prepare(xid));
+            if (delivery == 1) {
+                resource.rollback(xid);
+            } else {
+                resource.commit(xid, false);
+            }
+        }
+        assertEquals(List.of("shipment 2"), texts(shipments));
+        assertEquals(0, count(queue));
+    }
+
+    @Test
+    void outsideOfABranchEachCallCommitsAlone() throws Exception {
+        try (XAJMSContext context = factory.createXAContext()) {
+            context.createProducer().send(queue, "a");
+            assertEquals("a", context.createConsumer(queue).receiveBody(String.class, WAIT));
+            assertEquals(0, count(queue));
+            assertThrows(TransactionInProgressRuntimeException.class, context::rollback);
+        }
+    }
+
+    @Test
+    void aSendAfterTheManagersTimeoutDoesNotCommitAlone() throws Exception {
+        try (XAJMSContext context = factory.createXAContext()) {
+            XAResource resource = context.getXAResource();
+            Xid xid = start(resource);
+            background(() -> {
+                resource.end(xid, XAResource.TMFAIL);
+                resource.rollback(xid);
+                return null;
+            }).get();
+            assertThrows(TransactionRolledBackRuntimeException.class, () -> context.createProducer().send(queue, "a"));
+            assertEquals(0, count(queue));
+        }
+    }
+}
