@@ -18,6 +18,15 @@
     <module>jms</module>
   </modules>
 
+  <profiles>
+    <profile>
+      <id>acceptance</id>
+      <modules>
+        <module>jms-acceptance</module>
+      </modules>
+    </profile>
+  </profiles>
+
   <properties>
     <maven.compiler.release>17</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
