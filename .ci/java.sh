@@ -41,14 +41,14 @@ conformance() {
     PATH=$scratch/venv/bin:$PATH ../conformance/run --quiet --basetemp "$scratch/pytest" "$@"
 }
 
-# block LANGUAGE N: prints the guide's Nth code block in this language.
+# block LANGUAGE N [GUIDE]: prints the guide's Nth code block in this language.
 block() {
     awk -v fence="\`\`\`$1" -v wanted="$2" \
         '/^```$/ { inside = 0 } inside { print } $0 == fence && ++seen == wanted { inside = 1 }' \
-        "$checkout/docs/guides/java.md"
+        "$checkout/docs/guides/${3:-java}.md"
 }
 
-# Runs the guide's first program in a new project, with the installed jars.
+# Runs the guide's first program in a new project, with the installed jars, and then that of the JMS guide.
 guide() (
     mkdir -p "$scratch/shop/src/main/java"
     cd "$scratch/shop"
@@ -64,6 +64,9 @@ guide() (
     { block sh 2 && block sh 3; } | PATH=$(dirname -- "$HANDFAST_PROGRAM"):$PATH sh -e >output || { cat output; exit 1; }
     grep 'two lamps' output
     [ "$(sqlite3 shop.db 'select body from booking')" = 'two lamps' ]
+    block java 1 jms >Ship.java
+    jms=$checkout/clients/java/jms/target
+    java -cp "$jms/handfast-jms.jar:$(cat "$jms/classpath")" Ship.java | grep 'shipped order 7'
 )
 
 conformance --driver "$java handfast.conformance.Driver" >"$scratch/conformance.log" 2>&1 &
@@ -79,4 +82,5 @@ if [ -n "${HANDFAST_NIGHTLY:-}" ]; then
     conformance --driver "$java -Dmysql.driver=mysql handfast.conformance.Driver" -k 'mariadb or mysql'
     "$HANDFAST_PROGRAM" crash-test --program "$java handfast.kills.CrashWorker" --workers 4 \
         --kills "${HANDFAST_KILLS:-500}" --dir client/target/crash-test
+    mvn --batch-mode --quiet -Pacceptance -pl jms-acceptance checkstyle:check test
 fi
