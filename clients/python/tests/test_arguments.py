@@ -57,6 +57,14 @@ def test_a_wrong_argument_is_named_and_leaves_the_transaction_whole(hf: handfast
             ("limit must be from 1 to 1000", lambda: hf.peek(queue, 0)),
             ("must be a received message", lambda: loose.move_to("id", queue)),
             ("list of message IDs", lambda: hf.return_dead_letters("id")),
+            ("acknowledge takes", lambda: tx.send(queue, Message("", acknowledge="arrival", acknowledge_to=queue))),
+            ("acknowledge takes", lambda: tx.send(queue, Message("", acknowledge=wrong, acknowledge_to=queue))),
+            ("both acknowledge and acknowledge_to", lambda: tx.send(queue, Message("", acknowledge_to=queue))),
+            ("time_to_reach_queue", lambda: tx.send(queue, Message("", time_to_reach_queue=-1))),
+            ("either wait_reached or express", lambda: hf.send(queue, "body", wait_reached=1, express=True)),
+            ("request must be a received message", lambda: loose.reply("id", "body")),
+            ("wait must be more than 0", lambda: hf.request(queue, "body", wait=0)),
+            ("where must be", lambda: hf.subscribe(queue, queue, where={"region": "emea"})),
             ("quota must be", lambda: hf.set_queue(queue, quota=True)),
             ("timeout", lambda: hf.transaction(-1)),
         ]:
@@ -101,6 +109,9 @@ def test_every_error_can_be_pickled_and_copied() -> None:
         handfast.QueueFull: handfast.QueueFull("no", 8),
         handfast.QueueNotFound: handfast.QueueNotFound("no", 2),
         handfast.JoinError: handfast.JoinError("no", is_retryable=True),
+        handfast.NoReply: handfast.NoReply("no", "id"),
+        handfast.NotReached: handfast.NotReached("no", "id", "AccessDenied"),
+        handfast.RequestFailed: handfast.RequestFailed("no", "id", "Rejected", 0xC004),
         handfast.RolledBack: handfast.RolledBack("no", "id", is_retryable=False),
         handfast.Unknown: handfast.Unknown("id", lambda: handfast.Outcome("committed")),
     }
@@ -109,7 +120,7 @@ def test_every_error_can_be_pickled_and_copied() -> None:
             error = special.get(kind) or kind("no")
             for other in copies(error):
                 assert (type(other), str(other)) == (kind, str(error))
-                for name in ("id", "code", "is_retryable", "may_have_happened"):
+                for name in ("id", "code", "is_retryable", "may_have_happened", "acknowledgment_class"):
                     assert getattr(other, name, None) == getattr(error, name, None)
     shallow, deep, unpickled = copies(special[handfast.Unknown])
     assert shallow.ask_again() == deep.ask_again() == ("committed", "")

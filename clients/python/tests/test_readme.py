@@ -89,3 +89,9 @@ def test_the_worker_and_its_test_run_as_they_stand(own_server: Handfast) -> None
         subprocess.run(["sh", "-e", "-c", found[3]], cwd=own_server.path, env=environment, check=True)
     with closing(sqlite3.connect(own_server.path / "shop.db")) as db:
         assert db.execute("select count(*) from booking").fetchall() == [(2,)]
+
+
+def test_the_examples_of_acknowledgments_requests_and_topics_run_as_they_stand(own_server: Handfast) -> None:
+    assert run_example(own_server, "Acknowledgments") == "Receive True\n"
+    assert run_example(own_server, "Request and reply") == "{'item': 7, 'price': '9.90'}\n"
+    assert run_example(own_server, "Topics and temporary queues") == "price list for emea from prices\n"

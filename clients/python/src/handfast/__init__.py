@@ -15,6 +15,7 @@ from ._blocking import Dependent, ExclusiveReader, Handfast, Transaction
 from ._foreign import Branch, Xid
 from ._operations import AsyncQueuesBranch, QueuesBranch
 from ._producer import AsyncProducer, Producer
+from ._temporary import AsyncTemporaryQueue, TemporaryQueue
 from .errors import (
     EndedByProgram,
     HandfastError,
@@ -22,12 +23,15 @@ from .errors import (
     JoinError,
     Lost,
     NoMessage,
+    NoReply,
     NotCommitted,
+    NotReached,
     Outcome,
     QueueFull,
     QueueNotFound,
     Refused,
     RequestError,
+    RequestFailed,
     RolledBack,
     Unknown,
     Unreachable,
@@ -35,7 +39,7 @@ from .errors import (
     UnsafeSqliteWarning,
 )
 from .messages import DeadLetter, Message, PeekedMessage, Received, Sent
-from .views import KeyView, MembersView, MemberView, QueueView
+from .views import KeyView, MembersView, MemberView, QueueView, SubscriptionView
 
 connect = Handfast
 
@@ -45,6 +49,7 @@ __all__ = [
     "AsyncHandfast",
     "AsyncProducer",
     "AsyncQueuesBranch",
+    "AsyncTemporaryQueue",
     "AsyncTransaction",
     "Branch",
     "DeadLetter",
@@ -61,7 +66,9 @@ __all__ = [
     "MembersView",
     "Message",
     "NoMessage",
+    "NoReply",
     "NotCommitted",
+    "NotReached",
     "Outcome",
     "PeekedMessage",
     "Producer",
@@ -72,8 +79,11 @@ __all__ = [
     "Received",
     "Refused",
     "RequestError",
+    "RequestFailed",
     "RolledBack",
     "Sent",
+    "SubscriptionView",
+    "TemporaryQueue",
     "Transaction",
     "Unknown",
     "Unreachable",

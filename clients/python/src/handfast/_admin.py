@@ -22,7 +22,7 @@ Order = Literal["queue", "key", "correlation"]
 Setting = Union[str, int, float, timedelta, None]
 
 # The settings for which a number is seconds, as everywhere in this package.
-DURATIONS = ("retry", "ttbr", "journal")
+DURATIONS = ("retry", "ttbr", "ttrq", "journal")
 # How the server reports `max_attempts` or `max_abandoned` without a limit.
 UNLIMITED = (1 << 32) - 1
 KEYS_PAGE = 1_000
@@ -37,10 +37,12 @@ async def _change(server: Server, ask: wire.Ask, kind: type[A], effect: str) -> 
         raise
 
 
-def _setting(name: str, value: object) -> wire.Setting:
+def as_setting(name: str, value: object) -> wire.Setting:
     """Converts a keyword argument to the syntax of the command line. The server validates name and value."""
     if value is None:
         text = "" if name in ("label", "type") else "dead-letter" if name == "dead_letter" else "none"
+    elif name == "topic" and isinstance(value, bool):
+        text = str(value).lower()
     elif isinstance(value, bool) or not isinstance(value, (str, int, float, timedelta)):
         raise TypeError(f"{name} must be str, a number, a timedelta or None, not {type(value).__name__}")
     elif isinstance(value, timedelta) or (name in DURATIONS and not isinstance(value, str)):
@@ -55,7 +57,7 @@ async def create_queue(
 ) -> None:
     if order not in get_args(Order):
         raise ValueError(f"order must be 'queue', 'key' or 'correlation', not {order!r}")
-    ask = wire.SetQueue(as_text("name", name), [_setting(*each) for each in settings.items()], create=True)
+    ask = wire.SetQueue(as_text("name", name), [as_setting(*each) for each in settings.items()], create=True)
     session = await server.session()
     try:
         if order != "queue":
@@ -72,7 +74,7 @@ async def create_queue(
 
 
 async def set_queue(server: Server, name: str, settings: Mapping[str, Setting]) -> None:
-    await server.ask(wire.SetQueue(as_text("name", name), [_setting(*each) for each in settings.items()]), wire.Done)
+    await server.ask(wire.SetQueue(as_text("name", name), [as_setting(*each) for each in settings.items()]), wire.Done)
 
 
 async def delete_queue(server: Server, name: str, discard: bool, journal: bool) -> None:
@@ -115,6 +117,8 @@ def _queue_view(found: wire.Queue) -> QueueView:
         created_at=moment(found.created_at_ms),
         modified_at=moment(max(found.modified_at_ms, found.created_at_ms)),
         oldest_at=None if found.oldest_at_ms is None else moment(found.oldest_at_ms),
+        is_topic=wire.Setting("topic", "true") in found.settings,
+        is_temporary=found.temporary,
     )
 
 

@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from . import _admin as admin
+from . import _topics as topics
 from ._io import run
 from ._session import Server
 from .messages import PeekedMessage, Received
-from .views import KeyView, MembersView, QueueView
+from .views import KeyView, MembersView, QueueView, SubscriptionView
 
 
 class Administration:
@@ -21,7 +22,8 @@ class Administration:
 
         With the `order` "key" or "correlation", the queue keeps the order of each order key or correlation ID, and
         workers process different ones in parallel. `settings` are the flags of `handfast queue create`, such as
-        `max_attempts=3` or `quota="1GiB"`. A duration may be seconds or a `timedelta`, and `None` means no limit.
+        `max_attempts=3`, `quota="1GiB"` or `topic=True`. A duration may be seconds or a `timedelta`, and `None` means
+        no limit.
         """
         run(admin.create_queue(self._server, name, order, exist_ok, settings))
 
@@ -70,6 +72,22 @@ class Administration:
         """
         return run(admin.peek(self._server, queue, limit, after, before, body_bytes, held, wait))
 
+    def subscribe(self, topic: str, queue: str, *, where: str | Iterable[str] = (), on_demand: bool = False) -> None:
+        """Makes `queue` get a copy of each later message of `topic` that meets all conditions of `where`.
+
+        A condition is `HEADER=VALUE`, `label=TEXT`, `label^=PREFIX` or `priority>=N`. Another call adds an alternative.
+        With `on_demand`, `queue` is a topic that asks a remote `topic` only for what its own subscribers want.
+        """
+        run(topics.subscribe(self._server, topic, queue, where, on_demand))
+
+    def unsubscribe(self, topic: str, queue: str, *, where: str | Iterable[str] = ()) -> None:
+        """Ends a subscription, or removes only its filter with the conditions of `where`."""
+        run(topics.unsubscribe(self._server, topic, queue, where))
+
+    def subscriptions(self, queue: str) -> list[SubscriptionView]:
+        """Lists the subscriptions in which `queue` is the topic or the subscriber."""
+        return run(topics.subscriptions(self._server, queue))
+
     def dead_letter(self, id: str) -> Received:  # noqa: A002
         """Returns the dead letter with this message ID, and leaves it in its queue."""
         return run(admin.dead_letter(self._server, id))
@@ -93,7 +111,8 @@ class AsyncAdministration:
 
         With the `order` "key" or "correlation", the queue keeps the order of each order key or correlation ID, and
         workers process different ones in parallel. `settings` are the flags of `handfast queue create`, such as
-        `max_attempts=3` or `quota="1GiB"`. A duration may be seconds or a `timedelta`, and `None` means no limit.
+        `max_attempts=3`, `quota="1GiB"` or `topic=True`. A duration may be seconds or a `timedelta`, and `None` means
+        no limit.
         """
         (await admin.create_queue(self._server, name, order, exist_ok, settings))
 
@@ -141,6 +160,24 @@ class AsyncAdministration:
         includes the messages that transactions have locked. If there is none, waits up to `wait` seconds for one.
         """
         return await admin.peek(self._server, queue, limit, after, before, body_bytes, held, wait)
+
+    async def subscribe(
+        self, topic: str, queue: str, *, where: str | Iterable[str] = (), on_demand: bool = False
+    ) -> None:
+        """Makes `queue` get a copy of each later message of `topic` that meets all conditions of `where`.
+
+        A condition is `HEADER=VALUE`, `label=TEXT`, `label^=PREFIX` or `priority>=N`. Another call adds an alternative.
+        With `on_demand`, `queue` is a topic that asks a remote `topic` only for what its own subscribers want.
+        """
+        await topics.subscribe(self._server, topic, queue, where, on_demand)
+
+    async def unsubscribe(self, topic: str, queue: str, *, where: str | Iterable[str] = ()) -> None:
+        """Ends a subscription, or removes only its filter with the conditions of `where`."""
+        await topics.unsubscribe(self._server, topic, queue, where)
+
+    async def subscriptions(self, queue: str) -> list[SubscriptionView]:
+        """Lists the subscriptions in which `queue` is the topic or the subscriber."""
+        return await topics.subscriptions(self._server, queue)
 
     async def dead_letter(self, id: str) -> Received:  # noqa: A002
         """Returns the dead letter with this message ID, and leaves it in its queue."""

@@ -9,7 +9,9 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Any
 
 from . import _single as single
+from . import _temporary as temporary
 from . import _wire as wire
+from ._admin import Setting
 from ._administration import AsyncAdministration
 from ._arguments import as_text
 from ._blame import blame
@@ -20,8 +22,10 @@ from ._io import Asyncio, clean_up
 from ._lease import Lease
 from ._operations import AsyncQueueOperations, AsyncQueuesBranch
 from ._producer import AsyncProducer, ProducerStream
+from ._requests import WAIT, Request
 from ._sends import Outgoing
 from ._session import Server
+from ._temporary import AsyncTemporaryQueue
 from ._work import TIMEOUT, Work
 from .errors import Outcome
 from .messages import Message, Received, Sent
@@ -63,6 +67,7 @@ class AsyncHandfast(AsyncAdministration):
         wait: float = 0,
         once: str | None = None,
         express: bool = False,
+        wait_reached: float | None = None,
     ) -> str:
         """Sends a message in its own transaction, and returns its ID once the message is durable.
 
@@ -71,8 +76,21 @@ class AsyncHandfast(AsyncAdministration):
 
         With `express`, the call returns before the message is durable, so a crash of the server may lose the last
         messages. After a lost connection, the next express send raises `Lost` once.
+
+        With `wait_reached`, the call returns when the message is in its queue, which may be on a remote. It raises
+        `NotReached` if the remote refuses the message, or after so many seconds.
         """
-        ids = await self.send_many(queue, [message], key=key, after=after, at=at, wait=wait, once=once, express=express)
+        ids = await self.send_many(
+            queue,
+            [message],
+            key=key,
+            after=after,
+            at=at,
+            wait=wait,
+            once=once,
+            express=express,
+            wait_reached=wait_reached,
+        )
         return ids[0]
 
     async def send_many(
@@ -86,11 +104,12 @@ class AsyncHandfast(AsyncAdministration):
         wait: float = 0,
         once: str | None = None,
         express: bool = False,
+        wait_reached: float | None = None,
     ) -> list[str]:
         """Sends up to 1,000 messages atomically, and returns their IDs. The options of `send` apply to all."""
         # A cancellation that the call before has postponed is raised here, before anything is sent.
         await asyncio.sleep(0)
-        outgoing = Outgoing(queue, messages, key, after, at, wait)
+        outgoing = Outgoing(queue, messages, key, after, at, wait, wait_reached)
         return (await single.send(self._server, outgoing, once, express=express)).ids
 
     async def send_once(
@@ -107,6 +126,32 @@ class AsyncHandfast(AsyncAdministration):
         """Like `send` with `once=id`, but also reports whether the message had been sent before."""
         await asyncio.sleep(0)
         return await single.send(self._server, Outgoing(queue, [message], key, after, at, wait), as_text("id", id))
+
+    async def request(
+        self,
+        queue: str,
+        message: str | bytes | Message,
+        wait: float = WAIT,
+        *,
+        key: str | None = None,
+        reply_to: str | None = None,
+        once: str | None = None,
+    ) -> Received:
+        """Sends a message in its own transaction, and returns the reply that a consumer sends with `reply`.
+
+        Raises `NoReply` after `wait` seconds, and `RequestFailed` if the message is dead-lettered or purged. By default
+        the reply comes to a temporary queue, and a request that nobody receives in time is dropped.
+
+        `reply_to` names a queue with the order "correlation" instead, and the request then stays until it is received.
+        If it also has the ID `once`, the same call again sends nothing and waits for the same reply.
+        """
+        await asyncio.sleep(0)
+        return await Request(queue, message, wait, key).call(self._server, reply_to, once)
+
+    async def temporary_queue(self, **settings: Setting) -> AsyncTemporaryQueue:
+        """Creates a queue that ends with its `with` block or its connection. `settings` are those of `create_queue`."""
+        session, name = await temporary.create(self._server, settings)
+        return AsyncTemporaryQueue(session, name)
 
     async def cancel(self, queue: str, id: str) -> None:  # noqa: A002
         """Cancels a scheduled message in its own transaction. Raises `Refused` if it is already due."""

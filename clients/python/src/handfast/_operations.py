@@ -58,8 +58,8 @@ class QueueOperations(ABC):
     ) -> str:
         """Sends a message and returns its ID. The message becomes visible when the transaction commits.
 
-        The options are those of `Handfast.send`, except `once` and `express`. After `QueueFull`, the transaction
-        remains usable.
+        The options are those of `Handfast.send`, except `once`, `express` and `wait_reached`. After `QueueFull`, the
+        transaction remains usable.
         """
         return (self.send_many(queue, [message], key=key, after=after, at=at, wait=wait))[0]
 
@@ -75,6 +75,13 @@ class QueueOperations(ABC):
     ) -> list[str]:
         """Sends several messages in order, in a single request, and returns their IDs. The options apply to all."""
         return run(self._active().send(Outgoing(queue, messages, key, after, at, wait), self._remote))
+
+    def reply(self, request: Received, message: str | bytes | Message) -> str | None:
+        """Sends a message to the response queue of a `request` that this transaction has received, at the commit.
+
+        The server sets the correlation ID. Returns the reply's ID, or `None` if the request has no response queue.
+        """
+        return run(self._active().reply(request, message, self._remote))
 
     def cancel(self, queue: str, id: str) -> None:  # noqa: A002
         """Cancels a scheduled message when the transaction commits. Raises `Refused` if it is already due."""
@@ -148,8 +155,8 @@ class AsyncQueueOperations(ABC):
     ) -> str:
         """Sends a message and returns its ID. The message becomes visible when the transaction commits.
 
-        The options are those of `Handfast.send`, except `once` and `express`. After `QueueFull`, the transaction
-        remains usable.
+        The options are those of `Handfast.send`, except `once`, `express` and `wait_reached`. After `QueueFull`, the
+        transaction remains usable.
         """
         return (await self.send_many(queue, [message], key=key, after=after, at=at, wait=wait))[0]
 
@@ -165,6 +172,13 @@ class AsyncQueueOperations(ABC):
     ) -> list[str]:
         """Sends several messages in order, in a single request, and returns their IDs. The options apply to all."""
         return await self._active().send(Outgoing(queue, messages, key, after, at, wait), self._remote)
+
+    async def reply(self, request: Received, message: str | bytes | Message) -> str | None:
+        """Sends a message to the response queue of a `request` that this transaction has received, at the commit.
+
+        The server sets the correlation ID. Returns the reply's ID, or `None` if the request has no response queue.
+        """
+        return await self._active().reply(request, message, self._remote)
 
     async def cancel(self, queue: str, id: str) -> None:  # noqa: A002
         """Cancels a scheduled message when the transaction commits. Raises `Refused` if it is already due."""

@@ -10,7 +10,7 @@ from typing import Callable
 from . import _wire as wire
 from ._arguments import as_epoch_ms, as_seconds
 from ._bodies import ids, stage
-from ._session import Session
+from ._session import DELIVERY_SINCE, Session
 from .errors import QueueFull
 from .messages import Message, Sent, outgoing
 
@@ -29,6 +29,7 @@ class Outgoing:
         after: float | timedelta | None,
         at: datetime | None,
         wait: float,
+        wait_reached: float | None = None,
     ) -> None:
         if after is not None and at is not None:
             raise ValueError("give either after or at, not both")
@@ -39,6 +40,10 @@ class Outgoing:
         self.queue, self.messages = queue, outgoing(queue, messages, key)
         for message in self.messages if self._is_scheduled else ():
             message.deliver_after_ms, message.deliver_at_ms = after_ms, at_ms
+        self.wait_reached = None if wait_reached is None else as_seconds("wait_reached", wait_reached, may_be_past=True)
+        for message in () if wait_reached is None else self.messages:
+            message.options = message.options or wire.DeliveryOptions()
+            message.options.await_reached = True
 
     def give_up_at(self, until: float) -> None:
         self._until = min(self._until, until)
@@ -52,6 +57,8 @@ class Outgoing:
             session.require_order_keys()
         if self._is_scheduled or is_idempotent:
             session.require(TIMES_SINCE, "scheduled messages and idempotent sends")
+        if any(message.options for message in self.messages):
+            session.require(DELIVERY_SINCE, "acknowledgments and the other delivery options")
 
     async def send(self, session: Session, ask: wire.Send, is_wanted: Callable[[], bool] | None = None) -> Sent:
         """Fills in `ask` and sends it. Only a wait for capacity is withdrawn once `is_wanted` returns false."""

@@ -48,6 +48,8 @@ B = TypeVar("B", bound=wire.Answer)
 VERSION = 10
 # The first version of the wire that has order keys and `ReceiveMany`.
 KEYS_SINCE = 8
+# The first version that has delivery options, temporary queues, replies and topics.
+DELIVERY_SINCE = 10
 CLIENT = "handfast-python 0.1.0"
 
 # Programs compare `Refused.code` with the codes of version 3, which this client spoke first.
@@ -67,6 +69,8 @@ HEARTBEAT = 10.0
 HEARTBEATS_MISSED = 3
 # A lease lasts a little longer than so many of the server's keep-alive intervals.
 KEEP_ALIVES_MISSED = 3
+# The interval at which a session that no caller uses reads its heartbeats.
+DISCARD_INTERVAL = 60.0
 # A wait that can be withdrawn checks for that at this interval.
 POLL = 0.25
 # How long an interrupted call waits for its response. The shorter time applies if the request may not have been sent.
@@ -237,7 +241,7 @@ class Server:
         return session
 
     def keep(self, session: Session) -> None:
-        """Returns a session to the idle pool, or to its exclusive reader."""
+        """Returns a session to the idle pool, or to the caller that has lent it."""
         if session.give_back:
             session.give_back()
             return
@@ -272,7 +276,9 @@ class Session:
         self.owner = server.io.owner()
         self.welcome = wire.Welcome()
         self.give_back: Callable[[], None] | None = None
-        """Set by an exclusive reader, which lends its session to one transaction at a time."""
+        """Set by an exclusive reader or a request, which lends its session to one transaction at a time."""
+        self.reply_queue = ""
+        """The temporary queue for the replies to this session's requests, once it has one."""
         self._stream = stream
         self._next_id = 1
         self._unanswered: dict[int, Call] = {}
@@ -403,6 +409,19 @@ class Session:
             return request
 
         self._stream, stop = self.server.io.write_regularly(self._stream, seconds / KEEP_ALIVES_MISSED, renewal)
+        return stop
+
+    def discard_heartbeats(self) -> Callable[[], None]:
+        """Reads in the background until the returned function is called, for a session that makes no more requests.
+
+        Unread heartbeats would fill the socket's buffer, and the server would then end the connection.
+        """
+
+        def discard() -> bytes | None:
+            self._stream.received.clear()
+            return b"" if self.is_open else None
+
+        self._stream, stop = self.server.io.write_regularly(self._stream, DISCARD_INTERVAL, discard)
         return stop
 
     @property

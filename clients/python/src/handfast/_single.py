@@ -11,7 +11,7 @@ from ._bodies import ids
 from ._ending import ASKED_FOR, PAUSE_MAX, PAUSE_MIN
 from ._io import clean_up
 from ._sends import Outgoing
-from ._session import Server, log
+from ._session import Server, Session, log
 from ._work import TIMEOUT, Work
 from .errors import (
     STOPPING,
@@ -19,6 +19,7 @@ from .errors import (
     UNKNOWN,
     HandfastError,
     Lost,
+    NotReached,
     Refused,
     RequestError,
     Unknown,
@@ -40,6 +41,8 @@ def not_retryable_if_done(error: RequestError, effect: str) -> None:
 async def send(server: Server, outgoing: Outgoing, once: str | None, *, express: bool = False) -> Sent:
     if express and once is not None:
         raise ValueError("an idempotent send is always durable; give either once or express, not both")
+    if outgoing.wait_reached is not None and (express or once is not None):
+        raise ValueError(f"give either wait_reached or {'express' if express else 'once'}, not both")
     if express:
         return await _send_express(server, outgoing)
     if once is None:
@@ -89,8 +92,18 @@ async def _send(server: Server, outgoing: Outgoing, ask: wire.Send) -> Sent:
     if count > MESSAGES_MAX:
         remedy = "send fewer at a time, or inside a transaction"
         raise Refused(f"{count} messages are too many for one send, at most {MESSAGES_MAX}; {remedy}", TOO_LARGE)
-    is_idempotent = bool(ask.once or ask.producer)
     session = await (server.express_session() if ask.express else server.session())
+    try:
+        sent = await send_over(session, outgoing, ask)
+        if outgoing.wait_reached is not None:
+            await _await_reached(session, outgoing.queue, sent.ids, outgoing.wait_reached)
+        return sent
+    finally:
+        (server.keep_express if ask.express else server.keep)(session)
+
+
+async def send_over(session: Session, outgoing: Outgoing, ask: wire.Send) -> Sent:
+    server, count, is_idempotent = session.server, len(outgoing.messages), bool(ask.once or ask.producer)
     try:
         return await outgoing.send(session, ask)
     except BaseException as error:
@@ -114,8 +127,24 @@ async def _send(server: Server, outgoing: Outgoing, ask: wire.Send) -> Sent:
             not_retryable_if_done(lost, "the send may have taken effect")
             raise lost from error
         return sent
-    finally:
-        (server.keep_express if ask.express else server.keep)(session)
+
+
+async def _await_reached(session: Session, queue: str, sent: list[str], seconds: float) -> None:
+    """The messages have been sent, so no error from here on invites a retry."""
+    until = time.monotonic() + seconds
+    for id_ in sent:
+        try:
+            ask = wire.AwaitReached(id_, round(max(0, until - time.monotonic()) * 1000))
+            reached = await session.ask(ask, wire.Reached)
+        except RequestError as error:
+            raise NotReached(f"{id_} was sent, and may still reach {queue}: {error}", id_) from error
+        except BaseException as error:
+            vars(error)["handfast_ids"] = sent
+            raise
+        if reached.pending:
+            raise NotReached(f"{id_} was sent, but has not reached {queue} within {seconds:g} s; it still may", id_)
+        if reached.failure:
+            raise NotReached(f"{id_} has not reached {queue}: {reached.text or reached.failure}", id_, reached.failure)
 
 
 async def cancel(server: Server, queue: str, id: str) -> None:  # noqa: A002

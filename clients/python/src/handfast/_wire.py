@@ -242,6 +242,16 @@ class Properties(Message):
 
 
 @dataclasses.dataclass
+class DeliveryOptions(Message):
+    acknowledge: int = _number(1)
+    acknowledge_to: str = _text(2)
+    time_to_reach_queue_ms: int | None = _optional_number(3)
+    journal: bool = _flag(4)
+    dead_letter_at_source: bool = _flag(5)
+    await_reached: bool = _flag(6)
+
+
+@dataclasses.dataclass
 class MessageKey(Message):
     queue: int = _number(1)
     # 0 is the highest priority.
@@ -341,6 +351,7 @@ class NewMessage(Message):
     deliver_after_ms: int | None = _optional_number(5)
     deliver_at_ms: int | None = _optional_number(6)
     order_key: str = _text(7)
+    options: DeliveryOptions | None = _optional(8, DeliveryOptions)
 
 
 @dataclasses.dataclass
@@ -351,6 +362,52 @@ class Send(Ask):
     producer: ProducerSequence | None = _optional(2, ProducerSequence)
     once: str = _text(5)
     express: bool = _flag(6)
+
+
+@dataclasses.dataclass
+class AwaitReached(Ask):
+    ASKS = 88
+    id: str = _text(1)
+    wait_ms: int = _number(2)
+
+
+@dataclasses.dataclass
+class SendReply(Ask):
+    ASKS = 115
+    transaction: Transaction | None = _optional(1, Transaction)
+    request_id: str = _text(2)
+    request_key: MessageKey | None = _optional(3, MessageKey)
+    message: NewMessage | None = _optional(4, NewMessage)
+
+
+@dataclasses.dataclass
+class CreateTemporaryQueue(Ask):
+    ASKS = 114
+    settings: list[Setting] = _repeated(1, Setting)
+
+
+@dataclasses.dataclass
+class Subscribe(Ask):
+    ASKS = 116
+    topic: str = _text(1)
+    queue: str = _text(2)
+    conditions: list[str] = _texts(3)
+    on_demand: bool = _flag(4)
+
+
+@dataclasses.dataclass
+class Unsubscribe(Ask):
+    ASKS = 117
+    topic: str = _text(1)
+    queue: str = _text(2)
+    conditions: list[str] = _texts(3)
+
+
+@dataclasses.dataclass
+class ListSubscriptions(Ask):
+    ASKS = 118
+    queue: str = _text(1)
+    after: int = _number(2)
 
 
 @dataclasses.dataclass
@@ -654,6 +711,42 @@ class Sent(Answer):
 
 
 @dataclasses.dataclass
+class Reached(Answer):
+    ANSWERS = 88
+    pending: bool = _flag(1)
+    failure: str = _text(2)
+    text: str = _text(3)
+
+
+@dataclasses.dataclass
+class TemporaryQueue(Answer):
+    ANSWERS = 114
+    name: str = _text(1)
+
+
+@dataclasses.dataclass
+class Filter(Message):
+    conditions: list[str] = _texts(1)
+
+
+@dataclasses.dataclass
+class Subscription(Message):
+    topic: str = _text(1)
+    queue: str = _text(2)
+    filters: list[Filter] = _repeated(3, Filter)
+    user: str = _text(4)
+    state: str = _text(5)
+    on_demand: bool = _flag(6)
+
+
+@dataclasses.dataclass
+class Subscriptions(Answer):
+    ANSWERS = 118
+    subscriptions: list[Subscription] = _repeated(1, Subscription)
+    next: int = _number(2)
+
+
+@dataclasses.dataclass
 class Staged(Answer):
     ANSWERS = 21
     body: int = _number(1)
@@ -707,6 +800,9 @@ class Received(Answer):
     key: MessageKey | None = _optional(3, MessageKey)
     deliver_at_ms: int | None = _optional_number(14)
     held_by: str = _text(15)
+    acknowledgment_class: str = _text(20)
+    class_number: int = _number(21)
+    topic: str = _text(22)
 
 
 @dataclasses.dataclass
@@ -761,6 +857,7 @@ class Queue(Message):
     full: bool = _flag(15)
     scheduled: int = _number(16)
     journaled: int = _number(17)
+    temporary: bool = _flag(20)
 
 
 @dataclasses.dataclass

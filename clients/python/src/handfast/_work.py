@@ -16,16 +16,16 @@ from typing import TYPE_CHECKING, Any, Callable, NamedTuple, Union
 from . import _wire as wire
 from ._arguments import as_batch_size, as_place, as_seconds, as_text, as_wanted_key
 from ._blame import blame, blame_for, causes
-from ._bodies import PART_BYTES_MAX, stage, whole_body
+from ._bodies import PART_BYTES_MAX, ids, stage, whole_body
 from ._branch import Branch, Joining, join
 from ._ending import EARLY_COMMIT_SINCE, Ending, tell_rollback
 from ._io import Owner, clean_up, run
 from ._orm import MarkedForRollback, Orm, orm_of
 from ._remote import RemoteBranch
 from ._sends import Outgoing
-from ._session import KEYS_SINCE, Server, Session, Withdrawn, log
+from ._session import DELIVERY_SINCE, KEYS_SINCE, Server, Session, Withdrawn, log
 from .errors import HandfastError, JoinError, NoMessage, NotCommitted, Outcome, Refused, RequestError, RolledBack
-from .messages import Received, received
+from .messages import Message, Received, received
 
 if TYPE_CHECKING:
     from ._branch import Connection
@@ -252,14 +252,34 @@ class Work:
         await self._move(message, wire.MoveMessage(rejected=blame(error).error), remote)
 
     async def _move(self, message: Received, ask: wire.MoveMessage, remote: str | None) -> None:
-        if not isinstance(message, Received):
-            raise TypeError(f"message must be a received message, not {type(message).__name__}")
         async with self._turn():
-            ask.id, ask.key = message.id, self._held.get((remote, message.queue, message.id))
-            if ask.key is None:
-                where = "" if remote is None else f" from {remote}"
-                raise ValueError(f"this transaction has not received the message {message.id}{where}")
+            ask.key, ask.id = self._key_of("message", message, remote), message.id
             await self._ask_done("a move", ask, remote)
+
+    async def reply(self, request: Received, message: str | bytes | Message, remote: str | None) -> str | None:
+        # The server takes the queue from the request.
+        reply = Outgoing("", [message], None, None, None, 0)
+        async with self._turn():
+            key = self._key_of("request", request, remote)
+            session, transaction = await self._begin_at(remote)
+            if not request.response_queue:
+                return None
+            session.require(DELIVERY_SINCE, "replies")
+            try:
+                [staged] = await stage(session, reply.messages)
+                sent = await session.ask(wire.SendReply(transaction, request.id, key, staged), wire.Sent)
+                return ids(sent, 1)[0] if sent.ids else None
+            except BaseException as error:
+                self._fail_unless_refused("a reply", error)
+                raise
+
+    def _key_of(self, argument: str, message: Received, remote: str | None) -> wire.MessageKey:
+        if not isinstance(message, Received):
+            raise TypeError(f"{argument} must be a received message, not {type(message).__name__}")
+        if key := self._held.get((remote, message.queue, message.id)):
+            return key
+        where = "" if remote is None else f" from {remote}"
+        raise ValueError(f"this transaction has not received the message {message.id}{where}")
 
     async def _ask_done(self, call: str, ask: wire.CancelMessage | wire.MoveMessage, remote: str | None) -> None:
         session, ask.transaction = await self._begin_at(remote)

@@ -33,7 +33,9 @@ class HandfastError(Exception):
 
 
 def _restore(kind: type[HandfastError], args: tuple[object, ...]) -> HandfastError:
-    return kind.__new__(kind, *args)
+    error = kind.__new__(kind, *args)
+    error.args = args  # An `OSError` leaves this to its constructor.
+    return error
 
 
 class RequestError(HandfastError):
@@ -93,6 +95,39 @@ class NoMessage(HandfastError):
     """No message arrived before the timeout. Nothing was received."""
 
     is_retryable = True
+
+
+class NotReached(HandfastError):
+    """A send with `wait_reached` has committed, but its message is not known to be in its queue."""
+
+    def __init__(self, text: str, id: str, acknowledgment_class: str | None = None) -> None:  # noqa: A002
+        super().__init__(text)
+        self.id = id
+        """The message's ID."""
+        self.acknowledgment_class = acknowledgment_class
+        """Why the message will never arrive, such as "BadDestinationQueue". `None` if it still may."""
+
+
+class RequestFailed(HandfastError):
+    """The message of `request` was dead-lettered, purged or refused, so it gets no reply."""
+
+    def __init__(self, text: str, id: str, acknowledgment_class: str, class_number: int | None) -> None:  # noqa: A002
+        super().__init__(text)
+        self.id = id
+        """The request's message ID."""
+        self.acknowledgment_class = acknowledgment_class
+        """What happened to the request, such as "Rejected"."""
+        self.class_number = class_number
+        """MSMQ's number of that class."""
+
+
+class NoReply(HandfastError, TimeoutError):
+    """No reply to a `request` arrived in time. The request was sent, and may have been or still be processed."""
+
+    def __init__(self, text: str, id: str) -> None:  # noqa: A002
+        super().__init__(text)
+        self.id = id
+        """The request's message ID, which is the `key` for a later receive from the queue `reply_to`."""
 
 
 class JoinError(HandfastError):

@@ -5,13 +5,16 @@ from __future__ import annotations
 import contextlib
 import functools
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timezone
 from typing import Any, NamedTuple
 
 from . import _wire as wire
 from ._arguments import PRIORITY_MAX, as_bytes, as_key, as_seconds, as_text
+
+# The wire's bits for the events that can be acknowledged.
+ACKNOWLEDGE = {"reach": 1, "receive": 2, "failures": 4, "all": 7}
 
 
 @dataclass(frozen=True)
@@ -35,6 +38,16 @@ class Message:
     """Application-defined headers, at most 32 KiB in total. A `str` value is encoded as UTF-8."""
     key: str | None = None
     """The order key, of 1 to 128 bytes. In a keyed queue, messages with the same key are processed in order."""
+    acknowledge: str | Collection[str] = ()
+    """The events to acknowledge: one or more of "reach", "receive" and "failures", or "all"."""
+    acknowledge_to: str = ""
+    """The queue that gets the acknowledgments. It is required with `acknowledge`."""
+    time_to_reach_queue: float | None = None
+    """The seconds from the commit within which the message must be in a remote queue, or be dead-lettered here."""
+    journal: bool = False
+    """Whether to keep the message in the outgoing queue's journal once it has reached a remote queue."""
+    dead_letter_at_source: bool = False
+    """Whether the message returns to this server if a remote queue dead-letters it."""
 
     @staticmethod
     def json(value: object, **properties: Any) -> Message:
@@ -77,6 +90,12 @@ class Received:
     """The position in the queue: the priority and a sequence number, such as "3.17"."""
     deliver_at: datetime | None = None
     """The time for which the message was scheduled."""
+    acknowledgment_class: str | None = None
+    """The event, such as "Receive", if this is an acknowledgment. `correlation_id` then has the message's ID."""
+    class_number: int | None = None
+    """MSMQ's number of that class."""
+    topic: str | None = None
+    """The topic that has made this copy of a message."""
 
     @property
     def text(self) -> str:
@@ -87,7 +106,7 @@ class Received:
         return json.loads(self.body)
 
     def to_message(self) -> Message:
-        """A message to send, with the same body, properties and key. It has no time to be received."""
+        """A message to send, with the same body, properties and key. It has no time limits and no delivery options."""
         properties = self.label, self.correlation_id, self.response_queue, self.priority
         return Message(self.body, *properties, headers=self.headers, key=self.key)
 
@@ -154,7 +173,36 @@ def _new(queue: str, message: Message, key: str) -> wire.NewMessage:
             for name, value in message.headers.items()
         ],
     )
-    return wire.NewMessage(queue, properties, body, order_key=own_key or key)
+    return wire.NewMessage(queue, properties, body, order_key=own_key or key, options=_options(message))
+
+
+def _options(message: Message) -> wire.DeliveryOptions | None:
+    """`None` if the message has none, so that older servers accept it."""
+    span = message.time_to_reach_queue
+    if span is None and not (
+        message.acknowledge or message.acknowledge_to or message.journal or message.dead_letter_at_source
+    ):
+        return None
+    options = wire.DeliveryOptions(
+        acknowledge=_events(message.acknowledge or ()),
+        acknowledge_to=as_text("acknowledge_to", message.acknowledge_to or ""),
+        time_to_reach_queue_ms=None if span is None else round(as_seconds("time_to_reach_queue", span) * 1000),
+        journal=bool(message.journal),
+        dead_letter_at_source=bool(message.dead_letter_at_source),
+    )
+    if bool(options.acknowledge) != bool(options.acknowledge_to):
+        raise ValueError("give both acknowledge and acknowledge_to, or neither")
+    return options
+
+
+def _events(names: object) -> int:
+    """A string may list several events with commas, as on the command line."""
+    bits = 0
+    for name in names.split(",") if isinstance(names, str) else names if isinstance(names, Iterable) else [names]:
+        if not isinstance(name, str) or name.strip() not in ACKNOWLEDGE:
+            raise ValueError(f"acknowledge takes 'reach', 'receive', 'failures' or 'all', not {name!r}")
+        bits |= ACKNOWLEDGE[name.strip()]
+    return bits
 
 
 def _or_empty(value: object) -> object:
@@ -193,6 +241,9 @@ def received(answer: wire.Received) -> Received:
         key=answer.order_key or None,
         place=f"{PRIORITY_MAX - place.band}.{place.sequence}" if place else "",
         deliver_at=None if answer.deliver_at_ms is None else moment(answer.deliver_at_ms),
+        acknowledgment_class=answer.acknowledgment_class or None,
+        class_number=answer.class_number if answer.acknowledgment_class else None,
+        topic=answer.topic or None,
     )
     return message
 

@@ -1,4 +1,4 @@
-"""What the server reports about its queues, their order keys, and the members of its cluster."""
+"""What the server reports about its queues, their order keys and subscriptions, and the members of its cluster."""
 
 from __future__ import annotations
 
@@ -36,6 +36,23 @@ class QueueView:
     modified_at: datetime
     oldest_at: datetime | None
     """When the oldest message arrived. Set by `queue`, but not by `queues`."""
+    is_topic: bool = False
+    is_temporary: bool = False
+
+
+@dataclass(frozen=True)
+class SubscriptionView:
+    """The subscription of a queue to a topic."""
+
+    topic: str
+    queue: str
+    filters: list[list[str]]
+    """A message is copied if it meets all conditions of one of these lists."""
+    user: str | None
+    """The user whose permissions the subscription uses. `None` for the local administrator."""
+    state: str
+    """One of "active", "suspended" (the user lacks a permission) and "remote" (the topic is on a remote)."""
+    on_demand: bool
 
 
 @dataclass(frozen=True)

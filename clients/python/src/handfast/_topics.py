@@ -1,0 +1,61 @@
+"""Creates, ends and lists the subscriptions of topics. The server parses their conditions."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import TypeVar
+
+from . import _wire as wire
+from ._arguments import as_text
+from ._session import DELIVERY_SINCE, Server
+from ._single import not_retryable_if_done
+from .errors import RequestError
+from .views import SubscriptionView
+
+A = TypeVar("A", bound=wire.Answer)
+
+
+async def subscribe(server: Server, topic: str, queue: str, where: str | Iterable[str], on_demand: bool) -> None:
+    ask = wire.Subscribe(as_text("topic", topic), as_text("queue", queue), _conditions(where), bool(on_demand))
+    await _ask(server, ask, wire.Done)
+
+
+async def unsubscribe(server: Server, topic: str, queue: str, where: str | Iterable[str]) -> None:
+    ask = wire.Unsubscribe(as_text("topic", topic), as_text("queue", queue), _conditions(where))
+    try:
+        await _ask(server, ask, wire.Done)
+    except RequestError as error:
+        not_retryable_if_done(error, "the subscription may have ended")
+        raise
+
+
+async def subscriptions(server: Server, queue: str) -> list[SubscriptionView]:
+    ask = wire.ListSubscriptions(as_text("queue", queue))
+    found: list[SubscriptionView] = []
+    while True:
+        page = await _ask(server, ask, wire.Subscriptions)
+        found += map(_view, page.subscriptions)
+        if page.next in (0, ask.after):
+            return found
+        ask.after = page.next
+
+
+def _view(found: wire.Subscription) -> SubscriptionView:
+    filters = [each.conditions for each in found.filters]
+    return SubscriptionView(found.topic, found.queue, filters, found.user or None, found.state, found.on_demand)
+
+
+def _conditions(where: str | Iterable[str]) -> list[str]:
+    if isinstance(where, (bytes, Mapping)) or not isinstance(where, Iterable):
+        example = "'region=emea' or ['region=emea', 'priority>=5']"
+        raise TypeError(f"where must be one or more conditions, such as {example}, not {type(where).__name__}")
+    return [as_text("a condition", each) for each in ([where] if isinstance(where, str) else where)]
+
+
+async def _ask(server: Server, ask: wire.Ask, kind: type[A]) -> A:
+    session = await server.session()
+    try:
+        session.require(DELIVERY_SINCE, "topics")
+        return await session.ask(ask, kind)
+    finally:
+        server.keep(session)
