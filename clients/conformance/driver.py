@@ -42,6 +42,8 @@ class Failed(Exception):
         self.is_retryable: bool = answer["retryable"]
         self.code: int | None = answer.get("code")
         self.transaction: str | None = answer.get("transaction")
+        self.message: str | None = answer.get("message")
+        self.acknowledgment_class: str | None = answer.get("class")
 
 
 @contextlib.contextmanager

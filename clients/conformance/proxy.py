@@ -19,6 +19,7 @@ class Request(bytes):
 
 SEND, BRANCH_COMMIT, BRANCH_END = Request(b"\xa2\x01"), Request(b"\x82\x02"), Request(b"\xa2\x02")
 COMMIT, REPORT_OUTCOME, RECEIVE_MANY = Request(b"\xa2\x03"), Request(b"\xaa\x03"), Request(b"\xfa\x06")
+AWAIT_REACHED = Request(b"\xc2\x05")
 # Matches the next request, whatever it is.
 ANY = b""
 

@@ -1,7 +1,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import closing
+from contextlib import ExitStack, closing
 
 import pytest
 from driver import Driver, Handle
@@ -85,3 +85,22 @@ def gate(secure: SecureHandfast) -> Iterator[Proxy]:
     """A proxy in front of `secure`. It also keeps clients from the Unix socket, on which they need no key."""
     with closing(Proxy(secure.port)) as proxy:
         yield proxy
+
+
+@pytest.fixture(scope="module")
+def members(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Handfast]]:
+    members: list[Handfast] = []
+    with ExitStack() as stack:
+        for name in "abc":
+            join = ["--join", members[0].url] if members else []
+            member = Handfast(tmp_path_factory.mktemp(name), "--member-name", name, "--election-timeout=1500ms", *join)
+            members.append(stack.enter_context(member.running()))
+        yield members
+
+
+@pytest.fixture(scope="session")
+def berlin(server: Handfast, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Handfast]:
+    """The remote `berlin` of `server`. It has no address of `server`."""
+    with Handfast(tmp_path_factory.mktemp("berlin")).running() as berlin:
+        server.run("remote", "add", "berlin", berlin.url)
+        yield berlin

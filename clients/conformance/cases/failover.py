@@ -2,24 +2,11 @@ from __future__ import annotations
 
 import json
 import uuid
-from collections.abc import Iterator
-from contextlib import ExitStack
 
 import pytest
 from driver import Driver, Failed, Handle, fails
 from private_servers import IS_NIGHTLY, Handfast
 from stored import Queue, eventually
-
-
-@pytest.fixture(scope="module")
-def members(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Handfast]]:
-    members: list[Handfast] = []
-    with ExitStack() as stack:
-        for name in "abc":
-            join = ["--join", members[0].url] if members else []
-            member = Handfast(tmp_path_factory.mktemp(name), "--member-name", name, "--election-timeout=1500ms", *join)
-            members.append(stack.enter_context(member.running()))
-        yield members
 
 
 def leader_of(members: list[Handfast]) -> Handfast:

@@ -105,7 +105,7 @@ class Commands:
         queue, given, options = command["queue"], command["messages"], values.send_options(command)
         if isinstance(given, str):
             return {"ids": await self._call(target.send_many, queue, given)}
-        messages = [values.message(each) for each in given]
+        messages = [values.message(each, command) for each in given]
         if command.get("with_commit"):
             for message in messages:
                 await self._call(target.send_with_commit, queue, message, **options)
@@ -119,6 +119,38 @@ class Commands:
         if isinstance(result, handfast.Sent):
             return result._asdict()
         return {"ids": [result] if isinstance(result, str) else result, "repeated": False}
+
+    async def request(self, client: Any, command: Json) -> Json:
+        message, wait = values.message(command["messages"][0], command), command["wait_ms"] / 1000
+        options = {name: command[name] for name in ("reply_to", "once") if name in command}
+        try:
+            reply = await self._call(client.request, command["queue"], message, wait, **options)
+        except handfast.NoReply:
+            return {"messages": []}
+        return {"messages": [values.describe(reply)]}
+
+    async def reply(self, tx: Any, command: Json) -> None:
+        message = values.message(command["messages"][0], command)
+        await self._call(tx.reply, self._received[command["message"]], message)
+
+    async def temporary_queue(self, client: Any, command: Json) -> Json:
+        queue = self._objects[command["name"]] = await self._call(client.temporary_queue)
+        return {"queue": queue.name}
+
+    async def create_topic(self, client: Any, command: Json) -> None:
+        await self._call(client.create_queue, command["queue"], topic=True)
+
+    async def subscribe(self, client: Any, command: Json) -> None:
+        await self._call(client.subscribe, command["topic"], command["queue"], where=command.get("where", []))
+
+    async def unsubscribe(self, client: Any, command: Json) -> None:
+        await self._call(client.unsubscribe, command["topic"], command["queue"], where=command.get("where", []))
+
+    async def subscriptions(self, client: Any, command: Json) -> Json:
+        found = await self._call(client.subscriptions, command["topic"])
+        return {
+            "subscriptions": [{"queue": each.queue, "filters": each.filters, "state": each.state} for each in found]
+        }
 
     async def receive(self, target: Any, command: Json) -> Json:
         queue, wait, key = command["queue"], command.get("wait_ms", 0) / 1000, command.get("key")

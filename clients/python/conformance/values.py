@@ -25,6 +25,7 @@ KINDS: list[tuple[type[BaseException] | tuple[type[BaseException], ...], str]] =
     (handfast.Unknown, "unknown"),
     (handfast.Heuristic, "heuristic"),
     (handfast.JoinError, "join"),
+    ((handfast.NotReached, handfast.RequestFailed), "undelivered"),
     ((psycopg.Error, pymysql.Error, sqlite3.Error), "database"),
     (asyncio.CancelledError, "cancelled"),
     ((handfast.HandfastError, TypeError, ValueError), "invalid"),
@@ -41,14 +42,20 @@ def failure(error: BaseException) -> Json:
         "retryable": getattr(error, "is_retryable", False),
         # `QueueFull.code` has the number of an earlier version of the protocol.
         "code": handfast.errors.QUEUE_FULL if isinstance(error, handfast.QueueFull) else getattr(error, "code", None),
-        "transaction": getattr(error, "id", None),
+        "message" if kind == "undelivered" else "transaction": getattr(error, "id", None),
+        "class": getattr(error, "acknowledgment_class", None),
     }
 
 
-def message(given: Json) -> handfast.Message:
+def message(given: Json, command: Json) -> handfast.Message:
     properties: Json = {name: given[name] for name in ("label", "response_queue", "priority", "key") if name in given}
     if "time_to_be_received_ms" in given:
         properties["time_to_be_received"] = given["time_to_be_received_ms"] / 1000
+    for name in ("acknowledge", "acknowledge_to", "journal", "dead_letter_at_source"):
+        if name in command:
+            properties[name] = command[name]
+    if "time_to_reach_queue_ms" in command:
+        properties["time_to_reach_queue"] = command["time_to_reach_queue_ms"] / 1000
     return handfast.Message(
         b64decode(given["body"]),
         correlation_id=b64decode(given.get("correlation_id", "")),
@@ -59,7 +66,8 @@ def message(given: Json) -> handfast.Message:
 
 
 def send_options(command: Json) -> Json:
-    options = {name: command[f"{name}_ms"] / 1000 for name in ("after", "wait") if f"{name}_ms" in command}
+    durations = ("after", "wait", "wait_reached")
+    options = {name: command[f"{name}_ms"] / 1000 for name in durations if f"{name}_ms" in command}
     if command.get("express"):
         options["express"] = True
     if "at_ms" in command:
@@ -71,6 +79,7 @@ def describe(received: handfast.Received) -> Json:
     dead = received.dead_letter
     return {
         **{name: getattr(received, name) for name in ("id", "label", "priority", "key", "attempts", "abandoned")},
+        **{name: getattr(received, name) for name in ("acknowledgment_class", "class_number", "topic")},
         "body": b64encode(received.body).decode(),
         "correlation_id": b64encode(received.correlation_id).decode(),
         "response_queue": received.response_queue or None,

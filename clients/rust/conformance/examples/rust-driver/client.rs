@@ -1,22 +1,39 @@
 //! The commands on a client, outside of any transaction.
 
-use handfast_client::{Fate, Handfast, KnownOutcome, MessageId, PeekOptions, QueueSettings};
+use std::time::Duration;
+
+use handfast_client::{
+    Fate, Handfast, KnownOutcome, MessageId, PeekOptions, QueueSettings, Reach, ReplyError, RequestOptions,
+    SendOptions, Settings,
+};
 use serde_json::{Value, json};
 
 use crate::command::{Command, describe, parse};
-use crate::failure::Answer;
+use crate::failure::{Answer, Failure};
 
 pub async fn call(client: &Handfast, command: &Command) -> Answer {
     let queue = &command.queue;
     match command.op.as_str() {
         "send" => {
-            let result = client.send_all(queue, command.messages()?, command.send_options()).await?;
+            if let Some(wait) = command.wait_reached_ms {
+                return send_and_wait(client, command, Duration::from_millis(wait)).await;
+            }
+            let result = client.send_all(queue, command.messages()?, command.send_options()?).await?;
             return Ok(sent(&result.ids, result.repeated));
         }
         "receive" => {
             let received = client.receive(queue, command.wait()).await?;
             return Ok(json!({ "messages": received.iter().map(describe).collect::<Vec<_>>() }));
         }
+        "request" => return request(client, command).await,
+        "subscriptions" => {
+            let found = client.subscriptions(&command.topic).await?.into_iter();
+            let found = found.map(|each| json!({ "queue": each.queue, "filters": each.filters, "state": each.state }));
+            return Ok(json!({ "subscriptions": found.collect::<Vec<_>>() }));
+        }
+        "create_topic" => client.create_queue_with(queue, Settings::new().topic(true)).await?,
+        "subscribe" => client.subscribe(&command.topic, queue, &command.conditions()).await?,
+        "unsubscribe" => client.unsubscribe(&command.topic, queue, &command.conditions()).await?,
         "peek" => return peek(client, command).await,
         "outcome" => return Ok(outcome(&client.outcome(parse(&command.transaction)?).await?)),
         "show_queue" => {
@@ -32,6 +49,29 @@ pub async fn call(client: &Handfast, command: &Command) -> Answer {
         _ => return Err(command.unsupported()),
     }
     Ok(json!({}))
+}
+
+async fn send_and_wait(client: &Handfast, command: &Command, wait: Duration) -> Answer {
+    let (message, options) = (command.only_message()?, command.send_options()?);
+    match client.send_and_wait_reached(&command.queue, message, options, wait).await? {
+        (id, Reach::Reached) => Ok(sent(&[id], false)),
+        (id, Reach::Failed { class, text }) => Err(Failure::undelivered(text, id, Some(class))),
+        (id, other) => Err(Failure::undelivered(format!("{other:?}"), id, None)),
+    }
+}
+
+async fn request(client: &Handfast, command: &Command) -> Answer {
+    let mut options = RequestOptions::new().wait(command.wait());
+    if let Some(queue) = &command.reply_to {
+        options = options.reply_to(queue);
+    }
+    if let Some(id) = &command.once {
+        options = options.send_options(SendOptions::new().once(id));
+    }
+    match client.request_with(&command.queue, command.only_message()?, options).await {
+        Err(ReplyError::NoReply { .. }) => Ok(json!({ "messages": [] })),
+        reply => Ok(json!({ "messages": [describe(&reply?)] })),
+    }
 }
 
 async fn peek(client: &Handfast, command: &Command) -> Answer {

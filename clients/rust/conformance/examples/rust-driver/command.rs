@@ -5,7 +5,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use handfast_client::{Message, Priority, QueueName, Received, SendOptions, Timestamp, WhenFull};
+use handfast_client::{DeliveryOptions, Message, Priority, QueueName, Received, SendOptions, Timestamp, WhenFull};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -29,8 +29,17 @@ pub struct Command {
     after_ms: Option<u64>,
     at_ms: Option<u64>,
     wait_ms: u64,
-    once: Option<String>,
+    pub once: Option<String>,
     express: bool,
+    acknowledge: Vec<String>,
+    acknowledge_to: Option<String>,
+    time_to_reach_queue_ms: Option<u64>,
+    journal: bool,
+    dead_letter_at_source: bool,
+    pub wait_reached_ms: Option<u64>,
+    pub reply_to: Option<String>,
+    pub topic: String,
+    r#where: Vec<String>,
     pub with_commit: bool,
     pub max: Option<usize>,
     pub key: Option<String>,
@@ -75,12 +84,32 @@ impl Command {
         self.messages.iter().map(NewMessage::message).collect()
     }
 
+    pub fn only_message(&self) -> Result<Message, Failure> {
+        self.messages()?.pop().ok_or_else(|| Failure::driver("the command has no message"))
+    }
+
+    pub fn conditions(&self) -> Vec<&str> {
+        self.r#where.iter().map(String::as_str).collect()
+    }
+
     pub fn keys(&self) -> Vec<Option<String>> {
         self.messages.iter().map(|message| message.key.clone()).collect()
     }
 
-    pub fn send_options(&self) -> SendOptions {
-        let mut options = SendOptions::new().each_key(self.keys());
+    fn delivery(&self) -> Result<DeliveryOptions, Failure> {
+        let mut delivery = DeliveryOptions::default();
+        if !self.acknowledge.is_empty() {
+            delivery.acknowledge = parse(&self.acknowledge.join(","))?;
+        }
+        delivery.acknowledge_to =
+            self.acknowledge_to.as_deref().map(QueueName::new).transpose().map_err(Failure::invalid)?;
+        delivery.time_to_reach_queue = self.time_to_reach_queue_ms.map(Duration::from_millis);
+        (delivery.journal, delivery.dead_letter_at_source) = (self.journal, self.dead_letter_at_source);
+        Ok(delivery)
+    }
+
+    pub fn send_options(&self) -> Result<SendOptions, Failure> {
+        let mut options = SendOptions::new().each_key(self.keys()).delivery(self.delivery()?);
         if let Some(span) = self.after_ms {
             options = options.after(Duration::from_millis(span));
         }
@@ -93,7 +122,7 @@ impl Command {
         if self.express {
             options = options.express();
         }
-        if self.wait_ms > 0 { options.when_full(WhenFull::Wait(self.wait())) } else { options }
+        Ok(if self.wait_ms > 0 { options.when_full(WhenFull::Wait(self.wait())) } else { options })
     }
 
     pub fn unsupported(&self) -> Failure {
@@ -146,5 +175,8 @@ pub fn describe(received: &Received) -> Value {
         "place": received.place.to_string(),
         "deliver_at_ms": received.deliver_at.map(|time| time.0),
         "dead_letter": dead_letter,
+        "acknowledgment_class": received.acknowledgment_class.map(|class| class.to_string()),
+        "class_number": received.acknowledgment_class.map(|class| class.number()),
+        "topic": received.topic.as_ref().map(ToString::to_string),
     })
 }

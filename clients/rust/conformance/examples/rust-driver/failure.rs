@@ -3,7 +3,8 @@
 use std::fmt::Display;
 
 use handfast_client::{
-    ConnectError, EnlistError, NotCommitted, ProducerError, ReceiveError, RequestError, RollbackCause, SendError,
+    AcknowledgmentClass, ConnectError, EnlistError, MessageId, NotCommitted, ProducerError, ReceiveError, ReplyError,
+    RequestError, RollbackCause, SendError,
 };
 use serde::Serialize;
 use serde_json::Value;
@@ -17,11 +18,13 @@ pub struct Failure {
     retryable: bool,
     code: Option<i32>,
     transaction: Option<String>,
+    message: Option<String>,
+    class: Option<String>,
 }
 
 impl Failure {
     pub fn new(error: &'static str, text: impl Display, retryable: bool) -> Failure {
-        Failure { error, text: text.to_string(), retryable, code: None, transaction: None }
+        Failure { error, text: text.to_string(), retryable, code: None, transaction: None, message: None, class: None }
     }
 
     pub fn driver(text: impl Display) -> Failure {
@@ -34,6 +37,11 @@ impl Failure {
 
     pub fn database(text: impl Display) -> Failure {
         Failure::new("database", text, false)
+    }
+
+    pub fn undelivered(text: impl Display, id: MessageId, class: Option<AcknowledgmentClass>) -> Failure {
+        let class = class.map(|class| class.to_string());
+        Failure { message: Some(id.to_string()), class, ..Failure::new("undelivered", text, false) }
     }
 
     /// Keeps the text and the retry advice of the error that wraps `request`.
@@ -83,6 +91,17 @@ impl From<SendError> for Failure {
             SendError::Request(request) => Failure::of_request(request, &error, error.is_retryable()),
             SendError::RollbackOnly(_) => Failure::new("rolled-back", &error, error.is_retryable()),
             _ => Failure::new("invalid", &error, error.is_retryable()),
+        }
+    }
+}
+
+impl From<ReplyError> for Failure {
+    fn from(error: ReplyError) -> Failure {
+        match &error {
+            ReplyError::Send(send) => send.clone().into(),
+            ReplyError::Failed { id, class } => Failure::undelivered(&error, *id, Some(*class)),
+            ReplyError::Receive { cause, .. } => Failure::of_request(cause, &error, error.is_retryable()),
+            _ => Failure::driver(error),
         }
     }
 }

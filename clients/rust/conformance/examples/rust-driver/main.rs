@@ -11,7 +11,7 @@ mod xa;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use handfast_client::{ExclusiveReader, Handfast, Producer};
+use handfast_client::{ExclusiveReader, Fate, Handfast, Producer, Settings};
 use serde_json::{Value, json};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{Mutex as AsyncMutex, Notify};
@@ -26,6 +26,7 @@ use crate::transaction::Work;
 enum Object {
     Client(Handfast),
     Reader(Handfast, Arc<ExclusiveReader>),
+    TemporaryQueue(Handfast, String),
     Producer(Arc<AsyncMutex<Producer>>),
     Transaction(Arc<AsyncMutex<Work>>),
     Branch(Arc<AsyncMutex<xa::Branch>>),
@@ -75,7 +76,12 @@ impl Driver {
                 return Ok(self.keep(command, Object::Connection(Arc::new(connection.into()))));
             }
             "abort" => lock(&self.running).get(&command.command).map_or((), |running| running.notify_one()),
-            "close" | "forget" => drop(lock(&self.objects).remove(&command.on)),
+            "close" | "forget" => {
+                let object = lock(&self.objects).remove(&command.on);
+                if let (Some(Object::TemporaryQueue(client, queue)), "close") = (object, command.op.as_str()) {
+                    client.delete_queue(&queue, Fate::Discard).await?;
+                }
+            }
             "reset" => lock(&self.objects).clear(),
             _ => return self.call(command).await,
         }
@@ -103,6 +109,11 @@ impl Driver {
             }
             (Object::Client(client), "xa_commit" | "xa_rollback" | "xa_recover") => xa::call(&client, command).await,
             (Object::Branch(branch), _) => branch.lock().await.call(command).await,
+            (Object::Client(client), "temporary_queue") => {
+                let queue = client.create_temporary_queue(Settings::new()).await?;
+                self.keep(command, Object::TemporaryQueue(client, queue.clone()));
+                Ok(json!({ "queue": queue }))
+            }
             (Object::Client(client), _) => client::call(&client, command).await,
             (Object::Reader(_, reader), "is_held") => Ok(json!({ "held": reader.is_held() })),
             (Object::Producer(producer), "send") => {

@@ -72,6 +72,10 @@ impl Work {
                 let message = self.message(command)?;
                 at_server!(self.begun().await?, command, move_to(&message, queue));
             }
+            "reply" => {
+                let request = self.message(command)?;
+                at_server!(self.begun().await?, command, reply(&request, command.only_message()?));
+            }
             "reject" => {
                 let message = self.message(command)?;
                 at_server!(self.begun().await?, command, reject(&message, text));
@@ -102,7 +106,7 @@ impl Work {
     }
 
     async fn send(&mut self, command: &Command) -> Answer {
-        let (queue, mut messages, options) = (&command.queue, command.messages()?, command.send_options());
+        let (queue, mut messages, options) = (&command.queue, command.messages()?, command.send_options()?);
         let transaction = self.begun().await?;
         let mut ids = Vec::new();
         if command.with_commit {
