@@ -12,7 +12,7 @@ seconds=${HANDFAST_FUZZ_SECONDS:-60}
 found=$HANDFAST_CACHE/fuzz
 targets=$(sed -n 's/^path = "fuzz_targets\/\(.*\)\.rs"$/\1/p' fuzz/Cargo.toml)
 
-# Only our crates are instrumented. They have no unsafe code, so no sanitizer is needed.
+# Only our crates are instrumented. Those that are fuzzed have no unsafe code, so no sanitizer is needed.
 RUSTC_WORKSPACE_WRAPPER=$PWD/.ci/covered.sh CARGO_INCREMENTAL=0 cargo build --locked --profile ci --workspace \
     --features handfast-fuzz/libfuzzer $(printf -- '--bin %s ' $targets)
 

@@ -17,7 +17,7 @@ if [ $# -eq 0 ]; then
         scripts/release.sh >&2
         binaries=$HANDFAST_CACHE/release/$host/release
     else
-        cargo build --release --locked --bins >&2
+        cargo build --release --locked -p handfast -p handfast-c >&2
         binaries=$CARGO_TARGET_DIR/release
     fi
     packages=dist
@@ -36,6 +36,15 @@ cp -R packaging/debian packaging/wheel/* "$tree"
 for binary in handfast handfast-coordinator; do
     strip -o "$tree/binaries/$binary" "$binaries/$binary"
 done
+# The C library is only in the .deb. A build of the tests has it among the examples.
+library=$binaries/examples/libhandfast.so
+[ -e "$library" ] || library=$binaries/libhandfast.so
+multiarch=$(dpkg-architecture -qDEB_HOST_MULTIARCH)
+mkdir -p "$tree/c/lib/$multiarch/pkgconfig"
+strip -o "$tree/c/lib/$multiarch/libhandfast.so" "$library"
+cp -R clients/c/include "$tree/c"
+sed -e "s/@MULTIARCH@/$multiarch/" -e "s/@VERSION@/$(sed -n 's/^version = "\(.*\)"$/\1/p' Cargo.toml)/" \
+    clients/c/handfast.pc.in >"$tree/c/lib/$multiarch/pkgconfig/handfast.pc"
 handfast=$tree/binaries/handfast
 "$handfast" man-pages "$tree/man"
 "$handfast" completions bash >"$tree/completions/handfast"

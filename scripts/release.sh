@@ -23,7 +23,9 @@ trap 'exit 1' INT TERM
 
 # build DIRECTORY FLAG TARGETS: adds a compiler flag to those of .cargo/config.toml.
 build() {
-    cargo build --release --locked "$3" --target "$host" --target-dir "$1" --config "target.$host.rustflags = ['$2']"
+    # The targets are separate words.
+    # shellcheck disable=SC2086
+    cargo build --release --locked $3 --target "$host" --target-dir "$1" --config "target.$host.rustflags = ['$2']"
 }
 
 # Fixed directories, so that unchanged crates are not rebuilt.
@@ -65,5 +67,5 @@ server=''
 mkdir -p "$HANDFAST_CACHE/release"
 "$profdata" merge -o "$profile" "$counts"
 
-build "$HANDFAST_CACHE/release" "-Cprofile-use=$profile" --bins
-echo "handfast and handfast-coordinator are in $HANDFAST_CACHE/release/$host/release"
+build "$HANDFAST_CACHE/release" "-Cprofile-use=$profile" '-p handfast -p handfast-c'
+echo "handfast, handfast-coordinator and libhandfast.so are in $HANDFAST_CACHE/release/$host/release"

@@ -134,6 +134,17 @@ impl QueuesBranch {
         Ok(sent.ids)
     }
 
+    /// [`Self::send_batch`] with options.
+    pub async fn send_batch_with(
+        &mut self,
+        queue: &str,
+        messages: Vec<Message>,
+        options: SendOptions,
+    ) -> Result<Vec<MessageId>, SendError> {
+        let messages = options.in_transaction(&self.work, queue, messages).await;
+        Ok(self.work.send_all(messages).await?.ids)
+    }
+
     /// Receives the message at a position returned by a peek, regardless of queue order. If the message is locked,
     /// fails immediately with an error that identifies the holder.
     pub async fn receive_at(&mut self, queue: &str, place: QueuePosition) -> Result<Received, ReceiveError> {
