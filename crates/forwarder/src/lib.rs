@@ -21,6 +21,6 @@ mod outgoing_stream;
 mod forwarder_test;
 
 pub use forwarder::{Forwarder, NextDelivery};
-pub use limits::UNANSWERED_MAX;
+pub use limits::{DELIVERY_MESSAGES, UNANSWERED_MAX};
 pub use link::{DeliveryOutcome, DeliveryResponse, LinkView, Peer, Phase};
 pub use outgoing_stream::{SentDelivery, StreamId};

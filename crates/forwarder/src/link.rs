@@ -220,7 +220,8 @@ impl Link {
         let outgoing = self.queues.get_mut(&id.queue).expect("a lane stays as long as its connection");
         let stream = &mut outgoing.streams[usize::from(id.priority_level)];
         stream.open -= 1;
-        if let Some(through) = response.through {
+        // A remote cannot confirm more than it was sent.
+        if let Some(through) = response.through.map(|through| through.min(sent.last)) {
             let place = DeliveryPlace { leadership: sent.leadership, sequence: through };
             (stream.settled, stream.confirmed) = (through + 1, Some(place));
             outcome.settled = Some((id, place));

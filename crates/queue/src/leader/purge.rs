@@ -129,11 +129,12 @@ impl Manager {
             self.finish_removal(cx, queue, Err(refused.into()));
             return;
         }
-        let name = &cx.state.queue(queue).expect("a queue that is being deleted is there until its last sweep").name;
-        let refused = RequestRefused::QueueNotFound { name: name.clone() };
-        if queue.is_temporary() {
+        // A purge that had waited for the last message may have removed the queue already.
+        let name = cx.state.queue(queue).map(|record| record.name.clone());
+        if let Some(name) = name.as_ref().filter(|_| queue.is_temporary()) {
             self.disown_temporary(name);
         }
+        let refused = name.map_or(Refused::QueueGone { queue }.into(), |name| RequestRefused::QueueNotFound { name });
         self.end_exclusive(cx, queue, &refused);
         self.end_waits(cx, queue, |_| true, &refused);
         self.end_peeks(cx, queue, &refused);

@@ -21,7 +21,7 @@ impl IncomingMessage {
     }
 
     /// The queues of the source to which a later command may have to write.
-    fn queues_at_source(&self) -> impl Iterator<Item = QueueName> {
+    pub fn queues_at_source(&self) -> impl Iterator<Item = QueueName> {
         let options = self.options.as_deref();
         let acknowledgments = options.and_then(|options| options.acknowledge_to.clone());
         let acknowledgments = acknowledgments.filter(|_| !self.path.acknowledge_at_destination);

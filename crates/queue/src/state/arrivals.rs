@@ -103,7 +103,7 @@ impl State {
     /// The number of the stream's refusals that its source has not recorded yet. A source that starts over has
     /// forgotten the refusals of earlier leaderships.
     pub fn refusals_unwritten(&self, delivery: &Delivery) -> usize {
-        let written = delivery.written.map_or(0, |place| place.sequence + 1);
+        let written = delivery.written.map_or(0, |place| place.sequence.saturating_add(1));
         let begins_anew = delivery.written.is_none() && delivery.follows.is_none();
         let is_known = |refusal: &StoredRefusal| !begins_anew || refusal.leadership == delivery.leadership;
         let refusals = self.arrivals.0.get(&StreamKey::of(delivery)).into_iter().flat_map(|stream| &stream.refusals);

@@ -59,7 +59,8 @@ impl State {
         accepting.retain(|queue| self.queues.open_for_use(*queue).is_some());
         refusing.retain(|queue| self.queues.open_for_use(*queue).is_some());
         self.queues.tally(original.queue).unmatched += u64::from(accepting.is_empty() && refusing.is_empty());
-        if copy.properties.drop_expired || is(Mutant::DropsRefusedCopies) {
+        // A refused acknowledgment is no dead letter (P45).
+        if copy.properties.drop_expired || copy.class().is_some() || is(Mutant::DropsRefusedCopies) {
             refusing.drain(..).for_each(|_| self.queues.count_dropped());
         }
         copy.body = self.share_body(overlay, copy.body, (accepting.len() + refusing.len()) as u64)?;
@@ -121,8 +122,14 @@ impl StoredMessage {
     }
 
     /// A copy has none of the original's delivery options. It keeps the delivery time, from which it expires (Q12).
-    fn into_copy(self, now: Timestamp, copied: Copied) -> StoredMessage {
-        let More { deliver_at, order_key, class, may_reply, .. } = self.more.map(|more| *more).unwrap_or_default();
+    fn into_copy(mut self, now: Timestamp, copied: Copied) -> StoredMessage {
+        let More { deliver_at, order_key, class, may_reply, options, .. } =
+            self.more.map(|more| *more).unwrap_or_default();
+        // A requester waits for replies under the original's id, and never learns that of a copy.
+        let is_request = options.acknowledge_to.is_some() && options.acknowledge_to == self.properties.response_queue;
+        if is_request && self.properties.correlation_id.is_empty() {
+            self.properties.correlation_id = self.id.to_string().into();
+        }
         let more =
             More { deliver_at, order_key, class, may_reply, copied: Some(Box::new(copied)), ..More::default() }.boxed();
         StoredMessage { arrived_at: now, dead_letter: None, dead_attempts: 0, dead_abandoned: 0, more, ..self }

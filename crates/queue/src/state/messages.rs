@@ -107,6 +107,7 @@ impl State {
         let message = records::must_get(overlay, &Key::Message(from), codec::decode_message)?;
         let Some(error) = rejected else {
             if self.is_gone_temporary(queue) {
+                self.acknowledge_failure(now, &from, &message, DeadLetterReason::QueueDeleted, "");
                 return self.drop_message(overlay, &from, &message).map(|()| None);
             }
             return self.shift(overlay, &from, message, queue, |message| message.reset_as_new(now)).map(Some);

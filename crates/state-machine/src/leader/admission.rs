@@ -69,7 +69,13 @@ impl Leader {
                 denied.is_none() || is_for_temporary || matches!(message.topic, TopicRole::PermittedRequest(_));
             needs_name |= message.needs_source_name() && is_permitted;
         }
-        let source_name = needs_name.then(|| self.name_source(context, incoming.source, out));
+        let source_name = needs_name.then(|| {
+            let name = self.name_source(context, incoming.source, out)?;
+            if self.is_unproven(context, incoming.source, caller.user, &name) {
+                restrict_unproven(context, caller.user, &name, &mut incoming)?;
+            }
+            Ok(name)
+        });
         let req = leader::Request::TakeIn { incoming: Box::new(incoming), denied, source_name };
         self.submit_to_queues(context, caller, req, out)
     }
@@ -170,6 +176,33 @@ impl Sender<'_> {
             (options.acknowledge, options.acknowledge_to) = (Acknowledge::NONE, None);
         }
     }
+}
+
+/// Keeps a user who merely knows a remote's id from making this server write to that remote's queues (P86). Replies
+/// need the user's own permission there. Returns the reason why the delivery waits if it asks for more.
+fn restrict_unproven(
+    context: StepContext<'_>,
+    user: UserId,
+    remote: &RemoteName,
+    incoming: &mut Incoming,
+) -> Result<(), String> {
+    for message in incoming.bundles.iter_mut().flat_map(|bundle| &mut bundle.messages) {
+        if message.queues_at_source().next().is_some() {
+            let user = context.state.access.name_of(user);
+            let has_address = context.state.queue.remote(remote).is_some_and(|known| !known.fetches());
+            let url = if has_address { " URL" } else { "" };
+            return Err(format!(
+                "user {user} is not taken for the remote {remote}; to permit that, run there: \
+                 handfast remote add {remote}{url} --as {user}"
+            ));
+        }
+        if message.path.response_at_source {
+            let responses = message.properties.response_queue.as_ref().and_then(|queue| queue.at(remote));
+            message.path.may_reply &=
+                responses.is_some_and(|queue| authorize_delivery(context, user, &queue).is_none());
+        }
+    }
+    Ok(())
 }
 
 /// `None` for the local administrator.

@@ -3,15 +3,15 @@
 
 use handfast_access as access;
 use handfast_coordinator as coordinator;
-use handfast_forwarder::{DeliveryResponse, NextDelivery, Peer, SentDelivery};
+use handfast_forwarder::{DELIVERY_MESSAGES, DeliveryResponse, NextDelivery, Peer, SentDelivery};
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::limits::ERROR_TEXT_BYTES_MAX;
-use handfast_protocol::{Caller, DeliveryPlace, RemoteName, UserId, UserName};
+use handfast_protocol::{Caller, DeadLetterReason, DeliveryPlace, RemoteName, UserId, UserName};
 use handfast_queue as queue;
 use handfast_queue::QueueId;
 use handfast_queue::leader::RequestRefused;
 use handfast_queue::limits::{CLEARED_AHEAD, WAY_BACK_LEVEL};
-use handfast_queue::remote::{Clear, RemoteChange, RemoteCommand};
+use handfast_queue::remote::{BundleRefused, Clear, RemoteChange, RemoteCommand};
 use handfast_store::StoreError;
 use uuid::Uuid;
 
@@ -98,6 +98,9 @@ impl Leader {
             }
         };
         let (name, command) = change;
+        if matches!(command, RemoteCommand::Add { .. } | RemoteCommand::Remove { .. }) {
+            self.sources.found.remove(&name);
+        }
         self.command(context, command, RemoteContinuation::Changed { name, request: Some(request) }, out);
         Ok(())
     }
@@ -303,7 +306,10 @@ impl Leader {
             return Ok(());
         }
         match word {
-            LinkEvent::Met { manager, version } => self.met(context, &remote, link, Peer { manager, version }, out),
+            LinkEvent::Met { manager, version } => {
+                self.sources.found.insert(remote.clone(), manager);
+                self.met(context, &remote, link, Peer { manager, version }, out);
+            }
             LinkEvent::Attached(attached) => self.attached_at(context, &remote, link, attached, out),
             LinkEvent::Answered { through, refused, gap, waits } => {
                 let response = DeliveryResponse { through, gap: gap.is_some(), waits: waits.is_some() };
@@ -312,7 +318,7 @@ impl Leader {
                 }
                 let heard = self.forwarder.answered(context.now, &remote, response);
                 if let Some((stream, through)) = heard.settled {
-                    let queue = QueueId(stream.queue);
+                    let (queue, refused) = (QueueId(stream.queue), storable(context, refused));
                     let command =
                         RemoteCommand::Confirm { queue, priority_level: stream.priority_level, through, refused };
                     // No client waits for this command, and an fsync of its own would delay the next send.
@@ -434,6 +440,20 @@ impl Leader {
 pub(super) fn shortened(mut text: String) -> String {
     text.truncate(text.floor_char_boundary(ERROR_TEXT_BYTES_MAX));
     text
+}
+
+/// Returns a remote's refusals in a form that fits into one command, and that all members can read (P64).
+fn storable(context: StepContext<'_>, mut refused: Vec<BundleRefused>) -> Vec<BundleRefused> {
+    use DeadLetterReason::{QueueExceedMaximumSize, ReachQueueTimeout, Rejected, TooManyTopics};
+    refused.truncate(DELIVERY_MESSAGES);
+    if context.state.level() < WAY_BACK_LEVEL {
+        for BundleRefused { refusal, .. } in &mut refused {
+            if matches!(refusal.reason, QueueExceedMaximumSize | ReachQueueTimeout | TooManyTopics) {
+                refusal.reason = Rejected;
+            }
+        }
+    }
+    refused
 }
 
 /// Returns the id of the remote's user.

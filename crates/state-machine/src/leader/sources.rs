@@ -25,6 +25,8 @@ pub(super) struct Sources {
     pub links: BTreeMap<u64, Uuid>,
     /// The names that are proposed and not applied yet.
     claims: BTreeMap<Uuid, RemoteName>,
+    /// The queue manager that was last found at a remote's address, even if that stopped the remote.
+    pub found: BTreeMap<RemoteName, Uuid>,
 }
 
 #[derive(Debug, Clone)]
@@ -120,7 +122,7 @@ impl Leader {
 
     /// Returns the name of an attached source, and proposes its remote if it has none (P86, P89).
     pub(super) fn name_source(&mut self, context: StepContext<'_>, id: Uuid, out: &mut Vec<Action>) -> SourceName {
-        if let Some(name) = self.name_of_manager(context, id) {
+        if let Some(name) = self.name_of_manager(context, id).or_else(|| self.found_as(context, id)) {
             return Ok(name.clone());
         }
         let name = match self.own_name(context, id) {
@@ -137,6 +139,21 @@ impl Leader {
             self.claim(context, id, name.clone(), out);
         }
         Ok(name)
+    }
+
+    /// The stopped remote at whose address a source was found. A second name for the source would keep that remote
+    /// stopped. If the remote has met another queue manager before, the source must also say its name.
+    fn found_as(&self, context: StepContext<'_>, id: Uuid) -> Option<&RemoteName> {
+        let says = self.sources.attached.get(&id)?.says.as_ref();
+        let is_unmet = |name| context.state.queue.remote(name).is_some_and(|remote| remote.manager_id().is_none());
+        let mut found = self.sources.found.iter().filter(|(_, found)| **found == id).map(|(name, _)| name);
+        found.find(|name| says == Some(*name) || is_unmet(*name))
+    }
+
+    /// Whether a source has attached with the id of the remote `name`, but as a user who is not taken for it (P86).
+    pub(super) fn is_unproven(&self, context: StepContext<'_>, id: Uuid, user: UserId, name: &RemoteName) -> bool {
+        let is_recorded = context.state.queue.remote(name).is_some() && !self.sources.claims.contains_key(&id);
+        is_recorded && !speaks_for(context, user, name)
     }
 
     /// Returns the name that a source says, if it may have it.

@@ -15,6 +15,7 @@ mod foreign;
 mod limits;
 mod marker;
 mod one_log;
+mod remotes;
 mod rights;
 mod topics;
 mod users;

@@ -1,12 +1,12 @@
 //! Topics: the permissions of subscriptions, their limits, and the size of a distribution's entries.
 
-use handfast_protocol::{Filter, Rights, Settings, SettingsInForce, UserId};
+use handfast_protocol::{Acknowledge, DeliveryOptions, Filter, Rights, Settings, SettingsInForce, UserId};
 use handfast_queue::leader::{self, SubscriptionChange, SubscriptionRequest};
 use handfast_queue::limits::{FILTERS_MAX, TOPIC_SUBSCRIPTIONS_MAX, TOPICS_PASSED_MAX};
 use handfast_state_machine::{Event, Refusal, Request, Response, SubscriptionState};
 
 use crate::rights::{add, grant};
-use crate::world::{World, queue};
+use crate::world::{World, message, queue};
 
 fn create_topic(world: &mut World, name: &str) {
     let settings = SettingsInForce::default().changed(&Settings::new().topic(true)).unwrap().into();
@@ -152,4 +152,22 @@ fn a_copy_that_has_passed_eight_topics_is_dead_lettered() {
     publish(&mut world, "t1", "eight topics");
     assert_eq!(world.receive(None, "end").as_deref(), Some("eight topics"));
     assert_eq!(world.node.state().queue.queue(handfast_queue::QueueId::DEAD_LETTER).unwrap().messages, 1);
+}
+
+#[test]
+fn the_copy_of_a_request_is_correlated_with_the_original() {
+    let (mut world, _) = prices_and_mine();
+    world.create("replies");
+    world.get(subscribe("prices", "mine", &[])).unwrap();
+    let (mut plain, mut options) = (message("prices", "x"), DeliveryOptions::default());
+    plain.properties.response_queue = Some(queue("replies"));
+    (options.acknowledge, options.acknowledge_to) = (Acknowledge::FAILURES, Some(queue("replies")));
+    let messages = vec![leader::NewMessage { options: options.boxed(), ..plain.clone() }, plain];
+    let sent = world.queues(leader::Request::Send { xid: None, producer: None, messages });
+    let Ok(leader::Response::Sent { ids, .. }) = sent else { panic!("{sent:?}") };
+    distribute(&mut world);
+    let peek = leader::Request::Peek { queue: queue("mine"), after: None, limit: 2, body_bytes: 1, held: false };
+    let Ok(leader::Response::Peeked(copies)) = world.queues(peek) else { panic!("no page") };
+    assert_eq!(copies[0].message.properties.correlation_id, ids[0].to_string());
+    assert!(copies[1].message.properties.correlation_id.is_empty());
 }

@@ -8,7 +8,7 @@ use handfast_protocol::{
     Timestamp, UserId,
 };
 use handfast_queue::leader::{self, NewBody, NewMessage};
-use handfast_state_machine::{Action, Entry, Event, Node, Refusal, Request, Response, Sizes, local_branch};
+use handfast_state_machine::{Action, Entry, Event, LinkAction, Node, Refusal, Request, Response, Sizes, local_branch};
 use handfast_store::MemStore;
 use uuid::Uuid;
 
@@ -24,6 +24,8 @@ pub struct World {
     pub responses: Vec<(RequestId, Result<Response, Refusal>)>,
     pub calls: Vec<(CallId, ResourceName, ResourceRequest)>,
     pub barriers: Vec<u64>,
+    /// What the forwarder has ordered, with the link.
+    pub orders: Vec<(u64, LinkAction)>,
     /// For the server's log, with the messages concerned.
     pub notes: Vec<(Note, Option<String>)>,
     next_request: u64,
@@ -54,6 +56,15 @@ impl World {
         world.lead();
         world.settle();
         world
+    }
+
+    /// A new member of a cluster whose other members support only this feature level.
+    pub fn at_level(level: u16) -> World {
+        let mut world = World::over(MemStore::default(), Vec::new());
+        let (leadership, manager_id) = (Uuid::from_u128(1), Uuid::from_u128(7));
+        world.step(Event::Lead { leadership, manager_id, incarnation: Incarnation(1), level });
+        world.settle();
+        World { leaderships: 1, ..world }
     }
 
     pub fn with_sizes(mut self, sizes: Sizes) -> World {
@@ -88,6 +99,7 @@ impl World {
             responses: Vec::new(),
             calls: Vec::new(),
             barriers: Vec::new(),
+            orders: Vec::new(),
             notes: Vec::new(),
             next_request: 1,
             leaderships: 0,
@@ -144,7 +156,7 @@ impl World {
                 Action::Call { call, resource, request: req } => self.calls.push((call, resource.name, req)),
                 Action::Barrier { barrier } => self.barriers.push(barrier),
                 Action::Note { note, received } => self.notes.push((note, received)),
-                Action::Remote { .. } => unreachable!("there are no remotes"),
+                Action::Remote { link, order, .. } => self.orders.push((link, order)),
             }
         }
     }
