@@ -455,9 +455,9 @@ impl Transaction {
     /// messages stay locked. If you begin the next transaction meanwhile, the server persists the end of this
     /// transaction together with the work of the next.
     ///
-    /// This waits for the whole commit when returning early would delay others: if a database has prepared, or a service,
-    /// a dependent or another queue manager participates. With a server that is too old for keys, it also waits if this
-    /// client has an exclusive reader open.
+    /// This waits for the whole commit when returning early would delay others: if a database has prepared, or a
+    /// service, a dependent or another queue manager participates. With a server that is too old for keys, it also
+    /// waits if this client has an exclusive reader open.
     ///
     /// If the connection is lost before phase two completes, later sends may overtake this transaction. Await
     /// [`PhaseTwo::outcome`] before the process exits.

@@ -72,8 +72,8 @@ impl Handfast {
         self.done(Ask::BranchCommit(v1::BranchCommit { xid: Some(xid.into()), one_phase: false })).await
     }
 
-    /// Commits an ended branch without preparing it (`xa_commit` with `TMONEPHASE`). If the response is lost, the outcome
-    /// stays unknown.
+    /// Commits an ended branch without preparing it (`xa_commit` with `TMONEPHASE`). If the response is lost, the
+    /// outcome stays unknown.
     pub async fn commit_branch_one_phase(&self, xid: &Xid) -> Result<(), RequestError> {
         match self.done(Ask::BranchCommit(v1::BranchCommit { xid: Some(xid.into()), one_phase: true })).await {
             Err(RequestError::Lost { server, cause }) => {
@@ -131,8 +131,8 @@ impl XaBranch {
     ///
     /// # Errors
     ///
-    /// After any error the branch must not be committed. A failed receive, a send without a response and a cancelled call
-    /// may have done work that the application has not seen, so this then rolls the branch back and fails with
+    /// After any error the branch must not be committed. A failed receive, a send without a response and a cancelled
+    /// call may have done work that the application has not seen, so this then rolls the branch back and fails with
     /// [`RefusalCode::RolledBack`].
     pub async fn end(mut self) -> Result<(), RequestError> {
         if let Some(failure) = self.branch.failure() {

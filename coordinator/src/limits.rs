@@ -25,7 +25,8 @@ pub const WAITING_ENLISTS_MAX: usize = 10_000;
 /// The maximum number of requests that wait for one transaction's outcome, from its client, tools and operators.
 pub const WAITING_FOR_ONE_MAX: usize = 64;
 
-/// The maximum number of tokens of one transaction. Each dependent adds its time and its failures to those of the owner.
+/// The maximum number of tokens of one transaction. Each dependent adds its time and its failures to those of the
+/// owner.
 pub const TOKENS_MAX: usize = 16;
 
 /// The maximum number of concurrent calls to one resource. Each may hold a database connection.

@@ -44,8 +44,8 @@ enum Action {
         /// Outcome to apply
         #[arg(value_enum)]
         decision: Decision,
-        /// Decide without the resource or the other coordinator, because it is permanently lost; the outcome is recorded as
-        /// heuristic
+        /// Decide without the resource or the other coordinator, because it is permanently lost; the outcome is
+        /// recorded as heuristic
         #[arg(long)]
         force: bool,
     },

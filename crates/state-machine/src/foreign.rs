@@ -40,8 +40,8 @@ impl State {
         (is_reserved && !is(Mutant::EndsForAnybody)).then_some(xid)
     }
 
-    /// Implements `xa_recover` for one coordinator: returns its prepared and forced branches in xid order (D9). A Handfast gtrid
-    /// starts with the coordinator's id, so these branches are contiguous.
+    /// Implements `xa_recover` for one coordinator: returns its prepared and forced branches in xid order (D9). A
+    /// Handfast gtrid starts with the coordinator's id, so these branches are contiguous.
     pub(crate) fn recover(&self, coordinator: CoordinatorId, after: Option<Xid>, limit: usize) -> Vec<Xid> {
         let gtrid = Gtrid::new(Bytes::copy_from_slice(coordinator.0.as_bytes())).expect("16 bytes are below the limit");
         let bqual = Bqual::new(Bytes::new()).expect("no bytes are below the limit");
@@ -54,8 +54,8 @@ impl State {
         found.filter(|xid| GlobalId::try_from(*xid).is_ok()).take(limit.min(FOREIGN_PAGE_MAX)).cloned().collect()
     }
 
-    /// Returns one page of the foreign branches that are prepared or forced. With `unprepared`, the leader's memory, the
-    /// other ones are included.
+    /// Returns one page of the foreign branches that are prepared or forced. With `unprepared`, the leader's memory,
+    /// the other ones are included.
     pub(crate) fn foreign_branches(
         &self,
         unprepared: Option<&Manager>,

@@ -25,8 +25,8 @@ pub fn prepare_refused(refused: &RequestRefused) -> NoVote {
     }
 }
 
-/// Derives a branch's outcome from a refused commit or rollback: `Ok` if it followed the decision, `Err` if it is heuristic.
-/// `None` means that the refusal is inconclusive, and the coordinator retries.
+/// Derives a branch's outcome from a refused commit or rollback: `Ok` if it followed the decision, `Err` if it is
+/// heuristic. `None` means that the refusal is inconclusive, and the coordinator retries.
 #[must_use]
 pub fn ended_before(told: Outcome, refused: &RequestRefused) -> Option<Result<(), Heuristic>> {
     match (told, refused) {
@@ -38,7 +38,8 @@ pub fn ended_before(told: Outcome, refused: &RequestRefused) -> Option<Result<()
         (Outcome::RolledBack, RequestRefused::TransactionNotActive { .. } | RequestRefused::RolledBack { .. }) => {
             Some(Ok(()))
         }
-        // An outcome that agrees with the decision is reported too, so that the coordinator has its record deleted (P104).
+        // An outcome that agrees with the decision is reported too, so that the coordinator has its record deleted
+        // (P104).
         (_, RequestRefused::Heuristic { outcome: Outcome::Committed, .. }) => Some(Err(Heuristic::Commit)),
         (_, RequestRefused::Heuristic { outcome: Outcome::RolledBack, .. }) => Some(Err(Heuristic::Rollback)),
         (Outcome::Committed | Outcome::RolledBack, _) => None,

@@ -1,6 +1,6 @@
-//! Simulates transactions whose work several connections do: branches of an external transaction manager that are joined
-//! (P101 to P103), and transactions with dependents (P106). Parties die silently, calls are late or repeated, the
-//! manager gives up during its own prepare, and the server crashes.
+//! Simulates transactions whose work several connections do: branches of an external transaction manager that are
+//! joined (P101 to P103), and transactions with dependents (P106). Parties die silently, calls are late or repeated,
+//! the manager gives up during its own prepare, and the server crashes.
 //!
 //! Each party sends two messages whose bodies name the job, the part and the step.
 
@@ -213,7 +213,8 @@ impl Parties {
         }
     }
 
-    /// Takes the next step of the manager or owner. If it `is_impatient`, it does not wait for its calls or for the vote.
+    /// Takes the next step of the manager or owner. If it `is_impatient`, it does not wait for its calls or for the
+    /// vote.
     fn decide(&mut self, index: usize, is_impatient: bool) {
         let Job { kind, xid, connection, stage, .. } = self.jobs[index].clone();
         let mut own = self.parties.iter().filter(|party| party.job == index);

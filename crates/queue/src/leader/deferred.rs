@@ -62,7 +62,8 @@ impl Manager {
         Ok(None)
     }
 
-    /// Handles the requests that have waited for this command. If one of them proposes a command, the others wait again.
+    /// Handles the requests that have waited for this command. If one of them proposes a command, the others wait
+    /// again.
     pub(super) fn resume_deferred(&mut self, cx: &mut StepContext<'_>, applied: Proposal) -> Result<(), StoreError> {
         let Some(xid) = self.deferred.branches.remove(&applied) else { return Ok(()) };
         let requests = self.deferred.requests.remove(&xid).unwrap_or_default();

@@ -63,8 +63,8 @@ impl Manager {
         Ok(Some(Response::Done))
     }
 
-    /// XA+ xa_end with TMSUCCESS or TMSUSPEND. It ends only this connection's association (P101), so a second call changes
-    /// nothing.
+    /// XA+ xa_end with TMSUCCESS or TMSUSPEND. It ends only this connection's association (P101), so a second call
+    /// changes nothing.
     pub(super) fn end_branch(&mut self, cx: &mut StepContext<'_>, connection: ConnectionId, xid: &Xid) -> Reply {
         let (id, branch) = self.branches.undecided(xid)?;
         branch.connections.remove(&connection);
@@ -173,8 +173,8 @@ impl Manager {
         self.propose_for(cx, xid, command, Continuation::Forget { request: caller.request })
     }
 
-    /// XA+ xa_recover: returns a page of the prepared and the forced branches in xid order, without those that belong to
-    /// another user than `of` (P105). Branches of Handfast's coordinators are omitted, because a transaction manager
+    /// XA+ xa_recover: returns a page of the prepared and the forced branches in xid order, without those that belong
+    /// to another user than `of` (P105). Branches of Handfast's coordinators are omitted, because a transaction manager
     /// rolls back branches that it does not recognize (P100).
     pub(super) fn recover(cx: &StepContext<'_>, of: Option<UserId>, after: Option<&Xid>, limit: usize) -> Response {
         let is_listed = |xid: &&Xid| {
