@@ -1,6 +1,7 @@
-#!/bin/sh
+#!/usr/bin/env bash
 # A rustc wrapper (RUSTC_WRAPPER) that compiles tests without optimisation, which a Cargo profile cannot do apart from their
 # libraries. Most tests take far longer to optimise than to run. The libraries and programs that they call stay optimised.
+# It needs bash, because dash drops variables such as CARGO_BIN_EXE_hot-paths from the environment.
 case " $* " in
     # These spend their time in their own code.
     *" --crate-name e2e "* | *" --crate-name handfast_replica "* | *" --crate-name handfast_simulation "*) ;;
