@@ -11,12 +11,16 @@ import jakarta.jms.Topic;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.concurrent.TimeUnit;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
 
 /**
  * Maps the subscriptions of the specification to queues that are subscribed to a topic. A named one is found by its
  * queue's type, which identifies the client ID and the name. The queue's label identifies the topic and the selector.
+ *
+ * <p>Any user can create a queue with these settings, and would read the topic through it. So a queue is subscribed
+ * only by the call that has created it.
  */
 final class Subscriptions {
     /** The kinds of named subscription. */
@@ -24,6 +28,9 @@ final class Subscriptions {
 
     private static final int NAME_MAX = 124;
     private static final int HASH_DIGITS = 12;
+    /** How long another consumer may take to subscribe the queue that it has created. */
+    private static final long SUBSCRIBED_WITHIN_MS = 15_000;
+    private static final long PAUSE_MS = 20;
     private static final Pattern NOT_IN_NAMES = Pattern.compile("[\\p{Cc}\\s\\\\;+,\"@*]");
     /** The consumers of one process open and close a subscription in turn. */
     private static final Object[] LOCKS = Stream.generate(Object::new).limit(64).toArray();
@@ -97,7 +104,11 @@ final class Subscriptions {
             throws JMSException {
         String sharing = kind == Kind.DURABLE ? "unshared " : "shared ";
         String label = sharing + Texts.hash(topic.toLowerCase(Locale.ROOT), FlatJson.write(conditions));
-        QueueInfo existing = Claim.find(claim.queues(), identity.queueType()).orElse(null);
+        QueueInfo subscribed = claim.queues().stream()
+                .filter(queue -> identity.queueType().equals(queue.settings().get("type")))
+                .filter(queue -> isSubscribed(queue.name(), topic)).findFirst().orElse(null);
+        QueueInfo existing =
+                subscribed != null ? subscribed : Claim.find(claim.queues(), identity.queueType()).orElse(null);
         String oldLabel = existing == null ? label : existing.settings().getOrDefault("label", "");
         String subscription = "the subscription " + identity.name();
         if (!oldLabel.startsWith(sharing)) {
@@ -111,24 +122,48 @@ final class Subscriptions {
         }
         // A subscription that is not durable, and has neither consumer nor transaction, was left by a killed process.
         boolean left = existing != null && !identity.durable() && existing.locked() + existing.inDoubt() == 0;
-        if (!claim.isContested() && (left || !oldLabel.equals(label))) {
+        boolean unfinished = existing != null && subscribed == null && existing.messages() == 0;
+        if (!claim.isContested() && (left || unfinished || !oldLabel.equals(label))) {
             client.deleteQueue(existing.name(), true);
             existing = null;
         }
-        String queue = existing != null ? existing.name() : create(identity, topic, label);
-        // The same request again changes nothing, and it completes a creation that was interrupted.
-        client.subscribe(topic, queue, conditions.toArray(String[]::new));
-        return queue;
+        if (existing == null) {
+            return create(identity, topic, label, conditions);
+        }
+        return subscribed != null ? subscribed.name()
+                : awaitSubscribed(existing.name(), topic, claim.isContested() ? SUBSCRIBED_WITHIN_MS : 0);
+    }
+
+    private boolean isSubscribed(String queue, String topic) {
+        return client.subscriptions(queue).stream()
+                .anyMatch(each -> each.topic().equalsIgnoreCase(topic) && !each.state().equals("suspended"));
+    }
+
+    private String awaitSubscribed(String queue, String topic, long millis) throws JMSException {
+        Deadline deadline = Deadline.in(millis);
+        try {
+            while (!isSubscribed(queue, topic)) {
+                if (deadline.hasPassed()) {
+                    throw new JMSException(queue + " is marked as the queue of this subscription, but gets no messages "
+                            + "from " + topic + "; check who may read it, and then subscribe or delete it");
+                }
+                TimeUnit.MILLISECONDS.sleep(PAUSE_MS);
+            }
+            return queue;
+        } catch (InterruptedException interrupt) {
+            throw Errors.interrupted(interrupt);
+        }
     }
 
     /** Names the queue TOPIC.CLIENT.NAME, with a hash at the end if that is not possible or is taken. */
-    private String create(Identity identity, String topic, String label) throws JMSException {
+    private String create(Identity identity, String topic, String label, List<String> conditions) throws JMSException {
         String plain = topic + "." + (identity.clientId() == null ? "" : identity.clientId() + ".") + identity.name();
         String allowed = Texts.truncate(NOT_IN_NAMES.matcher(plain).replaceAll("_"), NAME_MAX - HASH_DIGITS - 1);
         String hashed = allowed + "." + identity.hash().substring(0, HASH_DIGITS);
         for (String queue : identity.durable() && allowed.equals(plain) ? List.of(plain, hashed) : List.of(hashed)) {
             try {
                 client.createQueue(queue, Map.of("type", identity.queueType(), "label", label));
+                client.subscribe(topic, queue, conditions.toArray(String[]::new));
                 return queue;
             } catch (RefusedException error) {
                 if (error.code() != RefusedException.QUEUE_EXISTS) {
@@ -138,7 +173,7 @@ final class Subscriptions {
             // Another process may have created the same subscription just now.
             Map<String, String> settings = client.queue(queue).settings();
             if (identity.queueType().equals(settings.get("type")) && label.equals(settings.get("label"))) {
-                return queue;
+                return awaitSubscribed(queue, topic, SUBSCRIBED_WITHIN_MS);
             }
         }
         throw new JMSException("the subscription " + identity.name() + " needs the queue " + hashed + ", which exists");

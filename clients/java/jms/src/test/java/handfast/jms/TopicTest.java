@@ -5,6 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import handfast.Subscription;
 import jakarta.jms.Destination;
 import jakarta.jms.IllegalStateException;
 import jakarta.jms.InvalidDestinationException;
@@ -114,6 +115,29 @@ class TopicTest extends ServerFixture {
             assertDelivery("a", 1, consumer.receive(WAIT));
         }
         session.unsubscribe(name);
+    }
+
+    @Test
+    void aQueueThatOnlyHasTheSettingsOfASubscriptionIsNotSubscribed() throws JMSException {
+        Topic topic = newTopic();
+        String name = topic.getTopicName();
+        String own = name + "." + name;
+        String imitation = "0" + name;
+        session.createSharedDurableConsumer(topic, name).close();
+        client.createQueue(imitation, client.queue(own).settings());
+        session.createSharedDurableConsumer(topic, name).close();
+        assertEquals(List.of(own), client.subscriptions(name).stream().map(Subscription::queue).toList());
+
+        client.deleteQueue(own);
+        send(session.createQueue(imitation), "planted");
+        assertThrows(JMSException.class, () -> session.createSharedDurableConsumer(topic, name));
+        assertEquals(List.of(), client.subscriptions(name));
+
+        // An empty one may be left by a process that was killed before it had subscribed.
+        client.purgeQueue(imitation);
+        session.createSharedDurableConsumer(topic, name).close();
+        assertFalse(exists(imitation));
+        assertEquals(List.of(own), client.subscriptions(name).stream().map(Subscription::queue).toList());
     }
 
     @Test
