@@ -65,19 +65,24 @@ final class BranchResource implements XAResource {
         if (association != null) {
             return association.work;
         }
-        if (wasEndedElsewhere()) {
-            endedElsewhere = null;
-            throw new RolledBackException(
-                "the transaction manager has ended this thread's branch, probably at its timeout", null, true, null);
+        Association ended = endedElsewhere;
+        if (ended != null && ended.starter == Thread.currentThread()) {
+            // After a rollback, the thread may go on in its transaction and repeat the call. Otherwise the application
+            // may have moved the transaction to the other thread.
+            State state = states.get(ended.xid);
+            if (state == State.ENDED || state == State.SUSPENDED) {
+                endedElsewhere = null;
+            }
+            throw new RolledBackException("the transaction manager has ended this thread's branch, probably at its "
+                + "timeout; begin another transaction", null, true, null);
         }
         throw new IllegalStateException("no XA branch is active; enlist getXAResource() in a transaction first");
     }
 
     boolean isInBranch() {
-        return current != null || wasEndedElsewhere();
-    }
-
-    private boolean wasEndedElsewhere() {
+        if (current != null) {
+            return true;
+        }
         Association ended = endedElsewhere;
         return ended != null && ended.starter == Thread.currentThread();
     }

@@ -27,7 +27,8 @@ public final class XaSession extends QueueOperations implements AutoCloseable {
 
     /**
      * Returns whether the calling thread's next operation belongs to a branch. This includes a branch that the manager
-     * has ended from another thread after its timeout. That operation then throws a {@link RolledBackException}.
+     * has ended from another thread after its timeout. Until the session's next branch, this thread's operations then
+     * throw a {@link RolledBackException}.
      */
     public boolean isInBranch() {
         return resource.isInBranch();

@@ -5,6 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import jakarta.jms.JMSProducer;
 import jakarta.jms.Queue;
 import jakarta.jms.TransactionInProgressException;
 import jakarta.jms.TransactionInProgressRuntimeException;
@@ -79,8 +80,17 @@ class XaTest extends ServerFixture {
                 resource.rollback(xid);
                 return null;
             }).get();
-            assertThrows(TransactionRolledBackRuntimeException.class, () -> context.createProducer().send(queue, "a"));
+            JMSProducer producer = context.createProducer();
+            for (int attempt = 1; attempt <= 2; attempt++) {
+                assertThrows(TransactionRolledBackRuntimeException.class, () -> producer.send(queue, "a"));
+            }
             assertEquals(0, count(queue));
+
+            Xid next = start(resource);
+            resource.end(next, XAResource.TMSUCCESS);
+            resource.commit(next, true);
+            producer.send(queue, "b");
+            assertEquals(List.of("b"), texts(queue));
         }
     }
 }
