@@ -26,6 +26,7 @@ final class Work {
     private static final long WAIT_MARGIN = 2_000;
     /** The most messages that travel with the commit. */
     private static final int LAST_SENDS_MAX = 1_000;
+    private static final long BRANCH_TIMEOUT_MAX = 24 * 60 * 60 * 1_000L;
 
     /** Gives the connection of a join. */
     interface Lender {
@@ -271,9 +272,11 @@ final class Work {
 
     /** Starts or joins a branch of another manager's transaction. Until its end, it depends on this session. */
     void startBranch(Ask ask, BranchId xid) {
-        associate(ask, xid.request().number(2, ask == Ask.BRANCH_START ? timeoutMs : 0));
+        boolean starts = ask == Ask.BRANCH_START;
+        associate(ask, xid.request().number(2, starts ? timeoutMs : 0));
         name = new Encoder().message(2, xid.encode());
-        deadline = Clock.now() + timeoutMs;
+        // The timeout of a joined branch is not known here. The server ends a waiting receive when it is up.
+        deadline = Clock.now() + (starts ? timeoutMs : BRANCH_TIMEOUT_MAX);
     }
 
     private Fields associate(Ask ask, Encoder request) {
