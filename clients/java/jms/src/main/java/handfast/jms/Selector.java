@@ -19,6 +19,8 @@ final class Selector {
     private static final int TERMS_MAX = 8;
     private static final Set<String> KEYWORDS =
             Set.of("NULL", "TRUE", "FALSE", "NOT", "AND", "OR", "BETWEEN", "LIKE", "IN", "IS", "ESCAPE");
+    /** In a condition, these name the message's own properties. */
+    private static final Set<String> NO_HEADERS = Set.of("label", "priority");
     private static final String NAME = "\\p{javaJavaIdentifierStart}\\p{javaJavaIdentifierPart}*+";
     private static final String TEXT = "'((?:[^']++|'')*+)'";
     /** One term in either order, with the parentheses around it and the AND behind it. */
@@ -50,9 +52,13 @@ final class Selector {
         Set<String> conditions = new TreeSet<>();
         for (Term term : parse(selector)) {
             boolean isType = term.name().equals("JMSType");
-            // In a condition, `label` is the message's label and never a header.
-            if (term.name().equals("label") || term.name().startsWith("JMS") && !isType) {
+            // The server's refusal would come after a changed durable subscription has been deleted.
+            if (NO_HEADERS.contains(term.name()) || term.name().endsWith("$")
+                    || term.name().startsWith("JMS") && !isType) {
                 throw refused(selector, "a subscription cannot filter by " + term.name());
+            }
+            if (term.value().startsWith("=") && !isType) {
+                throw refused(selector, "a subscription cannot filter by a text that begins with =");
             }
             conditions.add((isType ? "label" : term.name()) + "=" + term.value());
         }
