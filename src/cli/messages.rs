@@ -48,6 +48,10 @@ impl MessagePrinter {
                 if let Some(transaction) = holder {
                     write!(out, "held by {}  ", escape::one_line(transaction))?;
                 }
+                if let Some(class) = message.acknowledgment_class.filter(|_| message.body.is_empty()) {
+                    let of = escape::bytes(&message.properties.correlation_id, escape::one_line);
+                    return writeln!(out, "{class} {of}");
+                }
                 if *is_terminal {
                     // In a listing, a line of a body must not pass for another message.
                     let escape = if *places || holder.is_some() { escape::one_line } else { escape::lines };

@@ -97,7 +97,8 @@ impl Args {
         let patience = if self.once.is_some() { self.retry_for } else { Duration::ZERO };
         match options.patiently(patience, request).await {
             Err(CommandError::Reply(error @ ReplyError::NoReply { id })) => {
-                let fetch = |queue| format!(". Fetch the reply with: handfast receive {queue} --key {id}");
+                let unless = if self.once.is_some() { "Unless an earlier run has received it, fetch" } else { "Fetch" };
+                let fetch = |queue| format!(". {unless} the reply with: handfast receive {queue} --key {id}");
                 eprintln!("{error}{}", self.reply_to.as_ref().map(fetch).unwrap_or_default());
                 Ok(Ended::NoMessage)
             }

@@ -44,12 +44,12 @@ pub struct RemoteEventRecord {
 impl RemoteRecord {
     pub fn new(view: RemoteView, now: Timestamp) -> RemoteRecord {
         let (waiting, on_the_way) = (view.waiting(), view.on_the_way());
-        let ago = |at: Timestamp| now.since(at).as_secs_f64();
+        let ago = |at: Timestamp| seconds(now.since(at));
         let queues = view.queues.into_iter().map(|queue| RemoteQueueRecord {
             queue: queue.name,
             waiting: queue.waiting,
             on_the_way: queue.on_the_way,
-            oldest_seconds: queue.oldest.map(|age| age.as_secs_f64()),
+            oldest_seconds: queue.oldest.map(seconds),
             reason: queue.reason,
         });
         let events = view.events.into_iter().map(|(at, event)| RemoteEventRecord { seconds_ago: ago(at), event });
@@ -59,7 +59,7 @@ impl RemoteRecord {
             waiting,
             on_the_way,
             last_answer_seconds: view.last_answer.map(ago),
-            next_try_seconds: view.next_try.map(|at| at.since(now).as_secs_f64()),
+            next_try_seconds: view.next_try.map(|at| seconds(at.since(now))),
             problem: view.problem,
             address: view.address,
             user: view.user,
@@ -74,4 +74,9 @@ pub struct RemoteChanged<'a> {
     pub remote: &'a str,
     /// `added`, `removed`, `paused`, `resumed`, `retried`, `adopted` or `resolved`.
     pub action: &'static str,
+}
+
+/// Dividing the milliseconds gives the number that prints as 1.497, where `as_secs_f64` may print 1.4969999999999999.
+fn seconds(span: std::time::Duration) -> f64 {
+    span.as_millis() as f64 / 1000.0
 }

@@ -36,6 +36,8 @@ fn each_event_has_one_acknowledgment_with_the_id_of_its_message() {
     assert_eq!(column(&server, "acks", "class_number"), json!([0x0002, 0x4000, 0x0002, 0xC001]));
     assert_eq!(column(&server, "acks", "correlation_id"), json!([id, id, later, later]));
 
+    assert_eq!(server.run(&["receive", "acks"]).ok(), format!("ReachQueue {id}\n"));
+
     assert!(server.run(&["send", "orders", "x", "--acknowledge", "all"]).refused(2).contains("--acknowledge-to"));
     let missing = server.run(&["send", "orders", "x", "--acknowledge", "all", "--acknowledge-to", "none"]);
     assert!(missing.refused(1).contains("queue none does not exist"));
