@@ -67,6 +67,7 @@ exclusive reader  no
 arrived           0
 oldest at         -
 full              no
+temporary         no
 quota             -
 quota messages    -
 max body          -
@@ -80,8 +81,11 @@ journal ms        -
 journal quota     1073741824
 base priority     0
 order             queue
+topic             no
 form              -
 form values       -
+ttrq ms           -
+when full         wait
 ";
     assert!(rest.ends_with(settings), "{rest}");
 }
