@@ -16,8 +16,12 @@ pub const MEMBER_PING_ANSWERED_WITHIN: Duration = Duration::from_secs(1);
 /// The delay between attempts at one address of a list, while the first attempt at another one has not ended.
 pub const MEMBER_PAUSE: Duration = Duration::from_millis(100);
 
-/// The largest answer of a participant. It has room for the names of about 8,000 prepared branches.
+/// The largest answer of a participant. It has room for 5,000 of the longest names of branches.
 pub const ANSWER_BYTES_MAX: usize = 1 << 20;
+
+/// The branches that may be in flight at a participant (P9). Their list must fit in one answer, also beside those of an
+/// earlier epoch, or no scan would succeed and none of them would be rolled back.
+pub const PARTICIPANT_BRANCHES_MAX: u32 = 2_500;
 
 /// An error quotes this many characters of a participant's answer.
 pub const ANSWER_SHOWN_MAX: usize = 200;

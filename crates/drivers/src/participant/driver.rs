@@ -19,6 +19,7 @@ use super::answers::Answer;
 use super::attachment;
 use super::connection::Connection;
 use super::failure::Failure;
+use crate::limits::PARTICIPANT_BRANCHES_MAX;
 
 pub struct Participant {
     resource: Resource,
@@ -113,7 +114,7 @@ impl Participant {
             attachment::write(connection, self.resource.id, identity).await?;
             self.state().attached = Some(identity);
         }
-        Ok(verdict.response(None))
+        Ok(verdict.response(Some(PARTICIPANT_BRANCHES_MAX)))
     }
 
     async fn verify(&self, connection: &mut Connection, coordinator: CoordinatorId) -> Result<(), Failure> {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use handfast_drivers::Drivers;
+use handfast_drivers::limits::PARTICIPANT_BRANCHES_MAX;
 use handfast_protocol::{
     CallFailed, Heuristic, Identity, PrepareVote, Resource, ResourceKind, ResourceRequest, ResourceResponse,
 };
@@ -65,7 +66,8 @@ impl Double {
     async fn attached(drivers: &Drivers) -> (Double, Resource) {
         let double = Double::start().await;
         let resource = add(drivers, KIND, &double.url).await;
-        assert_eq!(drivers.call(&resource, ATTACH).await, Ok(ResourceResponse::Attached { slots: None }));
+        let slots = Some(PARTICIPANT_BRANCHES_MAX);
+        assert_eq!(drivers.call(&resource, ATTACH).await, Ok(ResourceResponse::Attached { slots }));
         (double, resource)
     }
 
