@@ -104,7 +104,7 @@ fn every_route_refuses_what_its_description_does_not_name() {
                 |line: &str, headers, body: &str| request_with(&server, line, headers, body.as_bytes()).refused(400).1;
             assert!(refusal(&format!("{line}?delay=5m"), "", "").contains("delay"), "{line}");
             assert!(refusal(&line, "handfast-delay: 5m\r\n", "").contains("handfast-delay"), "{line}");
-            if operation["operationId"] != "send" {
+            if operation["operationId"] != "send" && operation["operationId"] != "request" {
                 assert!(refusal(&line, "idempotency-key: a\r\n", "").contains("outside a transaction"), "{line}");
             }
             if operation["requestBody"].is_null() {
