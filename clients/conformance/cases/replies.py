@@ -39,7 +39,7 @@ def replies(call: Call) -> list[str]:
 
 
 def exists(server: Handfast, name: str) -> bool:
-    return name.encode() in server.request("GET", "/v1/queues")
+    return name in server.run("queue", "list")
 
 
 def test_concurrent_requests_get_their_own_replies(hf: Handle, queue: Queue) -> None:
