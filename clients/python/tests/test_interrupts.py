@@ -62,6 +62,17 @@ def _keyboard() -> Iterator[None]:
     signal.signal(signal.SIGUSR1, before)
 
 
+@contextlib.contextmanager
+def interruptible() -> Iterator[None]:
+    """Catches the block's interrupt, and ignores one that a slow proxy thread sends after the block has ended."""
+    signal.signal(signal.SIGUSR1, signal.default_int_handler)
+    with contextlib.suppress(KeyboardInterrupt):
+        try:
+            yield
+        finally:
+            signal.signal(signal.SIGUSR1, lambda *_: None)
+
+
 def check_all_or_nothing(
     hf: handfast.Handfast, queue: str, database: Database, outcome: handfast.Outcome | None, body: str
 ) -> None:
@@ -108,7 +119,7 @@ def test_an_interrupted_transaction_tells_its_outcome_and_counts_nothing(
             db.cursor().execute(database.insert, [body])
 
     def blocking(db: Any) -> handfast.Outcome | None:
-        with handfast.Handfast(interrupter.url) as far, contextlib.suppress(KeyboardInterrupt), far.transaction() as tx:
+        with handfast.Handfast(interrupter.url) as far, interruptible(), far.transaction() as tx:
             order = tx.receive(queue)
             tx.join(database.name, db)
             insert(db, order.text)
