@@ -16,7 +16,7 @@ from handfast._postgres import Error
 from handfast._pymysql import PymysqlBranch
 from handfast._sqlite import SqliteBranch
 
-JOINING = Joining(Blocking(), wire.Resource("ledger", "sqlite-marker"), "", 60)
+JOINING = Joining(Blocking(), wire.Resource("ledger", "sqlite-marker"), f"{0:032}-{0:016}-1-1", 60)
 
 
 @pytest.mark.parametrize(
