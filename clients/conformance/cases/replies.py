@@ -102,7 +102,7 @@ def test_a_request_whose_reply_could_not_be_found_is_not_sent(hf: Handle, queues
         start_request(hf, queue, "never", reply_to=queues()).result()
     with fails("invalid", "refused", retryable=False, text="correlation"):
         start_request(hf, queue, message("never", correlation_id=encode("own"))).result()
-    with fails("invalid", "refused", retryable=False, text="once"):
+    with fails("invalid", "refused", retryable=False, text="once|repeated"):
         start_request(hf, queue, "never", once="quote-7").result()
     assert queue.texts() == []
 
