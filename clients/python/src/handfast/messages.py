@@ -106,8 +106,12 @@ class Received:
         return json.loads(self.body)
 
     def to_message(self) -> Message:
-        """A message to send, with the same body, properties and key. It has no time limits and no delivery options."""
-        properties = self.label, self.correlation_id, self.response_queue, self.priority
+        """A message to send, with the same body, properties and key. It has no time limits and no delivery options.
+
+        A request without a correlation ID gets its own ID as one, so that the reply still finds its caller.
+        """
+        correlation_id = self.correlation_id or (self.id.encode() if self.response_queue else b"")
+        properties = self.label, correlation_id, self.response_queue, self.priority
         return Message(self.body, *properties, headers=self.headers, key=self.key)
 
 

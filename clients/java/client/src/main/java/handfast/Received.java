@@ -159,9 +159,14 @@ public final class Received {
         return fields.has(12) ? new DeadLetter(dead.text(1), dead.text(2), dead.text(3), dead.time(4)) : null;
     }
 
-    /** Returns a message to send, with the same body, properties and key. It has no time to be received. */
+    /**
+     * Returns a message to send, with the same body, properties and key. It has no time to be received. A request
+     * without a correlation ID gets its own ID as one, so that the reply still finds its caller.
+     */
     public Message toMessage() {
-        return Message.bytes(body).withLabel(label()).withCorrelationId(correlationId())
+        boolean needsId = responseQueue() != null && correlationId().length == 0;
+        return Message.bytes(body).withLabel(label())
+            .withCorrelationId(needsId ? id().getBytes(UTF_8) : correlationId())
             .withResponseQueue(responseQueue()).withPriority(priority()).withHeaders(headers()).withKey(key());
     }
 

@@ -9,6 +9,7 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
+import java.nio.charset.StandardCharsets;
 import java.nio.file.Path;
 import java.sql.Connection;
 import java.sql.DriverManager;
@@ -177,6 +178,16 @@ class TransactionTest {
             assertInstanceOf(ConnectionLostException.class, losses.poll(1, TimeUnit.MINUTES));
             Child.eventually("the watch reconnects", watch::isConnected);
         }
+    }
+
+    @Test
+    void aForwardedRequestKeepsItsFirstId() {
+        String next = server.queue();
+        String first = hf.send(next, Message.text("price?").withResponseQueue(queue));
+        hf.send(next, hf.receive(next, WAIT).toMessage());
+        hf.send(next, hf.receive(queue, WAIT).toMessage());
+        assertEquals(first, new String(hf.receive(next, WAIT).correlationId(), StandardCharsets.UTF_8));
+        assertEquals(0, hf.receive(next, WAIT).correlationId().length);
     }
 
     @Test
