@@ -192,6 +192,16 @@ class Commands:
             raise
         return {"transaction": tx.id}
 
+    async def export(self, tx: Any, command: Json) -> Json:
+        return {"token": await self._call(tx.export)}
+
+    async def join_transaction(self, client: Any, command: Json) -> None:
+        tx = client.join_transaction(command["token"])
+        self._objects[command["name"]] = await self._call(tx.__aenter__ if self._is_asyncio else tx.__enter__)
+
+    async def finish(self, tx: Any, command: Json) -> None:
+        await self._call(tx.finish)
+
     async def rollback(self, tx: Any, command: Json) -> None:
         await self._call(tx.reject if command.get("blame") == "reject" else tx.rollback, command.get("text"))
 

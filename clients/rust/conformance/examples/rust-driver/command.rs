@@ -49,6 +49,7 @@ pub struct Command {
     pub held: bool,
     pub timeout_ms: Option<u64>,
     pub transaction: String,
+    pub token: String,
     pub blame: Option<String>,
     pub text: String,
     pub producer: String,

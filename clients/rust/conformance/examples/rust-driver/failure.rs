@@ -3,8 +3,8 @@
 use std::fmt::Display;
 
 use handfast_client::{
-    AcknowledgmentClass, ConnectError, EnlistError, MessageId, NotCommitted, ProducerError, ReceiveError, ReplyError,
-    RequestError, RollbackCause, SendError,
+    AcknowledgmentClass, ConnectError, EnlistError, FinishError, MessageId, NotCommitted, ProducerError, ReceiveError,
+    ReplyError, RequestError, RollbackCause, SendError,
 };
 use serde::Serialize;
 use serde_json::Value;
@@ -121,6 +121,15 @@ impl From<EnlistError> for Failure {
             EnlistError::Request(request) => Failure::of_request(request, &error, error.is_retryable()),
             EnlistError::RollbackOnly(_) => Failure::new("rolled-back", &error, error.is_retryable()),
             _ => Failure::new("join", &error, error.is_retryable()),
+        }
+    }
+}
+
+impl From<FinishError> for Failure {
+    fn from(error: FinishError) -> Failure {
+        match error {
+            FinishError::RolledBack { why } => why.into(),
+            error => Failure::new("lost", error, false),
         }
     }
 }

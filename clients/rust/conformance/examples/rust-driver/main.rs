@@ -93,6 +93,10 @@ impl Driver {
             (Object::Client(client) | Object::Reader(client, _), "begin") => {
                 Ok(self.keep(command, Object::Transaction(Arc::new(Work::new(client, command).into()))))
             }
+            (Object::Client(client), "join_transaction") => {
+                let work = Work::joined(client.join_transaction(&command.token).await?);
+                Ok(self.keep(command, Object::Transaction(Arc::new(work.into()))))
+            }
             (Object::Client(client), "exclusive") => {
                 let reader = client.open_exclusive(&command.queue, command.wait()).await?;
                 Ok(self.keep(command, Object::Reader(client, Arc::new(reader))))

@@ -35,6 +35,11 @@ impl Work {
         Work { client: Some(client), timeout, transaction: None, received: Vec::new(), in_doubt: None }
     }
 
+    pub fn joined(transaction: Transaction) -> Work {
+        let timeout = Duration::ZERO;
+        Work { client: None, timeout, transaction: Some(transaction), received: Vec::new(), in_doubt: None }
+    }
+
     pub async fn begun(&mut self) -> Result<&mut Transaction, Failure> {
         if let Some(client) = &self.client {
             self.transaction = Some(client.begin_within(self.timeout).await?);
@@ -62,6 +67,8 @@ impl Work {
                 return Ok(answer);
             }
             "enlist" => return Ok(json!({ "branch": self.begun().await?.enlist(&command.resource).await? })),
+            "export" => return Ok(json!({ "token": self.begun().await?.export().await? })),
+            "finish" => self.end()?.ok_or_else(has_ended)?.finish().await?,
             "commit" => return self.commit().await,
             "ask_again" => {
                 let in_doubt = self.in_doubt.as_ref().ok_or_else(|| command.unsupported())?;
