@@ -33,7 +33,7 @@ final class BranchResource implements XAResource {
         ROLLED_BACK
     }
 
-    private record Association(BranchId xid, Work work, Thread starter) { }
+    private record Association(BranchId xid, SharedBranch branch, Thread starter) { }
 
     private final Server server;
     /** Serializes the changes of the association. */
@@ -63,7 +63,7 @@ final class BranchResource implements XAResource {
         }
         Association association = current;
         if (association != null) {
-            return association.work;
+            return association.branch.work();
         }
         Association ended = endedElsewhere;
         if (ended != null && ended.starter == Thread.currentThread()) {
@@ -106,11 +106,11 @@ final class BranchResource implements XAResource {
             if (flags != TMNOFLAGS) {
                 checkNotFailed(xid);
             }
-            Work work = new Work(server, getTransactionTimeout() * 1_000L + TIMEOUT_MARGIN);
-            work.startBranch(flags == TMNOFLAGS ? Ask.BRANCH_START : Ask.BRANCH_JOIN, xid);
+            long timeoutMs = getTransactionTimeout() * 1_000L + TIMEOUT_MARGIN;
+            SharedBranch branch = SharedBranch.enter(server, xid, flags != TMNOFLAGS, timeoutMs);
             states.remove(xid);
             endedElsewhere = null;
-            current = new Association(xid, work, Thread.currentThread());
+            current = new Association(xid, branch, Thread.currentThread());
         } catch (RequestException failure) {
             throw error(failure);
         } finally {
@@ -152,7 +152,7 @@ final class BranchResource implements XAResource {
 
     private void endAssociation(Association association, State next) throws XAException {
         try {
-            association.work.endBranch(association.xid);
+            association.branch.end();
             states.put(association.xid, next);
         } catch (HandfastException failure) {
             fail(association);
@@ -163,7 +163,7 @@ final class BranchResource implements XAResource {
     }
 
     private void fail(Association association) {
-        boolean confirmed = association.work.rollBackBranch(association.xid, BY_MANAGER);
+        boolean confirmed = association.branch.rollBack(BY_MANAGER);
         states.put(association.xid, confirmed ? State.ROLLED_BACK : State.FAILED);
     }
 

@@ -29,6 +29,7 @@ final class Server {
     private final Map<List<String>, Server> others = new ConcurrentHashMap<>();
     /** These own a temporary queue, which must outlive the application's last reference to it. */
     private final Set<Session> owners = ConcurrentHashMap.newKeySet();
+    private final Map<SharedBranch.Key, SharedBranch> branches = new ConcurrentHashMap<>();
     private final BatchLimits batchLimits = new BatchLimits();
     private volatile Fields welcome;
     private volatile boolean closed;
@@ -64,6 +65,10 @@ final class Server {
 
     Set<Session> owners() {
         return owners;
+    }
+
+    Map<SharedBranch.Key, SharedBranch> branches() {
+        return branches;
     }
 
     BatchLimits batchLimits() {

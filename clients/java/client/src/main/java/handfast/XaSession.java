@@ -4,8 +4,8 @@ import javax.transaction.xa.XAResource;
 
 /**
  * Queue operations that a JTA transaction manager coordinates. Enlist {@link #getXAResource} first: the operations
- * throw an {@link IllegalStateException} outside of a branch. A session works in one branch at a time, on a connection
- * of its own, and reconnects for the next branch if necessary.
+ * throw an {@link IllegalStateException} outside of a branch. A session works in one branch at a time, and reconnects
+ * for the next branch if necessary. The sessions that one thread enlists in a branch share a connection.
  */
 public final class XaSession extends QueueOperations implements AutoCloseable {
     private final BranchResource resource;

@@ -13,9 +13,11 @@ import jakarta.jms.TransactionRolledBackRuntimeException;
 import jakarta.jms.XAConnection;
 import jakarta.jms.XAJMSContext;
 import jakarta.jms.XASession;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
+import java.util.stream.IntStream;
 import javax.transaction.xa.XAException;
 import javax.transaction.xa.XAResource;
 import javax.transaction.xa.Xid;
@@ -25,8 +27,12 @@ import org.junit.jupiter.api.Test;
 class XaTest extends ServerFixture {
     private record Branch(int getFormatId, byte[] getGlobalTransactionId, byte[] getBranchQualifier) implements Xid {}
 
+    private static Xid newXid() {
+        return new Branch(1, UUID.randomUUID().toString().getBytes(UTF_8), new byte[1]);
+    }
+
     private static Xid start(XAResource resource) throws XAException {
-        Xid xid = new Branch(1, UUID.randomUUID().toString().getBytes(UTF_8), new byte[1]);
+        Xid xid = newXid();
         resource.start(xid, XAResource.TMNOFLAGS);
         return xid;
     }
@@ -57,6 +63,48 @@ class XaTest extends ServerFixture {
             }
         }
         assertEquals(List.of("shipment 2"), texts(shipments));
+        assertEquals(0, count(queue));
+    }
+
+    /** A pool enlists another session for each call, and ends them all when the transaction completes. */
+    private List<XAResource> sendInSessions(XAConnection pooled, Xid xid, List<String> texts) throws Exception {
+        List<XAResource> resources = new ArrayList<>();
+        for (String text : texts) {
+            XASession xa = pooled.createXASession();
+            xa.getXAResource().start(xid, resources.isEmpty() ? XAResource.TMNOFLAGS : XAResource.TMJOIN);
+            xa.createProducer(queue).send(xa.createTextMessage(text));
+            resources.add(xa.getXAResource());
+        }
+        return resources;
+    }
+
+    @Test
+    void aThreadEnlistsMoreSessionsThanABranchHasConnections() throws Exception {
+        List<String> texts = IntStream.range(0, 70).mapToObj(Integer::toString).toList();
+        try (XAConnection pooled = factory.createXAConnection()) {
+            Xid xid = newXid();
+            List<XAResource> resources = sendInSessions(pooled, xid, texts);
+            for (XAResource resource : resources) {
+                resource.end(xid, XAResource.TMSUCCESS);
+            }
+            resources.get(0).commit(xid, true);
+        }
+        assertEquals(texts, texts(queue));
+    }
+
+    @Test
+    void theFailureOfOneSessionRollsBackAllOfItsBranch() throws Exception {
+        try (XAConnection pooled = factory.createXAConnection()) {
+            Xid xid = newXid();
+            List<XAResource> resources = sendInSessions(pooled, xid, List.of("a", "b", "c", "d"));
+            resources.get(0).end(xid, XAResource.TMSUCCESS);
+            resources.get(1).end(xid, XAResource.TMFAIL);
+            resources.get(2).end(xid, XAResource.TMFAIL);
+            assertEquals(XAException.XA_RBROLLBACK,
+                    assertThrows(XAException.class, () -> resources.get(3).end(xid, XAResource.TMSUCCESS)).errorCode);
+            assertEquals(XAException.XA_RBROLLBACK,
+                    assertThrows(XAException.class, () -> resources.get(0).commit(xid, true)).errorCode);
+        }
         assertEquals(0, count(queue));
     }
 
