@@ -3,9 +3,10 @@ package handfast.jms;
 import handfast.Handfast;
 import handfast.HandfastException;
 import handfast.QueueInfo;
+import java.util.List;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.TimeUnit;
-import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.locks.LockSupport;
 
 /**
@@ -13,11 +14,13 @@ import java.util.concurrent.locks.LockSupport;
  * from the queue, so it then waits in the background. An XA transaction may even outlast the connection.
  */
 final class Deletions {
+    private record Waiting(String queue, Runnable deletion) {}
+
     private static final long PAUSE_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
 
     private final Handfast client;
     private final ExecutorService background = AsyncSends.thread("handfast-jms-deletion");
-    private final AtomicInteger waiting = new AtomicInteger();
+    private final List<Waiting> waiting = new CopyOnWriteArrayList<>();
 
     Deletions(Handfast client) {
         this.client = client;
@@ -33,19 +36,29 @@ final class Deletions {
             deletion.run();
             return;
         }
-        waiting.incrementAndGet();
-        background.execute(() -> {
-            do {
-                LockSupport.parkNanos(PAUSE_NANOS);
-            } while (isLocked(queue));
-            deletion.run();
-            waiting.decrementAndGet();
-        });
+        synchronized (this) {
+            waiting.add(new Waiting(queue, deletion));
+            if (waiting.size() == 1) {
+                background.execute(this::runWaiting);
+            }
+        }
+    }
+
+    private void runWaiting() {
+        while (!waiting.isEmpty()) {
+            LockSupport.parkNanos(PAUSE_NANOS);
+            for (Waiting each : waiting) {
+                if (!isLocked(each.queue())) {
+                    each.deletion().run();
+                    waiting.remove(each);
+                }
+            }
+        }
     }
 
     /** Closes the client, which ends all its temporary queues, behind the deletions that are waiting. */
     void closeClient() {
-        if (waiting.get() == 0) {
+        if (waiting.isEmpty()) {
             client.close();
         } else {
             background.execute(client::close);

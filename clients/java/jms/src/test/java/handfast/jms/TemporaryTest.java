@@ -3,6 +3,7 @@ package handfast.jms;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import jakarta.jms.Connection;
 import jakarta.jms.IllegalStateRuntimeException;
@@ -84,6 +85,29 @@ class TemporaryTest extends ServerFixture {
         transacted.commit();
         assertEquals(List.of("a"), texts(queue));
         await(() -> !exists(temporary.getQueueName()));
+    }
+
+    @Test
+    void aLockedQueueDelaysNoOtherDeletion() throws JMSException {
+        Session first = connection.createSession(Session.SESSION_TRANSACTED);
+        Session second = connection.createSession(Session.SESSION_TRANSACTED);
+        String locked = deleteWhileLocked(first);
+        String released = deleteWhileLocked(second);
+        second.commit();
+        await(() -> !exists(released));
+        assertTrue(exists(locked));
+        first.commit();
+        await(() -> !exists(locked));
+    }
+
+    private String deleteWhileLocked(Session transacted) throws JMSException {
+        TemporaryQueue temporary = session.createTemporaryQueue();
+        send(temporary, "a");
+        try (MessageConsumer consumer = transacted.createConsumer(temporary)) {
+            assertDelivery("a", 1, consumer.receive(WAIT));
+        }
+        temporary.delete();
+        return temporary.getQueueName();
     }
 
     @Test
