@@ -3,6 +3,7 @@ package handfast.jms;
 import handfast.Stop;
 import jakarta.jms.Destination;
 import jakarta.jms.IllegalStateException;
+import jakarta.jms.InvalidDestinationException;
 import jakarta.jms.JMSException;
 import jakarta.jms.Message;
 import jakarta.jms.MessageListener;
@@ -22,8 +23,8 @@ final class JmsConsumer implements QueueReceiver, TopicSubscriber {
     private final JmsSession session;
     private final Destination destination;
     private final String selector;
-    private final Source source;
     private final AtomicBoolean closed = new AtomicBoolean();
+    private volatile Source source;
     private volatile MessageListener listener;
 
     JmsConsumer(JmsSession session, Destination destination, String selector, Source source) {
@@ -54,7 +55,17 @@ final class JmsConsumer implements QueueReceiver, TopicSubscriber {
 
     /** Returns null if there is no message, which may be before the deadline. */
     Delivery take(Deadline deadline, Stop stop) throws JMSException {
-        return session.work().receive(source, deadline.left(), stop);
+        try {
+            return session.work().receive(source, deadline.left(), stop);
+        } catch (InvalidDestinationException gone) {
+            if (source.renewal() == null) {
+                throw gone;
+            }
+            source.release().run();
+            source = source.renewal().call();
+            throw Errors.linked(new JMSException("the subscription to " + destination + " ended with a lost "
+                    + "connection and may have missed messages; this consumer has subscribed again"), gone);
+        }
     }
 
     JmsMessage decode(Delivery delivery) {

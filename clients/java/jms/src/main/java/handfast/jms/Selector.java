@@ -1,5 +1,7 @@
 package handfast.jms;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
+
 import jakarta.jms.InvalidSelectorException;
 import java.util.ArrayList;
 import java.util.List;
@@ -17,6 +19,7 @@ final class Selector {
     private record Term(String name, String value) {}
 
     private static final int TERMS_MAX = 8;
+    private static final int CONDITIONS_BYTES_MAX = 1024;
     private static final Set<String> KEYWORDS =
             Set.of("NULL", "TRUE", "FALSE", "NOT", "AND", "OR", "BETWEEN", "LIKE", "IN", "IS", "ESCAPE");
     /** In a condition, these name the message's own properties. */
@@ -52,7 +55,6 @@ final class Selector {
         Set<String> conditions = new TreeSet<>();
         for (Term term : parse(selector)) {
             boolean isType = term.name().equals("JMSType");
-            // The server's refusal would come after a changed durable subscription has been deleted.
             if (NO_HEADERS.contains(term.name()) || term.name().endsWith("$")
                     || term.name().startsWith("JMS") && !isType) {
                 throw refused(selector, "a subscription cannot filter by " + term.name());
@@ -64,6 +66,9 @@ final class Selector {
         }
         if (conditions.size() > TERMS_MAX) {
             throw refused(selector, "it has " + conditions.size() + " terms");
+        }
+        if (String.join("", conditions).getBytes(UTF_8).length > CONDITIONS_BYTES_MAX) {
+            throw refused(selector, "its terms have more than " + CONDITIONS_BYTES_MAX + " bytes");
         }
         return List.copyOf(conditions);
     }

@@ -9,8 +9,13 @@ import java.time.Duration;
  *
  * @param key the order key that its selector asks for, or null
  * @param release ends what exists only for this consumer; it does not throw
+ * @param renewal makes another source when the queue has ended with a lost connection, or is null
  */
-record Source(String queue, byte[] key, Runnable release) {
+record Source(String queue, byte[] key, Runnable release, Errors.Call<Source> renewal) {
+    Source(String queue, byte[] key, Runnable release) {
+        this(queue, key, release, null);
+    }
+
     ReceiveOptions options(Duration wait, Stop stop) {
         ReceiveOptions options = ReceiveOptions.waiting(wait).withStop(stop);
         return key == null ? options : options.withKey(key);

@@ -67,10 +67,15 @@ final class Subscriptions {
     Source unnamed(Topic topic, String selector) throws JMSException {
         List<String> conditions = Selector.conditions(selector);
         destinations.checkForReceiving(topic);
+        return subscribeTemporary(topic.getTopicName(), conditions);
+    }
+
+    private Source subscribeTemporary(String topic, List<String> conditions) throws JMSException {
         handfast.TemporaryQueue queue = Errors.checked(() -> client.createTemporaryQueue(Map.of()));
         try {
-            client.subscribe(topic.getTopicName(), queue.name(), conditions.toArray(String[]::new));
-            return new Source(queue.name(), null, () -> deletions.delete(queue));
+            client.subscribe(topic, queue.name(), conditions.toArray(String[]::new));
+            return new Source(queue.name(), null, () -> deletions.delete(queue),
+                    () -> subscribeTemporary(topic, conditions));
         } catch (HandfastException error) {
             queue.close();
             throw Destinations.invalidDestination(error);
@@ -124,6 +129,11 @@ final class Subscriptions {
         boolean left = existing != null && !identity.durable() && existing.locked() + existing.inDoubt() == 0;
         boolean unfinished = existing != null && subscribed == null && existing.messages() == 0;
         if (!claim.isContested() && (left || unfinished || !oldLabel.equals(label))) {
+            if (identity.durable() && !topic.contains("@")) {
+                // A refusal of the new subscription must come before the old one's messages are deleted. The topic
+                // of a remote takes no temporary subscriber.
+                subscribeTemporary(topic, conditions).release().run();
+            }
             client.deleteQueue(existing.name(), true);
             existing = null;
         }
@@ -171,12 +181,24 @@ final class Subscriptions {
                 }
             }
             // Another process may have created the same subscription just now.
-            Map<String, String> settings = client.queue(queue).settings();
+            Map<String, String> settings = settingsOfExisting(identity, queue);
             if (identity.queueType().equals(settings.get("type")) && label.equals(settings.get("label"))) {
                 return awaitSubscribed(queue, topic, SUBSCRIBED_WITHIN_MS);
             }
         }
         throw new JMSException("the subscription " + identity.name() + " needs the queue " + hashed + ", which exists");
+    }
+
+    private Map<String, String> settingsOfExisting(Identity identity, String queue) throws JMSException {
+        try {
+            return client.queue(queue).settings();
+        } catch (RefusedException hidden) {
+            if (hidden.code() != RefusedException.QUEUE_NOT_FOUND) {
+                throw hidden;
+            }
+            throw Errors.linked(new JMSException("the subscription " + identity.name() + " needs the queue " + queue
+                    + ", which belongs to another user; choose another name, or get permissions on it"), hidden);
+        }
     }
 
     /** Returns what ends a consumer of a shared subscription that is not durable. The last one deletes the queue. */

@@ -1,5 +1,6 @@
 package handfast.jms;
 
+import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertNotNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
@@ -12,8 +13,10 @@ import jakarta.jms.JMSException;
 import jakarta.jms.JMSRuntimeException;
 import jakarta.jms.Message;
 import jakarta.jms.Queue;
+import jakarta.jms.Topic;
 import jakarta.jms.TransactionRolledBackRuntimeException;
 import java.nio.file.Path;
+import java.util.List;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.LinkedBlockingQueue;
 import org.junit.jupiter.api.Test;
@@ -52,6 +55,26 @@ class RestartTest {
             working.createProducer().send(shipments, consumer.receiveBody(String.class));
             working.commit();
             ServerFixture.assertDelivery("order", 1, heard.take());
+        }
+    }
+
+    @Test
+    void aSubscriberReportsTheGapAndSubscribesAgain(@TempDir Path directory) throws Exception {
+        Topic prices = new HandfastTopic("prices");
+        try (TestServer server = new TestServer(directory);
+                JMSContext context = new HandfastConnectionFactory(server.url()).createContext()) {
+            server.run("queue", "create", "prices", "--topic");
+            JMSConsumer consumer = context.createConsumer(prices, "region = 'emea'");
+            server.child().close();
+            server.child().start();
+
+            String report = assertThrows(JMSRuntimeException.class, consumer::receiveNoWait).getMessage();
+            assertTrue(report.contains("subscribed again"), report);
+            context.createProducer().send(prices, "not selected");
+            context.createProducer().setProperty("region", "emea").send(prices, "selected");
+            ServerFixture.assertDelivery("selected", 1, consumer.receive());
+            consumer.close();
+            assertEquals(List.of(), server.client().subscriptions("prices"));
         }
     }
 }

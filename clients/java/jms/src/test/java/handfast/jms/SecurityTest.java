@@ -3,6 +3,7 @@ package handfast.jms;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import handfast.TestServer;
 import jakarta.jms.ConnectionFactory;
@@ -22,13 +23,42 @@ import org.junit.jupiter.api.io.TempDir;
 /** Keys as passwords, and users who have only the permissions that the guide names. */
 @Timeout(180)
 class SecurityTest {
+    private static String addUser(TestServer server, String name) throws Exception {
+        return server.run("user", "add", name, "--output", "json").replaceFirst("(?s).*\"key\": ?\"([^\"]+)\".*", "$1");
+    }
+
+    @Test
+    void aRefusedSubscriberLeavesTheSubscriptionAsItWas(@TempDir Path directory) throws Exception {
+        try (TestServer server = new TestServer(directory)) {
+            server.run("queue", "create", "prices", "--topic");
+            server.run("queue", "create", "wages", "--topic");
+            ConnectionFactory factory = new HandfastConnectionFactory(server.url());
+            try (JMSContext shop = factory.createContext("", addUser(server, "shop"));
+                    JMSContext other = factory.createContext("", addUser(server, "other"))) {
+                server.run("queue", "grant", "prices", "shop", "ReceiveMessage", "WriteMessage");
+                server.run("queue", "grant", "prices", "other", "ReceiveMessage");
+                server.run("queue", "grant", "wages", "shop", "WriteMessage");
+                Topic prices = shop.createTopic("prices");
+                shop.createSharedDurableConsumer(prices, "s").close();
+                shop.createProducer().send(prices, "kept");
+
+                assertThrows(JMSSecurityRuntimeException.class,
+                        () -> shop.createSharedDurableConsumer(shop.createTopic("wages"), "s"));
+                JMSRuntimeException taken =
+                        assertThrows(JMSRuntimeException.class, () -> other.createSharedDurableConsumer(prices, "s"));
+                JMSConsumer consumer = shop.createSharedDurableConsumer(prices, "s");
+                assertEquals("kept", consumer.receiveBody(String.class, ServerFixture.WAIT));
+                assertTrue(taken.getMessage().contains("another user"), taken.getMessage());
+            }
+        }
+    }
+
     @Test
     void aPasswordIsAKeyAndItsUsersPermissionsApply(@TempDir Path directory) throws Exception {
         try (TestServer server = new TestServer(directory)) {
             server.run("queue", "create", "orders");
             server.run("queue", "create", "prices", "--topic");
-            String added = server.run("user", "add", "shop", "--output", "json");
-            String key = added.replaceFirst("(?s).*\"key\": ?\"([^\"]+)\".*", "$1");
+            String key = addUser(server, "shop");
             server.run("queue", "grant", "orders", "shop", "ReceiveMessage");
             server.run("queue", "grant", "prices", "shop", "ReceiveMessage", "WriteMessage");
             ConnectionFactory factory = new HandfastConnectionFactory(server.url());

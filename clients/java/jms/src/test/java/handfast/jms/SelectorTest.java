@@ -28,6 +28,7 @@ class SelectorTest {
     void aTopicTakesEqualTexts() throws JMSException {
         assertEquals(List.of("a=", "label=car", "region=x=y"),
                 Selector.conditions("(region = 'x=y' and JMSType = 'car')AND(a = '')"));
+        assertEquals(1, Selector.conditions("a = '" + "x".repeat(1022) + "'").size());
     }
 
     @Test
@@ -36,7 +37,7 @@ class SelectorTest {
         for (String other : List.of("a = 1", "a <> 'x'", "a = 'x' OR b = 'y'", "NOT a = 'x'", "a = 'x' AND",
                 "a = 'x' AND ", "a = 'x", "a = 'x' b = 'y'", "a = 'x' ANDb = 'y'", "(a = 'x'", "a = 'x') AND (b = 'y'",
                 "null = 'x'", "a LIKE 'x%'", "JMSDeliveryMode = 'PERSISTENT'", "label = 'x'", "TRUE", nine,
-                "priority = 'high'", "a$ = 'x'", "a = '=x'")) {
+                "priority = 'high'", "a$ = 'x'", "a = '=x'", "a = '" + "\u00e4".repeat(512) + "'")) {
             String text = assertThrows(InvalidSelectorException.class, () -> Selector.conditions(other), other)
                     .getMessage();
             assertTrue(text.contains("--order correlation") && text.contains("on a topic"), text);
