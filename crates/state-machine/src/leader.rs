@@ -31,6 +31,7 @@ use crate::sizes::Sizes;
 use crate::step_context::StepContext;
 use continuation::{Continuation, RemoteContinuation};
 use entries::Entries;
+use rollbacks::Rollbacks;
 use sources::Sources;
 
 mod admission;
@@ -44,6 +45,7 @@ mod local_branches;
 mod outbound;
 mod remote_views;
 mod remotes;
+mod rollbacks;
 mod sources;
 mod topics;
 mod users;
@@ -71,6 +73,7 @@ pub(crate) struct Leader {
     /// Transactions that wait for their first message, each with the timeout that starts then. No client knows their
     /// ids yet.
     beginning: BTreeMap<RequestId, (GlobalId, Duration)>,
+    rollbacks: Rollbacks,
     shown: ReadableBodies,
     /// A reusable buffer for the queue leader's actions. It is empty between steps.
     spare: Vec<leader::Action>,
@@ -103,6 +106,7 @@ impl Leader {
             remote_removal: 0,
             is_stopping: false,
             beginning: BTreeMap::new(),
+            rollbacks: Rollbacks::default(),
             shown: ReadableBodies::default(),
             spare: Vec::new(),
             forwarder: Forwarder::new(identity.epoch, identity.manager_id.as_u128() as u64 ^ identity.incarnation.0),
@@ -187,13 +191,7 @@ impl Leader {
                 self.lingers = false;
                 result
             }
-            Request::Rollback { id, blame } => {
-                self.blame = self.unless_outage(context.now, id, blame);
-                let req = coordinator::Request::Rollback { id };
-                let result = self.handle_coordinator(context, caller, req, out);
-                self.blame = None;
-                result
-            }
+            Request::Rollback { id, blame } => self.handle_rollback(context, caller, id, blame, out),
             Request::Attach { coordinator_identity, approach } => {
                 self.attach(context, caller.request, coordinator_identity, approach, out);
                 Ok(())
@@ -382,7 +380,9 @@ impl Leader {
     ) -> Result<(), StoreError> {
         match (continuation, applied) {
             (Continuation::Queue(proposal), Applied::Queue(result)) => {
-                self.step_manager(context, leader::Event::Applied { proposal, result }, out)
+                self.step_manager(context, leader::Event::Applied { proposal, result }, out)?;
+                out.extend(self.rollbacks.applied(proposal));
+                Ok(())
             }
             (Continuation::Coordinator { proposal, blame }, Applied::Coordinator { result, freed }) => {
                 let has_failed = matches!(result, Ok(coordinator::Done::Decided(Outcome::RolledBack)));
@@ -442,6 +442,7 @@ impl Leader {
         for action in actions.drain(..) {
             match action {
                 leader::Action::Propose { proposal, command } => {
+                    self.rollbacks.proposed(proposal, &command);
                     self.propose(context, Command::Queue(command), Continuation::Queue(proposal), out);
                 }
                 leader::Action::Response { request, response } => {
@@ -582,6 +583,7 @@ impl Leader {
         out.extend(
             self.sources.fetches().map(|request| Action::Response { request, response: Err(Refusal::NotLeader) }),
         );
+        out.extend(self.rollbacks.into_responses());
         let mut actions = Vec::new();
         self.manager.settle(&mut actions);
         let mut responses = Vec::new();

@@ -41,6 +41,19 @@ fn first(world: &mut World, name: &str) -> Message {
 }
 
 #[test]
+fn a_rollback_that_counts_is_answered_when_its_message_is_back() {
+    let mut world = with_order();
+    world.send(None, "orders", "later");
+    let id = take(&mut world);
+    let blame = Some(Blame::Unknown { error: "KeyError".to_owned() });
+    let rollback = world.send_request(Request::Rollback { id, blame });
+    assert_eq!(world.response(rollback), None);
+    world.settle();
+    world.response(rollback).unwrap().unwrap();
+    take(&mut world);
+}
+
+#[test]
 fn p103_the_first_count_has_no_delay_and_the_last_one_dead_letters() {
     let mut world = with_order();
     take(&mut world);
