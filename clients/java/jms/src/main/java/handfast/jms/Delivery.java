@@ -1,7 +1,6 @@
 package handfast.jms;
 
 import handfast.Blame;
-import handfast.Handfast;
 import handfast.Received;
 import handfast.Transaction;
 import handfast.UnknownOutcomeException;
@@ -14,7 +13,7 @@ import java.util.function.Consumer;
  * @param own the transaction that has only this message; null if the message is part of the session's transaction,
  *     and then the methods do nothing
  */
-record Delivery(Handfast client, Received received, Transaction own) {
+record Delivery(Received received, Transaction own) {
     /** If the answer is lost, the message counts as acknowledged: it may be gone, so the application must get it. */
     void acknowledge() throws JMSException {
         end(transaction -> {
@@ -33,7 +32,7 @@ record Delivery(Handfast client, Received received, Transaction own) {
 
     /** Has the message redelivered, and counts this delivery. */
     void abandon(String reason) throws JMSException {
-        end(transaction -> Redelivery.rollBack(client, transaction, reason));
+        end(transaction -> transaction.rollback(Blame.UNKNOWN, reason));
     }
 
     private void end(Consumer<Transaction> how) throws JMSException {

@@ -1,5 +1,6 @@
 package handfast.jms;
 
+import handfast.Blame;
 import handfast.Handfast;
 import handfast.HandfastException;
 import handfast.ReceiveOptions;
@@ -59,7 +60,7 @@ final class LocalWork extends Work {
             }
             hasWork = true;
             hasReceived = true;
-            return new Delivery(client(), received, null);
+            return new Delivery(received, null);
         } catch (WaitInterruptedException interrupted) {
             throw Errors.translate(interrupted);
         } catch (HandfastException error) {
@@ -124,7 +125,7 @@ final class LocalWork extends Work {
         try {
             lost = null;
             if (hasReceived) {
-                Redelivery.rollBack(client(), transaction, reason);
+                transaction.rollback(Blame.UNKNOWN, reason);
             }
         } finally {
             discard();

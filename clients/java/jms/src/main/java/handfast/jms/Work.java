@@ -22,10 +22,6 @@ class Work {
         this.client = client;
     }
 
-    final Handfast client() {
-        return client;
-    }
-
     final Transaction begin() {
         return client.begin(TIMEOUT);
     }
@@ -36,7 +32,7 @@ class Work {
         Received received = null;
         try {
             received = Errors.checked(() -> own.receive(source.queue(), source.options(wait, stop)));
-            return received == null ? null : new Delivery(client, received, own);
+            return received == null ? null : new Delivery(received, own);
         } finally {
             if (received == null) {
                 own.close();

@@ -27,7 +27,7 @@ final class XaWork extends Work {
             return super.receive(source, wait, stop);
         }
         Received received = Errors.checked(() -> session.receive(source.queue(), source.options(wait, stop)));
-        return received == null ? null : new Delivery(client(), received, null);
+        return received == null ? null : new Delivery(received, null);
     }
 
     @Override
