@@ -92,8 +92,19 @@ fn append_as<R: Serialize>(version: u8, record: &R, into: &mut Vec<u8>) {
 }
 
 fn append_form<R: Serialize>(record: &R, into: &mut Vec<u8>) {
-    bincode::serde::encode_into_std_write(record, into, bincode::config::standard())
+    bincode::serde::encode_into_writer(record, Appender(into), bincode::config::standard())
         .expect("a Vec takes every byte, and the records hold only types of known length");
+}
+
+/// Unlike bincode's adapter for `io::Write`, this writer is inlined, so that a small field costs no call of `memcpy`.
+struct Appender<'a>(&'a mut Vec<u8>);
+
+impl bincode::enc::write::Writer for Appender<'_> {
+    #[inline]
+    fn write(&mut self, bytes: &[u8]) -> Result<(), bincode::error::EncodeError> {
+        self.0.extend_from_slice(bytes);
+        Ok(())
+    }
 }
 
 fn write<R: Serialize>(record: &R, capacity: usize) -> Bytes {

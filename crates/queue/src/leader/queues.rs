@@ -318,7 +318,7 @@ pub(super) fn named<'a>(cx: &StepContext<'a>, name: &QueueName) -> Result<&'a Qu
     cx.state.queue_named(name).ok_or_else(|| not_found(cx, name))
 }
 
-fn not_found(cx: &StepContext<'_>, name: &QueueName) -> RequestRefused {
+pub(super) fn not_found(cx: &StepContext<'_>, name: &QueueName) -> RequestRefused {
     match name.at_remote() {
         _ if cx.state.queue_named(&name.whole()).is_some() => RequestRefused::PartUnused { name: name.clone() },
         Some((_, remote)) if cx.state.remote(&remote).is_none() => RequestRefused::NoRemote { remote },

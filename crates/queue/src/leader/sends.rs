@@ -19,7 +19,7 @@ use super::in_flight::{Continuation, SendName, SendReply};
 use super::limits::{
     REQUEST_ENVELOPES_BYTES_MAX, REQUEST_INLINE_BYTES_MAX, REQUEST_MESSAGES_MAX, TRANSACTION_BYTES_MAX,
 };
-use super::queues::named;
+use super::queues::{named, not_found};
 use super::replies::SendKind;
 use super::{Deliver, Manager, NewBody, NewMessage, RequestRefused, Response, Space, bodies};
 use crate::digest::Digest;
@@ -326,7 +326,8 @@ impl Manager {
             return Err(RequestRefused::NoSpace { reserve: self.sizes.reserve_bytes });
         }
         let (mut named_bodies, mut capacity) = (BTreeSet::new(), Loads::default());
-        let validate = |message: &NewMessage| {
+        let mut targets = Vec::with_capacity(messages.len());
+        for message in messages {
             message.properties.check()?;
             message.order_key.as_ref().map_or(Ok(()), check_order_key)?;
             let deliver_at = message.deliver.and_then(|deliver| deliver.future_time(cx.now));
@@ -349,9 +350,8 @@ impl Manager {
                 Some(options) => self.validate_options(cx, &message.queue, options, is_repeated)?,
                 None => None,
             };
-            Ok(Target { acknowledge_queue, ..self.validate_queue(cx, origin, message, &mut capacity)? })
-        };
-        let targets = messages.iter().map(validate).collect::<Result<_, _>>()?;
+            targets.push(Target { acknowledge_queue, ..self.validate_queue(cx, origin, message, &mut capacity)? });
+        }
         if !capacity.is_empty() {
             self.validate_capacity(cx, Some(connection), branch, &capacity)?;
         }
@@ -395,7 +395,7 @@ impl Manager {
         let record = cx.state.queue_named(name);
         let target = match self.lenient_target(cx, origin, (name, record), message, capacity)? {
             Some(target) => target,
-            None => self.strict_target(cx, origin, name, message, capacity)?,
+            None => self.strict_target(cx, origin, (name, record), message, capacity)?,
         };
         if !target.queue.is_outgoing() {
             return Ok(target);
@@ -410,18 +410,15 @@ impl Manager {
         &self,
         cx: &StepContext<'_>,
         origin: Origin,
-        name: &QueueName,
+        (name, record): (&QueueName, Option<&QueueRecord>),
         message: &NewMessage,
         capacity: &mut Loads,
     ) -> Result<Target, RequestRefused> {
-        let record = match named(cx, name) {
-            Ok(record) => record,
-            Err(refused) => {
-                // The queue of a repeated send may have been deleted since. Applying checks the idempotency key before
-                // the queue (Q20).
-                let queue = self.opening.get(name).copied().or(origin.is_repeated.then_some(NO_QUEUE));
-                return queue.map(Target::to).ok_or(refused);
-            }
+        let Some(record) = record else {
+            // The queue of a repeated send may have been deleted since. Applying checks the idempotency key before the
+            // queue (Q20).
+            let queue = self.opening.get(name).copied().or(origin.is_repeated.then_some(NO_QUEUE));
+            return queue.map(Target::to).ok_or_else(|| not_found(cx, name));
         };
         if record.id == QueueId::DEAD_LETTER {
             return Err(Refused::DeadLetterQueue.into());
@@ -481,15 +478,15 @@ impl Manager {
     ) -> Result<Outgoing, RequestRefused> {
         let (mut inline, mut charge) = (0, 0);
         // The id of a message, and whether its body must be stored out of line.
-        let place = |message: &NewMessage| {
-            let id = self.ordinals.allocate_message_id()?;
-            let NewBody::Inline(bytes) = &message.body else { return Ok((id, false)) };
-            let fits = is_stored_inline(bytes.len()) && inline + bytes.len() <= inline_max;
-            inline += if fits { bytes.len() } else { 0 };
-            charge += if fits { 0 } else { bodies::staged_charge(bytes.len()) };
-            Ok((id, !fits))
-        };
-        let places = messages.iter().map(place).collect::<Result<Vec<_>, RequestRefused>>()?;
+        let mut places = Vec::with_capacity(messages.len());
+        for message in &messages {
+            let mut is_out_of_line = false;
+            if let NewBody::Inline(bytes) = &message.body {
+                is_out_of_line = !is_stored_inline(bytes.len()) || inline + bytes.len() > inline_max;
+                if is_out_of_line { charge += bodies::staged_charge(bytes.len()) } else { inline += bytes.len() }
+            }
+            places.push((self.ordinals.allocate_message_id()?, is_out_of_line));
+        }
         self.charge(0, charge)?;
 
         let sends = Vec::with_capacity(messages.len());

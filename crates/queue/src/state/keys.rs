@@ -199,7 +199,8 @@ impl Key {
     }
 
     pub(crate) fn encode(&self) -> Bytes {
-        let mut bytes = Vec::with_capacity(32);
+        // A full `Vec` becomes `Bytes` without a second allocation.
+        let mut bytes = Vec::with_capacity(if matches!(self, Key::Message(_)) { MESSAGE_KEY_BYTES } else { 32 });
         match self {
             Key::Message(key) => put_message_key(&mut bytes, key),
             Key::BodyPart(body, part) => {
@@ -340,6 +341,8 @@ fn put(bytes: &mut Vec<u8>, kind: KeyKind, rest: &[u8]) {
     bytes.put_u8(kind as u8);
     bytes.put_slice(rest);
 }
+
+const MESSAGE_KEY_BYTES: usize = 4 + 1 + 8;
 
 fn put_message_key(bytes: &mut Vec<u8>, key: &MessageKey) {
     bytes.put_u32(key.queue.0);
