@@ -57,7 +57,7 @@ fn place(key: &MessageKey) -> String {
 /// The reason why a request was refused. Each variant is final for the request.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RequestRefused {
-    #[error("queue {name} does not exist; create it with: handfast queue create {name}")]
+    #[error("queue {name} does not exist; {}", remedy_for_missing(name))]
     QueueNotFound { name: QueueName },
     #[error("{name} has never contained a message")]
     PartUnused { name: QueueName },
@@ -258,4 +258,12 @@ pub enum RequestRefused {
     /// The leadership ended before the result was known. The request may have taken effect.
     #[error("the server restarted before it could say whether this was done")]
     Unknown,
+}
+
+/// Creating a queue under the name of a temporary one would make an ordinary queue, which nobody deletes.
+fn remedy_for_missing(name: &QueueName) -> String {
+    match name.looks_temporary() {
+        true => "a temporary queue ends with the connection that created it".to_owned(),
+        false => format!("create it with: handfast queue create {name}"),
+    }
 }
