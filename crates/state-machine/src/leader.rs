@@ -33,6 +33,7 @@ use continuation::{Continuation, RemoteContinuation};
 use entries::Entries;
 use rollbacks::Rollbacks;
 use sources::Sources;
+pub(crate) use topics::suspended_subscriptions;
 
 mod admission;
 mod authorization;

@@ -17,7 +17,7 @@ use crate::command::{Applied, Batch, Command};
 use crate::event::{Action, Entry, Event, Recovery};
 use crate::fatal::Fatal;
 use crate::held::Held;
-use crate::leader::Leader;
+use crate::leader::{Leader, suspended_subscriptions};
 use crate::request::Refusal;
 use crate::sizes::Sizes;
 use crate::state::State;
@@ -153,6 +153,8 @@ impl<S: Store> Node<S> {
         let scarce = Gauge::new("disk_refuses_remote_messages", scarce, u64::from(self.space != Space::Ample));
         let (subscriptions, bytes) = self.state.queue.subscription_usage();
         let subscriptions = Gauge::new("subscriptions", "Subscriptions to topics", subscriptions).of(SUBSCRIPTIONS_MAX);
+        let suspended = "Subscriptions that miss messages because their user lacks a permission";
+        let suspended = Gauge::new("subscriptions_suspended", suspended, suspended_subscriptions(&self.state));
         let filters =
             Gauge::new("filter_bytes", "Memory used by the filters of subscriptions", bytes).of(FILTERS_BYTES_MAX);
         let held = "Responses that wait until a quorum confirms that this member leads";
@@ -160,7 +162,7 @@ impl<S: Store> Node<S> {
         self.leader
             .iter()
             .flat_map(Leader::gauges)
-            .chain([subscriptions, filters, held, prepared, low, scarce])
+            .chain([subscriptions, suspended, filters, held, prepared, low, scarce])
             .collect()
     }
 

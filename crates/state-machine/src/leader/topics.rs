@@ -1,5 +1,6 @@
 //! Topics in the leader: the permissions of subscriptions, the list of them, and the calls that distribute messages.
 
+use handfast_access::On;
 use handfast_protocol::{QueueName, Rights, UserId};
 use handfast_queue::leader::{self, RequestRefused, SubscriptionChange, SubscriptionRequest};
 use handfast_queue::topic::{Subscription, SubscriptionId, SubscriptionKind, TopicCommand};
@@ -11,13 +12,14 @@ use super::authorization::{authorize_queue, may_look};
 use crate::event::Action;
 use crate::limits::{LINGERING_COPIES_MAX, SUBSCRIPTIONS_PAGE_BYTES};
 use crate::request::{Refusal, Response, SubscriptionState, SubscriptionView};
+use crate::state::State;
 use crate::step_context::StepContext;
 
 impl Leader {
     /// Proposes the next copies. A few copies that no receive waits for share the fsync of the publisher's next send.
     pub(super) fn distribute(&mut self, context: StepContext<'_>, out: &mut Vec<Action>) -> Result<(), StoreError> {
         let mut actions = Vec::new();
-        let is_active = |id, subscription: &Subscription| has_permissions(context, id, subscription);
+        let is_active = |id, subscription: &Subscription| has_permissions(context.state, id, subscription);
         self.manager.distribute(&context.state.queue, context.store, context.now, &is_active, &mut actions)?;
         if actions.is_empty() {
             return Ok(());
@@ -49,12 +51,23 @@ fn name_of(context: StepContext<'_>, queue: QueueId) -> &QueueName {
 }
 
 /// The subscriber's own server has checked the permission on a subscriber that it has named (P87).
-fn has_permissions(context: StepContext<'_>, id: SubscriptionId, subscription: &Subscription) -> bool {
-    let may = |queue, rights| authorize_queue(context, subscription.user, name_of(context, queue), rights, "").is_ok();
-    context.state.access.is_administrator(subscription.user)
-        || (context.state.access.knows(subscription.user)
-            && may(id.topic, Rights::RECEIVE_MESSAGE)
-            && (subscription.kind == SubscriptionKind::Requested || may(id.queue, Rights::WRITE_MESSAGE)))
+fn has_permissions(state: &State, id: SubscriptionId, subscription: &Subscription) -> bool {
+    let may = |queue: QueueId, rights| state.access.rights(subscription.user, On(queue.0)).include(rights);
+    may(id.topic, Rights::RECEIVE_MESSAGE)
+        && (subscription.kind == SubscriptionKind::Requested || may(id.queue, Rights::WRITE_MESSAGE))
+}
+
+fn state_of(state: &State, id: SubscriptionId, subscription: &Subscription) -> SubscriptionState {
+    match id.topic.is_outgoing() {
+        true => SubscriptionState::Remote,
+        false if has_permissions(state, id, subscription) => SubscriptionState::Active,
+        false => SubscriptionState::Suspended,
+    }
+}
+
+pub(crate) fn suspended_subscriptions(state: &State) -> usize {
+    let all = state.queue.topics().iter().flat_map(|topic| state.queue.subscribers(*topic));
+    all.filter(|(id, subscription)| state_of(state, *id, subscription) == SubscriptionState::Suspended).count()
 }
 
 /// Subscribing needs the permissions to receive from the topic and to send to the subscriber. Another user's
@@ -99,18 +112,13 @@ pub(super) fn list(context: StepContext<'_>, user: UserId, name: &QueueName, aft
     let as_subscriber =
         queues.subscribed_to(queue).map(|(id, found)| (1 << 32 | u64::from(id.topic.0), id.topic, id, found));
     for (cursor, other, id, subscription) in as_topic.chain(as_subscriber).filter(|(cursor, ..)| *cursor > after) {
-        let state = match id.topic.is_outgoing() {
-            true => SubscriptionState::Remote,
-            false if has_permissions(context, id, subscription) => SubscriptionState::Active,
-            false => SubscriptionState::Suspended,
-        };
         if subscription.user == user || may_look(context, user, name_of(context, other)) {
             page.push(SubscriptionView {
                 topic: name_of(context, id.topic).clone(),
                 queue: name_of(context, id.queue).clone(),
                 filters: subscription.filters().cloned().collect(),
                 user: (subscription.user != UserId::ADMINISTRATOR).then(|| access.name_of(subscription.user)),
-                state,
+                state: state_of(context.state, id, subscription),
                 on_demand: subscription.kind == SubscriptionKind::OnDemand,
             });
             bytes += size_of::<SubscriptionView>() + subscription.bytes();

@@ -87,8 +87,12 @@ fn a_subscription_is_suspended_while_its_user_lacks_a_permission() {
         grant(&mut world, Some(on), "ann", right, Rights::NONE);
     }
     world.get_as(ann, subscribe("prices", "mine", &[])).unwrap();
+    let suspended =
+        |world: &World| world.node.gauges().iter().find(|gauge| gauge.name == "subscriptions_suspended").unwrap().value;
     for (on, right) in needed {
+        assert_eq!(suspended(&world), 0);
         grant(&mut world, Some(on), "ann", Rights::NONE, right);
+        assert_eq!(suspended(&world), 1);
         assert_eq!(states(&mut world, UserId::ADMINISTRATOR, "mine").unwrap(), [SubscriptionState::Suspended]);
         publish(&mut world, "prices", "missed");
         grant(&mut world, Some(on), "ann", right, Rights::NONE);
