@@ -30,9 +30,12 @@ mod queues;
 mod receive;
 mod remotes;
 mod requests;
+mod resources;
+mod rights;
 mod session_permits;
 mod subscriptions;
 mod transactions;
+mod users;
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -138,8 +141,23 @@ fn described_routes() -> OpenApiRouter<Gateway> {
         .routes(routes!(dead_letters::show))
         .routes(routes!(operation::status))
         .routes(routes!(operation::members))
-        .routes(routes!(operation::resources))
+        .routes(routes!(resources::list))
+        .routes(routes!(resources::test))
+        .routes(routes!(resources::adopt))
         .routes(routes!(remotes::list))
+        .routes(routes!(remotes::test))
+        .routes(routes!(remotes::pause))
+        .routes(routes!(remotes::resume))
+        .routes(routes!(remotes::retry))
+        .routes(routes!(remotes::adopt))
+        .routes(routes!(users::list))
+        .routes(routes!(users::add, users::remove))
+        .routes(routes!(users::add_group))
+        .routes(routes!(users::join, users::leave))
+        .routes(routes!(users::add_key))
+        .routes(routes!(users::drop_key))
+        .routes(routes!(rights::of_manager, rights::change_of_manager))
+        .routes(routes!(rights::of_queue, rights::change_of_queue))
         .routes(routes!(events::events))
         .routes(routes!(openapi::show))
 }

@@ -1,4 +1,4 @@
-//! The routes for operators: server status, members, resources, and listing and resolving transactions.
+//! The routes for operators: server status, members, and listing and resolving transactions.
 
 use axum::Json;
 use axum::body::Body;
@@ -6,7 +6,7 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::Response;
 use handfast_client::{Force, Handfast, RequestError, TransactionFilter, TransactionName, TransactionView};
-use handfast_json::{MemberRecord, ResourceRecord, StatusRecord, TransactionRecord, TransactionResolved};
+use handfast_json::{MemberRecord, StatusRecord, TransactionRecord, TransactionResolved};
 use handfast_protocol::{GlobalId, Outcome, Xid};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -44,19 +44,6 @@ pub async fn status(caller: Caller) -> Result<Json<StatusRecord>, Problem> {
 pub async fn members(caller: Caller) -> Result<Json<Vec<MemberRecord>>, Problem> {
     let view = caller.client().await?.members().await?;
     Ok(Json(view.members.into_iter().map(MemberRecord::from).collect()))
-}
-
-/// Lists the databases and services that can join transactions.
-#[utoipa::path(
-    get, path = "/resources", tag = "operation", operation_id = "listResources",
-    responses(
-        (status = OK, description = "The databases and services that can join transactions", body = Vec<ResourceRecord>),
-        ErrorResponses,
-    ),
-)]
-pub async fn resources(caller: Caller) -> Result<Json<Vec<ResourceRecord>>, Problem> {
-    let views = caller.client().await?.resources().await?;
-    Ok(Json(views.into_iter().map(ResourceRecord::from).collect()))
 }
 
 /// The filter and pagination parameters of the transaction list.

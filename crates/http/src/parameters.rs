@@ -84,6 +84,24 @@ pub fn message_id(text: &str) -> Result<MessageId, Problem> {
     text.parse().map_err(|error: MessageIdError| Problem::malformed(error.to_string()))
 }
 
+macro_rules! texts_in_path {
+    ($($kind:ident: $name:literal, $what:literal;)+) => {
+        $(/// A part of the path that the server validates.
+        #[derive(Debug)]
+        pub struct $kind(pub String);
+
+        impl<S: Send + Sync> FromRequestParts<S> for $kind {
+            type Rejection = Problem;
+
+            async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<$kind, Problem> {
+                text_in_path(parts, state, $name).await.map($kind)
+            }
+        }
+
+        described! { $kind: $name, $what; })+
+    };
+}
+
 macro_rules! described {
     ($($kind:ident: $name:literal, $what:literal;)+) => {
         $(impl IntoParams for $kind {
@@ -102,6 +120,14 @@ described! {
     TransactionInPath: "id", "The ID of the transaction, as in Handfast-Transaction";
     NameInPath: "id", "The ID of the transaction, or the xid of another coordinator's branch, as the list shows it";
     MessageInPath: "id", "The ID of the message";
+}
+
+texts_in_path! {
+    ResourceInPath: "resource", "The name of the resource";
+    RemoteInPath: "remote", "The name of the remote";
+    UserInPath: "user", "The name of the user";
+    GroupInPath: "group", "The name of the group";
+    KeyInPath: "key", "The ID of the key, as the list of users shows it";
 }
 
 /// The part of the path that its pattern calls `name`, decoded.

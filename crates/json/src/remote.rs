@@ -69,7 +69,7 @@ impl RemoteRecord {
     }
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, ToSchema)]
 pub struct RemoteChanged<'a> {
     pub remote: &'a str,
     /// `added`, `removed`, `paused`, `resumed`, `retried`, `adopted` or `resolved`.

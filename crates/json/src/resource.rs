@@ -29,7 +29,7 @@ impl From<ResourceView> for ResourceRecord {
     }
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, ToSchema)]
 pub struct FindingRecord {
     pub ok: bool,
     pub what: String,
@@ -42,7 +42,7 @@ impl From<Finding> for FindingRecord {
     }
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, ToSchema)]
 pub struct ResourceChanged<'a> {
     pub resource: &'a str,
     /// `added`, `removed` or `adopted`.

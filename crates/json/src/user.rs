@@ -2,8 +2,9 @@
 
 use handfast_client::{MadeKey, RightsOn, RightsView, UserKeyView, UserView};
 use serde::Serialize;
+use utoipa::ToSchema;
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, ToSchema)]
 pub struct UserRecord {
     name: String,
     /// `user` or `group`.
@@ -13,7 +14,7 @@ pub struct UserRecord {
     certificates: Vec<String>,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, ToSchema)]
 pub struct UserKeyRecord {
     id: String,
     label: String,
@@ -57,7 +58,7 @@ impl UserRecord {
 }
 
 /// A newly created API key. The key is never shown again.
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 pub struct KeyRecord<'a> {
     user: &'a str,
     key: &'a str,
@@ -77,13 +78,13 @@ impl std::fmt::Debug for KeyRecord<'_> {
     }
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, ToSchema)]
 pub struct UserChanged<'a> {
     pub user: &'a str,
     pub action: &'static str,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, ToSchema)]
 pub struct RightsRecord {
     name: String,
     rights: Vec<&'static str>,
@@ -101,7 +102,7 @@ impl RightsRecord {
     }
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, ToSchema)]
 pub struct RightsChanged<'a> {
     /// The queue, or `null` if the permissions apply to the queue manager.
     pub queue: Option<&'a str>,

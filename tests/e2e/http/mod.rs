@@ -7,6 +7,7 @@ mod messages;
 mod operation;
 mod options;
 mod order_keys;
+mod users;
 
 use std::io::{Read, Write};
 use std::net::TcpStream;

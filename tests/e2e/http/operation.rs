@@ -94,3 +94,25 @@ async fn an_operator_sees_and_resolves_what_is_in_doubt() {
     let deleted = events.find(|(name, _)| name == "queue-deleted").unwrap().1;
     assert_eq!(deleted, json!({"queue": "orders", "deleted": true}));
 }
+
+#[test]
+fn resources_and_remotes_are_tested_and_controlled() {
+    let (server, berlin) = (Server::start(), Server::start());
+    server.run(&["resource", "add", "ledger", "--sqlite", "ledger.db"]).done();
+    server.run(&["remote", "add", "berlin", &berlin.url()]).done();
+    let post = |path: &str| request(&server, &format!("POST /v1/{path}"), "");
+    let passes = |path: &str| post(path).json().as_array().unwrap().iter().all(|finding| finding["ok"] == true);
+    until("both are usable", || passes("resources/ledger/test") && passes("remotes/berlin/test"));
+    assert!(!passes("remotes/berlin/test?queue=missing"));
+    assert_eq!(post("resources/ledger/adopt").json(), json!({"resource": "ledger", "action": "adopted"}));
+    let state = || request(&server, "GET /v1/remotes", "").json()[0]["state"].clone();
+    assert_eq!(post("remotes/berlin/pause").json(), json!({"remote": "berlin", "action": "paused"}));
+    assert_eq!(state(), "paused");
+    for action in ["resume", "retry", "adopt"] {
+        assert_eq!(post(&format!("remotes/berlin/{action}")).status, 200, "{action}");
+    }
+    until("it is connected", || state() == "connected");
+    for path in ["resources/none/test", "resources/none/adopt", "remotes/none/test", "remotes/none/pause"] {
+        post(path).refused(404);
+    }
+}

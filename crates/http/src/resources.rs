@@ -1,0 +1,45 @@
+//! The routes that list, test and adopt resources.
+
+use axum::Json;
+use axum::response::{IntoResponse, Response};
+use handfast_json::{FindingRecord, ResourceChanged, ResourceRecord};
+
+use super::Problem;
+use super::caller::Caller;
+use super::openapi::ErrorResponses;
+use super::parameters::ResourceInPath;
+
+/// Lists the databases and services that can join transactions.
+#[utoipa::path(
+    get, path = "/resources", tag = "operation", operation_id = "listResources",
+    responses(
+        (status = OK, description = "The databases and services that can join transactions", body = Vec<ResourceRecord>),
+        ErrorResponses,
+    ),
+)]
+pub async fn list(caller: Caller) -> Result<Json<Vec<ResourceRecord>>, Problem> {
+    let views = caller.client().await?.resources().await?;
+    Ok(Json(views.into_iter().map(ResourceRecord::from).collect()))
+}
+
+/// Checks a resource's connection and configuration.
+#[utoipa::path(
+    post, path = "/resources/{resource}/test", tag = "operation", operation_id = "testResource",
+    params(ResourceInPath),
+    responses((status = OK, description = "One finding for each check, also if checks have failed", body = Vec<FindingRecord>), ErrorResponses),
+)]
+pub async fn test(caller: Caller, ResourceInPath(name): ResourceInPath) -> Result<Json<Vec<FindingRecord>>, Problem> {
+    let findings = caller.client().await?.test_resource(&name).await?;
+    Ok(Json(findings.into_iter().map(FindingRecord::from).collect()))
+}
+
+/// Confirms that no other server uses a resource under this server's identity, so that recovery may run there.
+#[utoipa::path(
+    post, path = "/resources/{resource}/adopt", tag = "operation", operation_id = "adoptResource",
+    params(ResourceInPath),
+    responses((status = OK, description = "The resource was adopted", body = ResourceChanged), ErrorResponses),
+)]
+pub async fn adopt(caller: Caller, ResourceInPath(name): ResourceInPath) -> Result<Response, Problem> {
+    caller.client().await?.adopt_resource(&name).await?;
+    Ok(Json(ResourceChanged { resource: &name, action: "adopted" }).into_response())
+}
