@@ -323,6 +323,7 @@ fn a_cycle_over_two_servers_ends_after_eight_topics() {
     run(&east, "send t x").done();
     until("the copy is dead-lettered", || east.queue("dead-letter")["messages"] == 1);
     assert_eq!(run(&east, "dead-letter list --output json").json()[0]["reason"], "TooManyTopics");
+    assert!(crate::http::console::shown(&east, "/dead-letters").contains("has passed 8 topics"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

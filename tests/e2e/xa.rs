@@ -125,9 +125,9 @@ async fn p104_an_operator_forces_a_branch_by_command_line_http_and_console() {
     assert_eq!(resolve(r#"{"decision": "rollback", "force": true}"#).json()["outcome"], "rolled back");
     assert_eq!(resolve(r#"{"decision": "commit", "force": true}"#).refused(409).0, "HEURISTIC_ROLLBACK");
 
-    assert!(shown(&server, "/in-doubt").contains("/transaction?id=7:03:"));
+    assert!(shown(&server, "/in-doubt").contains("transaction?id=7:03:"));
     assert!(shown(&server, "/transaction?id=7:03:").contains("force-commit"));
-    assert_eq!(submit(&server, "/transaction/resolve", "id=7:03:&do=force-commit").status, 303);
+    assert_eq!(submit(&server, "/transaction", "id=7:03:&do=force-commit").status, 303);
     assert!(shown(&server, "/transaction?id=7:03:").contains("Forget outcome"));
 
     assert_eq!(
@@ -141,7 +141,7 @@ async fn p104_an_operator_forces_a_branch_by_command_line_http_and_console() {
 
     handfast.forget_branch(&xids[0]).await.unwrap();
     server.run(&["transaction", "resolve", "7:02:", "forget"]).ok();
-    assert_eq!(submit(&server, "/transaction/resolve", "id=7:03:&do=forget").status, 303);
+    assert_eq!(submit(&server, "/transaction", "id=7:03:&do=forget").status, 303);
     assert_eq!(handfast.recover_branches().await.unwrap(), []);
 }
 

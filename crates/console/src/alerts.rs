@@ -4,11 +4,13 @@
 use std::time::Duration;
 
 use handfast_client::{
-    DeadLetterGroup, GaugeView, MembersView, RemoteQueueView, RemoteView, ResourceView, TransactionView,
+    DeadLetterGroup, GaugeView, MembersView, RemoteQueueView, RemoteView, ResourceView, SubscriptionView,
+    TransactionView,
 };
 use handfast_protocol::{QueueName, Timestamp, show_byte_count};
 use handfast_queue::leader::limits::space_margin;
 
+use super::dead_letters::describe_error;
 use super::format::{approximate, counted, grouped, visible};
 
 /// An in-doubt transaction raises an alert after this time. Most resolve on their own sooner.
@@ -30,6 +32,9 @@ const EXPIRES_WITHIN: Duration = Duration::from_secs(20 * 24 * 3600);
 /// Dead-letter groups that get an alert of their own.
 const GROUPS_LISTED: usize = 3;
 
+/// Resources, remotes, full queues or queues without consumers that get an alert of their own.
+const LISTED_OF_KIND: usize = 5;
+
 /// The part of the server's state that the user may see.
 #[derive(Debug, Default)]
 pub struct Observed {
@@ -43,6 +48,8 @@ pub struct Observed {
     pub unread: Vec<(QueueName, u64, Duration)>,
     pub full: Vec<QueueName>,
     pub gauges: Vec<GaugeView>,
+    /// One of the suspended subscriptions, if any was found.
+    pub suspended: Option<SubscriptionView>,
     /// `None` for a single server.
     pub cluster: Option<MembersView>,
     pub certificate_expiry: Option<Timestamp>,
@@ -91,25 +98,68 @@ fn page(to: &'static str, named: impl Into<String>, headline: &'static str) -> R
 pub fn alerts(seen: &Observed) -> Vec<Alert> {
     let mut alerts: Vec<Alert> = in_doubt(seen).into_iter().collect();
     alerts.extend(seen.cluster.as_ref().and_then(cluster));
-    alerts.extend(resources(seen));
-    alerts.extend(seen.remotes.iter().filter_map(remote));
+    alerts.extend(first_of(resources(seen), "resources have a problem", "resources"));
+    alerts.extend(first_of(seen.remotes.iter().filter_map(remote), "remotes have a problem", "remotes"));
     alerts.extend(disk(&seen.gauges));
-    alerts.extend(seen.full.iter().map(|queue| Alert {
+    let full = seen.full.iter().map(|queue| Alert {
         urgency: Urgency::Now,
         title: format!("{queue} is full"),
         text: "Sends are rejected until messages are received or the quota is raised.".to_owned(),
-        remedy: page("/queue?name=", queue.as_str(), "View queue"),
-    }));
+        remedy: page("queue?name=", queue.as_str(), "View queue"),
+    });
+    alerts.extend(first_of(full, "queues are full", "queues?sort=messages"));
+    alerts.extend(suspended(seen));
     alerts.extend(dead_letters(seen));
-    alerts.extend(seen.unread.iter().filter(|(_, _, age)| *age >= UNREAD_FOR).map(|(queue, messages, age)| Alert {
+    let unread = seen.unread.iter().filter(|(_, _, age)| *age >= UNREAD_FOR).map(|(queue, messages, age)| Alert {
         urgency: Urgency::Soon,
         title: format!("{queue} has no consumers"),
         text: format!("{} waiting, the oldest for {}.", counted(*messages, "message", "messages"), approximate(*age)),
-        remedy: page("/queue?name=", queue.as_str(), "View queue"),
-    }));
+        remedy: page("queue?name=", queue.as_str(), "View queue"),
+    });
+    alerts.extend(first_of(unread, "queues have no consumers", "queues?sort=messages"));
     alerts.extend(expiries(seen));
     alerts.sort_by_key(|alert| alert.urgency);
     alerts
+}
+
+/// Keeps the most urgent alerts of one kind, and counts the rest in one alert that leads to their `list`.
+fn first_of(alerts: impl Iterator<Item = Alert>, what: &str, list: &'static str) -> Vec<Alert> {
+    let mut alerts: Vec<Alert> = alerts.collect();
+    if alerts.len() > LISTED_OF_KIND + 1 {
+        alerts.sort_by_key(|alert| alert.urgency);
+        let rest = alerts.split_off(LISTED_OF_KIND);
+        let title = format!("{} more {what}", grouped(rest.len() as u64));
+        alerts.push(Alert { urgency: rest[0].urgency, title, text: String::new(), remedy: page(list, "", "View all") });
+    }
+    alerts
+}
+
+pub fn gauge_value(gauges: &[GaugeView], name: &str) -> Option<u64> {
+    gauges.iter().find(|gauge| gauge.name == name).map(|gauge| gauge.value)
+}
+
+/// The number of subscriptions whose users lack a permission.
+pub fn suspended_count(gauges: &[GaugeView]) -> u64 {
+    gauge_value(gauges, "subscriptions_suspended").unwrap_or_default()
+}
+
+fn suspended(seen: &Observed) -> Option<Alert> {
+    let title = match suspended_count(&seen.gauges) {
+        0 => return None,
+        count => format!("{} suspended", counted(count, "subscription is", "subscriptions are")),
+    };
+    let (cause, remedy) = match &seen.suspended {
+        Some(SubscriptionView { topic, queue, user, .. }) => (
+            format!("{queue} gets no copies from {topic}, because {} lacks a permission.", user.as_deref()?),
+            page("queue?name=", topic.as_str(), "View topic"),
+        ),
+        None => (
+            "A subscriber gets no copies, because its user lacks a permission.".to_owned(),
+            page("queues", "", "View queues"),
+        ),
+    };
+    let text = format!("{cause} Messages that are published meanwhile do not reach it later.");
+    Some(Alert { urgency: Urgency::Now, title, text, remedy })
 }
 
 fn in_doubt(seen: &Observed) -> Option<Alert> {
@@ -124,15 +174,15 @@ fn in_doubt(seen: &Observed) -> Option<Alert> {
     let reason = silent.map_or_else(String::new, |branch| format!("{} is not responding. ", branch.resource));
     let text = format!("{reason}No data is lost, but the messages and rows of an in-doubt transaction stay locked.");
     let remedy = match long.as_slice() {
-        [only] => page("/transaction?id=", only.gtrid.as_str(), "Investigate"),
-        _ => page("/in-doubt", "", "Investigate"),
+        [only] => page("transaction?id=", only.gtrid.as_str(), "Investigate"),
+        _ => page("in-doubt", "", "Investigate"),
     };
     Some(Alert { urgency: Urgency::Now, title, text, remedy })
 }
 
 /// A cluster that would not survive another failure, or else a member that needs attention.
 fn cluster(view: &MembersView) -> Option<Alert> {
-    let remedy = page("/topology", "", "View members");
+    let remedy = page("topology", "", "View members");
     if view.may_fail == 0 {
         let text = format!("{} The next failure can stop the cluster.", sentence(&view.summary));
         return Some(Alert { urgency: Urgency::Now, title: "The cluster has no redundancy".to_owned(), text, remedy });
@@ -154,7 +204,7 @@ fn resources(seen: &Observed) -> impl Iterator<Item = Alert> {
         let name = &view.resource.name;
         let problem =
             if view.problem.is_empty() { "It has not responded yet.".to_owned() } else { sentence(&view.problem) };
-        let remedy = Remedy::Command(format!("handfast resource test {name}"));
+        let remedy = page("resource?name=", name.as_str(), "View resource");
         if view.is_attached {
             return Alert { urgency: Urgency::Soon, title: format!("{name} has a problem"), text: problem, remedy };
         }
@@ -188,12 +238,11 @@ fn remote(view: &RemoteView) -> Option<Alert> {
         )
     };
     let text = format!("{} {backlog}", sentence(&cause));
-    let action = if view.problem.is_empty() { "show" } else { "test" };
-    Some(Alert { urgency, title, text, remedy: Remedy::Command(format!("handfast remote {action} {name}")) })
+    Some(Alert { urgency, title, text, remedy: page("remote?name=", name.as_str(), "View remote") })
 }
 
 fn disk(gauges: &[GaugeView]) -> Option<Alert> {
-    let value = |name: &str| gauges.iter().find(|gauge| gauge.name == name).map(|gauge| gauge.value);
+    let value = |name: &str| gauge_value(gauges, name);
     let (free, reserve) = (value("disk_free_bytes")?, value("disk_reserve_bytes")?);
     let refuses = |messages: &str, mark: u64| {
         let needed = show_byte_count(mark.saturating_add(space_margin(reserve)));
@@ -227,12 +276,12 @@ fn dead_letters(seen: &Observed) -> Vec<Alert> {
         ),
         text: format!(
             "{} {} {} ago. You can return or discard {}.",
-            sentence(&group.error),
+            describe_error(group),
             if group.messages == 1 { "That was" } else { "The most recent was" },
             approximate(seen.now.since(group.last_at)),
             if group.messages == 1 { "it" } else { "them" },
         ),
-        remedy: page("/dead-letters/group?id=", group.group.as_str(), "View dead letters"),
+        remedy: page("dead-letters?group=", group.group.as_str(), "View dead letters"),
     };
     let mut alerts: Vec<Alert> = recent.iter().take(GROUPS_LISTED).map(alert).collect();
     let others = recent.iter().skip(GROUPS_LISTED);
@@ -250,7 +299,7 @@ fn dead_letters(seen: &Observed) -> Vec<Alert> {
                 if causes == 1 { "is" } else { "are" },
                 counted(causes, "other cause", "other causes")
             ),
-            remedy: page("/dead-letters", "", "View all causes"),
+            remedy: page("dead-letters", "", "View all causes"),
         });
     }
     alerts
@@ -261,24 +310,23 @@ fn were(messages: u64) -> &'static str {
 }
 
 fn expiries(seen: &Observed) -> impl Iterator<Item = Alert> {
-    let certificate =
-        ("The server's certificate", "Remote clients cannot connect once it has expired.", "handfast serve --help");
-    let key = ("A user's key", "Clients that use this key are rejected once it has expired.", "handfast user list");
+    let renew = Remedy::Command("handfast serve --help".to_owned());
+    let certificate = ("The server's certificate", "Remote clients cannot connect once it has expired.", renew);
+    let key = (
+        "A user's key",
+        "Clients that use this key are rejected once it has expired.",
+        page("users", "", "View users"),
+    );
     let expiries = [(seen.certificate_expiry, certificate), (seen.key_expiry, key)];
     let now = seen.now;
-    expiries.into_iter().filter_map(move |(expiries, (thing, follows, command))| {
+    expiries.into_iter().filter_map(move |(expiries, (thing, follows, remedy))| {
         let left = expiries?.since(now);
         let title = match left {
             Duration::ZERO => format!("{thing} has expired"),
             left if left < EXPIRES_WITHIN => format!("{thing} expires in {}", approximate(left)),
             _ => return None,
         };
-        Some(Alert {
-            urgency: Urgency::Soon,
-            title,
-            text: follows.to_owned(),
-            remedy: Remedy::Command(command.to_owned()),
-        })
+        Some(Alert { urgency: Urgency::Soon, title, text: follows.to_owned(), remedy })
     })
 }
 
@@ -318,6 +366,13 @@ mod tests {
             ["orders is full", "The disk is nearly full", "old has no consumers", "A user's key expires in 2 days"];
         assert_eq!(titles, expected);
         assert_eq!(alerts(&Observed { now, ..Observed::default() }), []);
+    }
+
+    #[test]
+    fn many_alerts_of_one_kind_are_counted() {
+        let full = (0..1_005).map(|number| QueueName::new(format!("queue-{number}")).unwrap()).collect();
+        let alerts = alerts(&Observed { full, ..Observed::default() });
+        assert_eq!((alerts.len(), alerts[5].title.as_str()), (6, "1,000 more queues are full"));
     }
 
     #[test]

@@ -6,19 +6,23 @@ use askama::Template;
 use axum::extract::State;
 use axum::response::Response;
 use handfast_client::{CommitOutcome, DeadLetterGroup, DeadLetterReason, PeekedMessage, QueueMoved, QueuePosition};
-use handfast_protocol::{Blame, DeadLetter, MessageId, QueueName};
+use handfast_protocol::{Blame, DeadLetter, MessageId, QueueName, Rights};
+use handfast_queue::limits::TOPICS_PASSED_MAX;
 use handfast_queue::{GroupId, Grouping, QueueId};
 
 use super::alerts::sentence;
 use super::error::PageError;
-use super::fields::{Fields, address};
+use super::fields::{Fields, address, redirect};
 use super::format::{RelativeTime, counted, grouped};
 use super::layout::{At, Layout};
 use super::limits::{DEAD_LETTERS_READ_MAX, MESSAGES_SHOWN, PREVIEW_BYTES};
+use super::pager::Pager;
 use super::queue::MessageRow;
-use super::queues::redirect;
-use super::user::{ConsoleUser, if_allowed};
+use super::user::{ConsoleUser, if_may};
 use super::{Console, page};
+
+/// The value of the parameter `group` that selects all dead letters.
+const ALL: &str = "all";
 
 /// Dead letters read per peek request.
 const PEEK_LIMIT: u32 = 1000;
@@ -28,6 +32,9 @@ const PEEK_LIMIT: u32 = 1000;
 struct GroupsPage {
     frame: Layout,
     groups: Vec<Cause>,
+    pager: Pager,
+    /// The number of groups, as text.
+    causes: String,
     /// The number of ungrouped dead letters, as text; empty if there are none.
     older: String,
     /// The total number of dead letters in the groups.
@@ -75,7 +82,22 @@ pub fn describe_reason(reason: DeadLetterReason) -> &'static str {
         DeadLetterReason::MaxAbandoned => "too many deliveries ended in a consumer crash, timeout or disconnect",
         DeadLetterReason::QueueDeleted => "queue deleted",
         DeadLetterReason::Rejected => "rejected by a consumer",
+        DeadLetterReason::Purged => "queue purged",
+        DeadLetterReason::BadDestinationQueue => "no such queue on the remote",
+        DeadLetterReason::AccessDenied => "no permission to send on the remote",
+        DeadLetterReason::BodyTooLarge => "too large for the remote",
+        DeadLetterReason::ReachQueueTimeout => "did not reach the remote in time",
+        DeadLetterReason::QueueExceedMaximumSize => "queue full",
+        DeadLetterReason::TooManyTopics => "passed too many topics",
         other => other.as_str(),
+    }
+}
+
+/// A group's error as a sentence. Grouping masks all numbers, also the one that is the server's own limit.
+pub fn describe_error(group: &DeadLetterGroup) -> String {
+    match group.reason {
+        DeadLetterReason::TooManyTopics => sentence(&group.error.replacen('#', &TOPICS_PASSED_MAX.to_string(), 1)),
+        _ => sentence(&group.error),
     }
 }
 
@@ -85,7 +107,7 @@ impl Cause {
             group: group.group.clone(),
             queue: group.queue.to_string(),
             reason: describe_reason(group.reason),
-            error: sentence(&group.error),
+            error: describe_error(group),
             messages: grouped(group.messages),
             first: RelativeTime(group.first_at),
             last: RelativeTime(group.last_at),
@@ -93,26 +115,39 @@ impl Cause {
     }
 }
 
-pub async fn groups(State(console): State<Console>, user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
-    let Some(found) = if_allowed(user.client.dead_letter_groups().await)? else {
+/// Shows the groups, or the dead letters of the one in the parameter `group`.
+pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
+    match fields.text("group") {
+        "" => groups(console, user, &fields).await,
+        ALL => group(console, user, &fields, "").await,
+        id => group(console, user, &fields, id).await,
+    }
+}
+
+async fn groups(console: Console, user: ConsoleUser, fields: &Fields) -> Result<Response, PageError> {
+    let may = user.may(&console, Rights::PEEK_DEAD_LETTER);
+    let Some(found) = if_may(may, user.client.dead_letter_groups()).await? else {
         // Without permission to list groups, the user sees the dead letters of their own queues.
-        return group(State(console), user, fields).await;
+        return group(console, user, fields, "").await;
     };
     let mut groups = found.groups;
     groups.sort_by_key(|group| std::cmp::Reverse(group.messages));
-    let count = groups.iter().map(|group| group.messages).sum();
+    let (count, causes) = (groups.iter().map(|group| group.messages).sum(), groups.len() as u64);
+    let (groups, pager) = Pager::cut(groups, fields, "dead-letters", &[]);
     Ok(page(&GroupsPage {
-        frame: Layout::new(&console, &user, &fields, At::DeadLetters, "Dead letters").await?,
+        frame: Layout::new(&console, &user, fields, At::DeadLetters, "Dead letters").await?,
         groups: groups.iter().map(Cause::new).collect(),
+        pager,
+        causes: counted(causes, "cause", "causes"),
         older: if found.older > 0 { counted(found.older, "dead letter is", "dead letters are") } else { String::new() },
         count: counted(count, "message", "messages"),
     }))
 }
 
-pub async fn group(State(console): State<Console>, user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
-    let id = fields.text("id");
+/// An empty `id` selects all dead letters that the user may see.
+async fn group(console: Console, user: ConsoleUser, fields: &Fields, id: &str) -> Result<Response, PageError> {
     let (groups, is_partial) = match id {
-        "" => (Vec::new(), if_allowed(user.client.queue(QueueName::dead_letter().as_str()).await)?.is_none()),
+        "" => (Vec::new(), !user.may(&console, Rights::PEEK_DEAD_LETTER)),
         _ => (user.client.dead_letter_groups().await?.groups, false),
     };
     let known: BTreeSet<GroupId> = groups.iter().map(cause_of_group).collect();
@@ -133,12 +168,14 @@ pub async fn group(State(console): State<Console>, user: ConsoleUser, fields: Fi
     let title =
         cause.as_ref().map_or_else(|| "Dead letters".to_owned(), |cause| format!("Dead letters from {}", cause.queue));
     Ok(page(&GroupPage {
-        frame: Layout::new(&console, &user, &fields, At::DeadLetters, title).await?,
+        frame: Layout::new(&console, &user, fields, At::DeadLetters, title).await?,
         cause,
         lines: letters.iter().filter_map(line).collect(),
         rests_in: queue.to_string(),
         is_partial,
-        after: last.map_or_else(String::new, |last| address("/dead-letters/group", &[("id", id), ("after", &last)])),
+        after: last.map_or_else(String::new, |last| {
+            address("dead-letters", &[("group", if id.is_empty() { ALL } else { id }), ("after", &last)])
+        }),
     }))
 }
 
@@ -214,8 +251,16 @@ fn chosen(fields: &Fields) -> Result<Vec<(MessageId, QueuePosition)>, PageError>
     }
 }
 
+pub async fn act(user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
+    match fields.text("do") {
+        "return" => return_letters(user, fields).await,
+        "drop" => discard(user, fields).await,
+        other => Err(PageError::unknown_action(other)),
+    }
+}
+
 /// Returns dead letters to their source queues, or to the queue in the field `to`.
-pub async fn return_letters(user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
+async fn return_letters(user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
     let to = match fields.text("to").trim() {
         "" => None,
         _ => Some(fields.queue("to")?),
@@ -227,11 +272,11 @@ pub async fn return_letters(user: ConsoleUser, fields: Fields) -> Result<Respons
     }
     let ids: Vec<MessageId> = chosen(&fields)?.into_iter().map(|(id, _)| id).collect();
     user.client.return_dead_letters(&ids, to).await?;
-    Ok(redirect("/dead-letters", &[("done", "returned"), ("number", &ids.len().to_string())]))
+    Ok(redirect("dead-letters", &[("done", "returned"), ("number", &ids.len().to_string())]))
 }
 
 /// Discards a group, or the selected dead letters atomically.
-pub async fn discard(user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
+async fn discard(user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
     let group = fields.text("group");
     if !group.is_empty() {
         return Ok(done("dropped", user.client.discard_dead_letter_group(group).await?));
@@ -249,7 +294,7 @@ pub async fn discard(user: ConsoleUser, fields: Fields) -> Result<Response, Page
     }
     match transaction.commit().await {
         CommitOutcome::Committed => {
-            Ok(redirect("/dead-letters", &[("done", "dropped"), ("number", &chosen.len().to_string())]))
+            Ok(redirect("dead-letters", &[("done", "dropped"), ("number", &chosen.len().to_string())]))
         }
         other => Err(PageError::malformed(format!("the dead letters may not have been discarded: {other:?}"))),
     }
@@ -257,5 +302,5 @@ pub async fn discard(user: ConsoleUser, fields: Fields) -> Result<Response, Page
 
 fn done(what: &str, ended: QueueMoved) -> Response {
     let (number, held) = (ended.moved.to_string(), ended.held.to_string());
-    redirect("/dead-letters", &[("done", what), ("number", &number), ("held", &held)])
+    redirect("dead-letters", &[("done", what), ("number", &number), ("held", &held)])
 }

@@ -46,9 +46,7 @@ impl Diagnosis {
         }
         let of_branch =
             |branch: &BranchView| resources.iter().find(|found| found.resource.name.as_str() == branch.resource);
-        // The server names this command if it may not use a resource (P3).
-        let is_barred =
-            |branch: &&BranchView| of_branch(branch).is_some_and(|found| found.problem.contains("resource adopt"));
+        let is_barred = |branch: &&BranchView| of_branch(branch).is_some_and(needs_adoption);
         if let Some(BranchView { resource, .. }) = view.branches.iter().find(is_barred) {
             let title = format!("Another server has used {resource}");
             let text = format!(
@@ -96,6 +94,11 @@ impl Diagnosis {
             _ => Diagnosis::new("This transaction is finishing", sentence_of(&view.suggestion), Resolution::Wait),
         }
     }
+}
+
+/// The server names this command if it may not use a resource (P3).
+pub fn needs_adoption(view: &ResourceView) -> bool {
+    view.problem.contains("resource adopt")
 }
 
 fn decided(outcome: &str) -> Option<Outcome> {

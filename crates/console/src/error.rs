@@ -7,6 +7,7 @@ use axum::http::{StatusCode, header};
 use axum::response::{Html, IntoResponse, Response};
 use handfast_client::{RequestError, SendError};
 
+use super::format::visible;
 use super::set_protection;
 use handfast_http::Problem;
 
@@ -33,6 +34,10 @@ impl PageError {
 
     pub fn malformed(text: impl Into<String>) -> PageError {
         PageError::new(StatusCode::BAD_REQUEST, text)
+    }
+
+    pub fn unknown_action(action: &str) -> PageError {
+        PageError::malformed(format!("unknown action {action:?}"))
     }
 
     pub fn stopping() -> PageError {
@@ -73,7 +78,7 @@ impl IntoResponse for PageError {
             StatusCode::SERVICE_UNAVAILABLE => "Service unavailable",
             _ => "Request failed",
         };
-        let mut text = self.text;
+        let mut text = visible(&self.text);
         // Error texts start in lower case because the command line prints them after a colon.
         if let Some(first) = text.get(..1).map(str::to_ascii_uppercase) {
             text.replace_range(..1, &first);
@@ -90,7 +95,7 @@ impl IntoResponse for PageError {
 /// Responds to a request that the middleware rejected. Unauthenticated users are redirected to the login page.
 pub fn rejection_response(status: StatusCode, reason: &dyn Display) -> Response {
     let mut response = match status {
-        StatusCode::UNAUTHORIZED => (StatusCode::SEE_OTHER, [(header::LOCATION, "/sign-in")]).into_response(),
+        StatusCode::UNAUTHORIZED => (StatusCode::SEE_OTHER, [(header::LOCATION, "sign-in")]).into_response(),
         status => PageError::new(status, reason.to_string()).into_response(),
     };
     set_protection(response.headers_mut());

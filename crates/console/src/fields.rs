@@ -2,6 +2,7 @@
 
 use axum::extract::{FromRequest, RawForm, Request};
 use axum::http::StatusCode;
+use axum::response::{IntoResponse, Redirect, Response};
 use handfast_protocol::QueueName;
 use url::form_urlencoded::{Serializer, parse};
 
@@ -25,9 +26,32 @@ impl Fields {
         self.text(name).parse().unwrap_or_default()
     }
 
+    /// The field without surrounding spaces, or `None` if nothing else remains.
+    pub fn given(&self, name: &str) -> Option<&str> {
+        Some(self.text(name).trim()).filter(|text| !text.is_empty())
+    }
+
     pub fn queue(&self, name: &str) -> Result<QueueName, PageError> {
         QueueName::new(self.text(name)).map_err(|error| PageError::malformed(error.to_string()))
     }
+
+    /// Like [`Self::queue`], but also accepts a subqueue such as `orders+later`.
+    pub fn queue_to_read(&self, name: &str) -> Result<QueueName, PageError> {
+        QueueName::to_read(self.text(name)).map_err(|error| PageError::malformed(error.to_string()))
+    }
+
+    /// Checks that the user has confirmed a destructive action by typing the name of its object.
+    pub fn confirm(&self, name: &str) -> Result<(), PageError> {
+        match self.text("typed").trim().to_lowercase() == name.trim().to_lowercase() {
+            true => Ok(()),
+            false => Err(PageError::malformed(format!("nothing was deleted: type the name {name} to confirm"))),
+        }
+    }
+}
+
+/// Redirects to the page that follows a form submission.
+pub fn redirect(path: &str, parameters: &[(&str, &str)]) -> Response {
+    Redirect::to(&address(path, parameters)).into_response()
 }
 
 /// Builds a console URL with a query string, omitting empty parameters.
@@ -44,7 +68,7 @@ impl<S: Send + Sync> FromRequest<S> for Fields {
     async fn from_request(request: Request, state: &S) -> Result<Fields, PageError> {
         let form = RawForm::from_request(request, state).await.map_err(|rejection| match rejection.status() {
             StatusCode::PAYLOAD_TOO_LARGE => {
-                let text = "the message is too large for a form; send it with: handfast send QUEUE < FILE";
+                let text = "this is too large for a form; use the command line, such as: handfast send QUEUE < FILE";
                 PageError::new(StatusCode::PAYLOAD_TOO_LARGE, text)
             }
             status => PageError::new(status, rejection.body_text()),

@@ -9,8 +9,7 @@ use handfast_protocol::QueueName;
 use handfast_queue::leader::{QueueView, Request as QueueRequest, Response as QueueResponse};
 use handfast_state_machine::{Request, Response};
 
-use super::chart::Chart;
-use super::format::approximate;
+use super::chart::{Chart, Unit};
 use super::limits::{MINUTES_MAX, QUEUES_DRAWN, RATES_MAX, SAMPLE_EVERY, SAMPLES_MAX, SAMPLES_PER_MINUTE};
 use handfast_server::{Role, Sessions};
 
@@ -30,6 +29,8 @@ struct Rings {
     /// The number of finished transactions at the previous sample, and the time of that sample.
     ended: Option<(u64, Instant)>,
     counted_at: Option<Instant>,
+    /// The number of further intervals that the current sample stands for, because sampling was slowed down.
+    skipped: u32,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -99,6 +100,13 @@ impl Measure {
             Measure::Ended => "Transactions per second",
         }
     }
+
+    fn unit(self) -> Unit {
+        match self {
+            Measure::Messages | Measure::DeadLetters => Unit::Count,
+            Measure::Sent | Measure::Received | Measure::Ended => Unit::PerSecond,
+        }
+    }
 }
 
 impl History {
@@ -107,16 +115,14 @@ impl History {
         let rings = self.lock();
         let found = rings.rings.get(&of.cloned());
         let curve = |(measure, ring): (&Measure, &Ring)| {
-            let (values, whole, step, span) = match past {
-                Past::Hour => (&ring.samples, SAMPLES_MAX, SAMPLE_EVERY, "hour"),
-                Past::Day => (&ring.minutes, MINUTES_MAX, Duration::from_secs(60), "day"),
+            let (values, per_minute, spans) = match past {
+                Past::Hour => (&ring.samples, SAMPLES_PER_MINUTE, [2, 10, 30, 60]),
+                Past::Day => (&ring.minutes, 1, [120, 360, 720, MINUTES_MAX]),
             };
             let values: Vec<f32> = values.iter().copied().collect();
-            // A recently started server stretches its short history to the full width.
-            let length = values.len().clamp(SAMPLES_PER_MINUTE, whole);
-            let known = u32::try_from(length).unwrap_or(u32::MAX);
-            let span = if length == whole { span.to_owned() } else { approximate(step * known) };
-            Chart::new(measure.title(), &values, length, span)
+            // A recently started server shows a shorter period.
+            let minutes = spans.into_iter().find(|span| span * per_minute >= values.len()).unwrap_or(spans[3]);
+            Chart::new(measure.title(), measure.unit(), &values, minutes * per_minute, minutes)
         };
         found.into_iter().flatten().map(curve).collect()
     }
@@ -130,6 +136,11 @@ impl History {
 
     pub fn rates(&self, queue: &QueueName) -> Rates {
         self.lock().rates.get(queue).map(|counted| counted.rates).unwrap_or_default()
+    }
+
+    /// Returns the rates of all queues that are in use.
+    pub fn all_rates(&self) -> BTreeMap<QueueName, Rates> {
+        self.lock().rates.iter().map(|(queue, counted)| (queue.clone(), counted.rates)).collect()
     }
 
     fn lock(&self) -> MutexGuard<'_, Rings> {
@@ -148,13 +159,16 @@ impl Rings {
     fn put(&mut self, of: Option<&QueueName>, values: &[(Measure, f32)]) {
         let rings = self.rings.entry(of.cloned()).or_default();
         for (measure, value) in values {
-            rings.entry(*measure).or_default().push(*value);
+            let ring = rings.entry(*measure).or_default();
+            (0..=self.skipped).for_each(|_| ring.push(*value));
         }
     }
 
     fn take_queues(&mut self, mut queues: Vec<QueueView>, now: Instant) {
         let seconds = self.counted_at.map(|then| (now - then).as_secs_f32());
         self.counted_at = Some(now);
+        let intervals = seconds.map_or(1.0, |seconds| seconds / SAMPLE_EVERY.as_secs_f32());
+        self.skipped = (intervals.round() as u32).saturating_sub(1).min(SAMPLES_MAX as u32);
         queues.sort_unstable_by_key(|queue| std::cmp::Reverse(queue.tally.sent + queue.tally.received));
         let dead = QueueName::dead_letter();
         let waiting = |is_dead: bool| {
@@ -234,7 +248,7 @@ mod tests {
         let charts_after = |epoch, ended, seconds| {
             history.lock().continue_in(epoch);
             history.lock().take_ended(ended, began + Duration::from_secs(seconds));
-            Vec::from_iter(history.charts(None, Past::Hour).into_iter().map(|chart| chart.most))
+            Vec::from_iter(history.charts(None, Past::Hour).into_iter().map(|chart| chart.now))
         };
         charts_after(Some(1), 0, 0);
         assert_eq!(charts_after(Some(1), 500, 5), ["100"]);

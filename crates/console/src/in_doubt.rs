@@ -12,11 +12,10 @@ use handfast_protocol::{GlobalId, Outcome};
 
 use super::diagnosis::{Diagnosis, Resolution, describe_status};
 use super::error::PageError;
-use super::fields::Fields;
+use super::fields::{Fields, redirect};
 use super::format::{RelativeTime, approximate, grouped, visible};
 use super::layout::{At, Layout};
 use super::limits::IN_DOUBT_MAX;
-use super::queues::redirect;
 use super::user::ConsoleUser;
 use super::{Console, page};
 
@@ -186,15 +185,15 @@ pub async fn resolve(user: ConsoleUser, fields: Fields) -> Result<Response, Page
         "force-rollback" => ended(client.resolve_named(&name, Outcome::RolledBack, Force::ResourceIsGone).await),
         "forget" => client.forget_named(&name).await.map(|()| "forgotten"),
         "adopt" => client.adopt_resource(fields.text("resource")).await.map(|()| "adopted"),
-        other => return Err(PageError::malformed(format!("unknown action {other:?}"))),
+        other => return Err(PageError::unknown_action(other)),
     };
     let id = name.to_string();
     match result {
-        Ok("forgotten") => Ok(redirect("/in-doubt", &[("done", "forgotten")])),
-        Ok(done) => Ok(redirect("/transaction", &[("id", &id), ("done", done)])),
+        Ok("forgotten") => Ok(redirect("in-doubt", &[("done", "forgotten")])),
+        Ok(done) => Ok(redirect("transaction", &[("id", &id), ("done", done)])),
         // The resource is still unreachable. The transaction's page explains what to do.
         Err(error) if error.code() == Some(RefusalCode::Resource) => {
-            Ok(redirect("/transaction", &[("id", &id), ("done", "silent")]))
+            Ok(redirect("transaction", &[("id", &id), ("done", "silent")]))
         }
         Err(error) => Err(error.into()),
     }

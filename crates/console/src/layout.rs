@@ -1,14 +1,14 @@
 //! The layout shared by all pages: the navigation with its badges, the current user, and the result of the last form.
 
 use handfast_client::TransactionFilter;
-use handfast_protocol::{QueueName, UserId};
+use handfast_protocol::{QueueName, Rights};
 
 use super::Console;
 use super::error::PageError;
 use super::fields::Fields;
 use super::format::{counted, grouped};
-use super::user::{ConsoleUser, if_allowed};
-use handfast_server::Role;
+use super::user::{ConsoleUser, if_may};
+use handfast_server::{Principal, Role};
 
 /// The active navigation item.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -17,8 +17,26 @@ pub enum At {
     Queues,
     DeadLetters,
     InDoubt,
+    Resources,
+    Remotes,
     Topology,
+    Users,
 }
+
+/// The navigation: each page with its link, its name, and the permission on the queue manager that it needs.
+const PAGES: &[(At, &str, &str, Rights)] = &[
+    (At::Overview, "./", "Overview", Rights::NONE),
+    (At::Queues, "queues", "Queues", Rights::NONE),
+    (At::DeadLetters, "dead-letters", "Dead letters", Rights::NONE),
+    (At::InDoubt, "in-doubt", "In doubt", Rights::GET_PROPERTIES),
+    (At::Resources, "resources", "Resources", Rights::GET_PROPERTIES),
+    (At::Remotes, "remotes", "Remotes", Rights::GET_PROPERTIES),
+    (At::Topology, "topology", "Topology", Rights::GET_PROPERTIES),
+    (At::Users, "users", "Users", Rights::GET_PERMISSIONS),
+];
+
+/// The pages that a standalone coordinator lacks.
+const OF_QUEUE_MANAGER: &[At] = &[At::Queues, At::DeadLetters, At::Remotes];
 
 /// The maximum number of in-doubt transactions counted for the badge, which then shows "99+".
 const COUNTED_MAX: u32 = 100;
@@ -53,13 +71,12 @@ impl Layout {
         title: impl Into<String>,
     ) -> Result<Layout, PageError> {
         let client = &user.client;
-        let dead_letters = match console.role == Role::QueueManager {
-            true => if_allowed(client.queue(QueueName::dead_letter().as_str()).await)?,
-            false => None,
-        };
+        let sees_letters = console.role == Role::QueueManager && user.may(console, Rights::PEEK_DEAD_LETTER);
+        let dead_letters = if_may(sees_letters, client.queue(QueueName::dead_letter().as_str())).await?;
         let filter = TransactionFilter { in_doubt: true, after: None, limit: COUNTED_MAX };
-        let own = if_allowed(client.transactions(filter).await)?.map_or(0, |found| found.len());
-        let foreign = if_allowed(client.foreign_transactions(None, COUNTED_MAX).await)?.map_or(0, |found| found.len());
+        let may = user.may(console, Rights::GET_PROPERTIES);
+        let own = if_may(may, client.transactions(filter)).await?.map_or(0, |found| found.len());
+        let foreign = if_may(may, client.foreign_transactions(None, COUNTED_MAX)).await?.map_or(0, |found| found.len());
         let dead_letters = dead_letters.map_or(0, |queue| queue.messages);
         let dead_letters = if dead_letters > 0 { grouped(dead_letters) } else { String::new() };
         let in_doubt = match own + foreign {
@@ -67,34 +84,31 @@ impl Layout {
             many if many >= COUNTED_MAX as usize => format!("{}+", COUNTED_MAX - 1),
             few => few.to_string(),
         };
-        let mut layout = Layout::without_badges(console, user.user, at, title);
+        let mut layout = Layout::without_badges(console, &user.principal, at, title);
         for page in &mut layout.pages {
             match page.at {
                 At::DeadLetters => page.count.clone_from(&dead_letters),
                 At::InDoubt => page.count.clone_from(&in_doubt),
-                At::Overview | At::Queues | At::Topology => {}
+                _ => {}
             }
         }
         Ok(Layout { notice: notice(fields), ..layout })
     }
 
     /// The layout for a page that must work without a leader.
-    pub fn without_badges(console: &Console, user: UserId, at: At, title: impl Into<String>) -> Layout {
-        let page = |of: At, link, name| PageLink { at: of, link, name, count: String::new(), is_here: of == at };
-        let mut pages = vec![page(At::Overview, "/", "Overview")];
-        if console.role == Role::QueueManager {
-            pages.push(page(At::Queues, "/queues", "Queues"));
-            pages.push(page(At::DeadLetters, "/dead-letters", "Dead letters"));
-        }
-        pages.push(page(At::InDoubt, "/in-doubt", "In doubt"));
-        pages.push(page(At::Topology, "/topology", "Topology"));
+    pub fn without_badges(console: &Console, principal: &Principal, at: At, title: impl Into<String>) -> Layout {
         let resources = &console.sessions.resources;
+        let pages = PAGES.iter().filter(|(of, _, _, rights)| {
+            (console.role == Role::QueueManager || !OF_QUEUE_MANAGER.contains(of))
+                && resources.stats.may(principal, *rights)
+        });
+        let link = |&(of, link, name, _)| PageLink { at: of, link, name, count: String::new(), is_here: of == at };
         let authenticator = &resources.stats.authenticator;
         Layout {
             title: title.into(),
-            pages,
+            pages: pages.map(link).collect(),
             server: resources.identity.address.to_string(),
-            user: authenticator.has_users().then(|| authenticator.name_of(user).to_string()),
+            user: authenticator.has_users().then(|| authenticator.name_of(principal.user).to_string()),
             notice: String::new(),
         }
     }
@@ -109,6 +123,20 @@ fn notice(fields: &Fields) -> String {
     };
     match fields.text("done") {
         "created" => "Queue created.".to_owned(),
+        "deleted" => "Queue deleted.".to_owned(),
+        "set" => format!("{} changed.", counted(number, "setting", "settings")),
+        "moved" => format!("{} moved.{held}", counted(number, "message", "messages")),
+        "subscribed" => "Subscription saved.".to_owned(),
+        "unsubscribed" => "Subscription removed.".to_owned(),
+        "permitted" => "Permissions changed.".to_owned(),
+        "group-added" => "Group created.".to_owned(),
+        "groups-changed" => "Groups changed.".to_owned(),
+        "key-dropped" => "Key revoked.".to_owned(),
+        "user-removed" => "User or group removed.".to_owned(),
+        "paused" => "Delivery paused. Sends are still accepted.".to_owned(),
+        "resumed" => "Delivery resumed.".to_owned(),
+        "retried" => "The server is connecting now.".to_owned(),
+        "remote-adopted" => "Remote adopted. Delivery restarts now.".to_owned(),
         "sent" => "Message sent.".to_owned(),
         "copied" => "Copy sent. The original message is unchanged.".to_owned(),
         "purged" => format!("{} deleted.", counted(number, "message", "messages")),

@@ -1,18 +1,22 @@
 //! The web console, served at `/`. It shows what needs an operator's attention and offers the remedy.
 //!
 //! Pages are rendered on the server and work with plain links and forms. `script.js` only refreshes the parts of a page
-//! that have changed.
+//! that have changed. Every path has one segment and every link is relative, so a proxy can serve the console below any
+//! prefix. A form posts to the page of its object, and names its action in the field `do`.
 //!
 //! | Module | Purpose |
 //! |---|---|
 //! | `overview`, `alerts` | the start page and the alerts on it |
-//! | `queues`, `queue`, `message`, `body` | queues and their messages; browsing never removes a message |
+//! | `queues`, `queue`, `queue_actions`, `settings`, `subscriptions`, `blocked_keys` | queues and topics |
+//! | `message`, `body` | one message; browsing never removes a message |
 //! | `dead_letters` | dead letters grouped by cause |
 //! | `in_doubt`, `diagnosis` | in-doubt transactions and how to resolve them |
+//! | `resources`, `remotes`, `findings` | databases, services and other servers, and their tests |
+//! | `users`, `user_page`, `permissions` | users, groups, keys and permissions |
 //! | `topology` | the members of the cluster |
 //! | `login`, `user` | console sessions, and a client with the user's permissions |
 //! | `history`, `chart` | recent metrics and their charts |
-//! | `layout`, `fields`, `format`, `error` | navigation, form fields, formatting and error pages |
+//! | `layout`, `pager`, `fields`, `format`, `error` | navigation, pagination, form fields, formatting and error pages |
 
 mod alerts;
 mod blocked_keys;
@@ -22,6 +26,7 @@ mod dead_letters;
 mod diagnosis;
 mod error;
 mod fields;
+mod findings;
 mod format;
 mod history;
 mod in_doubt;
@@ -30,11 +35,19 @@ mod limits;
 mod login;
 mod message;
 mod overview;
+mod pager;
+mod permissions;
 mod queue;
+mod queue_actions;
 mod queues;
+mod remotes;
+mod resources;
+mod settings;
 mod subscriptions;
 mod topology;
 mod user;
+mod user_page;
+mod users;
 
 use std::sync::Arc;
 
@@ -52,21 +65,23 @@ use handfast_server::{Role, Sessions};
 
 pub use self::error::rejection_response;
 
-/// The first segments of all console paths.
-const PATH_ROOTS: [&str; 13] = [
-    "",
-    "queues",
-    "queue",
-    "message",
-    "dead-letters",
-    "in-doubt",
-    "transaction",
-    "topology",
-    "sign-in",
-    "sign-out",
-    "style.css",
-    "script.js",
-    "icon.svg",
+/// The paths that need a login.
+const PAGE_PATHS: &[&str] = &[
+    "/",
+    "/dead-letters",
+    "/in-doubt",
+    "/message",
+    "/queue",
+    "/queues",
+    "/remote",
+    "/remotes",
+    "/resource",
+    "/resources",
+    "/sign-out",
+    "/topology",
+    "/transaction",
+    "/user",
+    "/users",
 ];
 
 const PUBLIC_PATHS: [&str; 4] = ["/sign-in", "/style.css", "/script.js", "/icon.svg"];
@@ -77,7 +92,7 @@ const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; style-src 'self'; scr
 
 /// Whether the console serves this path.
 pub fn has(path: &str) -> bool {
-    path.strip_prefix('/').is_some_and(|path| PATH_ROOTS.contains(&path.split('/').next().unwrap_or_default()))
+    PAGE_PATHS.contains(&path) || is_public(path)
 }
 
 /// Whether the path is a static file, which every member has.
@@ -104,22 +119,21 @@ pub fn routes(sessions: Sessions, role: Role) -> Router {
     let console = Console { sessions, role, history };
     let queues = Router::new()
         .route("/queues", get(queues::list).post(queues::create))
-        .route("/queue", get(queue::show))
-        .route("/queue/send", post(queue::send))
-        .route("/queue/purge", post(queue::purge))
-        .route("/message", get(message::show))
-        .route("/message/copy", post(message::copy))
-        .route("/dead-letters", get(dead_letters::groups))
-        .route("/dead-letters/group", get(dead_letters::group))
-        .route("/dead-letters/return", post(dead_letters::return_letters))
-        .route("/dead-letters/drop", post(dead_letters::discard));
+        .route("/queue", get(queue::show).post(queue_actions::act))
+        .route("/message", get(message::show).post(message::act))
+        .route("/dead-letters", get(dead_letters::show).post(dead_letters::act))
+        .route("/remotes", get(remotes::list))
+        .route("/remote", get(remotes::show).post(remotes::act));
     let queues = if role == Role::QueueManager { queues } else { Router::new() };
     Router::new()
         .route("/", get(overview::show))
         .merge(queues)
         .route("/in-doubt", get(in_doubt::list))
-        .route("/transaction", get(in_doubt::show))
-        .route("/transaction/resolve", post(in_doubt::resolve))
+        .route("/transaction", get(in_doubt::show).post(in_doubt::resolve))
+        .route("/resources", get(resources::list))
+        .route("/resource", get(resources::show).post(resources::act))
+        .route("/users", get(users::list).post(users::act))
+        .route("/user", get(user_page::show).post(user_page::act))
         .route("/topology", get(topology::show))
         .route("/sign-in", get(login::show).post(login::log_in))
         .route("/sign-out", post(login::log_out))

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-/// Queues on one page.
-pub const QUEUES_SHOWN: usize = 100;
+/// Rows on one page of a list, such as queues or users.
+pub const ROWS_SHOWN: usize = 100;
 
 /// Messages or dead letters on one page.
 pub const MESSAGES_SHOWN: u32 = 50;
@@ -29,6 +29,12 @@ pub const IN_DOUBT_MAX: u32 = 1_000;
 
 /// Queues for which the overview looks up the age of the oldest message.
 pub const OLDEST_LOOKUPS_MAX: usize = 20;
+
+/// Topics in which the overview looks for a suspended subscription.
+pub const TOPIC_LOOKUPS_MAX: usize = 20;
+
+/// Queues in the overview's table.
+pub const BUSIEST_SHOWN: usize = 6;
 
 /// The sampling interval of the history.
 pub const SAMPLE_EVERY: Duration = Duration::from_secs(5);

@@ -29,7 +29,7 @@ pub async fn show(
     let authenticator = &console.sessions.resources.stats.authenticator;
     // A link may belong to a different user than the current session.
     if fields.text("link").is_empty() && authenticator.authenticate_console(&connection, &headers).is_ok() {
-        return Redirect::to("/").into_response();
+        return Redirect::to("./").into_response();
     }
     let has_users = authenticator.has_users();
     page(&LoginPage { link: fields.text("link").to_owned(), has_users, problem: String::new() })
@@ -59,9 +59,12 @@ pub async fn log_in(
     };
     // End any previous session, because the browser would keep sending its cookie first.
     authenticator.console_sessions.sign_out(&headers);
-    let cookie = authenticator.console_sessions.sign_in(principal, connection.listener_kind == ListenerKind::Network);
+    // Behind a proxy that terminates TLS, only the form's origin shows that the browser uses HTTPS.
+    let by_tls = connection.listener_kind == ListenerKind::Network
+        || headers.get(header::ORIGIN).is_some_and(|origin| origin.as_bytes().starts_with(b"https://"));
+    let cookie = authenticator.console_sessions.sign_in(principal, by_tls);
     let cookie = cookie.map_err(|error| PageError::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
-    Ok(([(header::SET_COOKIE, cookie)], Redirect::to("/")).into_response())
+    Ok(([(header::SET_COOKIE, cookie)], Redirect::to("./")).into_response())
 }
 
 /// Builds request headers that present this key.
@@ -71,7 +74,7 @@ fn with_key(key: &str) -> Result<HeaderMap, String> {
 }
 
 pub async fn log_out(State(console): State<Console>, headers: HeaderMap) -> Response {
-    let mut response = Redirect::to("/sign-in").into_response();
+    let mut response = Redirect::to("sign-in").into_response();
     for cookie in console.sessions.resources.stats.authenticator.console_sessions.sign_out(&headers) {
         response.headers_mut().extend(HeaderValue::try_from(cookie).map(|cookie| (header::SET_COOKIE, cookie)));
     }

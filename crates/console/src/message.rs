@@ -3,7 +3,7 @@
 use askama::Template;
 use axum::extract::State;
 use axum::response::Response;
-use handfast_client::{Handfast, Message, PeekedMessage, QueuePosition, Received, SendOptions};
+use handfast_client::{Handfast, Message, PeekOptions, PeekedMessage, QueuePosition, Received, SendOptions};
 use handfast_protocol::limits::CHUNK_BYTES_MAX;
 use handfast_protocol::{Priority, QueueName, SENDER_HEADER, duration_text};
 
@@ -11,11 +11,10 @@ use super::alerts::sentence;
 use super::body::ShownBody;
 use super::dead_letters::describe_reason;
 use super::error::PageError;
-use super::fields::Fields;
+use super::fields::{Fields, redirect};
 use super::format::{RelativeTime, visible};
 use super::layout::{At, Layout};
 use super::limits::BODY_SHOWN_BYTES;
-use super::queues::redirect;
 use super::user::ConsoleUser;
 use super::{Console, page};
 
@@ -23,7 +22,10 @@ use super::{Console, page};
 #[template(path = "message.html")]
 struct MessagePage {
     frame: Layout,
+    /// The queue or subqueue that holds the message.
     queue: String,
+    /// The transaction that has locked the message.
+    held_by: Option<String>,
     place: String,
     facts: MessageDetails,
     body: ShownBody,
@@ -53,7 +55,7 @@ pub struct MessageDetails {
     pub others: Vec<(String, String)>,
 }
 
-/// The class of an acknowledgment, and the sender's delivery options.
+/// The class of an acknowledgment, the sender's delivery options, and the times of a scheduled or journaled message.
 fn delivery_facts(received: &Received) -> impl Iterator<Item = (&'static str, String)> {
     let options = received.delivery.as_deref().cloned().unwrap_or_default();
     let yes = |is_set: bool| is_set.then(|| "yes".to_owned());
@@ -64,6 +66,14 @@ fn delivery_facts(received: &Received) -> impl Iterator<Item = (&'static str, St
         ),
         ("Acknowledge", options.acknowledge_to.as_ref().map(|to| format!("{} to {to}", options.acknowledge))),
         ("Time to reach the queue", options.time_to_reach_queue.map(duration_text)),
+        ("Due", received.deliver_at.map(|at| format!("{} ({at})", RelativeTime(at).text()))),
+        (
+            "Received",
+            received.journaled.as_ref().map(|journaled| match journaled.transaction.as_str() {
+                "" => RelativeTime(journaled.received_at).text(),
+                transaction => format!("{} by transaction {transaction}", RelativeTime(journaled.received_at).text()),
+            }),
+        ),
         ("Source journal", yes(options.journal)),
         ("Dead-letter at the source", yes(options.dead_letter_at_source)),
     ];
@@ -108,11 +118,15 @@ fn text_of(bytes: &[u8]) -> String {
 pub async fn at_place(client: &Handfast, queue: &QueueName, place: &str) -> Result<PeekedMessage, PageError> {
     place.parse::<QueuePosition>().map_err(|error| PageError::malformed(error.to_string()))?;
     let bytes = u32::try_from(CHUNK_BYTES_MAX).unwrap_or(u32::MAX);
-    let before = place_before(place).and_then(|before| before.parse().ok());
+    let options = PeekOptions::new().limit(1).body_bytes(bytes).held(true);
+    let options = match place_before(place).and_then(|before| before.parse().ok()) {
+        Some(before) => options.after(before),
+        None => options,
+    };
     let found =
-        client.peek(queue.as_str(), before, 1, bytes).await?.pop().filter(|peeked| peeked.place.to_string() == place);
+        client.peek_with(queue.as_str(), options).await?.pop().filter(|peeked| peeked.place.to_string() == place);
     found.ok_or_else(|| {
-        let text = format!("no message at position {place} in {queue}: it was received or is locked by a transaction");
+        let text = format!("no message at position {place} in {queue}: it was received or removed");
         PageError::not_found(text)
     })
 }
@@ -130,7 +144,7 @@ fn place_before(place: &str) -> Option<String> {
 }
 
 pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
-    let (queue, place) = (fields.queue("queue")?, fields.text("place"));
+    let (queue, place) = (fields.queue_to_read("queue")?, fields.text("place"));
     let peeked = at_place(&user.client, &queue, place).await?;
     let begin = user.client.peeked_body_begin(&peeked).await?;
     let facts = MessageDetails::new(&peeked.message);
@@ -149,20 +163,29 @@ pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fie
         is_editable: std::str::from_utf8(&begin).is_ok() && peeked.body_length <= BODY_SHOWN_BYTES as u64,
         body: ShownBody::new(&begin, peeked.body_length),
         queue: queue.to_string(),
+        held_by: peeked.held_by.clone(),
         place: place.to_owned(),
         facts,
     }))
 }
 
+pub async fn act(user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
+    match fields.text("do") {
+        "copy" => copy(&user.client, &fields).await,
+        other => Err(PageError::unknown_action(other)),
+    }
+}
+
 /// Sends the same content, properties and order key as a new message. The old one stays.
-pub async fn copy(user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
-    let (client, queue) = (&user.client, fields.queue("queue")?);
+async fn copy(client: &Handfast, fields: &Fields) -> Result<Response, PageError> {
+    let queue = fields.queue_to_read("queue")?;
     let peeked = at_place(client, &queue, fields.text("place")).await?;
     let body = client.peeked_body(&peeked).await?;
     let mut properties = peeked.message.message.properties.clone();
     // The server sets the sender header itself.
     properties.extension.retain(|(name, _)| name != SENDER_HEADER);
     let options = SendOptions::new().each_key(vec![peeked.message.order_key.clone()]);
+    let queue = queue.whole();
     client.send_with(queue.as_str(), Message { properties, body }, options).await?;
-    Ok(redirect("/queue", &[("name", queue.as_str()), ("done", "copied")]))
+    Ok(redirect("queue", &[("name", queue.as_str()), ("done", "copied")]))
 }

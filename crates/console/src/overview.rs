@@ -1,20 +1,25 @@
 //! The overview page: current alerts and server-wide charts.
 
+use std::collections::BTreeSet;
+
 use askama::Template;
 use axum::extract::State;
 use axum::response::Response;
-use handfast_protocol::{QueueName, Timestamp};
+use handfast_client::SubscriptionView;
+use handfast_protocol::{QueueName, Rights, Timestamp};
 use handfast_queue::leader::{QueueSearch, QueueView, Request as QueueRequest, Response as QueueResponse};
 use handfast_state_machine::{Request, Response as CoreResponse};
 
-use super::alerts::{Alert, Observed, Remedy, alerts};
+use super::alerts::{Alert, Observed, Remedy, alerts, suspended_count};
 use super::chart::Chart;
 use super::error::PageError;
 use super::fields::Fields;
 use super::history::Past;
 use super::layout::{At, Layout};
-use super::limits::OLDEST_LOOKUPS_MAX;
-use super::user::{ConsoleUser, if_allowed};
+use super::limits::{BUSIEST_SHOWN, OLDEST_LOOKUPS_MAX, TOPIC_LOOKUPS_MAX};
+use super::queues::{QueueRow, row};
+use super::subscriptions::is_suspended;
+use super::user::{ConsoleUser, if_allowed, if_may};
 use super::{Console, in_doubt, page};
 use handfast_server::{Role, wall_clock};
 
@@ -25,6 +30,7 @@ struct OverviewPage {
     alerts: Vec<Alert>,
     charts: Vec<Chart>,
     shows_day: bool,
+    busiest: Vec<QueueRow>,
     /// There is no queue yet.
     is_new: bool,
     /// A comma-separated list of what the user may not see; empty if nothing is hidden.
@@ -35,11 +41,12 @@ struct OverviewPage {
 
 pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
     let queues = console.queues(&user).await?;
-    let gauges = if_allowed(user.client.status().await)?;
+    let gauges = if_may(user.may(&console, Rights::GET_PROPERTIES), user.client.status()).await?;
     let past = if fields.text("past") == "day" { Past::Day } else { Past::Hour };
     let charts = if gauges.is_some() { console.history.charts(None, past) } else { Vec::new() };
     let is_new =
         console.role == Role::QueueManager && queues.iter().all(|queue| queue.name == QueueName::dead_letter());
+    let busiest = busiest(&console, &queues);
     let seen = observe(&console, &user, queues, gauges).await?;
     let frame = Layout::new(&console, &user, &fields, At::Overview, "Overview").await?;
     let (hidden, has_doubt) = (seen.hidden.join(", "), !seen.in_doubt.is_empty());
@@ -48,10 +55,27 @@ pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fie
         alerts: alerts(&seen),
         charts,
         shows_day: past == Past::Day,
+        busiest,
         is_new,
         hidden,
         has_doubt,
     }))
+}
+
+/// Returns the queues with the highest rates, and after them those with the most messages.
+fn busiest(console: &Console, queues: &[QueueView]) -> Vec<QueueRow> {
+    let (rates, dead) = (console.history.all_rates(), QueueName::dead_letter());
+    let load = |queue: &QueueView| {
+        let rate = rates.get(&queue.name).map_or(0, |rates| (rates.sent + rates.received).ceil() as u64);
+        (rate, queue.messages)
+    };
+    let mut busiest: Vec<((u64, u64), &QueueView)> = Vec::new();
+    for queue in queues.iter().filter(|queue| queue.messages + queue.tally.sent > 0 && queue.name != dead) {
+        let load = load(queue);
+        busiest.insert(busiest.partition_point(|(other, _)| *other >= load), (load, queue));
+        busiest.truncate(BUSIEST_SHOWN);
+    }
+    busiest.into_iter().map(|(_, queue)| row(console, queue)).collect()
 }
 
 /// A search result: the total number of queues, the number of matches, and one page of matches.
@@ -100,17 +124,22 @@ async fn observe(
     gauges: Option<Vec<handfast_client::GaugeView>>,
 ) -> Result<Observed, PageError> {
     let (client, stats) = (&user.client, &console.sessions.resources.stats);
+    let may = gauges.is_some();
     let (groups, remotes, sees_all_queues) = match console.role {
         Role::QueueManager => (
-            if_allowed(client.dead_letter_groups().await)?.map(|found| found.groups),
-            if_allowed(client.remotes().await)?,
+            if_may(user.may(console, Rights::PEEK_DEAD_LETTER), client.dead_letter_groups())
+                .await?
+                .map(|found| found.groups),
+            if_may(may, client.remotes()).await?,
             user.is_administrator(console),
         ),
         Role::Coordinator => (Some(Vec::new()), Some(Vec::new()), true),
     };
-    let (in_doubt, resources) = (if_allowed(in_doubt::all(client).await)?, if_allowed(client.resources().await)?);
+    let (in_doubt, resources) = (if_may(may, in_doubt::all(client)).await?, if_may(may, client.resources()).await?);
     let is_member = stats.cluster.is_member();
-    let cluster = if is_member { if_allowed(client.members().await)? } else { None };
+    let cluster = if_may(may && is_member, client.members()).await?;
+    let has_suspended = gauges.as_deref().is_some_and(|gauges| suspended_count(gauges) > 0);
+    let suspended = if has_suspended { find_suspended(user, &queues).await? } else { None };
     let parts = [
         (in_doubt.is_some(), "transactions"),
         (resources.is_some(), "databases"),
@@ -123,8 +152,9 @@ async fn observe(
     let remotes = remotes.unwrap_or_default();
     let full = queues.iter().filter(|queue| queue.full).map(|queue| queue.name.clone()).collect();
     // Outgoing queues have no consumers. The remote's alert explains why their messages wait.
+    let names: BTreeSet<&str> = remotes.iter().map(|remote| remote.name.as_str()).collect();
     queues.retain(|queue| {
-        queue.name.at_remote().is_none_or(|(_, name)| remotes.iter().all(|remote| remote.name != name.as_str()))
+        queue.messages > 0 && queue.name.at_remote().is_none_or(|(_, name)| !names.contains(name.as_str()))
     });
     // Only users who may see the server's status learn when its certificate and keys expire.
     let ends = |ends: Option<Timestamp>| ends.filter(|_| gauges.is_some());
@@ -140,12 +170,25 @@ async fn observe(
         hidden: parts.into_iter().filter(|(is_seen, _)| !is_seen).map(|(_, part)| part).collect(),
         groups: groups.unwrap_or_default(),
         full,
+        suspended,
         cluster,
         unread: unread(console, queues).await?,
         certificate_expiry: ends(certificate),
         key_expiry: ends(stats.authenticator.earliest_key_expiry()),
         gauges: gauges.unwrap_or_default(),
     })
+}
+
+/// Looks for a suspended subscription in the first topics.
+async fn find_suspended(user: &ConsoleUser, queues: &[QueueView]) -> Result<Option<SubscriptionView>, PageError> {
+    let topics: Vec<&QueueView> = queues.iter().filter(|queue| queue.settings.topic).take(TOPIC_LOOKUPS_MAX).collect();
+    for topic in topics {
+        let views = if_allowed(user.client.subscriptions(topic.name.as_str()).await)?;
+        if let Some(view) = views.into_iter().flatten().find(is_suspended) {
+            return Ok(Some(view));
+        }
+    }
+    Ok(None)
 }
 
 /// Returns the fullest queues that have no consumers, with the age of their oldest messages.

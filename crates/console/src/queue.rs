@@ -1,11 +1,11 @@
-//! The queue page: counts, settings, permissions and messages. Viewing messages does not remove them.
+//! The queue page: counts, settings, permissions and messages. Viewing messages does not remove them. With the name of
+//! a subqueue, such as `orders+later`, the page lists that subqueue's messages.
 
 use askama::Template;
 use axum::extract::State;
 use axum::response::Response;
-use handfast_client::settings::SETTINGS;
-use handfast_client::{Fate, Message, PeekedMessage, QueuePosition, QueueView, RightsView, SendOptions};
-use handfast_protocol::{Order, QueueName, RightsOn, show_byte_count};
+use handfast_client::{PeekOptions, PeekedMessage, QueuePosition, QueueView};
+use handfast_protocol::{Closed, Order, QueueName, QueuePart, RightsOn, show_byte_count};
 
 use super::blocked_keys::BlockedKeys;
 use super::body::preview;
@@ -17,8 +17,9 @@ use super::history::Past;
 use super::layout::{At, Layout};
 use super::limits::{BODY_SHOWN_BYTES, MESSAGES_SHOWN, PREVIEW_BYTES};
 use super::message::at_place;
-use super::queues::redirect;
-use super::subscriptions::SubscriptionRow;
+use super::permissions::Permissions;
+use super::settings::SettingField;
+use super::subscriptions::Subscriptions;
 use super::user::{ConsoleUser, if_allowed};
 use super::{Console, page};
 
@@ -27,23 +28,35 @@ use super::{Console, page};
 struct QueuePage {
     frame: Layout,
     name: String,
+    /// The queue or subqueue whose messages are listed.
+    listed: String,
+    part: Option<QueuePart>,
+    tabs: Vec<Tab>,
+    queue: QueueView,
     figures: Vec<Figure>,
-    is_full: bool,
-    is_temporary: bool,
-    has_scheduled: bool,
+    /// What the setting `closed` stops; empty if the queue is open.
+    closed: &'static str,
     charts: Vec<Chart>,
     blocked: Option<BlockedKeys>,
-    is_topic: bool,
-    subscriptions: Vec<SubscriptionRow>,
+    subscriptions: Option<Subscriptions>,
     /// `None` if the user may not peek at the messages.
     messages: Option<Vec<MessageRow>>,
     after: String,
     is_later_page: bool,
-    settings: Vec<(&'static str, String)>,
-    rights: Vec<(String, String)>,
-    purged: String,
+    settings: Vec<SettingField>,
+    permissions: Option<Permissions>,
+    /// The number of messages in `listed`, as text.
+    count: String,
     draft: Draft,
     is_ordered_by_key: bool,
+}
+
+/// A link to the queue's own messages, or to those of a subqueue.
+#[derive(Debug)]
+struct Tab {
+    text: &'static str,
+    name: String,
+    is_here: bool,
 }
 
 /// A number at the head of a page.
@@ -65,11 +78,18 @@ pub struct MessageRow {
     pub arrived: RelativeTime,
     /// Failed attempts plus abandoned deliveries.
     pub attempts: u32,
+    /// When a scheduled message is due, or when a journaled one was received.
+    pub due_or_received: Option<RelativeTime>,
+    /// The class of an acknowledgment, or an empty string.
+    pub acknowledgment: String,
+    /// The transaction that has locked the message.
+    pub held_by: Option<String>,
 }
 
 impl MessageRow {
     pub fn new(peeked: &PeekedMessage) -> MessageRow {
         let message = &peeked.message;
+        let journaled_at = message.journaled.as_ref().map(|journaled| journaled.received_at);
         MessageRow {
             place: peeked.place.to_string(),
             id: message.id.to_string(),
@@ -78,6 +98,9 @@ impl MessageRow {
             preview: preview(&message.body, peeked.body_length),
             arrived: RelativeTime(message.arrived_at),
             attempts: message.attempts + message.abandoned,
+            due_or_received: journaled_at.or(message.deliver_at).map(RelativeTime),
+            acknowledgment: message.acknowledgment_class.map(|class| class.to_string()).unwrap_or_default(),
+            held_by: peeked.held_by.clone(),
         }
     }
 }
@@ -91,37 +114,60 @@ struct Draft {
 }
 
 pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
-    let (client, name) = (&user.client, fields.queue("name")?);
+    let (client, listed) = (&user.client, fields.queue_to_read("name")?);
+    let (name, part) = (listed.whole().into_owned(), listed.part());
     let queue = client.queue(name.as_str()).await?;
-    let after = match fields.text("after") {
-        "" => None,
-        place => Some(place.parse::<QueuePosition>().map_err(|error| PageError::malformed(error.to_string()))?),
+    let options = PeekOptions::new().limit(MESSAGES_SHOWN).body_bytes(PREVIEW_BYTES).held(true);
+    let options = match fields.given("after").map(str::parse::<QueuePosition>) {
+        None => options,
+        Some(place) => options.after(place.map_err(|error| PageError::malformed(error.to_string()))?),
     };
-    let found = if_allowed(client.peek(name.as_str(), after, MESSAGES_SHOWN, PREVIEW_BYTES).await)?;
+    let found = if_allowed(client.peek_with(listed.as_str(), options).await)?;
     let last = found.as_ref().filter(|found| found.len() == MESSAGES_SHOWN as usize).and_then(|found| found.last());
-    let next = last.map(|last| address("/queue", &[("name", name.as_str()), ("after", &last.place.to_string())]));
-    let messages = found.as_ref().map(|found| found.iter().map(MessageRow::new).collect());
-    let rights = if_allowed(client.rights(Some(name.as_str())).await)?.unwrap_or_default();
+    let next = last.map(|last| address("queue", &[("name", listed.as_str()), ("after", &last.place.to_string())]));
+    let rights = if_allowed(client.rights(Some(name.as_str())).await)?;
+    let count = match part {
+        None => queue.messages,
+        Some(QueuePart::Later) => queue.scheduled,
+        Some(QueuePart::Journal) => queue.journaled,
+    };
     Ok(page(&QueuePage {
         frame: Layout::new(&console, &user, &fields, At::Queues, queue.name.clone()).await?,
+        name: queue.name.clone(),
+        listed: listed.to_string(),
+        part,
+        tabs: tabs(&name, part),
         figures: figures(&queue),
-        is_full: queue.is_full,
-        is_temporary: queue.is_temporary,
-        has_scheduled: queue.scheduled > 0,
+        closed: match queue.settings.closed {
+            Closed::None => "",
+            Closed::Sends => "closed for sends",
+            Closed::Receives => "closed for receives",
+            Closed::Both => "closed",
+        },
         charts: console.history.charts(Some(&name), Past::Hour),
         blocked: BlockedKeys::of(client, &queue).await?,
-        is_topic: queue.settings.topic,
-        subscriptions: SubscriptionRow::all(client, &name).await?,
-        messages,
+        subscriptions: Subscriptions::of(client, &queue, &fields).await?,
+        messages: found.as_ref().map(|found| found.iter().map(MessageRow::new).collect()),
         after: next.unwrap_or_default(),
-        is_later_page: after.is_some(),
-        settings: SETTINGS.iter().map(|row| (row.name, row.shown(&queue.settings))).collect(),
-        rights: rights.iter().map(rights_line).collect(),
-        purged: counted(queue.messages, "message", "messages"),
-        draft: draft(&user, &name, fields.text("copy")).await?,
+        is_later_page: fields.given("after").is_some(),
+        settings: SettingField::all(&queue.settings),
+        permissions: rights.map(|lines| Permissions::new(RightsOn::Queue, &lines)),
+        count: counted(count, "message", "messages"),
+        draft: draft(&user, &fields).await?,
         is_ordered_by_key: queue.settings.order == Order::Key,
-        name: queue.name,
+        queue,
     }))
+}
+
+fn tabs(queue: &QueueName, listed: Option<QueuePart>) -> Vec<Tab> {
+    let tab = |(text, part): (&'static str, Option<QueuePart>)| Tab {
+        text,
+        name: part.map_or_else(|| queue.to_string(), |part| queue.with(part).to_string()),
+        is_here: part == listed,
+    };
+    [("In the queue", None), ("Scheduled", Some(QueuePart::Later)), ("Journal", Some(QueuePart::Journal))]
+        .map(tab)
+        .into()
 }
 
 fn figures(queue: &QueueView) -> Vec<Figure> {
@@ -140,17 +186,10 @@ fn figures(queue: &QueueView) -> Vec<Figure> {
     all.map(|(name, value)| Figure { name, value }).into()
 }
 
-fn rights_line(line: &RightsView) -> (String, String) {
-    let owner = if line.is_owner { " (owner)" } else { "" };
-    (line.name.clone(), format!("{}{owner}", line.rights.to_names(RightsOn::Queue).join(", ")))
-}
-
 /// Prefills the send form with a copy of a message. Only a text body that fits into the form can be edited.
-async fn draft(user: &ConsoleUser, queue: &QueueName, place: &str) -> Result<Draft, PageError> {
-    if place.is_empty() {
-        return Ok(Draft::default());
-    }
-    let peeked = at_place(&user.client, queue, place).await?;
+async fn draft(user: &ConsoleUser, fields: &Fields) -> Result<Draft, PageError> {
+    let Some(place) = fields.given("copy") else { return Ok(Draft::default()) };
+    let peeked = at_place(&user.client, &fields.queue_to_read("name")?, place).await?;
     let body = std::str::from_utf8(&peeked.message.body).ok().filter(|_| peeked.body_length <= BODY_SHOWN_BYTES as u64);
     let body = body
         .ok_or_else(|| PageError::malformed("this body cannot be edited in a form; send an unmodified copy instead"))?;
@@ -160,26 +199,4 @@ async fn draft(user: &ConsoleUser, queue: &QueueName, place: &str) -> Result<Dra
         return Err(PageError::malformed("this key cannot be edited in a form; send an unmodified copy instead"));
     }
     Ok(Draft { label: peeked.message.properties.label.clone(), key, body: body.to_owned() })
-}
-
-pub async fn send(user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
-    let name = fields.queue("name")?;
-    // Browsers submit line breaks as CRLF.
-    let body = fields.text("body").replace("\r\n", "\n");
-    let key = Some(fields.text("key").to_owned()).filter(|key| !key.is_empty());
-    let message = Message::text(body).label(fields.text("label"));
-    user.client.send_with(name.as_str(), message, SendOptions::new().each_key(vec![key])).await?;
-    Ok(redirect("/queue", &[("name", name.as_str()), ("done", "sent")]))
-}
-
-/// Deletes the queue's current messages. The user must confirm by typing the queue's name.
-pub async fn purge(user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
-    let name = fields.queue("name")?;
-    if QueueName::new(fields.text("typed").trim()).ok().as_ref() != Some(&name) {
-        return Err(PageError::malformed(format!(
-            "nothing was deleted: type the queue's name, {name}, to confirm the purge"
-        )));
-    }
-    let removed = user.client.purge_queue(name.as_str(), Fate::Discard).await?;
-    Ok(redirect("/queue", &[("name", name.as_str()), ("done", "purged"), ("number", &removed.to_string())]))
 }

@@ -2,16 +2,17 @@
 
 use askama::Template;
 use axum::extract::State;
-use axum::response::{IntoResponse, Redirect, Response};
-use handfast_protocol::Settings;
+use axum::response::Response;
+use handfast_protocol::{Rights, Settings};
 use handfast_queue::leader::{QueueOrder, QueueSearch, QueueView};
 
 use super::error::PageError;
-use super::fields::{Fields, address};
+use super::fields::{Fields, address, redirect};
 use super::format::{approximate, grouped, rate};
 use super::layout::{At, Layout};
-use super::limits::QUEUES_SHOWN;
+use super::limits::ROWS_SHOWN;
 use super::overview::Found;
+use super::pager::Pager;
 use super::user::ConsoleUser;
 use super::{Console, page};
 use handfast_server::wall_clock;
@@ -23,12 +24,9 @@ struct QueuesPage {
     search: String,
     heads: Vec<ColumnHead>,
     rows: Vec<QueueRow>,
-    /// Such as `1 to 100 of 2,000`.
-    range: String,
+    pager: Pager,
     has_any: bool,
-    /// Addresses of the neighbouring pages; empty if there is none.
-    before: String,
-    after: String,
+    may_create: bool,
 }
 
 #[derive(Debug)]
@@ -42,18 +40,19 @@ struct ColumnHead {
 }
 
 #[derive(Debug)]
-struct QueueRow {
-    name: String,
-    is_full: bool,
-    is_temporary: bool,
-    messages: String,
-    scheduled: String,
-    journaled: String,
-    oldest: String,
-    sent: String,
-    received: String,
-    readers: String,
-    in_doubt: String,
+pub struct QueueRow {
+    pub name: String,
+    pub is_full: bool,
+    pub is_temporary: bool,
+    pub is_topic: bool,
+    pub messages: String,
+    pub scheduled: String,
+    pub journaled: String,
+    pub oldest: String,
+    pub sent: String,
+    pub received: String,
+    pub readers: String,
+    pub in_doubt: String,
 }
 
 /// The sortable columns: query value, heading, and whether the column is hidden on narrow screens. The age of the
@@ -61,45 +60,31 @@ struct QueueRow {
 const COLUMNS: [(&str, &str, bool); 6] = [
     ("", "Queue", false),
     ("messages", "Messages", false),
-    ("sent", "In per second", true),
-    ("received", "Out per second", true),
-    ("readers", "Consumers", true),
+    ("sent", "In/s", true),
+    ("received", "Out/s", true),
+    ("readers", "Waiting consumers", true),
     ("in-doubt", "In doubt", true),
 ];
 
 pub async fn list(State(console): State<Console>, user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
     let (search, sort) = (fields.text("search").trim(), fields.text("sort"));
-    let from = usize::try_from(fields.number("from")).unwrap_or(usize::MAX);
-    let order = order_by(&console, sort);
-    let wanted = search.to_lowercase();
-    let query = QueueSearch { wanted, order, from, limit: QUEUES_SHOWN, among: None };
-    let Found { all, found: count, page: queues } = console.find_queues(&user, query).await?;
-    let first = from.min(count);
-    let rows: Vec<QueueRow> = queues.iter().map(|queue| row(&console, queue)).collect();
-    let address = |sort: &str, from: usize| {
-        let from = if from > 0 { from.to_string() } else { String::new() };
-        address("/queues", &[("search", search), ("sort", sort), ("from", &from)])
-    };
+    let (order, wanted) = (order_by(&console, sort), search.to_lowercase());
+    let query = QueueSearch { wanted, order, from: Pager::skipped(&fields), limit: ROWS_SHOWN, among: None };
+    let Found { all, found, page: queues } = console.find_queues(&user, query).await?;
     let head = |(name, text, is_wide): (&str, &'static str, bool)| ColumnHead {
         text,
-        link: address(name, 0),
+        link: address("queues", &[("search", search), ("sort", name)]),
         is_sorted: name == sort,
         is_wide,
     };
-    let (end, last) = (first + rows.len(), grouped(count as u64));
     Ok(page(&QueuesPage {
         frame: Layout::new(&console, &user, &fields, At::Queues, "Queues").await?,
         search: search.to_owned(),
         heads: COLUMNS.map(head).into(),
-        range: if rows.is_empty() {
-            String::new()
-        } else {
-            format!("{} to {} of {last}", grouped(first as u64 + 1), grouped(end as u64))
-        },
-        rows,
+        rows: queues.iter().map(|queue| row(&console, queue)).collect(),
+        pager: Pager::new(&fields, found, "queues", &[("search", search), ("sort", sort)]),
         has_any: all > 0,
-        before: if first > 0 { address(sort, first.saturating_sub(QUEUES_SHOWN)) } else { String::new() },
-        after: if end < count { address(sort, end) } else { String::new() },
+        may_create: user.may(&console, Rights::CREATE_QUEUE),
     }))
 }
 
@@ -115,12 +100,13 @@ fn order_by(console: &Console, column: &str) -> QueueOrder {
     }
 }
 
-fn row(console: &Console, queue: &QueueView) -> QueueRow {
+pub fn row(console: &Console, queue: &QueueView) -> QueueRow {
     let rates = console.history.rates(&queue.name);
     QueueRow {
         name: queue.name.to_string(),
         is_full: queue.full,
         is_temporary: queue.temporary,
+        is_topic: queue.settings.topic,
         messages: grouped(queue.messages),
         scheduled: grouped(queue.scheduled),
         journaled: grouped(queue.journaled),
@@ -132,14 +118,10 @@ fn row(console: &Console, queue: &QueueView) -> QueueRow {
     }
 }
 
-/// Creates a queue with the default settings.
+/// Creates a queue or a topic with the default settings.
 pub async fn create(user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
     let name = fields.queue("name")?;
-    user.client.create_queue_with(name.as_str(), Settings::default()).await?;
-    Ok(redirect("/queue", &[("name", name.as_str()), ("done", "created")]))
-}
-
-/// Redirects to the page that follows a form submission.
-pub fn redirect(path: &str, fields: &[(&str, &str)]) -> Response {
-    Redirect::to(&address(path, fields)).into_response()
+    let settings = if fields.given("topic").is_some() { Settings::new().topic(true) } else { Settings::new() };
+    user.client.create_queue_with(name.as_str(), settings).await?;
+    Ok(redirect("queue", &[("name", name.as_str()), ("done", "created")]))
 }

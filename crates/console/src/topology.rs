@@ -49,7 +49,7 @@ pub async fn show(
                     handfast user grant NAME GetProperties";
         return Err(PageError::new(StatusCode::FORBIDDEN, text));
     }
-    let mut frame = Layout::without_badges(&console, principal.user, At::Topology, "Topology");
+    let mut frame = Layout::without_badges(&console, &principal, At::Topology, "Topology");
     if stats.cluster.is_leader()
         && let Ok(user) = ConsoleUser::new(&console, principal).await
     {

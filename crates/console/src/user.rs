@@ -4,7 +4,7 @@ use axum::extract::FromRequestParts;
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use handfast_client::{Handfast, RefusalCode, RequestError};
-use handfast_protocol::UserId;
+use handfast_protocol::{Rights, UserId};
 
 use super::Console;
 use super::error::PageError;
@@ -16,13 +16,20 @@ use handfast_server::Principal;
 pub struct ConsoleUser {
     pub user: UserId,
     pub client: Handfast,
+    pub principal: Principal,
 }
 
 impl ConsoleUser {
     pub async fn new(console: &Console, principal: Principal) -> Result<ConsoleUser, PageError> {
         let user = principal.user;
-        let client = Caller::new(console.sessions.clone(), principal).client().await?;
-        Ok(ConsoleUser { user, client })
+        let client = Caller::new(console.sessions.clone(), principal.clone()).client().await?;
+        Ok(ConsoleUser { user, client, principal })
+    }
+
+    /// Whether the user has these permissions on the queue manager. Pages use this to leave out what would be refused.
+    /// The server still authorizes each request.
+    pub fn may(&self, console: &Console, rights: Rights) -> bool {
+        console.sessions.resources.stats.may(&self.principal, rights)
     }
 
     pub fn is_administrator(&self, console: &Console) -> bool {
@@ -50,4 +57,12 @@ pub fn if_allowed<T>(answer: Result<T, RequestError>) -> Result<Option<T>, PageE
             _ => Err(error.into()),
         },
     }
+}
+
+/// Like [`if_allowed`], but does not make a request that is known to be refused, because refusals may be audited.
+pub async fn if_may<T>(
+    may: bool,
+    request: impl Future<Output = Result<T, RequestError>>,
+) -> Result<Option<T>, PageError> {
+    if may { if_allowed(request.await) } else { Ok(None) }
 }

@@ -1,4 +1,4 @@
-//! A server behind nginx, configured with the snippet from `docs/operations/deployment.md`.
+//! A server behind nginx, configured with the snippets from `docs/operations/deployment.md` and `console.md`.
 
 use std::process::Command;
 
@@ -15,10 +15,10 @@ struct Proxied {
 
 impl Proxied {
     /// Only addresses and paths differ from the manual. The port is not 443, as behind many a firewall.
-    fn start() -> Proxied {
+    fn start(manual: &str, prefix: &str) -> Proxied {
         let (fixture, server, port) = (TlsFixture::new(), Server::start(), free_port());
         fixture.issue("queue", "/CN=localhost", "ca", "subjectAltName=DNS:localhost");
-        let manual = std::fs::read_to_string("docs/operations/deployment.md").unwrap();
+        let manual = std::fs::read_to_string(format!("docs/operations/{manual}")).unwrap();
         let block = manual.split_once("```nginx\n").unwrap().1.split_once("```").unwrap().0;
         let block = block
             .replace("listen 443", &format!("listen 127.0.0.1:{port}"))
@@ -37,7 +37,7 @@ impl Proxied {
         let added = server.run(&["user", "add", "ann", "--administrator", "--output", "json"]).json();
         let (url, key) = (format!("https://localhost:{port}"), added["key"].as_str().unwrap().to_owned());
         let proxied = Proxied { _nginx: nginx, server, fixture, url, key };
-        until("nginx listens", || proxied.status("/health", "") == "200");
+        until("nginx listens", || proxied.status(&format!("{prefix}/health"), "") == "200");
         proxied
     }
 
@@ -62,7 +62,7 @@ impl Proxied {
 
 #[test]
 fn the_manuals_nginx_block_passes_sessions_bodies_events_forms_and_the_console() {
-    let proxied = Proxied::start();
+    let proxied = Proxied::start("deployment.md", "");
     proxied.run(&["send", "orders", "by a session"]).ok();
 
     let messages = "/v1/queues/orders/messages";
@@ -84,9 +84,35 @@ fn the_manuals_nginx_block_passes_sessions_bodies_events_forms_and_the_console()
 }
 
 #[test]
+fn the_console_works_below_a_prefix_with_a_secure_cookie() {
+    let proxied = Proxied::start("console.md", "/handfast");
+    let visit = |path: &str, flags: &str| {
+        let flags = format!("-H 'Origin: {}' -b cookies -c cookies --location {flags}", proxied.url);
+        let ended = proxied
+            .fixture
+            .shell(&format!("{} -o answer -w '%{{http_code}} %{{url_effective}}'", proxied.curl(path, &flags)));
+        ended.replace(&proxied.url, "")
+    };
+    assert_eq!(visit("/handfast", ""), "200 /handfast/sign-in");
+    assert_eq!(visit("/handfast/sign-in", &format!("-d key={}", proxied.key)), "200 /handfast/");
+    // The columns are the cookie's path and its flag `Secure`.
+    let cookies = proxied.fixture.shell("cat cookies");
+    assert!(
+        ["\t/handfast\tTRUE\t", "\t/handfast/\tTRUE\t"].iter().any(|columns| cookies.contains(columns)),
+        "{cookies}"
+    );
+    assert_eq!(
+        visit("/handfast/queue", "-d 'do=send&name=orders&body=1'"),
+        "200 /handfast/queue?name=orders&done=sent"
+    );
+    assert_eq!(proxied.server.bodies("orders"), ["1"]);
+    assert_eq!(visit("/handfast/sign-out", "-d ''"), "200 /handfast/sign-in");
+}
+
+#[test]
 #[ignore = "it waits for a minute"]
 fn nightly_the_manuals_nginx_block_outlasts_the_longest_wait() {
-    let proxied = Proxied::start();
+    let proxied = Proxied::start("deployment.md", "");
     // If nginx gave up after the same time, a single request might be lucky.
     let flags = proxied.with_key("-X POST --parallel --parallel-immediate -w '%{http_code} '");
     let receive = proxied.curl("/v1/queues/orders/receive?wait=60s#[1-20]", &flags);

@@ -110,7 +110,7 @@ fn p76_metrics_and_the_console_show_failures_until_there_is_no_leader() {
         asked.map(|asked| asked.join().unwrap())
     });
     assert!(topology.status == 200 && topology.body.contains("No leader: "), "{}", topology.body);
-    assert!(overview.status == 503 && overview.body.contains("href=\"/topology\""), "{}", overview.body);
+    assert!(overview.status == 503 && overview.body.contains("href=\"topology\""), "{}", overview.body);
     assert_eq!((queues.refused(503).0.as_str(), queues.header("retry-after")), ("NOT_LEADER", Some("1")));
 }
 

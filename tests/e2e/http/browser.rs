@@ -90,7 +90,7 @@ async fn nightly_people_can_use_the_console_in_a_browser() {
     let mut check = Command::new("node");
     check.current_dir(&tools).args(["check.mjs", &server.url(), "/", "/queues", "/queue?name=orders"]);
     check.args(["/dead-letters", "/in-doubt", "/topology", "/queue?name=nobody", "/queue?name=transfers"]);
-    check.args([format!("/dead-letters/group?id={group}"), format!("/transaction?id={doubt}")]);
+    check.args([format!("/dead-letters?group={group}"), format!("/transaction?id={doubt}")]);
     check.arg(format!("/message?queue=orders&place={place}"));
     if let Some(pictures) = std::env::var_os(PICTURES) {
         check.arg("--pictures").arg(pictures);
@@ -99,7 +99,7 @@ async fn nightly_people_can_use_the_console_in_a_browser() {
     assert_eq!(checked.code, Some(0), "{}\n{}", checked.text(), checked.stderr);
 
     postgres.restart().unwrap();
-    submit(&server, "/transaction/resolve", &format!("id={doubt}&do=ask"));
+    submit(&server, "/transaction", &format!("id={doubt}&do=ask"));
     until("the button has ended it", || {
         request(&server, "GET /in-doubt", "").body.contains("No transaction is in doubt")
     });

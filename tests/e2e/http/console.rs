@@ -68,24 +68,24 @@ fn s2_forms_of_other_pages_are_refused() {
     let server = Server::start();
     server.run(&["queue", "create", "orders"]).ok();
     server.run(&["send", "orders", "kept"]).ok();
-    let form = "name=orders&typed=orders";
+    let form = "do=purge&name=orders&typed=orders";
     for origin in ["origin: https://evil.example\r\n", "origin: null\r\n", ""] {
-        let refused = submit_from(&server, origin, "/queue/purge", form, "");
+        let refused = submit_from(&server, origin, "/queue", form, "");
         assert_eq!(refused.status, 403, "{origin:?}: {}", refused.body);
     }
-    assert_eq!(submit(&server, "/queue/purge", "name=orders&typed=order").status, 400);
+    assert_eq!(submit(&server, "/queue", "do=purge&name=orders&typed=order").status, 400);
     assert_eq!(server.bodies("orders"), ["kept"]);
-    assert_eq!(redirect_target(&submit(&server, "/queue/purge", form)), "/queue?name=orders&done=purged&number=1");
+    assert_eq!(redirect_target(&submit(&server, "/queue", form)), "queue?name=orders&done=purged&number=1");
     assert_eq!(server.queue("orders")["messages"], 0);
 }
 
 #[test]
 fn forms_make_send_copy_and_return() {
     let server = Server::start();
-    assert_eq!(redirect_target(&submit(&server, "/queues", "name=new+orders")), "/queue?name=new+orders&done=created");
-    submit(&server, "/queue/send", "name=new+orders&label=first&body=one%0D%0Atwo");
+    assert_eq!(redirect_target(&submit(&server, "/queues", "name=new+orders")), "queue?name=new+orders&done=created");
+    submit(&server, "/queue", "do=send&name=new+orders&label=first&body=one%0D%0Atwo");
     let place = values(&shown(&server, "/queue?name=new+orders"), "place=").next().unwrap().to_owned();
-    submit(&server, "/message/copy", &format!("queue=new+orders&place={place}"));
+    submit(&server, "/message", &format!("do=copy&queue=new+orders&place={place}"));
     assert_eq!(server.bodies("new orders"), ["one\ntwo", "one\ntwo"]);
     for _ in 0..2 {
         let (_, transaction) = receive(&server, "new%20orders");
@@ -96,12 +96,12 @@ fn forms_make_send_copy_and_return() {
     let page = shown(&server, "/dead-letters");
     assert!(page.contains("no such customer") && page.contains("Return 2"), "{page}");
     let group = values(&page, "name=\"group\" value=\"").next().unwrap();
-    let letters = shown(&server, &format!("/dead-letters/group?id={group}"));
+    let letters = shown(&server, &format!("/dead-letters?group={group}"));
     let letter = values(&letters, "name=\"letter\" value=\"").next().unwrap();
-    let dropped = submit(&server, "/dead-letters/drop", &format!("letter={}", letter.replace(' ', "+")));
-    assert_eq!(redirect_target(&dropped), "/dead-letters?done=dropped&number=1");
-    let returned = submit(&server, "/dead-letters/return", &format!("group={group}"));
-    assert_eq!(redirect_target(&returned), "/dead-letters?done=returned&number=1&held=0");
+    let dropped = submit(&server, "/dead-letters", &format!("do=drop&letter={}", letter.replace(' ', "+")));
+    assert_eq!(redirect_target(&dropped), "dead-letters?done=dropped&number=1");
+    let returned = submit(&server, "/dead-letters", &format!("do=return&group={group}"));
+    assert_eq!(redirect_target(&returned), "dead-letters?done=returned&number=1&held=0");
     assert_eq!(server.bodies("new orders"), ["one\ntwo"]);
 }
 
@@ -110,13 +110,13 @@ fn a_server_with_users_requires_login() {
     let server = Server::start();
     let made = server.run(&["user", "add", "ann", "--output", "json"]).json();
     let key = made["key"].as_str().unwrap();
-    assert_eq!(redirect_target(&request(&server, "GET /queues", "")), "/sign-in");
+    assert_eq!(redirect_target(&request(&server, "GET /queues", "")), "sign-in");
     assert!(shown(&server, "/sign-in").contains("Your key"));
     assert_eq!(submit(&server, "/sign-in", "key=hfk_wrong").status, 401);
     let cookie_of = |response: &HttpResponse| {
-        assert_eq!(redirect_target(response), "/");
+        assert_eq!(redirect_target(response), "./");
         let set = response.header("set-cookie").unwrap();
-        assert!(set.ends_with("; Path=/; HttpOnly; SameSite=Strict; Max-Age=43200"), "{set}");
+        assert!(set.ends_with("; HttpOnly; SameSite=Strict; Max-Age=43200"), "{set}");
         set.split(';').next().unwrap().to_owned()
     };
     let ann = cookie_of(&submit(&server, "/sign-in", &format!("key={key}")));
@@ -130,7 +130,7 @@ fn a_server_with_users_requires_login() {
     let own = cookie_of(&submit(&server, "/sign-in", secret));
     assert_eq!(submit(&server, "/sign-in", secret).status, 401, "it works once");
     let origin = format!("origin: {}\r\n", server.url());
-    assert_eq!(redirect_target(&submit_from(&server, &origin, "/sign-out", "", &own)), "/sign-in");
+    assert_eq!(redirect_target(&submit_from(&server, &origin, "/sign-out", "", &own)), "sign-in");
     assert_eq!(request_with(&server, "GET /", &format!("cookie: {own}\r\n"), b"").status, 303);
     server.run(&["user", "remove", "ann"]).done();
     assert_eq!(request_with(&server, "GET /", &format!("cookie: {ann}\r\n"), b"").status, 303, "S6");
@@ -231,7 +231,7 @@ fn dead_letters_that_differ_in_values_are_one_group() {
         groups.as_array().unwrap().iter().map(|group| format!("{} {}", group["messages"], group["error"])).collect();
     assert_eq!(found, [r#"3 "no client #""#, r##"1 "no article '#'""##]);
     let group = groups[0]["group"].as_str().unwrap();
-    let page = shown(&server, &format!("/dead-letters/group?id={group}"));
+    let page = shown(&server, &format!("/dead-letters?group={group}"));
     assert_eq!(values(&page, "name=\"letter\" value=\"").count(), 3);
     assert_eq!(server.run(&["dead-letter", "return", "--group", group]).ok(), "3 dead letters returned\n");
     assert_eq!(server.queue("dead-letter")["messages"], 1);

@@ -2,12 +2,14 @@
 
 mod browser;
 pub mod console;
+mod console_actions;
 mod forms;
 mod messages;
 mod operation;
 mod options;
 mod order_keys;
 mod users;
+pub mod visitor;
 
 use std::io::{Read, Write};
 use std::net::TcpStream;

@@ -110,7 +110,7 @@ fn the_console_shows_keys_as_text_and_keeps_them_in_copies() {
         assert!(page.contains("&#60;img src=x&#62;") && !page.contains("<img src=x"), "{page}");
     }
     assert!(shown(&server, pages[0]).contains(&format!("Held by transaction {transaction}")));
-    submit(&server, "/message/copy", "queue=orders&place=3.1");
-    submit(&server, "/queue/send", "name=orders&key=b&body=3");
+    submit(&server, "/message", "do=copy&queue=orders&place=3.1");
+    submit(&server, "/queue", "do=send&name=orders&key=b&body=3");
     assert_eq!(keys(&server), json!(["<img src=x>", "<img src=x>", "b"]));
 }

@@ -59,12 +59,13 @@ impl ConsoleSessions {
         (Instant::now() < token.ends).then_some(token.principal)
     }
 
-    /// Starts a console session. Returns the value of the `Set-Cookie` header.
+    /// Starts a console session. Returns the value of the `Set-Cookie` header. The cookie has no `Path`, so a browser
+    /// limits it to the directory of the login page, which is the console's prefix behind a proxy.
     pub fn sign_in(&self, principal: Principal, by_tls: bool) -> Result<String, getrandom::Error> {
         let secret = issue(&mut self.lock().open, principal, SESSION_LIFETIME)?;
         let (name, lasts) = (cookie_name(&secret), SESSION_LIFETIME.as_secs());
         let secure = if by_tls { "; Secure" } else { "" };
-        Ok(format!("{name}={secret}; Path=/; HttpOnly; SameSite=Strict; Max-Age={lasts}{secure}"))
+        Ok(format!("{name}={secret}; HttpOnly; SameSite=Strict; Max-Age={lasts}{secure}"))
     }
 
     /// Returns the principal of a valid session cookie in the request.
@@ -79,7 +80,7 @@ impl ConsoleSessions {
     pub fn sign_out(&self, headers: &HeaderMap) -> Vec<String> {
         let mut tables = self.lock();
         let ended = secrets(headers).filter(|secret| tables.open.remove(&sha256(secret.as_bytes())).is_some());
-        ended.map(|secret| format!("{}=; Path=/; HttpOnly; SameSite=Strict; Max-Age=0", cookie_name(secret))).collect()
+        ended.map(|secret| format!("{}=; HttpOnly; SameSite=Strict; Max-Age=0", cookie_name(secret))).collect()
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, Tables> {
@@ -140,7 +141,7 @@ mod tests {
         assert_eq!(console_sessions.open_link(&link), Some(Principal::own()));
         assert_eq!(console_sessions.open_link(&link), None);
         let set = console_sessions.sign_in(Principal::own(), true).unwrap();
-        assert!(set.ends_with("; Path=/; HttpOnly; SameSite=Strict; Max-Age=43200; Secure"), "{set}");
+        assert!(set.ends_with("; HttpOnly; SameSite=Strict; Max-Age=43200; Secure"), "{set}");
         let shown = with_cookie(&set);
         assert_eq!(console_sessions.user_of(&HeaderMap::new()), None);
         assert_eq!(console_sessions.user_of(&shown), Some(Principal::own()));

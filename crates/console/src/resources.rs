@@ -1,0 +1,102 @@
+//! The pages of the databases and services that take part in transactions.
+
+use askama::Template;
+use axum::extract::State;
+use axum::response::Response;
+use handfast_client::{Finding, ResourceView};
+use handfast_protocol::Rights;
+
+use super::alerts::sentence;
+use super::diagnosis::needs_adoption;
+use super::error::PageError;
+use super::fields::{Fields, redirect};
+use super::format::{grouped, visible};
+use super::layout::{At, Layout};
+use super::pager::Pager;
+use super::user::ConsoleUser;
+use super::{Console, findings, page};
+
+#[derive(Debug, Template)]
+#[template(path = "resources.html")]
+struct ResourcesPage {
+    frame: Layout,
+    rows: Vec<ResourceRow>,
+    pager: Pager,
+}
+
+#[derive(Debug, Template)]
+#[template(path = "resource.html")]
+struct ResourcePage {
+    frame: Layout,
+    row: ResourceRow,
+    findings: Vec<Finding>,
+    may_change: bool,
+}
+
+#[derive(Debug)]
+struct ResourceRow {
+    name: String,
+    kind: &'static str,
+    address: String,
+    is_attached: bool,
+    needs_adoption: bool,
+    /// Empty if there is none.
+    problem: String,
+    in_doubt: String,
+}
+
+impl ResourceRow {
+    fn new(view: &ResourceView) -> ResourceRow {
+        ResourceRow {
+            name: view.resource.name.to_string(),
+            kind: view.resource.kind.as_str(),
+            address: visible(&view.resource.address),
+            is_attached: view.is_attached,
+            needs_adoption: needs_adoption(view),
+            problem: if view.problem.is_empty() { String::new() } else { sentence(&view.problem) },
+            in_doubt: grouped(view.in_doubt),
+        }
+    }
+}
+
+/// Lists the resources, those with a problem first.
+pub async fn list(State(console): State<Console>, user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
+    let mut views = user.client.resources().await?;
+    views.sort_by_key(|view| (view.is_attached, view.problem.is_empty()));
+    let (views, pager) = Pager::cut(views, &fields, "resources", &[]);
+    let frame = Layout::new(&console, &user, &fields, At::Resources, "Resources").await?;
+    Ok(page(&ResourcesPage { frame, rows: views.iter().map(ResourceRow::new).collect(), pager }))
+}
+
+pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
+    render(&console, &user, &fields, Vec::new()).await
+}
+
+pub async fn act(State(console): State<Console>, user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
+    let name = fields.text("name");
+    match fields.text("do") {
+        "test" => render(&console, &user, &fields, user.client.test_resource(name).await?).await,
+        "adopt" => {
+            user.client.adopt_resource(name).await?;
+            Ok(redirect("resource", &[("name", name), ("done", "adopted")]))
+        }
+        other => Err(PageError::unknown_action(other)),
+    }
+}
+
+async fn render(
+    console: &Console,
+    user: &ConsoleUser,
+    fields: &Fields,
+    findings: Vec<Finding>,
+) -> Result<Response, PageError> {
+    let (name, views) = (fields.text("name"), user.client.resources().await?);
+    let view = views.iter().find(|view| view.resource.name.as_str() == name);
+    let view = view.ok_or_else(|| PageError::not_found(format!("resource {name} is not registered")))?;
+    Ok(page(&ResourcePage {
+        frame: Layout::new(console, user, fields, At::Resources, name).await?,
+        row: ResourceRow::new(view),
+        findings: findings::shown(findings),
+        may_change: user.may(console, Rights::SET_PROPERTIES),
+    }))
+}

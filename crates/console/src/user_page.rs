@@ -1,0 +1,108 @@
+//! The page of one user or group: its keys, its groups, and the permissions that result from them.
+
+use askama::Template;
+use axum::extract::State;
+use axum::response::Response;
+use handfast_client::{Rights, RightsOn, RightsView, UserKeyView, UserView};
+use handfast_server::wall_clock;
+
+use super::error::PageError;
+use super::fields::{Fields, redirect};
+use super::format::{RelativeTime, visible};
+use super::layout::{At, Layout};
+use super::pager::Pager;
+use super::user::{ConsoleUser, if_allowed};
+use super::users::{ADMINISTRATORS, KeyPage, is_locked_out, new_key};
+use super::{Console, page};
+
+/// The built-in group of all users.
+const EVERYONE: &str = "everyone";
+
+#[derive(Debug, Template)]
+#[template(path = "user.html")]
+struct UserPage {
+    frame: Layout,
+    view: UserView,
+    is_locked_out: bool,
+    keys: Vec<KeyRow>,
+    certificates: Vec<String>,
+    /// The members of a group.
+    members: Vec<String>,
+    pager: Pager,
+    on_manager: String,
+    /// The queue that the user's permissions were asked for, or an empty string.
+    queue: String,
+    /// `None` if the queue does not exist or its permissions are hidden.
+    on_queue: Option<String>,
+    may_change: bool,
+}
+
+#[derive(Debug)]
+struct KeyRow {
+    id: String,
+    label: String,
+    ends: Option<RelativeTime>,
+    has_expired: bool,
+}
+
+pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
+    let (client, name) = (&user.client, fields.text("name").to_owned());
+    let views = client.users().await?;
+    let view = views.iter().find(|view| view.name == name).cloned();
+    let view = view.ok_or_else(|| PageError::not_found(format!("there is no user or group {name}")))?;
+    let members = views.into_iter().filter(|other| other.groups.contains(&name)).map(|other| other.name).collect();
+    let (members, pager) = Pager::cut(members, &fields, "user", &[("name", &name)]);
+    let queue = fields.given("queue");
+    let lines = match queue {
+        Some(queue) => if_allowed(client.rights(Some(queue)).await)?,
+        None => None,
+    };
+    let key = |key: &UserKeyView| KeyRow {
+        id: key.id.clone(),
+        label: visible(&key.label),
+        ends: key.ends.map(RelativeTime),
+        has_expired: key.ends.is_some_and(|ends| ends <= wall_clock()),
+    };
+    Ok(page(&UserPage {
+        frame: Layout::new(&console, &user, &fields, At::Users, name).await?,
+        is_locked_out: is_locked_out(&view),
+        keys: view.keys.iter().map(key).collect(),
+        certificates: view.certificates.iter().map(|subject| visible(subject)).collect(),
+        members,
+        pager,
+        on_manager: effective(&view, RightsOn::QueueManager, &client.rights(None).await?),
+        queue: visible(queue.unwrap_or_default()),
+        on_queue: lines.map(|lines| effective(&view, RightsOn::Queue, &lines)),
+        may_change: user.may(&console, Rights::SET_PERMISSIONS),
+        view,
+    }))
+}
+
+/// Names the permissions of a user, including those of its groups.
+fn effective(view: &UserView, on: RightsOn, lines: &[RightsView]) -> String {
+    if view.groups.iter().any(|group| group == ADMINISTRATORS) {
+        return "All, as an administrator".to_owned();
+    }
+    let applies =
+        |line: &&RightsView| line.name == view.name || line.name == EVERYONE || view.groups.contains(&line.name);
+    let of = |line: &RightsView| if line.is_owner { on.all() } else { line.rights };
+    let rights = lines.iter().filter(applies).fold(Rights::NONE, |all, line| all | of(line));
+    if rights.is_empty() { "None".to_owned() } else { rights.to_names(on).join(", ") }
+}
+
+pub async fn act(user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
+    let (client, name, group) = (&user.client, fields.text("name"), fields.text("group").trim());
+    let done = match fields.text("do") {
+        "key" => return Ok(page(&KeyPage { user: name, made: client.add_key(name, new_key(&fields)?).await? })),
+        "drop-key" => client.remove_key(name, fields.text("key")).await.map(|()| "key-dropped")?,
+        "join" => client.join_group(name, group).await.map(|()| "groups-changed")?,
+        "leave" => client.leave_group(name, group).await.map(|()| "groups-changed")?,
+        "remove" => {
+            fields.confirm(name)?;
+            client.remove_user(name, fields.given("heir")).await?;
+            return Ok(redirect("users", &[("done", "user-removed")]));
+        }
+        other => return Err(PageError::unknown_action(other)),
+    };
+    Ok(redirect("user", &[("name", name), ("done", done)]))
+}

@@ -1,0 +1,103 @@
+//! The list of users and groups, with the forms that create them and the permissions on the queue manager.
+
+use askama::Template;
+use axum::extract::State;
+use axum::response::Response;
+use handfast_client::{MadeKey, NewKey, Rights, RightsOn, UserView};
+use handfast_protocol::parse_duration;
+use handfast_server::wall_clock;
+
+use super::error::PageError;
+use super::fields::{Fields, redirect};
+use super::layout::{At, Layout};
+use super::pager::Pager;
+use super::permissions::{self, Permissions};
+use super::user::ConsoleUser;
+use super::{Console, page};
+
+/// The built-in group whose members have all permissions.
+pub const ADMINISTRATORS: &str = "administrators";
+
+#[derive(Debug, Template)]
+#[template(path = "users.html")]
+struct UsersPage {
+    frame: Layout,
+    search: String,
+    rows: Vec<UserRow>,
+    pager: Pager,
+    permissions: Permissions,
+    may_change: bool,
+    is_administrator: bool,
+}
+
+#[derive(Debug)]
+struct UserRow {
+    name: String,
+    is_group: bool,
+    groups: String,
+    keys: usize,
+    is_locked_out: bool,
+}
+
+/// Shows a new key, once. It needs no further request, because the first user ends the session that has created it.
+#[derive(Debug, Template)]
+#[template(path = "key.html")]
+pub struct KeyPage<'a> {
+    pub user: &'a str,
+    pub made: MadeKey,
+}
+
+/// Whether a user has neither a valid key nor a certificate.
+pub fn is_locked_out(view: &UserView) -> bool {
+    let now = wall_clock();
+    !view.is_group && view.certificates.is_empty() && view.keys.iter().all(|key| key.ends.is_some_and(|at| at <= now))
+}
+
+pub async fn list(State(console): State<Console>, user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
+    let search = fields.text("search").trim();
+    let (mut views, wanted) = (user.client.users().await?, search.to_lowercase());
+    views.retain(|view| view.name.to_lowercase().contains(&wanted));
+    views.sort_unstable_by(|one, other| one.name.cmp(&other.name));
+    let (views, pager) = Pager::cut(views, &fields, "users", &[("search", search)]);
+    let row = |view: UserView| UserRow {
+        is_locked_out: is_locked_out(&view),
+        is_group: view.is_group,
+        groups: view.groups.join(", "),
+        keys: view.keys.len(),
+        name: view.name,
+    };
+    Ok(page(&UsersPage {
+        frame: Layout::new(&console, &user, &fields, At::Users, "Users").await?,
+        search: search.to_owned(),
+        rows: views.into_iter().map(row).collect(),
+        pager,
+        permissions: Permissions::new(RightsOn::QueueManager, &user.client.rights(None).await?),
+        may_change: user.may(&console, Rights::SET_PERMISSIONS),
+        is_administrator: user.is_administrator(&console),
+    }))
+}
+
+pub async fn act(user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
+    let (client, name) = (&user.client, fields.text("name").trim());
+    match fields.text("do") {
+        "add" => {
+            let groups = Vec::from_iter(fields.given("administrator").map(|_| ADMINISTRATORS));
+            Ok(page(&KeyPage { user: name, made: client.add_user(name, &groups, new_key(&fields)?).await? }))
+        }
+        "add-group" => {
+            client.add_group(name).await?;
+            Ok(redirect("user", &[("name", name), ("done", "group-added")]))
+        }
+        "grant" | "revoke" => {
+            permissions::change(client, None, &fields).await?;
+            Ok(redirect("users", &[("done", "permitted")]))
+        }
+        other => Err(PageError::unknown_action(other)),
+    }
+}
+
+pub fn new_key(fields: &Fields) -> Result<NewKey, PageError> {
+    let lives = fields.given("expires").map(parse_duration).transpose();
+    let lives = lives.map_err(|error| PageError::malformed(format!("no key was created: {error}")))?;
+    Ok(NewKey { label: fields.text("label").trim().to_owned(), lives })
+}

@@ -1,0 +1,150 @@
+//! What an operator on call sees and does in the console. `browser.rs` presses the same buttons in Chromium.
+
+use serde_json::json;
+
+use crate::harness::{Server, until};
+use crate::http::console::values;
+use crate::http::receive;
+use crate::http::visitor::{Visitor, run_all};
+
+const HOSTILE: &str = "<img src=x>\"'&";
+
+fn key_in(page: &str) -> &str {
+    page.split_once("HANDFAST_KEY=").unwrap().1.split('<').next().unwrap()
+}
+
+#[test]
+fn a_queue_is_edited_moved_and_deleted() {
+    let server = Server::start();
+    let (visitor, orders) = (Visitor::new(&server), "queue?name=orders");
+    run_all(&server, &["queue create orders --quota 1GiB --retry 1s,10s --ttbr 1h", "queue create spare"]);
+    server.run_with(&["send", "orders", "--lines"], b"1\n2\n3\n").done();
+    visitor.press(orders, "Save settings", &[], "0 settings changed");
+    visitor.press(orders, "Save settings", &[("set-label", "x"), ("set-quota", "5 GB")], "Nothing was changed: quota");
+    let edits = [("set-label", HOSTILE), ("set-max-attempts", "9"), ("set-ttbr", "")];
+    assert!(!visitor.press(orders, "Save settings", &edits, "3 settings changed").contains("<img src=x"));
+    let queue = server.queue("orders");
+    let settings = json!([queue["label"], queue["max_attempts"], queue["ttbr_ms"], queue["quota"]]);
+    assert_eq!(settings, json!([HOSTILE, 9, null, 1 << 30]));
+
+    visitor.press(orders, "Move", &[("to", "spare"), ("count", "-1")], "Nothing was moved");
+    visitor.press(orders, "Move", &[("to", "spare"), ("count", "2")], "2 messages moved");
+    assert_eq!(server.bodies("spare"), ["1", "2"]);
+    visitor.press(orders, "Delete queue", &[("typed", "spare")], "Nothing was deleted");
+    visitor.press(orders, "Delete queue", &[("typed", "orders")], "Queue deleted");
+    visitor.press("queue?name=spare", "Delete queue", &[("typed", "spare"), ("fate", "discard")], "Queue deleted");
+    assert_eq!((visitor.open(orders).status, server.bodies("dead-letter")), (404, vec!["3".to_owned()]));
+}
+
+#[test]
+fn scheduled_and_journaled_messages_are_listed() {
+    let server = Server::start();
+    let visitor = Visitor::new(&server);
+    run_all(&server, &["queue create orders --journal 1d", "send orders earlier", "receive orders"]);
+    run_all(&server, &["send orders tomorrow --after 24h", "send orders current"]);
+    visitor.sees("queue?name=orders%2Blater", &["tomorrow", "Due", "in 24 h"]);
+    let journal = "queue?name=orders%2Bjournal";
+    let place = values(&visitor.page(journal), "place=").next().unwrap().to_owned();
+    let message = format!("message?queue=orders%2Bjournal&place={place}");
+    visitor.sees(&message, &["earlier", "by transaction"]);
+    visitor.press(&message, "Send a copy", &[], "Copy sent");
+    visitor.press(journal, "Purge queue", &[("typed", "orders")], "Nothing was deleted");
+    visitor.press(journal, "Purge queue", &[("typed", "orders+journal")], "1 message deleted");
+    assert_eq!(server.bodies("orders"), ["current", "earlier"]);
+    let (_, transaction) = receive(&server, "orders");
+    visitor.sees("queue?name=orders", &["locked</b>", &transaction]);
+}
+
+#[test]
+fn subscriptions_are_changed_and_a_suspended_one_raises_an_alert() {
+    let server = Server::start();
+    let (ann, prices) = (Visitor::added(&server, &["ann", "--administrator"]), "queue?name=prices");
+    let shop = Visitor::added(&server, &["shop"]);
+    ann.press("queues", "Create", &[("name", "prices"), ("topic", "on")], "Subscribe a queue");
+    ann.press(
+        prices,
+        "Grant",
+        &[("user", "shop"), ("right", "ReceiveMessage"), ("right", "GetQueueProperties")],
+        "Permissions changed",
+    );
+    shop.press("queues", "Create", &[("name", "emea")], "Queue created");
+    let entered = [("queue", "emea"), ("where", "region=emea\r\npriority>=5\r\n")];
+    shop.press(prices, "Subscribe", &entered, "region=emea and priority&#62;=5");
+    ann.press(prices, "Revoke", &[("user", "shop"), ("right", "ReceiveMessage")], "suspended");
+    until("the overview has the alert", || ann.page("").contains("1 subscription is suspended"));
+    ann.sees("", &["emea gets no copies from prices, because shop lacks a permission"]);
+    ann.press(prices, "Remove subscription", &[], "No queue that you may see is subscribed");
+}
+
+#[test]
+fn users_groups_keys_and_permissions_are_managed() {
+    let server = Server::start();
+    run_all(&server, &["queue create orders"]);
+    // The first user ends the session in which it is created.
+    let first = Visitor::new(&server).press("users", "Add user", &[("name", "ann"), ("administrator", "on")], "hfk_");
+    let (ann, page) = (Visitor::with_key(&server, key_in(&first)), "user?name=Shop");
+    let added = ann.press("users", "Add user", &[("name", "Shop"), ("label", HOSTILE), ("expires", "90d")], "hfk_");
+    let shop = Visitor::with_key(&server, key_in(&added));
+    assert!(!ann.page(page).contains("<img src=x") && ann.page(page).contains("in 90 days"));
+    ann.sees("user?name=Shop&queue=orders", &["tells Shop that this queue does not exist"]);
+
+    ann.press("users", "Add group", &[("name", HOSTILE)], "Group created");
+    assert!(!ann.press(page, "Join", &[("group", HOSTILE)], "Groups changed").contains("<img src=x"));
+    ann.press("queue?name=orders", "Grant", &[("user", HOSTILE), ("right", "WriteMessage")], "Permissions changed");
+    ann.sees("user?name=Shop&queue=orders", &["<dd>WriteMessage"]);
+    for hidden in ["users", page, "resources", "remotes"] {
+        assert!(shop.open(hidden).status == 403 && !shop.page("").contains(&format!("href=\"{hidden}")), "{hidden}");
+    }
+    ann.press("users", "Grant", &[("user", HOSTILE), ("right", "GetPermissions")], "Permissions changed");
+    assert!(!shop.page(page).contains("Create key"));
+    assert_eq!(shop.submit("user", "do=key&name=ann").status, 403);
+    ann.press(page, "Leave group", &[], "only in the group everyone");
+    assert_eq!(shop.open("users").status, 403);
+
+    ann.press(page, "Revoke key", &[], "has no valid key");
+    assert_eq!(shop.open("").status, 303);
+    ann.press(page, "Create key", &[("expires", "soon")], "No key was created");
+    Visitor::with_key(&server, key_in(&ann.press(page, "Create key", &[], "hfk_"))).page("");
+    ann.press(page, "Remove Shop", &[("typed", "ann")], "Nothing was deleted");
+    ann.press(page, "Remove Shop", &[("typed", "Shop")], "removed");
+    assert_eq!(ann.open(page).status, 404);
+}
+
+#[test]
+fn a_database_that_is_down_is_explained() {
+    let server = Server::start();
+    let (visitor, ledger) = (Visitor::new(&server), "resource?name=ledger");
+    run_all(&server, &["resource add ledger --sqlite ledger.db"]);
+    until("it is available", || visitor.page("resources").contains(">available<"));
+    assert!(!visitor.press(ledger, "Test", &[], ">passed<").contains(">failed<"));
+    std::fs::rename(server.path("ledger.db"), server.path("moved.db")).unwrap();
+    visitor.press(ledger, "Test", &[], ">failed<");
+    until("the overview leads to it", || visitor.page("").contains(ledger));
+    visitor.sees(ledger, &[">unavailable<", "ledger.db", "The server keeps retrying"]);
+}
+
+#[test]
+fn a_cut_link_is_explained_and_its_remote_is_paused_and_adopted() {
+    let (server, mut berlin) = (Server::start(), Server::start());
+    let (visitor, page) = (Visitor::new(&server), "remote?name=berlin");
+    run_all(&berlin, &["queue create parcels"]);
+    run_all(&server, &[&format!("remote add berlin {}", berlin.url())]);
+    visitor.press(page, "Pause", &[], ">paused<");
+    run_all(&server, &["send parcels@berlin one"]);
+    visitor.sees(page, &["parcels@berlin", "until you resume it"]);
+    visitor.press(page, "Test", &[], ">passed<");
+    visitor.press(page, "Resume", &[], "Delivery resumed");
+    until("it is delivered", || berlin.bodies("parcels") == ["one"] && visitor.page(page).contains("No messages are"));
+
+    berlin.kill();
+    run_all(&server, &["send parcels@berlin two"]);
+    until("the overview leads to it", || visitor.page("").contains(page));
+    visitor.press(page, "Test", &[], "berlin does not answer");
+    // Another server takes the address.
+    let other = Server::start_at(berlin.address());
+    run_all(&other, &["queue create parcels"]);
+    assert_eq!(visitor.submit("remote", "do=retry&name=berlin").status, 303);
+    until("delivery stops", || visitor.page("remotes").contains(">stopped<"));
+    visitor.press(page, "Adopt berlin", &[], "Remote adopted");
+    until("it is delivered", || other.bodies("parcels") == ["two"]);
+}
