@@ -116,6 +116,10 @@ classes! {
     BodyTooLarge = 0x8003,
     /// This server has no permission to send to the queue on the remote.
     AccessDenied = 0x8004,
+    /// The queue takes only signed messages, and this one had no valid signature of its sender.
+    BadSignature = 0x8006,
+    /// The queue takes only encrypted messages, and this one was not encrypted.
+    BadEncryption = 0x8007,
     /// The message's queue was deleted.
     QueueDeleted = 0xC000,
     /// The message was purged from its queue, or cancelled.

@@ -33,6 +33,10 @@ pub enum DeadLetterReason {
     QueueExceedMaximumSize,
     /// The message has passed too many topics, whose subscriptions may form a cycle over several servers.
     TooManyTopics,
+    /// The queue takes only signed messages, and this one had no valid signature of its sender.
+    BadSignature,
+    /// The queue takes only encrypted messages, and this one was not encrypted.
+    BadEncryption,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -40,7 +44,7 @@ pub enum DeadLetterReason {
 pub struct UnknownReason(pub String);
 
 impl DeadLetterReason {
-    pub const ALL: [DeadLetterReason; 12] = [
+    pub const ALL: [DeadLetterReason; 14] = [
         DeadLetterReason::ReceiveTimeout,
         DeadLetterReason::MaxAttempts,
         DeadLetterReason::MaxAbandoned,
@@ -53,6 +57,8 @@ impl DeadLetterReason {
         DeadLetterReason::ReachQueueTimeout,
         DeadLetterReason::QueueExceedMaximumSize,
         DeadLetterReason::TooManyTopics,
+        DeadLetterReason::BadSignature,
+        DeadLetterReason::BadEncryption,
     ];
 
     pub fn as_str(self) -> &'static str {
@@ -69,6 +75,8 @@ impl DeadLetterReason {
             DeadLetterReason::ReachQueueTimeout => "ReachQueueTimeout",
             DeadLetterReason::QueueExceedMaximumSize => "QueueExceedMaximumSize",
             DeadLetterReason::TooManyTopics => "TooManyTopics",
+            DeadLetterReason::BadSignature => "BadSignature",
+            DeadLetterReason::BadEncryption => "BadEncryption",
         }
     }
 }

@@ -5,6 +5,7 @@
 //! - Queues: [`QueueName`], [`settings`], and the [`Filter`] of a subscription.
 //! - Databases and services that take part in transactions: [`Resource`].
 //! - Users and permissions: [`UserName`] and [`Rights`].
+//! - Signed and encrypted messages: [`SignatureHeader`], [`EncodedKey`] and [`KeyId`].
 //! - The addresses of a cluster: [`ServerList`].
 //!
 //! The crate defines these types and their validation rules. It performs no I/O, never reads a clock and does not
@@ -29,6 +30,8 @@ mod message;
 mod outcome;
 pub mod pgpass;
 mod producer;
+mod protection;
+mod public_key;
 mod queue_name;
 mod remote;
 mod resource;
@@ -61,6 +64,10 @@ pub use message::{
 };
 pub use outcome::{Heuristic, Outcome, PrepareVote, RollbackReason};
 pub use producer::{MARK_OF_REFUSED, ProducerName, ProducerNameError, ProducerSequence};
+pub use protection::{
+    BadSignature, ENCRYPTION_HEADER, Nonce, SIGNATURE_HEADER, SignatureHeader, encryption_header, signed_name,
+};
+pub use public_key::{EncodedKey, KeyId, KeyIdError};
 pub use queue_name::{QueueName, QueueNameError, QueuePart};
 pub use remote::{DeliveryPlace, RemoteName, RemoteNameError};
 pub use resource::{
@@ -68,6 +75,6 @@ pub use resource::{
 };
 pub use rights::{Rights, RightsOn, UnknownRight};
 pub use server_list::{ServerList, ServerListError};
-pub use settings::{Closed, FullQueue, Order, RetryDelays, SettingInvalid, Settings, SettingsInForce};
+pub use settings::{Closed, FullQueue, Order, Require, RetryDelays, SettingInvalid, Settings, SettingsInForce};
 pub use timestamp::{Timestamp, TimestampError};
 pub use xid::{Bqual, Gtrid, IdTooLong, Xid, XidInvalid};

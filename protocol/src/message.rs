@@ -108,6 +108,10 @@ pub enum MessageInvalid {
     OrderKeyLength { bytes: usize },
     #[error("acknowledgments need both the events to acknowledge and the queue that receives them")]
     AcknowledgeUnpaired,
+    #[error(
+        "it is encrypted already, and nobody could decrypt it under a new signature; decrypt it, or send it as it is"
+    )]
+    SignsCiphertext,
 }
 
 /// Validates the length of an order key.

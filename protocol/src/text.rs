@@ -22,6 +22,15 @@ fn is_hexadecimal(text: &str) -> bool {
     text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
 }
 
+/// Parses exactly `N` bytes from hexadecimal digits in lower case.
+pub fn hexadecimal<const N: usize>(text: &str) -> Option<[u8; N]> {
+    let digit =
+        |digit: u8| b"0123456789abcdef".iter().zip(0..).find_map(|(known, value)| (*known == digit).then_some(value));
+    let (pairs, []) = text.as_bytes().as_chunks() else { return None };
+    let bytes: Option<Vec<u8>> = pairs.iter().map(|[high, low]| Some(digit(*high)? << 4 | digit(*low)?)).collect();
+    bytes?.try_into().ok()
+}
+
 #[cfg(test)]
 mod tests {
     use crate::{GlobalId, MessageId};

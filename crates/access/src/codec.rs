@@ -4,13 +4,13 @@
 //! and must never change.
 
 use bytes::Bytes;
-use handfast_protocol::{CoordinatorId, Rights, Timestamp, UserId, UserName};
+use handfast_protocol::{CoordinatorId, EncodedKey, KeyId, Rights, Timestamp, UserId, UserName};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::command::Command;
-use crate::record::{Grant, Key, KeyHash, Kind, Member, NewKey, On};
+use crate::record::{Grant, Key, KeyHash, Kind, Member, NewKey, On, SigningKey};
 
 const VERSION: u8 = 1;
 
@@ -47,6 +47,8 @@ enum CommandForm {
     Grant { on: u32, to: u32, give: u32, take: u32 },
     SetOwner { on: u32, owner: u32 },
     BindCoordinator { coordinator: [u8; 16], user: u32 },
+    AddSigningKey { user: u32, key: Vec<u8> },
+    DropSigningKey { user: u32, id: [u8; 8] },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -62,6 +64,13 @@ struct KeyForm {
     user: u32,
     label: String,
     ends: Option<u64>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct SigningKeyForm {
+    user: u32,
+    key: Vec<u8>,
+    ended: Option<u64>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -122,6 +131,8 @@ pub fn encode_command(command: &Command, into: &mut Vec<u8>) {
         Command::BindCoordinator { coordinator, user } => {
             CommandForm::BindCoordinator { coordinator: *coordinator.0.as_bytes(), user: user.0 }
         }
+        Command::AddSigningKey { user, key } => CommandForm::AddSigningKey { user: user.0, key: key.der().to_vec() },
+        Command::DropSigningKey { user, id } => CommandForm::DropSigningKey { user: user.0, id: id.0 },
     };
     append(&form, into);
 }
@@ -148,7 +159,15 @@ pub fn decode_command(bytes: &[u8]) -> Result<Command, Unreadable> {
         CommandForm::BindCoordinator { coordinator, user } => {
             Command::BindCoordinator { coordinator: CoordinatorId(Uuid::from_bytes(coordinator)), user: UserId(user) }
         }
+        CommandForm::AddSigningKey { user, key } => {
+            Command::AddSigningKey { user: UserId(user), key: public_key(&key)? }
+        }
+        CommandForm::DropSigningKey { user, id } => Command::DropSigningKey { user: UserId(user), id: KeyId(id) },
     })
+}
+
+fn public_key(der: &[u8]) -> Result<EncodedKey, Unreadable> {
+    EncodedKey::from_der(der).ok_or_else(|| Unreadable("it holds no P-256 public key".to_owned()))
 }
 
 fn user_name(name: &str) -> Result<UserName, Unreadable> {
@@ -178,6 +197,15 @@ pub(crate) fn encode_key(key: &Key) -> Bytes {
 pub(crate) fn decode_key(bytes: &[u8]) -> Result<Key, Unreadable> {
     let KeyForm { user, label, ends } = read(bytes)?;
     Ok(Key { user: UserId(user), label, ends: ends.map(Timestamp) })
+}
+
+pub(crate) fn encode_signing_key(SigningKey { user, key, ended }: &SigningKey) -> Bytes {
+    write(&SigningKeyForm { user: user.0, key: key.der().to_vec(), ended: ended.map(|ended| ended.0) })
+}
+
+pub(crate) fn decode_signing_key(bytes: &[u8]) -> Result<SigningKey, Unreadable> {
+    let SigningKeyForm { user, key, ended } = read(bytes)?;
+    Ok(SigningKey { user: UserId(user), key: public_key(&key)?, ended: ended.map(Timestamp) })
 }
 
 pub(crate) fn encode_grant(line: Grant) -> Bytes {
@@ -241,6 +269,8 @@ mod tests {
             Command::Grant { on: On(5), to: ann, give: Rights::WRITE_MESSAGE, take: Rights::NONE },
             Command::SetOwner { on: On::MANAGER, owner: ann },
             Command::BindCoordinator { coordinator: CoordinatorId(Uuid::from_u128(5 << 120)), user: ann },
+            Command::AddSigningKey { user: ann, key: EncodedKey::from_point(&[4; 65]).unwrap() },
+            Command::DropSigningKey { user: ann, id: KeyId([7; 8]) },
         ]
     }
 
@@ -263,7 +293,7 @@ mod tests {
             bytes.truncate(5);
             bytes
         });
-        let expected: [&[u8]; 10] = [
+        let expected: [&[u8]; 12] = [
             &[1, 0, 3, b'a', b'n'],
             &[1, 1, 16, 1, 17],
             &[1, 2, 16, 18],
@@ -274,6 +304,8 @@ mod tests {
             &[1, 7, 5, 16, 4],
             &[1, 8, 252, 255, 255],
             &[1, 9, 5, 0, 0],
+            &[1, 10, 16, 91, 0x30],
+            &[1, 11, 16, 7, 7],
         ];
         assert_eq!(written.collect::<Vec<_>>(), expected);
     }

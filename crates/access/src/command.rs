@@ -1,6 +1,6 @@
 //! The log commands that change users and permissions, and their results.
 
-use handfast_protocol::{CoordinatorId, Rights, UserId, UserName};
+use handfast_protocol::{CoordinatorId, EncodedKey, KeyId, Rights, UserId, UserName};
 
 use crate::record::{KeyHash, Kind, NewKey, On};
 
@@ -55,6 +55,14 @@ pub enum Command {
         coordinator: CoordinatorId,
         user: UserId,
     },
+    AddSigningKey {
+        user: UserId,
+        key: EncodedKey,
+    },
+    DropSigningKey {
+        user: UserId,
+        id: KeyId,
+    },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -84,6 +92,10 @@ pub enum Refused {
     UnknownKey,
     #[error("this key is in use already")]
     KeyTaken,
+    #[error("{name} has no signing key {id}; see: handfast user signing-keys")]
+    UnknownSigningKey { name: UserName, id: KeyId },
+    #[error("key {id} is, or was, a signing key of {name}; create another one with: handfast keypair create NAME")]
+    SigningKeyTaken { name: UserName, id: KeyId },
     #[error("there are {limit} {what} already, and this server allows no more")]
     TooMany { what: &'static str, limit: usize },
     #[error("the text is longer than {limit} bytes")]

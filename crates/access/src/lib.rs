@@ -1,4 +1,4 @@
-//! Access control: users, groups, API keys, certificate bindings and permissions. The state is durable and changes only
+//! Access control: users, groups, API keys, signing keys, certificate bindings and permissions. The state is durable and changes only
 //! through log commands.
 //!
 //! The leader consults [`State`] to authorize each request, and the server authenticates clients against a copy of it.
@@ -15,6 +15,6 @@ mod state;
 
 pub use codec::{Unreadable, decode_command, encode_command};
 pub use command::{Command, Done, Refused};
-pub use record::{Grant, Key, KeyHash, Kind, Member, NewKey, On};
-pub use request::{KeyView, MemberView, Request, Response, RightsView};
+pub use record::{Grant, Key, KeyHash, Kind, Member, NewKey, On, SigningKey};
+pub use request::{KeyView, MemberView, Request, Response, RightsView, SigningKeyView};
 pub use state::State;

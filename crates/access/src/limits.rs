@@ -20,3 +20,6 @@ pub const COORDINATORS_MAX: usize = 1_000;
 
 /// The length of a key's label or a certificate's subject.
 pub const TEXT_BYTES_MAX: usize = 256;
+
+/// The number of signing keys, including dropped ones. A list of all of them fits into one response.
+pub const SIGNING_KEYS_MAX: usize = 16_384;

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use handfast_protocol::{Rights, Timestamp, UserId, UserName};
+use handfast_protocol::{EncodedKey, Rights, Timestamp, UserId, UserName};
 
 /// The object to which permissions apply: a queue, by its id, or the queue manager.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -60,6 +60,16 @@ pub struct Key {
     pub user: UserId,
     pub label: String,
     pub ends: Option<Timestamp>,
+}
+
+/// A public key that verifies a user's signatures. It is never removed and never changes its user, so its id names the
+/// same signer for as long as a message may be kept.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SigningKey {
+    pub user: UserId,
+    pub key: EncodedKey,
+    /// When the key was dropped, or its user removed.
+    pub ended: Option<Timestamp>,
 }
 
 /// The permissions of one user or group on one queue, or on the queue manager.

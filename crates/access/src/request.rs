@@ -1,6 +1,6 @@
 //! Requests about users and permissions, and their responses. Unlike commands, requests refer to objects by name.
 
-use handfast_protocol::{QueueName, Rights, Timestamp, UserName};
+use handfast_protocol::{EncodedKey, KeyId, QueueName, Rights, Timestamp, UserName};
 
 use crate::record::{KeyHash, Kind, NewKey};
 
@@ -37,6 +37,18 @@ pub enum Request {
         name: String,
         user: Option<UserName>,
     },
+    AddSigningKey {
+        user: UserName,
+        key: EncodedKey,
+    },
+    DropSigningKey {
+        user: UserName,
+        id: KeyId,
+    },
+    /// Lists one key, or all of them. -> [`Response::SigningKeys`]
+    ListSigningKeys {
+        id: Option<KeyId>,
+    },
     /// `on`: a queue, or `None` for the queue manager.
     Grant {
         on: Option<QueueName>,
@@ -67,6 +79,11 @@ pub enum Response {
     Done,
     Members(Vec<MemberView>),
     Rights(Vec<RightsView>),
+    /// A key without an end is valid for the messages that arrived before `as_of`.
+    SigningKeys {
+        keys: Vec<SigningKeyView>,
+        as_of: Timestamp,
+    },
 }
 
 /// A user or a group, as lists show it.
@@ -84,6 +101,13 @@ pub struct KeyView {
     pub hash: KeyHash,
     pub label: String,
     pub ends: Option<Timestamp>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SigningKeyView {
+    pub user: UserName,
+    pub key: EncodedKey,
+    pub ended: Option<Timestamp>,
 }
 
 /// The permissions of one user or group, as lists show them.

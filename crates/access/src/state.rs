@@ -2,12 +2,13 @@
 
 mod apply;
 mod open;
+mod signing_keys;
 
 use std::collections::BTreeMap;
 
-use handfast_protocol::{Aside, CoordinatorId, Rights, Timestamp, UserId, UserName};
+use handfast_protocol::{Aside, CoordinatorId, KeyId, Rights, Timestamp, UserId, UserName};
 
-use crate::record::{Grant, Key, KeyHash, Kind, Member, On};
+use crate::record::{Grant, Key, KeyHash, Kind, Member, On, SigningKey};
 
 /// An in-memory mirror of the store's records. The same commands produce the same state on every cluster member.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -17,6 +18,7 @@ pub struct State {
     /// Excludes removed members, whose names can be reused.
     by_name: BTreeMap<UserName, UserId>,
     keys: BTreeMap<KeyHash, Key>,
+    signing_keys: BTreeMap<KeyId, SigningKey>,
     certificates: BTreeMap<String, UserId>,
     lines: BTreeMap<(On, UserId), Grant>,
     coordinators: BTreeMap<CoordinatorId, UserId>,

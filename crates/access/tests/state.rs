@@ -37,7 +37,7 @@ impl World {
         encode_command(&command, &mut bytes);
         let command = decode_command(&Bytes::from(bytes)).unwrap();
         let before = self.state.clone();
-        let applied = self.change(|state, overlay| state.apply(overlay, command));
+        let applied = self.change(|state, overlay| state.apply(overlay, Timestamp(7), command));
         assert!(applied.is_ok() || self.state == before, "a refused command changes nothing: {applied:?}");
         applied
     }

@@ -53,6 +53,9 @@ const HISTORY_MEMBERS: &[&str] = &[
     "class",
     "class_number",
     "topic",
+    "encrypted_for",
+    "signer",
+    "nonce",
 ];
 
 /// Reads messages with their properties, delivery times and order keys.

@@ -46,6 +46,12 @@ mutants! {
     AuthorizesOnlyAtConnect = "authorizes-only-at-connect",
     /// Receiving does not require the receive permission.
     SkipsPermissionCheck = "skips-permission-check",
+    /// A valid signature counts whoever the key belongs to, and also after it was dropped (S22).
+    AdmitsAnyKey = "admits-any-key",
+    /// A queue that requires signatures takes one that was made for another queue (S18).
+    AdmitsOtherQueues = "admits-other-queues",
+    /// Any message can be moved into a queue that requires signatures (S22).
+    MovesIntoSigned = "moves-into-signed",
     /// The first sender to a queue of a remote becomes the owner of the outgoing queue (S25).
     GivesOutgoingToSender = "gives-outgoing-to-sender",
     /// A foreign transaction manager may end the branches of Handfast's coordinators (P100).

@@ -66,6 +66,9 @@ pub const PRODUCERS_MAX: usize = 10_000;
 /// How many sequences have their results retained for retries: the largest window of in-flight sends (P24).
 pub const PRODUCER_WINDOW: u64 = 1_000;
 
+/// The first feature level with signing keys, the settings `require` and `recipient`, and their dead-letter reasons.
+pub const PROTECTION_LEVEL: u16 = 12;
+
 /// The first feature level that has topics.
 pub const TOPICS_LEVEL: u16 = 11;
 

@@ -137,6 +137,11 @@ pub enum TopicRefused {
     Fixed { name: QueueName },
     #[error("{queue} already sends to {topic}, so this subscription would form a cycle")]
     Cycle { topic: QueueName, queue: QueueName },
+    #[error(
+        "{queue} cannot both be a subscriber and take only signed messages, because copies are signed for their topic; \
+         set --require on the topic instead"
+    )]
+    Signed { queue: QueueName },
     #[error("{queue} is not subscribed to {topic}")]
     NotSubscribed { topic: QueueName, queue: QueueName },
     #[error("the subscription has no filter {filter}; see: handfast queue subscriptions {queue}")]

@@ -40,6 +40,8 @@ pub(crate) enum Permission<'a> {
     },
     /// Permission to send to the queue of each message, and to the queue for its acknowledgments.
     Send(&'a [NewMessage]),
+    /// Permission to send to the queue, to peek into it, or to see its settings.
+    Recipient(&'a QueueName),
     /// Permission to create a queue (`of` is `None`) or to change its settings. If the settings name a dead-letter
     /// queue, the user also needs permission to send to that queue.
     Settings {
@@ -195,6 +197,9 @@ fn queue_permissions(request: &leader::Request) -> Requirements<'_> {
         // The list is filtered to the queues that the user may see.
         Request::ListQueues | Request::FindQueues(_) => ANY_USER,
         Request::ShowQueue { name } => queue(name, Rights::GET_QUEUE_PROPERTIES, "look at"),
+        Request::ShowRecipient { name } => {
+            Requirements { permission: Permission::Recipient(name), ownership: Ownership::Nothing }
+        }
         Request::SendPipelined { messages, .. }
         | Request::SendOnce { messages, .. }
         | Request::SendExpress { messages } => {
@@ -210,7 +215,10 @@ fn queue_permissions(request: &leader::Request) -> Requirements<'_> {
             ownership: Ownership::Branch(&reply.xid),
         },
         // Staged bodies and waits are scoped to their connection, and producer names to their user (S11).
-        Request::StageBody { .. } | Request::StopWaiting { .. } | Request::ShowProducer { .. } => ANY_USER,
+        Request::StageBody { .. }
+        | Request::ReadStagedBody { .. }
+        | Request::StopWaiting { .. }
+        | Request::ShowProducer { .. } => ANY_USER,
         Request::Receive { xid, queue: name, .. } => {
             Requirements { ownership: branch(xid.as_ref()), ..queue(name, Rights::RECEIVE_MESSAGE, "receive from") }
         }
@@ -300,11 +308,17 @@ fn access_permissions(request: &access::Request) -> Requirements<'_> {
         | Request::Leave { .. }
         | Request::AddKey { .. }
         | Request::RemoveKey { .. }
+        | Request::AddSigningKey { .. }
+        | Request::DropSigningKey { .. }
         | Request::BindCertificate { .. } => on_manager(Rights::SET_PERMISSIONS, "change users"),
         Request::Grant { on: Some(name), .. } => queue(name, Rights::CHANGE_QUEUE_PERMISSIONS, "change the rights on"),
         Request::Grant { on: None, .. } => administrators("change rights on the queue manager"),
         Request::SetOwner { queue: name, .. } => queue(name, Rights::TAKE_QUEUE_OWNERSHIP, "change the owner of"),
-        Request::ListMembers => on_manager(Rights::GET_PERMISSIONS, "see users"),
+        // A receiver learns the id from a message, and needs the key to verify it.
+        Request::ListSigningKeys { id: Some(_) } => ANY_USER,
+        Request::ListMembers | Request::ListSigningKeys { id: None } => {
+            on_manager(Rights::GET_PERMISSIONS, "see users")
+        }
         Request::ShowRights { on: Some(name) } => queue(name, Rights::GET_QUEUE_PERMISSIONS, "see the rights on"),
         Request::ShowRights { on: None } => on_manager(Rights::GET_PERMISSIONS, "see rights on the queue manager"),
         Request::May { rights: Rights::NONE, verb } => administrators(verb),
@@ -336,6 +350,8 @@ pub(crate) fn holds_memory(request: &Request) -> bool {
             | leader::Request::ListQueues
             | leader::Request::FindQueues(_)
             | leader::Request::ShowQueue { .. }
+            | leader::Request::ShowRecipient { .. }
+            | leader::Request::ReadStagedBody { .. }
             | leader::Request::SendPipelined { .. }
             | leader::Request::SendOnce { .. }
             | leader::Request::SendExpress { .. }
@@ -436,15 +452,18 @@ pub(crate) fn effect(request: &Request) -> Effect {
             | coordinator::Request::Forget { .. } => Effect::Durable,
         },
         Request::Access(request) => match request {
-            access::Request::ListMembers | access::Request::ShowRights { .. } | access::Request::May { .. } => {
-                Effect::None
-            }
+            access::Request::ListMembers
+            | access::Request::ListSigningKeys { .. }
+            | access::Request::ShowRights { .. }
+            | access::Request::May { .. } => Effect::None,
             access::Request::Add { .. }
             | access::Request::Remove { .. }
             | access::Request::Join { .. }
             | access::Request::Leave { .. }
             | access::Request::AddKey { .. }
             | access::Request::RemoveKey { .. }
+            | access::Request::AddSigningKey { .. }
+            | access::Request::DropSigningKey { .. }
             | access::Request::BindCertificate { .. }
             | access::Request::Grant { .. }
             | access::Request::SetOwner { .. } => Effect::Durable,
@@ -485,12 +504,14 @@ fn queue_effect(request: &leader::Request) -> Effect {
         | Request::ReceiveAt { .. }
         | Request::Cancel { .. }
         | Request::MoveReceived { .. }
+        | Request::ReadStagedBody { .. }
         // A body never changes, and reading it continues a receive or a peek.
         | Request::ReadBody { .. } => Effect::InTransaction,
         Request::SendExpress { .. } => Effect::Express,
         Request::ListQueues
         | Request::FindQueues(_)
         | Request::ShowQueue { .. }
+        | Request::ShowRecipient { .. }
         | Request::ReserveCapacity { .. }
         | Request::AwaitReached { .. }
         | Request::StageBody { .. }
@@ -585,6 +606,8 @@ pub fn response_size(request: &Request) -> ResponseSize {
             | leader::Request::MoveQueue { .. }
             | leader::Request::MoveReceived { .. }
             | leader::Request::ShowQueue { .. }
+            | leader::Request::ShowRecipient { .. }
+            | leader::Request::ReadStagedBody { .. }
             | leader::Request::SendPipelined { .. }
             | leader::Request::SendOnce { .. }
             | leader::Request::SendExpress { .. }
@@ -632,13 +655,18 @@ pub fn response_size(request: &Request) -> ResponseSize {
             | coordinator::Request::Forget { .. } => ResponseSize::Small,
         },
         Request::Access(request) => match request {
-            access::Request::ListMembers | access::Request::ShowRights { .. } => ResponseSize::List,
+            access::Request::ListSigningKeys { id: Some(_) } => ResponseSize::Small,
+            access::Request::ListMembers
+            | access::Request::ListSigningKeys { id: None }
+            | access::Request::ShowRights { .. } => ResponseSize::List,
             access::Request::Add { .. }
             | access::Request::Remove { .. }
             | access::Request::Join { .. }
             | access::Request::Leave { .. }
             | access::Request::AddKey { .. }
             | access::Request::RemoveKey { .. }
+            | access::Request::AddSigningKey { .. }
+            | access::Request::DropSigningKey { .. }
             | access::Request::BindCertificate { .. }
             | access::Request::Grant { .. }
             | access::Request::SetOwner { .. }
@@ -696,6 +724,8 @@ pub fn requires_session(request: &Request) -> bool {
             | leader::Request::ListQueues
             | leader::Request::FindQueues(_)
             | leader::Request::ShowQueue { .. }
+            | leader::Request::ShowRecipient { .. }
+            | leader::Request::ReadStagedBody { .. }
             | leader::Request::SendOnce { .. }
             | leader::Request::SendExpress { .. }
             | leader::Request::Send { .. }

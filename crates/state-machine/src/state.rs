@@ -204,7 +204,7 @@ impl State {
             Command::Attach { coordinator_identity, approach } => {
                 Applied::Attach(self.attachments.attach(overlay, coordinator_identity, approach))
             }
-            Command::Access(command) => Applied::Access(self.access.apply(overlay, command)),
+            Command::Access(command) => Applied::Access(self.access.apply(overlay, now, command)),
         })
     }
 

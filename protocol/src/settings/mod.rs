@@ -10,6 +10,7 @@ mod form;
 mod full_queue;
 mod kind;
 mod order;
+mod protection;
 mod retry;
 
 use std::collections::BTreeMap;
@@ -21,6 +22,8 @@ use kind::{
 };
 pub use kind::{Closed, Figure};
 pub use order::Order;
+use protection::Recipient;
+pub use protection::Require;
 pub use retry::{RetryDelays, RetryDelaysError};
 
 use crate::QueueName;
@@ -152,6 +155,13 @@ settings! {
     /// Whether the queue is a topic, whose messages are copied to its subscribers. It is fixed when the queue is created.
     16 topic "topic": Flag = false,
         "Make the queue a topic, which copies each message to its subscribers; only when it is created";
+    /// Whether the queue takes only signed messages, only encrypted ones, or both. A change applies only to messages
+    /// that are sent afterwards.
+    38 require "require": Require = Require::None,
+        "Take only messages that are signed, encrypted or both; none takes all";
+    /// The public key for which senders encrypt the queue's messages.
+    39 recipient "recipient": Recipient = None,
+        "Public key for which send --encrypt encrypts, or none; see: handfast keypair create";
     /// The web form that may send to the queue.
     20 form "form": PageForm = None,
         "Web form that may send to this queue; see: queue form";
@@ -261,7 +271,11 @@ impl SettingsInForce {
 
     /// Returns whether any of these settings could cause a send to be refused.
     pub fn may_refuse_sends(&self) -> bool {
-        self.quota.is_some() || self.quota_messages.is_some() || self.max_body.is_some() || self.closed != Closed::None
+        self.quota.is_some()
+            || self.quota_messages.is_some()
+            || self.max_body.is_some()
+            || self.closed != Closed::None
+            || self.require != Require::None
     }
 }
 
@@ -321,6 +335,9 @@ mod tests {
             "-10",
             "key",
             "true",
+            "both",
+            "MFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAE/owZzgkFGR68KYqSRXklMfJvDOzi\
+             RgY56Lw5y39waoJqd5tM+Wm4oOU5x/Yvs9MK1qqPgOMPHRKKr9aKLOcuoA==",
             "https://shop.example https://shop.example/thanks",
             "text",
             "1h",
@@ -353,6 +370,8 @@ mod tests {
             "-10",
             "key",
             "true",
+            "both",
+            "key a27764dca6337305",
             "https://shop.example https://shop.example/thanks",
             "text",
             "1h",

@@ -54,6 +54,10 @@ pub enum Malformed {
     Group(String),
     #[error("{0}")]
     RemoteAddress(String),
+    #[error("a public key is a P-256 key as SubjectPublicKeyInfo in DER")]
+    PublicKey,
+    #[error(transparent)]
+    KeyId(#[from] handfast_protocol::KeyIdError),
     #[error(transparent)]
     QueueName(#[from] QueueNameError),
     #[error(transparent)]

@@ -221,6 +221,7 @@ fn message(queue: &QueueName) -> NewMessage {
         order_key: None,
         options: None,
         may_reply: false,
+        signature: Default::default(),
     }
 }
 

@@ -138,6 +138,7 @@ impl World {
             order_key: None,
             options: None,
             may_reply: false,
+            signature: Default::default(),
         }];
         let (request, express) = match self.random.below(8) {
             0 => (leader::Request::Send { xid: None, producer: None, messages }, None),

@@ -115,6 +115,7 @@ fn send(xid: Option<Xid>, body: String) -> leader::Request {
         order_key: None,
         options: None,
         may_reply: false,
+        signature: Default::default(),
     }];
     leader::Request::Send { xid, producer: None, messages }
 }

@@ -101,6 +101,7 @@ fn message(properties: Properties, options: DeliveryOptions) -> NewMessage {
         order_key: None,
         options: options.boxed(),
         may_reply: false,
+        signature: Default::default(),
     }
 }
 

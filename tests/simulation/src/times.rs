@@ -169,6 +169,7 @@ impl Times {
             order_key: None,
             options: None,
             may_reply: false,
+            signature: Default::default(),
         };
         let req = Request::Queue(leader::Request::SendOnce { id, messages: vec![message] });
         let (now, connection) = (self.now(), ConnectionId(1 + self.draw(2)));
@@ -295,6 +296,7 @@ impl Times {
             order_key: None,
             options: None,
             may_reply: false,
+            signature: Default::default(),
         }];
         self.send_request(leader::Request::Send { xid: None, producer: None, messages });
         let mut deliveries = 0;

@@ -89,7 +89,16 @@ fn filter(prefix: &str) -> Filter {
 fn message(key: &str, bytes: usize) -> NewMessage {
     let properties = Properties { label: key.to_owned(), ..Properties::default() };
     let body = NewBody::Inline(Bytes::from(vec![b'x'; bytes]));
-    NewMessage { queue: name(TOPIC), properties, body, deliver: None, order_key: None, options: None, may_reply: false }
+    NewMessage {
+        queue: name(TOPIC),
+        properties,
+        body,
+        deliver: None,
+        order_key: None,
+        options: None,
+        may_reply: false,
+        signature: Default::default(),
+    }
 }
 
 impl World {

@@ -1,6 +1,6 @@
 //! Validates and applies commands. A refused command changes nothing.
 
-use handfast_protocol::{CoordinatorId, Rights, UserId, UserName};
+use handfast_protocol::{CoordinatorId, Rights, Timestamp, UserId, UserName};
 use handfast_store::Overlay;
 
 use super::State;
@@ -11,10 +11,16 @@ use crate::limits::{
 use crate::record::{Grant, Key, Kind, Member, NewKey, On};
 
 impl State {
-    pub fn apply(&mut self, overlay: &mut Overlay<'_>, command: Command) -> Result<Done, Refused> {
+    pub fn apply(&mut self, overlay: &mut Overlay<'_>, now: Timestamp, command: Command) -> Result<Done, Refused> {
         let done = match command {
             Command::Add { name, kind, groups, key } => self.add(overlay, name, kind, groups, key)?,
-            Command::Remove { member, heir } => self.remove(overlay, member, heir)?,
+            Command::Remove { member, heir } => {
+                self.remove(overlay, member, heir)?;
+                self.end_signing_keys(overlay, now, member);
+                Done::Changed
+            }
+            Command::AddSigningKey { user, key } => self.add_signing_key(overlay, user, key)?,
+            Command::DropSigningKey { user, id } => self.drop_signing_key(overlay, now, user, id)?,
             Command::Join { member, group } => self.join(overlay, member, group)?,
             Command::Leave { member, group } => self.leave(overlay, member, group)?,
             Command::AddKey { user, key } => {
@@ -244,7 +250,7 @@ impl State {
         self.living(id).map(drop).ok_or(Refused::Gone)
     }
 
-    fn check_user(&self, id: UserId) -> Result<(), Refused> {
+    pub(super) fn check_user(&self, id: UserId) -> Result<(), Refused> {
         self.check_member(id)?;
         if self.is_group(id) { Err(Refused::NotAUser { name: self.name_of(id) }) } else { Ok(()) }
     }
@@ -265,6 +271,6 @@ fn check_text(text: &str) -> Result<(), Refused> {
 }
 
 /// Refuses to add another item if the limit is reached.
-fn too_many(what: &'static str, count: usize, limit: usize) -> Result<(), Refused> {
+pub(super) fn too_many(what: &'static str, count: usize, limit: usize) -> Result<(), Refused> {
     if count >= limit { Err(Refused::TooMany { what, limit }) } else { Ok(()) }
 }

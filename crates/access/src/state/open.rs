@@ -9,7 +9,7 @@ use uuid::Uuid;
 
 use super::State;
 use crate::codec;
-use crate::record::{Grant, Key, KeyHash, Member, On};
+use crate::record::{Grant, Key, KeyHash, Member, On, SigningKey};
 
 /// The key prefixes. They must never change.
 const MEMBER: u8 = 0x60;
@@ -19,6 +19,7 @@ const GRANT: u8 = 0x63;
 /// This byte alone is the key of the next user id. Followed by a coordinator's id, it is the key of that coordinator's
 /// user.
 const NEXT_ID: u8 = 0x65;
+const SIGNING_KEY: u8 = 0x68;
 
 impl State {
     /// Loads the state from the store.
@@ -41,6 +42,10 @@ impl State {
             let hash = <[u8; 32]>::try_from(&rest[..]).map_err(|_| unreadable(&rest, &"a hash has 32 bytes"))?;
             let key = codec::decode_key(&value).map_err(|cause| unreadable(&rest, &cause))?;
             state.keys.insert(KeyHash(hash), key);
+        }
+        for (rest, value) in all(&overlay, SIGNING_KEY)? {
+            let key = codec::decode_signing_key(&value).map_err(|cause| unreadable(&rest, &cause))?;
+            state.signing_keys.insert(key.key.id(), key);
         }
         for (rest, value) in all(&overlay, CERTIFICATE)? {
             let name = std::str::from_utf8(&rest).map_err(|cause| unreadable(&rest, &cause))?.to_owned();
@@ -67,6 +72,7 @@ impl State {
             members: BTreeMap::new(),
             by_name: BTreeMap::new(),
             keys: BTreeMap::new(),
+            signing_keys: BTreeMap::new(),
             certificates: BTreeMap::new(),
             lines: BTreeMap::new(),
             coordinators: BTreeMap::new(),
@@ -92,6 +98,12 @@ impl State {
     pub(super) fn remove_key(&mut self, overlay: &mut Overlay<'_>, hash: &KeyHash) {
         overlay.delete(Family::State, key(KEY, &hash.0));
         self.keys.remove(hash);
+    }
+
+    pub(super) fn put_signing_key(&mut self, overlay: &mut Overlay<'_>, record: SigningKey) {
+        let id = record.key.id();
+        overlay.put(Family::State, key(SIGNING_KEY, &id.0), codec::encode_signing_key(&record));
+        self.signing_keys.insert(id, record);
     }
 
     pub(super) fn set_certificate(&mut self, overlay: &mut Overlay<'_>, name: String, user: Option<UserId>) {

@@ -406,6 +406,8 @@ pub(super) enum ReasonRecord {
     ReachQueueTimeout,
     QueueExceedMaximumSize,
     TooManyTopics,
+    BadSignature,
+    BadEncryption,
 }
 
 impl From<DeadLetterReason> for ReasonRecord {
@@ -423,6 +425,8 @@ impl From<DeadLetterReason> for ReasonRecord {
             DeadLetterReason::ReachQueueTimeout => ReasonRecord::ReachQueueTimeout,
             DeadLetterReason::QueueExceedMaximumSize => ReasonRecord::QueueExceedMaximumSize,
             DeadLetterReason::TooManyTopics => ReasonRecord::TooManyTopics,
+            DeadLetterReason::BadSignature => ReasonRecord::BadSignature,
+            DeadLetterReason::BadEncryption => ReasonRecord::BadEncryption,
         }
     }
 }
@@ -442,6 +446,8 @@ impl From<ReasonRecord> for DeadLetterReason {
             ReasonRecord::ReachQueueTimeout => DeadLetterReason::ReachQueueTimeout,
             ReasonRecord::QueueExceedMaximumSize => DeadLetterReason::QueueExceedMaximumSize,
             ReasonRecord::TooManyTopics => DeadLetterReason::TooManyTopics,
+            ReasonRecord::BadSignature => DeadLetterReason::BadSignature,
+            ReasonRecord::BadEncryption => DeadLetterReason::BadEncryption,
         }
     }
 }

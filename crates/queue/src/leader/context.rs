@@ -4,8 +4,8 @@ use handfast_protocol::{RequestId, Timestamp};
 use handfast_store::{Store, StoreError};
 
 use super::{Action, RequestRefused, Response};
-use crate::Refused;
 use crate::state::State;
+use crate::{Refused, Unprotected};
 
 /// The context of one step: the applied state, the current time and the actions produced so far.
 pub(super) struct StepContext<'a> {
@@ -47,6 +47,12 @@ impl From<RequestRefused> for Stop {
 impl From<Refused> for Stop {
     fn from(refused: Refused) -> Stop {
         Stop::Refused(RequestRefused::Refused(refused))
+    }
+}
+
+impl From<Unprotected> for Stop {
+    fn from(unprotected: Unprotected) -> Stop {
+        Stop::Refused(unprotected.into())
     }
 }
 

@@ -13,7 +13,7 @@ use super::window::Reading;
 use super::{Manager, RequestRefused, Response};
 use crate::command::RemovalFate;
 use crate::state::DeadLetterGroup;
-use crate::{Command, GroupId, MessageKey, QueueId, Refused, StoredMessage};
+use crate::{Command, GroupId, MessageKey, QueueId, Refused, StoredMessage, Unprotected};
 
 impl Manager {
     pub(super) fn show_dead_letter(cx: &StepContext<'_>, id: MessageId) -> Reply {
@@ -48,12 +48,15 @@ impl Manager {
             if !self.is_free(cx, &key) {
                 return Err(RequestRefused::DeadLetterLocked { id: *id }.into());
             }
-            let origin = message.dead_letter.map(|dead_letter| dead_letter.queue);
-            if let (None, Some(name)) = (to, origin)
-                && cx.state.queue_named(&name).is_none()
-            {
-                return Err(RequestRefused::OriginGone { id: *id, name }.into());
-            }
+            let origin = message.dead_letter.as_ref().map(|dead_letter| &dead_letter.queue);
+            let target = match (to, origin) {
+                (None, Some(name)) => {
+                    let gone = || RequestRefused::OriginGone { id: *id, name: name.clone() };
+                    Some(cx.state.queue_named(name).ok_or_else(gone)?)
+                }
+                (to, _) => to.and_then(|to| cx.state.queue(to)),
+            };
+            target.map_or(Ok(()), |target| target.admit_stored(&message))?;
             if !messages.contains(&key) {
                 messages.push(key);
             }
@@ -96,6 +99,14 @@ impl Manager {
         let origin = cx.state.group(group).filter(|_| to.is_none() && group != GroupId::OTHERS);
         if let Some(name) = origin.map(|found| &found.queue).filter(|name| cx.state.queue_named(name).is_none()) {
             return Err(Refused::OriginGone { name: name.clone() }.into());
+        }
+        // The sweep checks each letter again, and leaves those that their target does not take.
+        if let Some(found) = cx.state.group(group).filter(|_| group != GroupId::OTHERS)
+            && let Some(target) = to.map_or_else(|| cx.state.queue_named(&found.queue), |to| cx.state.queue(to))
+            && target.settings.require.signed()
+            && !target.takes_back(&found.queue, found.reason)
+        {
+            return Err(Unprotected::Moved { queue: target.name.clone() }.into());
         }
         self.end_group(cx, caller, group, RemovalFate::ReturnGroup { group, to })
     }

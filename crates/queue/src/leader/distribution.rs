@@ -178,7 +178,7 @@ impl Manager {
         for (id, _) in subscribers.iter().filter(|(_, subscription)| subscription.wants(&key, &input)) {
             let record = cx.state.queue(id.queue).expect("a subscription ends with its queue");
             if record.settings.may_refuse_sends() {
-                if !self.accepts_copy(cx, record, message.body.len(), load) {
+                if !self.accepts_copy(cx, record, message.body.len(), load) || record.admit_stored(message).is_err() {
                     recipients.refusing.push(id.queue);
                     continue;
                 }

@@ -14,7 +14,7 @@ use super::queues::named;
 use super::removals::{Kind, Removal};
 use super::{Manager, RequestRefused, Space};
 use crate::command::RemovalFate;
-use crate::{Body, Load, Loads, MessageKey, Moved, OutgoingMessage, QueueId, QueueRecord, Refused};
+use crate::{Body, Load, Loads, MessageKey, Moved, OutgoingMessage, QueueId, QueueRecord, Refused, Unprotected};
 
 /// Where a received message goes when its transaction commits, instead of being consumed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -68,6 +68,7 @@ impl Manager {
                     return Err(RequestRefused::NoSpace { reserve: self.sizes.reserve_bytes }.into());
                 }
                 if self.has_limits(record) {
+                    record.admit_stored(&message)?;
                     self.validate_size(record, message.body.len(), size, &mut capacity)?;
                     self.validate_capacity(cx, Some(caller.connection), Some(branch_id), &capacity)?;
                 }
@@ -119,6 +120,9 @@ impl Manager {
         }
         if self.space == Space::Low {
             return Err(RequestRefused::NoSpace { reserve: self.sizes.reserve_bytes }.into());
+        }
+        if target.settings.require.signed() {
+            return Err(Unprotected::Moved { queue: to.clone() }.into());
         }
         let ranges = arrived_between(cx, record, since, before)?;
         let places: u64 = ranges.iter().map(|(from, through)| through.sequence - from.sequence + 1).sum();

@@ -16,7 +16,7 @@ use super::limits::{BACK_BATCH, OTHERS_MAX, PEEK_BYTES_MAX, PEEK_MESSAGES_MAX, R
 use super::temporary::temporary_settings;
 use super::window::Reading;
 use super::{Manager, QueueView, Received, RequestRefused, Response};
-use crate::limits::ACKNOWLEDGMENTS_LEVEL;
+use crate::limits::{ACKNOWLEDGMENTS_LEVEL, PROTECTION_LEVEL};
 use crate::remote::Remote;
 use crate::state::expiry_of;
 use crate::topic::TopicRefused;
@@ -77,6 +77,10 @@ impl Manager {
         if queue == QueueId::DEAD_LETTER && changes.changes().any(|(row, _)| is_quota(row)) {
             return Err(RequestRefused::DeadLetterQuota.into());
         }
+        if queue == QueueId::DEAD_LETTER && changes.changes().any(|(row, text)| row.name == "require" && text != "none")
+        {
+            return Err(RequestRefused::DeadLetterRequirement.into());
+        }
         require_level_of(cx, &changes, queue.is_outgoing())?;
         if let Some(record) = cx.state.queue(queue).filter(|_| queue.is_temporary()) {
             temporary_settings(&record.settings, &changes)?;
@@ -111,6 +115,14 @@ impl Manager {
         };
         let oldest = cx.state.oldest(cx.store, name)?;
         Ok(Some(Response::Queue(Box::new(QueueView { oldest, ..self.view(cx, record) }))))
+    }
+
+    pub(super) fn show_recipient(cx: &StepContext<'_>, name: &QueueName) -> Reply {
+        let recipient = match named(cx, name) {
+            Err(_) if cx.state.is_of_remote(name) => None,
+            record => record?.settings.recipient,
+        };
+        Ok(Some(Response::Recipient(recipient.map(Box::new))))
     }
 
     pub(super) fn view(&self, cx: &StepContext<'_>, record: &QueueRecord) -> QueueView {
@@ -265,6 +277,9 @@ pub(super) fn has_expired(cx: &StepContext<'_>, key: &MessageKey, message: &Stor
 
 /// Refuses settings that the feature level in force does not have.
 fn require_level_of(cx: &StepContext<'_>, changes: &Settings, is_outgoing: bool) -> Result<(), RequestRefused> {
+    if changes.changes().any(|(row, _)| matches!(row.name, "require" | "recipient")) {
+        cx.require_level(PROTECTION_LEVEL)?;
+    }
     let is_new = |(row, _): (&SettingRow, &str)| match row.name {
         "ttrq" | "when-full" => true,
         "journal" => is_outgoing,
@@ -280,8 +295,8 @@ fn validate_dead_letter_queue(
     dead_letter_queue: Option<QueueName>,
 ) -> Result<(), RequestRefused> {
     let Some(to) = dead_letter_queue else { return Ok(()) };
-    let is_temporary = cx.state.queue_named(&to).is_some_and(|record| record.id.is_temporary());
-    if to == *name || *name == QueueName::dead_letter() || is_temporary {
+    let is_unfit = |record: &QueueRecord| record.id.is_temporary() || record.settings.require.signed();
+    if to == *name || *name == QueueName::dead_letter() || cx.state.queue_named(&to).is_some_and(is_unfit) {
         return Err(RequestRefused::InvalidDeadLetterQueue { name: name.clone(), to });
     }
     match named(cx, &to)?.is_topic() {

@@ -8,7 +8,7 @@ use handfast_protocol::{
 };
 
 use super::limits::STAGED_RECORD_BYTES;
-use crate::{BodyId, GroupId, Load, MessageKey, Refused};
+use crate::{BodyId, GroupId, Load, MessageKey, Refused, Unprotected};
 
 /// A quota that a queue has reached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,6 +46,12 @@ impl RequestRefused {
     /// Whether the same send may succeed once capacity is freed.
     pub fn is_full(&self) -> bool {
         matches!(self, RequestRefused::QueueFull { .. } | RequestRefused::ServerFull { .. })
+    }
+}
+
+impl From<Unprotected> for RequestRefused {
+    fn from(unprotected: Unprotected) -> RequestRefused {
+        RequestRefused::Unprotected(Box::new(unprotected))
     }
 }
 
@@ -208,8 +214,8 @@ pub enum RequestRefused {
     #[error("the connection has {TEMPORARY_QUEUES_MAX} temporary queues; delete one first")]
     TooManyTemporary,
     #[error(
-        "a temporary queue has a quota of at most {}, and no journal, dead-letter queue or form; create an ordinary \
-         queue for these settings",
+        "a temporary queue has a quota of at most {}, and no journal, dead-letter queue, form, requirement or \
+         recipient; create an ordinary queue for these settings",
         exact_byte_count(TEMPORARY_QUOTA_MAX)
     )]
     NotForTemporary,
@@ -217,6 +223,10 @@ pub enum RequestRefused {
     ThereAlready { name: QueueName },
     #[error("the dead-letter queue accepts every dead letter and cannot have a quota")]
     DeadLetterQuota,
+    #[error("the dead-letter queue accepts every dead letter and cannot require signatures or encryption")]
+    DeadLetterRequirement,
+    #[error(transparent)]
+    Unprotected(Box<Unprotected>),
     #[error("{name} has {messages} messages; delete them too with --journal")]
     HasJournal { name: QueueName, messages: u64 },
     #[error("message {id} is in a journal and cannot be dead-lettered; move it or consume it")]

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
+use handfast_protocol::limits::ERROR_TEXT_BYTES_MAX;
 use handfast_protocol::{
     AcknowledgmentClass, Caller, ConnectionId, DeadLetterReason, DeliveryOptions, DeliveryPlace, FullQueue, MessageId,
-    Priority, Properties, QueueName, RemoteName, RequestId, Timestamp, UserId, check_order_key,
+    Priority, Properties, QueueName, RemoteName, RequestId, Require, Timestamp, UserId, check_order_key,
 };
 use handfast_store::Store;
 use uuid::Uuid;
@@ -17,11 +18,16 @@ use super::in_flight::Continuation;
 use super::limits::{DELIVERY_BYTES_MAX, DELIVERY_MESSAGE_BYTES, REMOTE_BUNDLE_BYTES_MAX, REMOTE_BUNDLE_MESSAGES_MAX};
 use super::window::WindowEntry;
 use super::{Manager, NewBody, RequestRefused, Response, SourceName, Space};
-use crate::limits::{ACKNOWLEDGMENTS_LEVEL, INLINE_BODY_BYTES_MAX, REFUSALS_RETAINED, STREAMS_MAX, TOPICS_LEVEL};
+use crate::limits::{
+    ACKNOWLEDGMENTS_LEVEL, INLINE_BODY_BYTES_MAX, PROTECTION_LEVEL, REFUSALS_RETAINED, STREAMS_MAX, TOPICS_LEVEL,
+};
 use crate::remote::{Arrived, Bundle, Delivery, Refusal, RemoteCommand, ReturnPath};
 use crate::state::State;
 use crate::topic::TopicRole;
-use crate::{Body, BodyId, Command, Done, Load, Loads, MessageKey, More, OutgoingMessage, QueueId, Refused};
+use crate::{
+    Body, BodyId, Command, Done, Load, Loads, MessageKey, More, OutgoingMessage, QueueId, QueueRecord, Refused,
+    SignatureCheck,
+};
 
 /// A delivery as received from its source.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -64,6 +70,7 @@ pub struct IncomingMessage {
     pub topic: TopicRole,
     /// If nonzero, the length of a body that was refused during its upload and is therefore missing.
     pub too_large: usize,
+    pub signature: SignatureCheck,
 }
 
 impl IncomingMessage {
@@ -80,6 +87,29 @@ impl IncomingMessage {
             + letter
             + topic
             + inline
+    }
+
+    /// Returns why the queue's setting `require` keeps the message out (S22). A subscription request is not stored, and
+    /// a message without its body is refused for its size.
+    fn protection_refusal(&self, queue: &QueueRecord) -> Option<Refusal> {
+        let is_acknowledgment = self.class.is_some() && self.body == NewBody::Inline(Bytes::new());
+        let admitted = match is_acknowledgment {
+            _ if self.topic.is_request() || self.too_large > 0 => Ok(()),
+            true => queue.admit_signature(&self.properties, self.signature),
+            false => queue.admit(&self.properties, self.signature),
+        };
+        admitted.err().map(|unprotected| {
+            let mut text = unprotected.to_string();
+            text.truncate(text.floor_char_boundary(ERROR_TEXT_BYTES_MAX));
+            Refusal { reason: unprotected.reason(), text }
+        })
+    }
+
+    /// Whether a member of an older version could not read the message's class or reason (P64).
+    fn reports_protection(&self) -> bool {
+        let reason = self.path.letter.as_ref().map(|letter| letter.reason);
+        matches!(self.class, Some(AcknowledgmentClass::BadSignature | AcknowledgmentClass::BadEncryption))
+            || matches!(reason, Some(DeadLetterReason::BadSignature | DeadLetterReason::BadEncryption))
     }
 
     fn is_late(&self) -> bool {
@@ -117,6 +147,8 @@ pub enum Obstacle {
 struct Source<'a> {
     knows_full_refusal: bool,
     name: Option<&'a SourceName>,
+    /// The delivery only tests the way, so its message is neither signed nor encrypted.
+    is_probe: bool,
 }
 
 /// The part of a delivery that is accepted now.
@@ -180,7 +212,7 @@ impl Manager {
         let ValidatedBundles { bundles, capacity, waits } = self.validate_incoming(
             cx,
             caller.connection,
-            (&empty, Source { knows_full_refusal, name }),
+            (&empty, Source { knows_full_refusal, name, is_probe: false }),
             bundles,
             denied,
         );
@@ -223,6 +255,7 @@ impl Manager {
             addressee: None,
             topic: TopicRole::None,
             too_large: 0,
+            signature: SignatureCheck::Unverified,
         };
         let delivery = Delivery {
             source,
@@ -239,7 +272,7 @@ impl Manager {
         let mut validated = self.validate_incoming(
             &mut cx,
             connection,
-            (&delivery, Source { knows_full_refusal: true, name: None }),
+            (&delivery, Source { knows_full_refusal: true, name: None, is_probe: true }),
             bundles,
             denied,
         );
@@ -292,6 +325,9 @@ impl Manager {
             let refused =
                 refused.or_else(|| requests().find_map(|request| request.request_refusal(cx, &delivery.queue)));
             let refused = refused.or_else(|| messages.iter().any(IncomingMessage::is_late).then(late));
+            let guarded = queue.filter(|record| record.settings.require != Require::None && !source.is_probe);
+            let refused = refused
+                .or_else(|| guarded.and_then(|queue| messages.iter().find_map(|sent| sent.protection_refusal(queue))));
             let mut bundle = Bundle { first, last, messages: Vec::new(), refused };
             let is_newer = is_temporary
                 || messages.iter().any(|message| {
@@ -302,6 +338,11 @@ impl Manager {
             let result = match validated.waits {
                 Some(_) => Err(RequestRefused::BehindRefused),
                 None if is_newer && cx.state.level() < ACKNOWLEDGMENTS_LEVEL => cx.require_level(ACKNOWLEDGMENTS_LEVEL),
+                None if cx.state.level() < PROTECTION_LEVEL
+                    && messages.iter().any(IncomingMessage::reports_protection) =>
+                {
+                    cx.require_level(PROTECTION_LEVEL)
+                }
                 None if is_known => Ok(()),
                 None if self.space == Space::Low => Err(RequestRefused::NoSpace { reserve: self.sizes.reserve_bytes }),
                 None if is_crowded => Err(RequestRefused::BehindRefused),

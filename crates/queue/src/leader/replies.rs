@@ -1,5 +1,6 @@
 //! Replies, and sends to temporary queues. The state of their queue never makes them fail (Q26).
 
+use bytes::Bytes;
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{Caller, ConnectionId, DeadLetterReason, MessageId, QueueName, Xid};
 
@@ -10,7 +11,7 @@ use super::remotes::IncomingMessage;
 use super::sends::{Origin, Target, staged_bodies};
 use super::{Manager, NewMessage, RequestRefused, Response};
 use crate::limits::ACKNOWLEDGMENTS_LEVEL;
-use crate::{Loads, MessageKey, QueueId, QueueRecord, StoredMessage};
+use crate::{Loads, MessageKey, QueueId, QueueRecord, SignatureCheck, StoredMessage};
 
 /// A reply as submitted by its responder.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -62,7 +63,12 @@ impl Manager {
         let StoredMessage { id, properties, more, .. } = request?;
         let correlation_id = Some(properties.correlation_id).filter(|id| !id.is_empty());
         // A copy, because a slice would keep the whole request in memory.
-        message.properties.correlation_id = correlation_id.map_or(id.to_string().into(), |id| id.to_vec().into());
+        let correlation_id: Bytes = correlation_id.map_or(id.to_string().into(), |id| id.to_vec().into());
+        if std::mem::replace(&mut message.properties.correlation_id, correlation_id)
+            != message.properties.correlation_id
+        {
+            message.signature = SignatureCheck::Mismatch;
+        }
         message.queue = queue;
         let is_allowed = more.is_some_and(|more| more.may_reply) || !needs_mark || is(Mutant::RepliesAnywhere);
         Ok(Some(self.send_in_branch(cx, caller, &xid, vec![message], SendKind::Reply { is_allowed })?))
@@ -102,7 +108,8 @@ impl Manager {
             (_, SendKind::Reply { is_allowed }) => {
                 let is_temporary = *name != message.queue;
                 let bytes = self.body_bytes(origin.connection, &message.body);
-                Ok(match obstacle(cx, (name, record), is_allowed || is_temporary, bytes) {
+                let unprotected = || Some(record?.admit(&message.properties, message.signature).err()?.reason());
+                Ok(match obstacle(cx, (name, record), is_allowed || is_temporary, bytes).or_else(unprotected) {
                     None => record.map(Target::of),
                     Some(_) if is_temporary => Some(Target::to(QueueId::NOWHERE)),
                     Some(reason) => Some(Target::dead_letters(message.queue.clone(), reason)),

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use handfast_protocol::{
-    AcknowledgmentClass, DeliveryOptions, Message, MessageId, Outcome, PrepareVote, ProducerName, ProducerSequence,
-    Properties, QueueName, RequestId, Settings, Timestamp, UserId, Xid,
+    AcknowledgmentClass, DeliveryOptions, EncodedKey, Message, MessageId, Outcome, PrepareVote, ProducerName,
+    ProducerSequence, Properties, QueueName, RequestId, Settings, Timestamp, UserId, Xid,
 };
 
 use super::batches::Batch;
@@ -21,7 +21,7 @@ use super::search::QueueSearch;
 use super::subscriptions::SubscriptionRequest;
 use crate::remote::Refusal;
 use crate::state::{DeadLetterGroup, ProducerPlace, Settled};
-use crate::{Blame, BodyId, GroupId, Load, MessageKey, SettingsInForce, Tally};
+use crate::{Blame, BodyId, GroupId, Load, MessageKey, SettingsInForce, SignatureCheck, Tally};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Request {
@@ -56,6 +56,10 @@ pub enum Request {
     /// Returns one page of the queues that match a search.
     FindQueues(QueueSearch),
     ShowQueue {
+        name: QueueName,
+    },
+    /// -> [`Response::Recipient`]
+    ShowRecipient {
         name: QueueName,
     },
     /// Moves the queue's current messages, or the first `count`, to `to`. Locked messages are not moved.
@@ -111,6 +115,12 @@ pub enum Request {
     StageBody {
         body: Option<BodyId>,
         bytes: Bytes,
+    },
+    /// Reads one part of a body that the connection has staged, so that the server can verify its signature. The last
+    /// part is shorter than the others, and may be empty. -> [`Response::BodyPart`]
+    ReadStagedBody {
+        body: BodyId,
+        part: u32,
     },
     /// Returns a producer's epoch and next expected sequence (P24), or `None` if the producer is unknown.
     ShowProducer {
@@ -294,6 +304,7 @@ pub struct NewMessage {
     pub options: Option<Box<DeliveryOptions>>,
     /// See [`crate::More::may_reply`]. The caller sets it when it checks permissions.
     pub may_reply: bool,
+    pub signature: SignatureCheck,
 }
 
 /// When a scheduled message becomes receivable.
@@ -350,6 +361,7 @@ pub enum Response {
     },
     Queue(Box<QueueView>),
     TemporaryQueue(QueueName),
+    Recipient(Option<Box<EncodedKey>>),
     /// `on_their_way` counts messages that were in flight to a remote and may still arrive.
     Purged {
         removed: u64,

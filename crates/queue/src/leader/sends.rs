@@ -8,7 +8,7 @@ use handfast_mutants::{Mutant, is};
 use handfast_protocol::limits::DELAY_MAX;
 use handfast_protocol::{
     Caller, ConnectionId, DeadLetterReason, DeliveryOptions, ProducerName, ProducerSequence, Properties, QueueName,
-    Timestamp, UserId, Xid, check_order_key,
+    SIGNATURE_HEADER, Timestamp, UserId, Xid, check_order_key,
 };
 use handfast_store::StoreError;
 
@@ -23,8 +23,10 @@ use super::queues::{named, not_found};
 use super::replies::SendKind;
 use super::{Deliver, Manager, NewBody, NewMessage, RequestRefused, Response, Space, bodies};
 use crate::digest::Digest;
-use crate::limits::{ACKNOWLEDGMENTS_LEVEL, INLINE_BODY_BYTES_MAX};
-use crate::{Body, BodyId, Command, Load, Loads, More, Once, OutgoingMessage, QueueId, QueueRecord, Refused};
+use crate::limits::{ACKNOWLEDGMENTS_LEVEL, INLINE_BODY_BYTES_MAX, PROTECTION_LEVEL};
+use crate::{
+    Body, BodyId, Command, Load, Loads, More, Once, OutgoingMessage, QueueId, QueueRecord, Refused, Unprotected,
+};
 
 /// The user, connection and branch that a send comes from.
 #[derive(Clone, Copy)]
@@ -242,8 +244,11 @@ impl Manager {
         if messages.is_empty() {
             return Ok(Some(Response::Sent { ids: Vec::new(), repeated: false }));
         }
-        let digests =
-            if matches!(name, Some(SendName::Idempotent(_))) { digests(&messages) } else { Digests::default() };
+        let digests = if matches!(name, Some(SendName::Idempotent(_))) {
+            digests(&messages, cx.state.level())
+        } else {
+            Digests::default()
+        };
         let outgoing = self.outgoing(cx, messages, targets, REQUEST_INLINE_BYTES_MAX)?;
         self.take_capacity(caller.connection, &capacity);
         let Outgoing { messages: sends, bodies, staged_charge, expires } = outgoing;
@@ -347,7 +352,7 @@ impl Manager {
                 }
             }
             let acknowledge_queue = match &message.options {
-                Some(options) => self.validate_options(cx, &message.queue, options, is_repeated)?,
+                Some(options) => self.validate_options(cx, message, options, is_repeated)?,
                 None => None,
             };
             targets.push(Target { acknowledge_queue, ..self.validate_queue(cx, origin, message, &mut capacity)? });
@@ -358,12 +363,12 @@ impl Manager {
         Ok((targets, capacity))
     }
 
-    /// Returns the queue that receives the acknowledgments of a message to `queue`. A repeated send gets its first
+    /// Returns the queue that receives the acknowledgments of a message. A repeated send gets its first
     /// result even if that queue is gone.
     fn validate_options(
         &self,
         cx: &StepContext<'_>,
-        queue: &QueueName,
+        NewMessage { queue, properties, .. }: &NewMessage,
         options: &DeliveryOptions,
         is_repeated: bool,
     ) -> Result<Option<QueueId>, RequestRefused> {
@@ -374,8 +379,13 @@ impl Manager {
         if cx.state.is_of_remote(name) && cx.state.is_of_remote(queue) || *name == QueueName::dead_letter() {
             return Err(RequestRefused::NoAcknowledgmentQueue { name: name.clone() });
         }
+        // A request asks for acknowledgments by itself, and must work with a response queue that takes signed replies.
+        let is_chosen = properties.response_queue.as_ref() != Some(name) && !is_repeated;
         let name = &*cx.state.storing_queue(name);
         match named(cx, name) {
+            Ok(record) if record.settings.require.signed() && is_chosen => {
+                Err(Unprotected::Acknowledgments { queue: name.clone() }.into())
+            }
             Ok(record) => Ok(Some(record.id)),
             Err(_) if is_repeated => Ok(None),
             Err(refused) => self.opening.get(name).map(|queue| Some(*queue)).ok_or(refused),
@@ -423,8 +433,15 @@ impl Manager {
         if record.id == QueueId::DEAD_LETTER {
             return Err(Refused::DeadLetterQueue.into());
         }
-        if self.has_limits(record) && !origin.is_repeated {
-            self.validate_against_settings(record, origin.connection, message, capacity)?;
+        if self.has_limits(record) {
+            match record.admit(&message.properties, message.signature) {
+                // Applying gives a repetition its first result. If the send turns out to be none, it enters no queue.
+                Err(_) if origin.is_repeated => return Ok(Target::to(NO_QUEUE)),
+                admitted => admitted?,
+            }
+            if !origin.is_repeated {
+                self.validate_against_settings(record, origin.connection, message, capacity)?;
+            }
         }
         Ok(Target::of(record))
     }
@@ -493,7 +510,9 @@ impl Manager {
         let mut outgoing = Outgoing { messages: sends, bodies: Vec::new(), staged_charge: charge, expires: None };
         // Messages are large, so they are not copied into the zipped pairs.
         let mut rest = targets.into_iter().zip(places);
-        for NewMessage { queue: _, mut properties, body, deliver, order_key, options, may_reply } in messages {
+        for NewMessage { queue: _, mut properties, body, deliver, order_key, options, may_reply, signature: _ } in
+            messages
+        {
             let (target, (id, is_out_of_line)) = rest.next().expect("both lists have an entry for each message");
             let Target { queue, time_to_be_received, acknowledge_queue, addressee, undeliverable } = target;
             properties.time_to_be_received = properties.time_to_be_received.or(time_to_be_received);
@@ -575,7 +594,7 @@ struct Digests {
     timed: Option<u64>,
 }
 
-fn digests(messages: &[NewMessage]) -> Digests {
+fn digests(messages: &[NewMessage], level: u16) -> Digests {
     let mut digest = Digest::default();
     for NewMessage { queue, properties, .. } in messages {
         let Properties { label, correlation_id, response_queue, priority, .. } = properties;
@@ -586,7 +605,10 @@ fn digests(messages: &[NewMessage]) -> Digests {
         let lives = properties.time_to_be_received.map_or(u64::MAX, |duration| Timestamp(0).after(duration).0);
         digest.add(&[priority.get(), u8::from(properties.drop_expired)]);
         digest.add(&lives.to_be_bytes());
-        for (name, value) in &properties.extension {
+        // A retry signs with other random bytes.
+        for (name, value) in
+            properties.extension.iter().filter(|(name, _)| level < PROTECTION_LEVEL || name != SIGNATURE_HEADER)
+        {
             digest.add_part(name.as_bytes());
             digest.add_part(value);
         }

@@ -74,6 +74,22 @@ impl Manager {
         Ok(None)
     }
 
+    /// Refuses a part that is proposed and not applied yet.
+    pub(super) fn read_staged_body(
+        &self,
+        cx: &StepContext<'_>,
+        connection: ConnectionId,
+        body: BodyId,
+        part: u32,
+    ) -> Reply {
+        let staged = self.bodies.get(body, connection).ok_or(RequestRefused::BodyNotStaged { body })?;
+        if part < staged.parts {
+            Manager::read_body(cx, body, part)
+        } else {
+            Ok(Some(Response::BodyPart(staged.tail.clone())))
+        }
+    }
+
     /// Claims a staged body for a send and proposes its last part. Returns the body and its share of the staging
     /// budget.
     pub(super) fn claim_body(&mut self, cx: &mut StepContext<'_>, id: BodyId) -> (Body, usize) {

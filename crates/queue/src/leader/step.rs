@@ -87,6 +87,7 @@ impl Manager {
             Request::ListQueues => Ok(Some(self.list_queues(cx))),
             Request::FindQueues(search) => self.find_queues(cx, &search),
             Request::ShowQueue { name } => self.show_queue(cx, &name),
+            Request::ShowRecipient { name } => Manager::show_recipient(cx, &name),
             Request::MoveQueue { name, to, count, since, before } => {
                 self.move_queue(cx, caller, (&name, &to), count, (since, before))
             }
@@ -99,6 +100,7 @@ impl Manager {
             Request::ReserveCapacity { queue, load, wait } => self.wait_for_capacity(cx, caller, &queue, load, wait),
             Request::AwaitReached { id, wait } => self.await_reached(cx, caller, id, wait),
             Request::StageBody { body, bytes } => self.stage_body(cx, caller, body, bytes),
+            Request::ReadStagedBody { body, part } => self.read_staged_body(cx, caller.connection, body, part),
             Request::ShowProducer { producer } => Ok(Some(Manager::show_producer(cx, caller, producer))),
 
             Request::Receive { xid, queue, wait } => self.receive(cx, caller, xid.as_ref(), &queue, wait, None),

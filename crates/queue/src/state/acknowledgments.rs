@@ -123,6 +123,8 @@ fn class_of(reason: DeadLetterReason, is_outgoing: bool) -> AcknowledgmentClass 
         Reason::Rejected | Reason::TooManyTopics => Class::Rejected,
         Reason::BadDestinationQueue => Class::BadDestinationQueue,
         Reason::AccessDenied => Class::AccessDenied,
+        Reason::BadSignature => Class::BadSignature,
+        Reason::BadEncryption => Class::BadEncryption,
         Reason::BodyTooLarge => Class::BodyTooLarge,
         Reason::ReachQueueTimeout => Class::ReachQueueTimeout,
         Reason::QueueExceedMaximumSize => Class::QueueExceedMaximumSize,

@@ -72,8 +72,15 @@ impl State {
         for queue in refusing {
             // The copy passes through the subscriber, whose settings say where its dead letters go.
             let key = self.place_copy(overlay, queue, &mut copy)?;
-            let error = "the subscriber was full, closed to sends, or had a lower --max-body".to_owned();
-            let (reason, status) = (DeadLetterReason::QueueExceedMaximumSize, Status { error, ..Status::default() });
+            // These texts are stored, so all members of a cluster must have the same ones (P31).
+            let (reason, error) = match self.queue(queue).and_then(|record| record.admit_stored(&copy).err()) {
+                Some(unprotected) => (unprotected.reason(), "the copy lacks what the subscriber's --require demands"),
+                None => (
+                    DeadLetterReason::QueueExceedMaximumSize,
+                    "the subscriber was full, closed to sends, or had a lower --max-body",
+                ),
+            };
+            let status = Status { error: error.to_owned(), ..Status::default() };
             let stored = records::must_get(overlay, &Key::Message(key), codec::decode_message)?;
             self.move_to_dead_letters(overlay, now, &key, stored, reason, status)?;
         }

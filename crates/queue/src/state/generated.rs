@@ -61,7 +61,7 @@ impl State {
     }
 
     /// Places the messages that the current command has generated, and returns their keys. A message whose queue is
-    /// gone or closed is dropped (P45). A subscription request also enters a closed queue.
+    /// gone, closed or requires signatures is dropped (P45, S22). A subscription request enters it all the same.
     pub(super) fn place_generated(&mut self, overlay: &mut Overlay<'_>) -> Result<Vec<MessageKey>, StoreError> {
         if is(Mutant::AcknowledgesInTwo) { Ok(Vec::new()) } else { self.place_pending(overlay) }
     }
@@ -69,7 +69,9 @@ impl State {
     pub(super) fn place_pending(&mut self, overlay: &mut Overlay<'_>) -> Result<Vec<MessageKey>, StoreError> {
         let mut places = Vec::new();
         for (queue, message) in std::mem::take(&mut self.generated.pending.0) {
-            let is_closed = |settings: &SettingsInForce| settings.closed.to_sends() && message.request_mark().is_none();
+            let is_closed = |settings: &SettingsInForce| {
+                (settings.closed.to_sends() || settings.require.signed()) && message.request_mark().is_none()
+            };
             if self.queues.open_for_use(queue).is_none_or(|entry| is_closed(&entry.record.settings)) {
                 delete_body(overlay, &message.body);
                 self.queues.count_dropped();

@@ -13,7 +13,7 @@ use super::staging::parts_of;
 use super::{State, records};
 use crate::codec::{self, FirstSend};
 use crate::digest::Digest;
-use crate::limits::{IDEMPOTENCY_EVICTION_BATCH, IDEMPOTENCY_KEY_TTL, IDEMPOTENCY_KEYS_MAX};
+use crate::limits::{IDEMPOTENCY_EVICTION_BATCH, IDEMPOTENCY_KEY_TTL, IDEMPOTENCY_KEYS_MAX, PROTECTION_LEVEL};
 use crate::{Body, Done, Once, OutgoingMessage, Refused};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -119,11 +119,11 @@ impl State {
         let Some(first) = first_send(overlay, &once.id, sent_at(sends))? else {
             let validated = self.validate_targets(sends);
             return match validated {
-                Ok(()) => Ok(Ok(IdempotentSend::First(digest(overlay, once, sends)?))),
+                Ok(()) => Ok(Ok(IdempotentSend::First(digest(overlay, self.level, once, sends)?))),
                 Err(refused) => Ok(Err(refused)),
             };
         };
-        if first.digest != digest(overlay, once, sends)? && !is(Mutant::RemembersRefusals) {
+        if first.digest != digest(overlay, self.level, once, sends)? && !is(Mutant::RemembersRefusals) {
             return Ok(Err(Refused::IdUsed { id: once.id.to_string(), at: first.sent_at }));
         }
         Ok(Ok(IdempotentSend::Repeated(ids_of(&first.ids).collect())))
@@ -163,10 +163,11 @@ fn sent_at(sends: &[OutgoingMessage]) -> Timestamp {
     sends.first().map(|send| send.sent_at).unwrap_or_default()
 }
 
-/// Returns the digest of the messages including their bodies, which must all exist.
-fn digest(overlay: &Overlay<'_>, once: &Once, sends: &[OutgoingMessage]) -> Result<u64, StoreError> {
+/// Returns the digest of the messages including their bodies, which must all exist. An encrypted body is left out,
+/// because a retry encrypts it with other random bytes.
+fn digest(overlay: &Overlay<'_>, level: u16, once: &Once, sends: &[OutgoingMessage]) -> Result<u64, StoreError> {
     let mut digest = Digest(once.digest);
-    for send in sends {
+    for send in sends.iter().filter(|send| level < PROTECTION_LEVEL || send.properties.encrypted_for().is_none()) {
         match &send.body {
             Body::Inline(bytes) => digest.add(bytes),
             Body::Apart { body, length } => {

@@ -12,7 +12,7 @@ use super::records;
 use crate::codec;
 use crate::command::RemovalFate;
 use crate::limits::{INLINE_BODY_BYTES_MAX, READ_ALONG};
-use crate::{Body, GroupId, KeyHash, MessageKey, Moved, OutgoingMessage, QueueId, Status, StoredMessage};
+use crate::{Body, GroupId, KeyHash, MessageKey, Moved, OutgoingMessage, QueueId, QueueRecord, Status, StoredMessage};
 
 /// The data that is needed to remove a message from its queue. It has no inline body, so a long list of them stays
 /// small.
@@ -267,15 +267,17 @@ impl State {
         Ok(Some(dead_letter_key))
     }
 
-    /// The dead-letter queue for a message in `queue`, or `None` if the configured one no longer exists. In that case,
-    /// and when a message is dead-lettered a second time, the default dead-letter queue is used (Q10).
+    /// The dead-letter queue for a message in `queue`, or `None` if the configured one is gone or does not take it. In
+    /// that case, and when a message is dead-lettered a second time, the default dead-letter queue is used (Q10).
     pub(super) fn dead_letter_target(&mut self, queue: QueueId, message: &StoredMessage) -> Option<QueueId> {
         let settings = self.queues.settings_of(queue).expect("a message dies in a queue that is there");
         if settings.dead_letter.is_none() || message.dead_letter.is_some() {
             return Some(QueueId::DEAD_LETTER);
         }
         let named = settings.dead_letter_queue().and_then(|name| self.queues.named(&name));
-        let named = named.filter(|named| *named != queue.whole() && !self.topics().contains(named))?;
+        // Otherwise a user could put any message into a queue that requires signatures, by rejecting it (S22).
+        let takes = |record: &QueueRecord| !record.is_topic() && record.admit_stored(message).is_ok();
+        let named = named.filter(|named| *named != queue.whole() && self.queue(*named).is_some_and(takes))?;
         self.dead_letter_queues.0.insert(named);
         Some(named)
     }

@@ -327,6 +327,10 @@ impl State {
         if record.settings.changed(changes).is_ok_and(|after| after.topic != record.settings.topic) {
             return Err(TopicRefused::Fixed { name: record.name.clone() }.into());
         }
+        let signs = record.settings.changed(changes).is_ok_and(|after| after.require.signed());
+        if signs && !record.settings.require.signed() && self.subscribed_to(queue).next().is_some() {
+            return Err(TopicRefused::Signed { queue: record.name.clone() }.into());
+        }
         let reorders = record.settings.changed(changes).is_ok_and(|after| after.order != record.settings.order);
         let is_in_use = record.messages > 0 || self.branches.blocking_delete_of(queue).is_some();
         if reorders && is_in_use && !is(Mutant::ReordersNonEmpty) {

@@ -76,6 +76,10 @@ fn error_of(reason: DeadLetterReason) -> &'static str {
             "this is a reply, and the sender of its request lacked WriteMessage on the response queue"
         }
         DeadLetterReason::BodyTooLarge => "this is a reply, and it exceeds the max-body of the response queue",
+        DeadLetterReason::BadSignature => {
+            "this is a reply, and it lacks the valid signature that the response queue requires"
+        }
+        DeadLetterReason::BadEncryption => "this is a reply, and the response queue takes only encrypted messages",
         _ => "this is a reply, and the response queue did not exist or was closed to sends",
     }
 }

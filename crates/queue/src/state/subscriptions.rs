@@ -107,6 +107,9 @@ impl State {
         if queue.id == QueueId::DEAD_LETTER {
             return Err(Refused::DeadLetterQueue);
         }
+        if queue.settings.require.signed() {
+            return Err(TopicRefused::Signed { queue: queue.name.clone() }.into());
+        }
         if id.topic.is_outgoing() {
             return self.subscribe_to_remote(overlay, id, filter, user);
         }

@@ -146,12 +146,16 @@ impl State {
     }
 
     /// Returns what a sweep does with one message. `None` means that the message stays, because it belongs to another
-    /// dead-letter group or its source queue no longer exists.
+    /// dead-letter group, its source queue no longer exists, or the target does not take it (S22).
     fn fate_of(&self, key: &MessageKey, message: &StoredMessage, fate: RemovalFate) -> Option<RemovalFate> {
         let dead_letter = message.dead_letter.as_ref();
+        let moved_to = |to| {
+            self.queue(to).is_none_or(|record| record.admit_stored(message).is_ok()).then_some(RemovalFate::MoveTo(to))
+        };
         match fate {
+            RemovalFate::MoveTo(to) => moved_to(to),
             RemovalFate::ReturnGroup { group, to } if self.is_of_group(key, message, group) => {
-                to.or_else(|| self.queues.named(&dead_letter?.queue)).map(RemovalFate::MoveTo)
+                to.or_else(|| self.queues.named(&dead_letter?.queue)).and_then(moved_to)
             }
             RemovalFate::DiscardGroup(group) if self.is_of_group(key, message, group) => Some(RemovalFate::Discard),
             RemovalFate::ReturnGroup { .. } | RemovalFate::DiscardGroup(_) => None,

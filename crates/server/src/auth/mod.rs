@@ -5,3 +5,4 @@
 pub mod authenticator;
 pub mod console_sessions;
 pub mod keys;
+pub(crate) mod signatures;

@@ -21,6 +21,7 @@ use super::responses::{ResponseBody, ResponseStream, SessionResponse};
 use super::unary::AdminService;
 use super::upgrade::cluster_heartbeat;
 use crate::auth::authenticator::Principal;
+use crate::auth::signatures::{has_signatures, verify_signatures};
 use crate::cluster::relay::Relayed;
 use crate::limits::{
     BATCHES_OPEN_MAX, BODY_PARTS_OPEN_MAX, KEEP_ALIVE, LISTS_OPEN_MAX, RECEIVES_OPEN_MAX, SESSION_UNITS_MAX,
@@ -174,6 +175,10 @@ impl Reader {
                 let Ok(permit) = self.window.acquire_many(units).await else { return false };
                 permit.forget();
                 let Ok(messages) = self.resources.stats.hold_messages(&req).await else { return false };
+                // The session's later requests wait meanwhile, so they stay in order.
+                if has_signatures(&mut req) {
+                    Box::pin(verify_signatures(&self.core, (self.connection, self.principal.user), &mut req)).await;
+                }
                 let waiter = Waiter::Session { frame: id, units, responses: self.responses.clone(), messages };
                 let caller = self.core.caller(self.connection, self.principal.user);
                 self.core.send(Input::Request { caller, request: req, waiter }).await.is_ok()

@@ -21,9 +21,10 @@ use super::responses::ResponseStream;
 use super::session::{Peer, SessionIdentity, SessionKind, Sessions};
 use crate::auth::authenticator::{Principal, principal};
 use crate::auth::keys::{self, KeyOwner, KeyRequest};
+use crate::auth::signatures::{has_signatures, verify_signatures};
 use crate::cluster::relay::Relayed;
 use crate::metrics::stats::ServerStats;
-use crate::runtime::core_thread::Core;
+use crate::runtime::core_thread::{Core, UNARY};
 use crate::runtime::remote_examination::{NotExamined, examine_remote};
 use crate::runtime::role::Role;
 use crate::storage::backup::back_up;
@@ -299,8 +300,11 @@ impl AdminService {
     }
 
     /// Makes a request outside any session.
-    pub async fn send_request(&self, request: Request, user: UserId) -> v1::Reply {
+    pub async fn send_request(&self, mut request: Request, user: UserId) -> v1::Reply {
         let Ok(messages) = self.stats.hold_messages(&request).await else { return convert::stopping() };
+        if has_signatures(&mut request) {
+            verify_signatures(&self.core, (UNARY, user), &mut request).await;
+        }
         match self.core.send_request_as(user, request, messages).await {
             Ok(Ok(response)) => convert::reply(response),
             Ok(Err(refusal)) => convert::refusal(&refusal),

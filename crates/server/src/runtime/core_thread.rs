@@ -328,7 +328,7 @@ impl Core {
 }
 
 /// The connection id of requests without a session. It never disconnects.
-const UNARY: ConnectionId = ConnectionId(0);
+pub(crate) const UNARY: ConnectionId = ConnectionId(0);
 
 /// Starts the thread. It ends on [`Input::Stop`], or with an error if the state machine fails (D12).
 pub fn start<S: Store + 'static>(

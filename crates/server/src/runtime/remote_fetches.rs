@@ -17,10 +17,12 @@ use uuid::Uuid;
 
 use super::core_thread::{Core, Input, Waiter};
 use super::remote_links::text;
+use crate::auth::signatures::{has_signatures, verify_signatures};
 use crate::limits::FETCHES_OPEN;
 use crate::rpc::convert::deliveries::{
     encode_attached, encode_delivered, encode_fetch, incoming, large_bodies, source,
 };
+use crate::rpc::convert::result_for_version;
 
 type Pending = oneshot::Receiver<Result<Response, Refusal>>;
 
@@ -41,6 +43,7 @@ impl<'a> Fetcher<'a> {
     /// Fetches for the queue manager `own` until the session fails.
     pub async fn run(&self, own: Uuid) -> Result<(), String> {
         let (mut open, mut results) = (FuturesOrdered::new(), FuturesOrdered::new());
+        let version = self.session.version();
         for _ in 0..FETCHES_OPEN {
             open.push_back(self.session.fetch(encode_fetch(own, None)).await.map_err(text)?);
         }
@@ -56,7 +59,7 @@ impl<'a> Fetcher<'a> {
                     if started.is_err() {
                         self.detach().await;
                     }
-                    results.push_back(async move { (link, result(started).await.unwrap_or_else(Failed)) });
+                    results.push_back(async move { (link, result(version, started).await.unwrap_or_else(Failed)) });
                 }
             }
         }
@@ -82,7 +85,11 @@ impl<'a> Fetcher<'a> {
             }
         };
         let (remote, link) = (self.remote.clone(), self.link);
-        self.submit(Request::Remote(RemoteRequest::TakeFetched { remote, link, request })).await
+        let mut request = Request::Remote(RemoteRequest::TakeFetched { remote, link, request });
+        if has_signatures(&mut request) {
+            verify_signatures(self.core, (self.connection, UserId::ADMINISTRATOR), &mut request).await;
+        }
+        self.submit(request).await
     }
 
     /// Returns the id of the staged body, or `None` if it is too large for this server.
@@ -109,10 +116,14 @@ impl<'a> Fetcher<'a> {
     }
 }
 
-async fn result(started: Result<Pending, String>) -> Result<fetch::Result, String> {
+async fn result(version: u32, started: Result<Pending, String>) -> Result<fetch::Result, String> {
     match started?.await.map_err(text)?.map_err(text)? {
         Response::Attached(attached) => Ok(fetch::Result::Attached(encode_attached(attached))),
-        Response::Queue(leader::Response::Taken(taken)) => Ok(fetch::Result::Delivered(encode_delivered(*taken))),
+        Response::Queue(leader::Response::Taken(taken)) => {
+            let mut delivered = encode_delivered(*taken);
+            result_for_version(version, &mut delivered);
+            Ok(fetch::Result::Delivered(delivered))
+        }
         other => unreachable!("a fetched request answers Attached or Taken, not {other:?}"),
     }
 }

@@ -21,6 +21,7 @@ use super::core_thread::Core;
 use super::remote_fetches::Fetcher;
 use crate::limits::REMOTE_CONNECT_WITHIN;
 use crate::rpc::convert::deliveries::{answered, attached, encode_attach, encode_delivery, large_bodies};
+use crate::rpc::convert::delivery_for_version;
 
 /// A command from the state machine for one link.
 #[derive(Debug)]
@@ -129,6 +130,7 @@ impl Link {
             self.complete_response_queues(&mut outbound);
         }
         let mut deliver = encode_delivery(outbound);
+        delivery_for_version(session.version(), &mut deliver);
         for body in large_bodies(&mut deliver) {
             match session.stage(self.read(BodyId(body.id), body.length).await?).await {
                 Ok(staged) => body.staged_as(Some(staged)),

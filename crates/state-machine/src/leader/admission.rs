@@ -12,7 +12,7 @@ use handfast_queue::topic::TopicRole;
 use handfast_store::StoreError;
 
 use super::Leader;
-use super::authorization::authorize_queue;
+use super::authorization::{authorize_queue, confirm_signer};
 use super::remotes::shortened;
 use super::sources::speaks_for;
 use crate::attachment::{Approach, Attached};
@@ -58,6 +58,9 @@ impl Leader {
             let headers = &mut message.properties.extension;
             headers.retain(|(header, _)| header != SENDER_HEADER);
             headers.extend(name.iter().map(|name| (SENDER_HEADER.to_owned(), name.clone().into())));
+            if let Some(user) = sender.user {
+                confirm_signer(context, user, &message.properties, &mut message.signature);
+            }
             sender.restrict_return_path(context, message, is_older);
             let addressee = message.addressee.as_ref().filter(|_| incoming.queue.is_all_temporary());
             let is_for_temporary =

@@ -8,11 +8,12 @@ use handfast_access::On;
 use handfast_coordinator as coordinator;
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{
-    Caller, CoordinatorId, GlobalId, MessageId, QueueName, QueuePart, Rights, SENDER_HEADER, Timestamp, UserId, Xid,
+    Caller, CoordinatorId, GlobalId, MessageId, Properties, QueueName, QueuePart, Rights, SENDER_HEADER, Timestamp,
+    UserId, Xid,
 };
 use handfast_queue::leader::{self, QueueSearch, RequestRefused};
 use handfast_queue::limits::WAY_BACK_LEVEL;
-use handfast_queue::{Blame, QueueId, QueueRecord};
+use handfast_queue::{Blame, QueueId, QueueRecord, SignatureCheck};
 use handfast_store::StoreError;
 
 use super::Leader;
@@ -103,6 +104,10 @@ impl Leader {
                 let acknowledge_to = message.options.as_ref().and_then(|options| options.acknowledge_to.as_ref());
                 authorize_target(context, caller.user, acknowledge_to)
             }),
+            Permission::Recipient(name) => {
+                let has = |rights| authorize_queue(context, caller.user, name, rights, "see the recipient of");
+                has(Rights::GET_QUEUE_PROPERTIES).or(has(Rights::PEEK_MESSAGE)).or(has(Rights::WRITE_MESSAGE))
+            }
             Permission::Settings { of, letters } => {
                 let sets = match of {
                     Some(of) => authorize_queue(
@@ -279,13 +284,32 @@ fn name_sender(context: StepContext<'_>, user: UserId, req: &mut Request) {
     let name = (user != UserId::ADMINISTRATOR).then(|| context.state.access.name_of(user));
     for message in messages {
         message.may_reply = may_reply(context, user, message.properties.response_queue.as_ref());
-        let headers = &mut message.properties.extension;
-        if !headers.is_empty() {
-            headers.retain(|(header, _)| header != SENDER_HEADER);
+        if !message.properties.extension.is_empty() {
+            message.properties.extension.retain(|(header, _)| header != SENDER_HEADER);
+            confirm_signer(context, user, &message.properties, &mut message.signature);
         }
         if let Some(name) = &name {
-            headers.push((SENDER_HEADER.to_owned(), Bytes::copy_from_slice(name.as_str().as_bytes())));
+            message
+                .properties
+                .extension
+                .push((SENDER_HEADER.to_owned(), Bytes::copy_from_slice(name.as_str().as_bytes())));
         }
+    }
+}
+
+/// Confirms a signature that the server has verified, if its key is a current one of the sender (S22). The key's owner
+/// is decided here, so that a send cannot overtake a revocation.
+pub(super) fn confirm_signer(
+    context: StepContext<'_>,
+    user: UserId,
+    properties: &Properties,
+    check: &mut SignatureCheck,
+) {
+    if *check == SignatureCheck::Matches
+        && let Some(Ok(header)) = properties.signature()
+        && (context.state.access.may_sign_with(user, header.key) || is(Mutant::AdmitsAnyKey))
+    {
+        *check = SignatureCheck::OfSender;
     }
 }
 

@@ -12,7 +12,9 @@ use crate::remotes::{RemoteQueueView, RemoteView};
 use crate::step_context::StepContext;
 
 /// The reasons for which a remote refuses a message permanently.
-const REFUSALS: [DeadLetterReason; 4] = [
+const REFUSALS: [DeadLetterReason; 6] = [
+    DeadLetterReason::BadSignature,
+    DeadLetterReason::BadEncryption,
     DeadLetterReason::BadDestinationQueue,
     DeadLetterReason::AccessDenied,
     DeadLetterReason::BodyTooLarge,

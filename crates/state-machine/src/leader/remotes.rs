@@ -446,6 +446,13 @@ pub(super) fn shortened(mut text: String) -> String {
 fn storable(context: StepContext<'_>, mut refused: Vec<BundleRefused>) -> Vec<BundleRefused> {
     use DeadLetterReason::{QueueExceedMaximumSize, ReachQueueTimeout, Rejected, TooManyTopics};
     refused.truncate(DELIVERY_MESSAGES);
+    if context.state.level() < handfast_queue::limits::PROTECTION_LEVEL {
+        for BundleRefused { refusal, .. } in &mut refused {
+            if matches!(refusal.reason, DeadLetterReason::BadSignature | DeadLetterReason::BadEncryption) {
+                refusal.reason = DeadLetterReason::AccessDenied;
+            }
+        }
+    }
     if context.state.level() < WAY_BACK_LEVEL {
         for BundleRefused { refusal, .. } in &mut refused {
             if matches!(refusal.reason, QueueExceedMaximumSize | ReachQueueTimeout | TooManyTopics) {

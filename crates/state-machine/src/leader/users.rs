@@ -2,9 +2,10 @@
 
 use handfast_access as access;
 use handfast_access::On;
-use handfast_protocol::{Caller, CoordinatorId, QueueName, RequestId, Rights, UserId, UserName};
+use handfast_protocol::{Caller, CoordinatorId, KeyId, QueueName, RequestId, Rights, UserId, UserName};
 use handfast_queue::QueueId;
 use handfast_queue::leader::RequestRefused;
+use handfast_queue::limits::PROTECTION_LEVEL;
 use handfast_store::StoreError;
 
 use super::Leader;
@@ -150,6 +151,12 @@ fn resolve_names(
             let found = own.find(|hash| !key.is_empty() && hash.to_string() == key);
             Command::RemoveKey { key: found.ok_or(Refusal::Access(access::Refused::UnknownKey))? }
         }
+        Request::AddSigningKey { .. } | Request::DropSigningKey { .. } if context.state.level() < PROTECTION_LEVEL => {
+            return Err(RequestRefused::NeedsLevel { level: PROTECTION_LEVEL }.into());
+        }
+        Request::AddSigningKey { user, key } => Command::AddSigningKey { user: changeable(&user)?, key },
+        Request::DropSigningKey { user, id } => Command::DropSigningKey { user: changeable(&user)?, id },
+        Request::ListSigningKeys { id } => return Ok(ResolvedRequest::Known(signing_keys(context, id))),
         Request::BindCertificate { name, user } => {
             // The certificate may currently be bound to an administrator.
             if let Some(before) = context.state.access.user_of_certificate(&name) {
@@ -210,6 +217,21 @@ fn members(context: StepContext<'_>) -> Vec<access::MemberView> {
         }
     };
     access.members().map(view).collect()
+}
+
+fn signing_keys(context: StepContext<'_>, id: Option<KeyId>) -> access::Response {
+    let access = &context.state.access;
+    let view = |key: &access::SigningKey| access::SigningKeyView {
+        user: access.name_of(key.user),
+        key: key.key,
+        ended: key.ended,
+    };
+    let mut keys: Vec<_> = match id {
+        Some(id) => access.signing_key(id).map(view).into_iter().collect(),
+        None => access.signing_keys().map(view).collect(),
+    };
+    keys.sort_by(|one, other| one.user.cmp(&other.user));
+    access::Response::SigningKeys { keys, as_of: context.now }
 }
 
 /// Lists the grants on a queue or on the queue manager, owner first. A queue without an owner belongs to the

@@ -17,6 +17,7 @@ fn send(bytes: usize) -> leader::Request {
         order_key: None,
         options: None,
         may_reply: false,
+        signature: Default::default(),
     };
     leader::Request::Send { xid: None, producer: None, messages: vec![message] }
 }

@@ -66,6 +66,7 @@ fn request(sequence: u64) -> Incoming {
         addressee: None,
         topic: TopicRole::None,
         too_large: 0,
+        signature: Default::default(),
     };
     Incoming {
         source: PLANT,

@@ -323,5 +323,6 @@ pub fn message(name: &str, body: &str) -> NewMessage {
         order_key: None,
         options: None,
         may_reply: false,
+        signature: Default::default(),
     }
 }

@@ -78,7 +78,16 @@ fn journal() -> Settings {
 
 fn message(name: &str, number: u64) -> NewMessage {
     let (properties, body) = (Properties::default(), NewBody::Inline(Bytes::from(number.to_be_bytes().to_vec())));
-    NewMessage { queue: queue(name), properties, body, deliver: None, order_key: None, options: None, may_reply: false }
+    NewMessage {
+        queue: queue(name),
+        properties,
+        body,
+        deliver: None,
+        order_key: None,
+        options: None,
+        may_reply: false,
+        signature: Default::default(),
+    }
 }
 
 fn xid(number: u64) -> Xid {

@@ -227,6 +227,7 @@ fn incoming(outbound: Outbound) -> Incoming {
             addressee: message.addressee,
             topic: message.topic,
             too_large: 0,
+            signature: Default::default(),
         }
     };
     let bundle = |bundle: OutboundBundle| IncomingBundle {

@@ -190,6 +190,7 @@ impl World {
             order_key: None,
             options: None,
             may_reply: false,
+            signature: Default::default(),
         };
         let taken = [1, 2, 1].map(|count| {
             let req = leader::Request::SendPipelined { line: 1, messages: vec![message.clone(); count] };
@@ -271,7 +272,16 @@ fn new_order(scenario: &Scenario, order: u32, expires: bool) -> NewMessage {
         properties.correlation_id = order_key.take().unwrap_or_default().into();
     }
     let body = NewBody::Inline(Bytes::from(payload::body(order, scenario.is_poison(order), scenario.padding)));
-    NewMessage { queue: names::orders(), properties, body, deliver: None, order_key, options: None, may_reply: false }
+    NewMessage {
+        queue: names::orders(),
+        properties,
+        body,
+        deliver: None,
+        order_key,
+        options: None,
+        may_reply: false,
+        signature: Default::default(),
+    }
 }
 
 /// The queues of every scenario, in the order in which messages go through them.

@@ -64,6 +64,7 @@ impl Fixture {
             order_key: None,
             options: None,
             may_reply: false,
+            signature: Default::default(),
         };
         let messages = vec![message; count];
         self.send_request(Request::Send { xid: branch.map(xid), producer: None, messages })
@@ -217,6 +218,7 @@ fn expired_messages_at_the_head_are_removed_in_batches() {
         order_key: None,
         options: None,
         may_reply: false,
+        signature: Default::default(),
     };
     fixture.send_request(Request::Send { xid: None, producer: None, messages: vec![message; 1_000] });
     fixture.send(None, 1, 8);
@@ -317,6 +319,7 @@ fn a_refused_send_leaves_no_body() {
             order_key: None,
             options: None,
             may_reply: false,
+            signature: Default::default(),
         };
         let refused = fixture.send_request(Request::Send { xid, producer: None, messages: vec![message] });
         assert_eq!(refused, vec![Err(RequestRefused::QueueNotFound { name: nowhere.clone() })]);

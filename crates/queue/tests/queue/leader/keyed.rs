@@ -106,6 +106,7 @@ impl Oracle {
                     order_key: key.map(|key| key.to_string()),
                     options: None,
                     may_reply: false,
+                    signature: Default::default(),
                 };
                 self.request(Request::Send { xid: None, producer: None, messages: vec![message] });
             }

@@ -394,6 +394,7 @@ fn message(queue: &str, priority: u8, lives: Option<u64>) -> NewMessage {
         order_key: None,
         options: None,
         may_reply: false,
+        signature: Default::default(),
     }
 }
 

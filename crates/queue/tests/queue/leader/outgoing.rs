@@ -127,6 +127,7 @@ fn a_delivery_is_bounded() {
         addressee: None,
         topic: handfast_queue::topic::TopicRole::None,
         too_large: 0,
+        signature: Default::default(),
     };
     let incoming = Incoming {
         source: Uuid::from_u128(9),

@@ -407,6 +407,7 @@ fn new_message(words: &[&str]) -> NewMessage {
         order_key: option("key").map(str::to_owned),
         options: options.boxed(),
         may_reply: false,
+        signature: Default::default(),
     }
 }
 

@@ -167,6 +167,7 @@ fn request_of(step: &Step) -> Request {
             order_key: None,
             options: None,
             may_reply: false,
+            signature: Default::default(),
         };
         leader::Request::Send { xid, producer: None, messages: vec![message] }
     };

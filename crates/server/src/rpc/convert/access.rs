@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use handfast_access::{KeyView, Kind, MemberView, Refused, Request, Response, RightsView};
+use handfast_access::{KeyView, Kind, MemberView, Refused, Request, Response, RightsView, SigningKeyView};
+use handfast_crypto::PublicKey;
 use handfast_protocol::{QueueName, Rights, UserName};
 use handfast_state_machine::Request as StateMachine;
 use handfast_wire::v1::refusal::Code;
@@ -30,6 +31,11 @@ pub fn change(wire: v1::ChangeAccess) -> Result<Decoded, Malformed> {
         Change::Join(join) => Request::Join { name: user(&join.name)?, group: user(&join.group)? },
         Change::Leave(leave) => Request::Leave { name: user(&leave.name)?, group: user(&leave.group)? },
         Change::RemoveKey(remove) => Request::RemoveKey { user: user(&remove.user)?, key: remove.key },
+        Change::AddSigningKey(add) => {
+            let key = PublicKey::from_der(&add.public_key).map_err(|_| Malformed::PublicKey)?;
+            Request::AddSigningKey { user: user(&add.user)?, key: key.encoded() }
+        }
+        Change::DropSigningKey(drop) => Request::DropSigningKey { user: user(&drop.user)?, id: drop.id.parse()? },
         Change::BindCertificate(bind) => {
             Request::BindCertificate { name: bind.name, user: bind.user.as_deref().map(user).transpose()? }
         }
@@ -46,6 +52,11 @@ pub fn change(wire: v1::ChangeAccess) -> Result<Decoded, Malformed> {
 
 pub fn show_rights(wire: v1::ShowRights) -> Result<StateMachine, Malformed> {
     Ok(StateMachine::Access(Request::ShowRights { on: wire.queue.map(QueueName::new).transpose()? }))
+}
+
+pub fn list_signing_keys(wire: &v1::ListSigningKeys) -> Result<StateMachine, Malformed> {
+    let id = (!wire.id.is_empty()).then(|| wire.id.parse()).transpose()?;
+    Ok(StateMachine::Access(Request::ListSigningKeys { id }))
 }
 
 fn key(whose: KeyOwner, wanted: Option<v1::NewKey>) -> Decoded {
@@ -65,6 +76,9 @@ pub fn encode_response(response: Response) -> Wire {
     match response {
         Response::Done => Wire::Done(v1::Done::default()),
         Response::Members(members) => Wire::Users(v1::Users { users: members.into_iter().map(member).collect() }),
+        Response::SigningKeys { keys, as_of } => {
+            Wire::SigningKeys(v1::SigningKeys { keys: keys.iter().map(signing_key).collect(), as_of_ms: as_of.0 })
+        }
         Response::Rights(lines) => Wire::Rights(v1::RightsLines { lines: lines.into_iter().map(line).collect() }),
     }
 }
@@ -84,13 +98,24 @@ fn member(MemberView { name, kind, groups, keys, certificates }: MemberView) -> 
     }
 }
 
+fn signing_key(SigningKeyView { user, key, ended }: &SigningKeyView) -> v1::SigningKey {
+    v1::SigningKey {
+        id: key.id().to_string(),
+        user: user.to_string(),
+        public_key: key.der().to_vec().into(),
+        ended_at_ms: ended.map(|ended| ended.0),
+    }
+}
+
 fn line(RightsView { name, rights, owns }: RightsView) -> v1::RightsLine {
     v1::RightsLine { name: name.as_str().to_owned(), rights: rights.0, is_owner: owns }
 }
 
 pub fn refusal_code(refused: &Refused) -> Code {
     match refused {
-        Refused::Unknown { .. } | Refused::Gone | Refused::UnknownKey => Code::NotFound,
+        Refused::Unknown { .. } | Refused::Gone | Refused::UnknownKey | Refused::UnknownSigningKey { .. } => {
+            Code::NotFound
+        }
         Refused::TooMany { .. } => Code::TooMuch,
         Refused::NameTaken { .. }
         | Refused::BuiltIn { .. }
@@ -98,6 +123,7 @@ pub fn refusal_code(refused: &Refused) -> Code {
         | Refused::NotAUser { .. }
         | Refused::OwnsQueues { .. }
         | Refused::KeyTaken
+        | Refused::SigningKeyTaken { .. }
         | Refused::TextTooLong { .. } => Code::Invalid,
     }
 }

@@ -172,6 +172,7 @@ fn message(wire: v1::DeliveredMessage) -> Result<IncomingMessage, Malformed> {
             }
         },
         too_large: usize::try_from(wire.too_large).unwrap_or(usize::MAX),
+        signature: Default::default(),
     })
 }
 

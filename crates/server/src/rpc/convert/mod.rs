@@ -20,7 +20,7 @@ mod sending;
 mod topics;
 mod transactions;
 
-pub use older::{OLDEST, for_version};
+pub use older::{OLDEST, delivery_for_version, for_version, result_for_version};
 pub use refusal::{malformed, refusal, refused, stopping};
 pub use request::{ClusterRequest, Decoded, request};
 pub use response::reply;

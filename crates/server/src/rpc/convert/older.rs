@@ -17,6 +17,8 @@ const CODES: &[(Code, u32, Code)] = &[
     (Code::Closed, 4, Code::TooMuch),
     (Code::AccessDenied, 5, Code::Invalid),
     (Code::IdUsed, 6, Code::Invalid),
+    (Code::BadSignature, PROTECTION_SINCE, Code::Invalid),
+    (Code::BadEncryption, PROTECTION_SINCE, Code::Invalid),
     (Code::HeuristicCommit, 10, Code::Invalid),
     (Code::HeuristicRollback, 10, Code::Invalid),
     (Code::TokenInvalid, 10, Code::Invalid),
@@ -26,14 +28,20 @@ const CODES: &[(Code, u32, Code)] = &[
 const KINDS: [(ResourceKind, u32); 3] =
     [(ResourceKind::MysqlMarker, 3), (ResourceKind::MysqlTwoPhase, 10), (ResourceKind::Participant, 10)];
 
-/// The first version that knows the reasons in [`REASONS`].
+/// The first version that knows the refusal of a full queue, and the reasons that came with it.
 pub const REASONS_SINCE: u32 = 10;
 
-/// Newer reasons of dead letters, each with the reason that older clients get instead.
-const REASONS: [(DeadLetterReason, DeadLetterReason); 3] = [
-    (DeadLetterReason::ReachQueueTimeout, DeadLetterReason::ReceiveTimeout),
-    (DeadLetterReason::QueueExceedMaximumSize, DeadLetterReason::BodyTooLarge),
-    (DeadLetterReason::TooManyTopics, DeadLetterReason::Rejected),
+/// The first version that knows signed and encrypted messages.
+const PROTECTION_SINCE: u32 = 11;
+
+/// Newer reasons of dead letters, each with the first version that knows it and the reason that older peers get instead.
+/// A class of acknowledgments has the name of its reason.
+const REASONS: [(DeadLetterReason, u32, DeadLetterReason); 5] = [
+    (DeadLetterReason::ReachQueueTimeout, REASONS_SINCE, DeadLetterReason::ReceiveTimeout),
+    (DeadLetterReason::QueueExceedMaximumSize, REASONS_SINCE, DeadLetterReason::BodyTooLarge),
+    (DeadLetterReason::TooManyTopics, REASONS_SINCE, DeadLetterReason::Rejected),
+    (DeadLetterReason::BadSignature, PROTECTION_SINCE, DeadLetterReason::AccessDenied),
+    (DeadLetterReason::BadEncryption, PROTECTION_SINCE, DeadLetterReason::AccessDenied),
 ];
 
 /// Translates a reply for a client with this wire version.
@@ -52,27 +60,51 @@ pub fn for_version(version: u32, mut reply: v1::Reply) -> v1::Reply {
             let resources = listed.resources.iter_mut().filter_map(|state| state.resource.as_mut());
             resources.for_each(|resource| known_kind(version, resource));
         }
-        Some(answer) if version < REASONS_SINCE => known_reasons(answer),
+        Some(answer) if version < PROTECTION_SINCE => known_reasons(version, answer),
         _ => {}
     }
     reply
 }
 
-fn known_reasons(answer: &mut Answer) {
-    let replace = |reason: &mut String| {
-        if let Some((_, known)) = REASONS.iter().find(|(newer, _)| newer.as_str() == reason) {
-            *reason = known.to_string();
-        }
-    };
+fn known_reasons(version: u32, answer: &mut Answer) {
     let messages = match answer {
         Answer::Received(message) => std::slice::from_mut(message.as_mut()),
         Answer::ReceivedMany(v1::ReceivedMany { messages, .. }) | Answer::Peeked(v1::Peeked { messages }) => messages,
         Answer::DeadLetterGroups(listed) => {
-            return listed.groups.iter_mut().for_each(|group| replace(&mut group.reason));
+            return listed.groups.iter_mut().for_each(|group| known_reason(version, &mut group.reason));
+        }
+        Answer::Reached(reached) => return known_reason(version, &mut reached.failure),
+        Answer::Delivered(delivered) => return result_for_version(version, delivered),
+        Answer::Fetched(v1::Fetched { request: Some(v1::fetched::Request::Deliver(deliver)), .. }) => {
+            return delivery_for_version(version, deliver);
         }
         _ => return,
     };
-    messages.iter_mut().filter_map(|message| message.dead_letter.as_mut()).for_each(|dead| replace(&mut dead.reason));
+    for message in messages {
+        message.dead_letter.iter_mut().for_each(|dead| known_reason(version, &mut dead.reason));
+        // A peer that knows no classes ignores the field.
+        known_reason(version.max(REASONS_SINCE), &mut message.acknowledgment_class);
+    }
+}
+
+/// Translates a delivery for a destination with this wire version.
+pub fn delivery_for_version(version: u32, deliver: &mut v1::Deliver) {
+    for message in deliver.bundles.iter_mut().flat_map(|bundle| &mut bundle.messages) {
+        known_reason(version, &mut message.acknowledgment_class);
+        let letter = message.return_path.as_mut().and_then(|path| path.letter.as_mut());
+        letter.into_iter().for_each(|letter| known_reason(version, &mut letter.reason));
+    }
+}
+
+/// Translates the result of a delivery for a source with this wire version.
+pub fn result_for_version(version: u32, delivered: &mut v1::Delivered) {
+    delivered.refused.iter_mut().for_each(|refused| known_reason(version, &mut refused.reason));
+}
+
+fn known_reason(version: u32, reason: &mut String) {
+    if let Some((.., known)) = REASONS.iter().find(|(newer, since, _)| version < *since && newer.as_str() == reason) {
+        *reason = known.to_string();
+    }
 }
 
 fn known_kind(version: u32, resource: &mut v1::Resource) {
@@ -123,8 +155,9 @@ mod tests {
             }
         };
         for reason in DeadLetterReason::ALL {
-            let [older, current]: [DeadLetterReason; 2] = [9, 10].map(|version| told(version, reason));
-            assert!(older <= DeadLetterReason::BodyTooLarge && current == reason, "{reason}: {older}, {current}");
+            let [oldest, older, current]: [DeadLetterReason; 3] = [9, 10, 11].map(|version| told(version, reason));
+            assert!(oldest <= DeadLetterReason::BodyTooLarge && older <= DeadLetterReason::TooManyTopics, "{reason}");
+            assert!(current == reason && (older == reason || reason > DeadLetterReason::TooManyTopics), "{reason}");
         }
     }
 

@@ -82,7 +82,12 @@ fn queue_refusal_code(refused: &leader::RequestRefused) -> Code {
         RequestRefused::QueueFull { .. } | RequestRefused::ServerFull { .. } => Code::QueueFull,
         RequestRefused::QueueClosed { .. } => Code::Closed,
         RequestRefused::BehindRefused | RequestRefused::BehindOthers { .. } => Code::AccessDenied,
+        RequestRefused::Unprotected(unprotected) => match **unprotected {
+            queue::Unprotected::Plaintext { .. } => Code::BadEncryption,
+            _ => Code::BadSignature,
+        },
         RequestRefused::DeadLetterQuota
+        | RequestRefused::DeadLetterRequirement
         | RequestRefused::ThereAlready { .. }
         | RequestRefused::InvalidDeadLetterQueue { .. }
         | RequestRefused::HasJournal { .. }

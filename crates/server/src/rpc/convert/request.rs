@@ -89,6 +89,9 @@ pub fn request(wire: v1::Request) -> Result<Decoded, Malformed> {
         Ask::PurgeQueue(wire) => Request::Queue(queues::purge(wire)?),
         Ask::ListQueues(_) => Request::Queue(leader::Request::ListQueues),
         Ask::ShowQueue(wire) => Request::Queue(queues::show(wire)?),
+        Ask::ShowRecipient(wire) => {
+            Request::Queue(leader::Request::ShowRecipient { name: QueueName::new(wire.queue)? })
+        }
         Ask::MoveQueue(wire) | Ask::MoveSpan(wire) => Request::Queue(queues::move_messages(wire)?),
 
         Ask::Send(wire) => Request::Queue(sending::send(wire)?),
@@ -170,6 +173,7 @@ pub fn request(wire: v1::Request) -> Result<Decoded, Malformed> {
 
         Ask::ChangeAccess(wire) => return access::change(wire),
         Ask::ListUsers(_) => Request::Access(handfast_access::Request::ListMembers),
+        Ask::ListSigningKeys(wire) => access::list_signing_keys(&wire)?,
         Ask::ShowRights(wire) => access::show_rights(wire)?,
         Ask::OpenConsole(_) => return Ok(Decoded::OpenConsole),
     };

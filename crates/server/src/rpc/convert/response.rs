@@ -46,6 +46,9 @@ fn encode_queue_response(response: leader::Response) -> Wire {
         }
         Response::Queue(view) => Wire::Queues(v1::Queues { queues: vec![encode_queue(&view)] }),
         Response::TemporaryQueue(name) => Wire::TemporaryQueue(v1::TemporaryQueue { name: name.to_string() }),
+        Response::Recipient(key) => {
+            Wire::Recipient(v1::Recipient { public_key: key.map(|key| key.der().to_vec()).unwrap_or_default().into() })
+        }
         Response::Purged { removed, on_their_way } => Wire::Purged(v1::Purged { removed, on_their_way }),
         Response::Moved { moved, held } => Wire::Moved(v1::Moved { moved, held }),
         Response::Sent { ids, repeated } => Wire::Sent(v1::Sent::of(&ids, repeated)),

@@ -100,7 +100,16 @@ fn new_message(mut wire: v1::NewMessage) -> Result<NewMessage, Malformed> {
     let order_key = take_order_key(&mut wire);
     let options = decode_options(wire.options.take())?;
     let (properties, body) = content_of(wire)?;
-    Ok(NewMessage { queue, properties, body, deliver, order_key, options, may_reply: false })
+    Ok(NewMessage {
+        queue,
+        properties,
+        body,
+        deliver,
+        order_key,
+        options,
+        may_reply: false,
+        signature: Default::default(),
+    })
 }
 
 pub fn take_order_key(wire: &mut v1::NewMessage) -> Option<String> {

@@ -61,6 +61,7 @@ pub fn refusal_code(refused: &TopicRefused) -> Code {
         TopicRefused::IsTopic { .. }
         | TopicRefused::NotTopic { .. }
         | TopicRefused::Fixed { .. }
+        | TopicRefused::Signed { .. }
         | TopicRefused::Cycle { .. }
         | TopicRefused::RemoteSubscriber
         | TopicRefused::RemoteTemporary

@@ -189,6 +189,7 @@ impl Worker {
                 order_key: order.order_key.clone(),
                 options: None,
                 may_reply: false,
+                signature: Default::default(),
             }));
         }
         messages
