@@ -20,7 +20,7 @@ pub(crate) mod request;
 use std::sync::Arc;
 
 use handfast_crash_points::{CrashPoint, reach};
-use handfast_db::{BranchFailure, Decision, LastResource, RollbackCause};
+use handfast_db::{BranchFailure, Decision, LastResource, RollbackCause, code_only};
 use handfast_protocol::{Blame, GlobalId, Heuristic, Resource, ResourceName};
 use handfast_wire::v1;
 use ready::roll_back_last;
@@ -59,6 +59,8 @@ pub(crate) struct Ending {
     pub counts_attempts: bool,
     /// A send that can never succeed counts in `abandoned`, because the caller of a commit has no way to count it (P103).
     pub counts_refusals: bool,
+    /// Errors of databases are reduced to their codes (S24).
+    pub hides_errors: bool,
     /// The request to commit, if it has gone out already.
     pub request: Option<CommitRequest>,
     /// Wakes the caller when the last resource has committed.
@@ -226,6 +228,9 @@ impl Ending {
     async fn roll_back_for(mut self, failure: BranchFailure) -> RollbackCause {
         roll_back_databases(&mut self.branches).await;
         let mut failure = self.classify_failure(failure).await;
+        if self.hides_errors {
+            failure = failure.without_text();
+        }
         if !self.counts_attempts {
             failure.blame = Blame::None;
         }
@@ -278,6 +283,7 @@ impl Ending {
                 CommitOutcome::Heuristic { heuristic: Heuristic::Mixed, transaction: self.in_doubt() }
             }
             (Decision::Uncertain { error: Some(error) }, CommitOutcome::RolledBack { .. }) => {
+                let error = if self.hides_errors { code_only(&error) } else { error };
                 CommitOutcome::RolledBack { why: RollbackCause::Database { resource, error } }
             }
             (_, outcome) => outcome,

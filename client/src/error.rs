@@ -210,6 +210,8 @@ impl Refused {
             | RefusalCode::HeuristicCommit
             | RefusalCode::HeuristicRollback
             | RefusalCode::TokenInvalid
+            | RefusalCode::BadSignature
+            | RefusalCode::BadEncryption
             | RefusalCode::TooLarge
             | RefusalCode::AccessDenied => false,
         }

@@ -33,6 +33,8 @@
 //! - [`CommitOutcome`] is the result of a commit. Handle every variant: after a connection failure, the outcome can be
 //!   unknown until the client queries it again.
 //! - [`Handfast::request`] sends a message and waits for the reply, which [`Transaction::reply`] sends.
+//! - [`SendOptions::sign`] and [`SendOptions::encrypt_to`] protect messages from end to end. [`Received::verify`] and
+//!   [`Received::decrypt`] are their counterparts.
 //! - [`Sender`] pipelines and batches sends for throughput.
 //! - [`Producer`] numbers its sends, so that the server can deduplicate retries.
 //!
@@ -64,6 +66,7 @@ mod phase_two;
 mod pool;
 mod position;
 mod producer;
+mod protection;
 mod queue_work;
 mod queues;
 mod reach;
@@ -77,6 +80,7 @@ mod send;
 mod send_options;
 mod sender;
 mod session;
+mod signing_keys;
 mod topics;
 mod transaction;
 mod unclaimed;
@@ -100,6 +104,7 @@ pub use peek::PeekOptions;
 pub use phase_two::PhaseTwo;
 pub use position::{QueuePosition, QueuePositionError};
 pub use producer::{Producer, ProducerError};
+pub use protection::VerifyError;
 pub use queues::QueuesBranch;
 pub use reach::Reach;
 pub use receive::ReceiveError;
@@ -110,6 +115,7 @@ pub use send::{SendError, Sent};
 pub use send_options::{SendOptions, WhenFull};
 pub use sender::{Receipt, Sender};
 pub use session::{InProcess, ServerFrames};
+pub use signing_keys::SigningKeyView;
 pub use topics::SubscriptionView;
 pub use transaction::{FinishError, Transaction};
 #[doc(hidden)]
@@ -124,17 +130,21 @@ pub use xa::XaBranch;
 
 // Re-exports of the types in this crate's API, so that applications always get the matching versions.
 pub use bytes::Bytes;
+pub use handfast_crypto::{
+    BadEncryption, KeyError, KeyFileError, PrivateKey, Protection, PublicKey, Signer, TrustedKeys, create_key_files,
+};
 pub use handfast_db::sql::{Dialect, Nature, TransactionControl, check as check_statement};
 pub use handfast_db::{Fault, Lent, RollbackCause};
 pub use handfast_db_mysql::{MysqlBranch, MysqlStatementError, blame_of_mysql};
 pub use handfast_db_postgres::{PostgresBranch, PostgresStatementError, blame_of};
 pub use handfast_db_sqlite::{SqliteBranch, SqliteRow, SqliteStatementError, blame_of_sqlite};
 pub use handfast_protocol::{
-    Acknowledge, AcknowledgmentClass, Blame, Bqual, Closed, CoordinatorId, DeadLetter, DeadLetterReason,
-    DeliveryOptions, FullQueue, GlobalId, Gtrid, Heuristic, Incarnation, MessageId, MessageInvalid, Order, Outcome,
-    PrepareVote, Priority, ProducerName, ProducerNameError, ProducerSequence, Properties, QueueName, QueueNameError,
-    Resource, ResourceKind, ResourceName, ResourceNameError, RetryDelays, Rights, RightsOn, ServerListError,
-    SettingInvalid, Settings, SettingsInForce, Timestamp, UnknownRight, Xid, settings,
+    Acknowledge, AcknowledgmentClass, BadSignature, Blame, Bqual, Closed, CoordinatorId, DeadLetter, DeadLetterReason,
+    DeliveryOptions, EncodedKey, FullQueue, GlobalId, Gtrid, Heuristic, Incarnation, KeyId, KeyIdError, MessageId,
+    MessageInvalid, Nonce, Order, Outcome, PrepareVote, Priority, ProducerName, ProducerNameError, ProducerSequence,
+    Properties, QueueName, QueueNameError, Require, Resource, ResourceKind, ResourceName, ResourceNameError,
+    RetryDelays, Rights, RightsOn, ServerListError, SettingInvalid, Settings, SettingsInForce, Timestamp, UnknownRight,
+    Xid, settings,
 };
 pub use uuid::Uuid;
 pub use {mysql_async, rusqlite, tokio_postgres};

@@ -22,6 +22,7 @@ pub struct Pool {
     pub dropped: DroppedMessages,
     pub unclaimed: Unclaimed,
     pub reply_queues: ReplyQueues,
+    pub signing_keys: crate::signing_keys::KnownSigningKeys,
 }
 
 #[derive(Debug, Default)]

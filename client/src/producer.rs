@@ -137,6 +137,7 @@ impl Producer {
         messages: Vec<Message>,
         options: SendOptions,
     ) -> Result<Sent, SendError> {
+        let messages = options.protect(queue, messages)?;
         let send = || self.send_at(sequence, mark, queue, messages.clone(), &options);
         options.send(&self.session, queue, &messages, send).await
     }

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use handfast_db::{BranchFailure, RollbackCause};
-use handfast_protocol::MessageId;
+use handfast_protocol::{MessageId, QueueName};
 use handfast_wire::v1;
 use tokio::time::Instant;
 
@@ -133,11 +133,18 @@ impl QueueWork {
     pub async fn reply(
         &mut self,
         request: &Received,
-        message: Message,
+        mut message: Message,
         options: &SendOptions,
     ) -> Result<Option<MessageId>, SendError> {
+        let mut queue = "";
+        if options.protects() {
+            // The server would set both, but the signature has to cover them.
+            queue = request.properties.response_queue.as_ref().map_or("", QueueName::as_str);
+            let asked = Some(request.properties.correlation_id.clone()).filter(|id| !id.is_empty());
+            message.properties.correlation_id = asked.unwrap_or_else(|| request.id.to_string().into());
+        }
         // A reply never waits for capacity.
-        let reply = options.clone().when_full(WhenFull::Refuse).in_transaction(self, "", vec![message]).await?;
+        let reply = options.clone().when_full(WhenFull::Refuse).in_transaction(self, queue, vec![message]).await?;
         self.enter("a reply").map_err(SendError::RollbackOnly)?;
         let result = replies::send(&self.session, self.transaction.clone(), request, reply).await;
         self.leave();

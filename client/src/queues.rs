@@ -119,7 +119,17 @@ impl QueuesBranch {
 
     /// See [`Transaction::reply`](crate::Transaction::reply).
     pub async fn reply(&mut self, request: &Received, message: Message) -> Result<Option<MessageId>, SendError> {
-        self.work.reply(request, message, &SendOptions::new()).await
+        self.reply_with(request, message, SendOptions::new()).await
+    }
+
+    /// Like [`Self::reply`], with options.
+    pub async fn reply_with(
+        &mut self,
+        request: &Received,
+        message: Message,
+        options: SendOptions,
+    ) -> Result<Option<MessageId>, SendError> {
+        self.work.reply(request, message, &options).await
     }
 
     /// Cancels a scheduled message in `queue` when the transaction commits. After a rollback, it is delivered as

@@ -104,18 +104,18 @@ impl Handfast {
         message: Message,
         options: RequestOptions,
     ) -> Result<Received, ReplyError> {
-        self.request_then(queue, message, options, Ok).await
+        self.request_then(queue, message, options, |reply| std::future::ready(Ok(reply))).await
     }
 
     /// Like [`Self::request_with`], but passes the reply to `take` before it is removed from its queue. It stays there
     /// if `take` fails. Used by the command line.
     #[doc(hidden)]
-    pub async fn request_then<T, E: From<ReplyError>>(
+    pub async fn request_then<T, E: From<ReplyError>, F: Future<Output = Result<T, E>>>(
         &self,
         queue: &str,
         mut message: Message,
         options: RequestOptions,
-        take: impl FnOnce(Received) -> Result<T, E>,
+        take: impl FnOnce(Received) -> F,
     ) -> Result<T, E> {
         let begun = Instant::now();
         let (reply_to, mut lease) = self.reply_queue(&message, &options).await.map_err(ReplyError::from)?;
@@ -141,7 +141,7 @@ impl Handfast {
         let received = received.and_then(|(transaction, mut messages)| Some((transaction, messages.pop()?)));
         let (transaction, reply) = received.ok_or(ReplyError::NoReply { id })?;
         let result = match reply.acknowledgment_class {
-            None => Ok(take(reply)?),
+            None => Ok(take(reply).await?),
             Some(AcknowledgmentClass::ReceiveTimeout | AcknowledgmentClass::ReachQueueTimeout) if expires_with_wait => {
                 Err(ReplyError::NoReply { id })
             }

@@ -1,8 +1,9 @@
-//! Send options: keys, scheduling, idempotency, acknowledgments, express delivery and backpressure. The content of a send is a
-//! [`Message`](crate::Message).
+//! Send options: keys, scheduling, idempotency, acknowledgments, signatures, encryption, express delivery and
+//! backpressure. The content of a send is a [`Message`](crate::Message).
 
 use std::time::Duration;
 
+use handfast_crypto::{PrivateKey, Protection, PublicKey};
 use handfast_protocol::{Acknowledge, DeliveryOptions, MessageId, QueueName, Timestamp};
 use handfast_wire::v1::new_message::Deliver;
 use handfast_wire::{Malformed, v1};
@@ -14,6 +15,7 @@ use crate::handfast::Handfast;
 use crate::limits::{OUTCOME_ASKED_FOR, PRODUCER_PAUSE_MIN};
 use crate::message::Message;
 use crate::outcome::NotCommitted;
+use crate::protection::{OLDER_THAN_PROTECTION, PROTECTION_SINCE};
 use crate::queue_work::QueueWork;
 use crate::receive::millis;
 use crate::send::{self, Envelope, Keys, Outgoing, Schedule, SendError, Sent};
@@ -31,6 +33,8 @@ pub struct SendOptions {
     delivery: DeliveryOptions,
     /// In the order of the messages, or empty.
     each_delivery: Vec<Option<Box<DeliveryOptions>>>,
+    /// Boxed, because most sends have none.
+    protection: Option<Box<Protection>>,
 }
 
 /// What a send does when the queue is full.
@@ -162,6 +166,29 @@ impl SendOptions {
         self
     }
 
+    /// Signs the messages. A signature covers the queue's name, the body, the label, the correlation id, the key, the
+    /// priority, the response queue and the application's headers.
+    #[must_use]
+    pub fn sign(mut self, key: PrivateKey) -> SendOptions {
+        self.protection.get_or_insert_default().sign = Some(key);
+        self
+    }
+
+    /// Encrypts the bodies, and nothing else, for the holder of this key's private key. See [`Handfast::recipient`].
+    ///
+    /// With [`Self::once`], the server cannot compare the bodies, so another one under a used id counts as a retry.
+    #[must_use]
+    pub fn encrypt_to(mut self, key: PublicKey) -> SendOptions {
+        self.protection.get_or_insert_default().encrypt_to = Some(key);
+        self
+    }
+
+    /// Sets [`Self::sign`] and [`Self::encrypt_to`] at once.
+    #[must_use]
+    pub fn protection(self, protection: Protection) -> SendOptions {
+        SendOptions { protection: (!protection.is_none()).then(|| Box::new(protection)), ..self }
+    }
+
     /// Sets all delivery options at once; for example, to those of a received message.
     #[must_use]
     pub fn delivery(self, delivery: DeliveryOptions) -> SendOptions {
@@ -203,6 +230,7 @@ impl Handfast {
         if !options.once.is_empty() {
             options.refuse_express(&Malformed::ExpressCombined)?;
         }
+        let messages = options.protect(queue, messages)?;
         let send = || async {
             options.validate(&self.session).await?;
             let copies = Outgoing::of(messages.iter().map(|message| (queue, message.clone())))?;
@@ -274,7 +302,9 @@ fn not_cancelled(error: &NotCommitted) -> RequestError {
 impl SendOptions {
     /// Fails if the server would ignore an option.
     pub(crate) async fn validate(&self, session: &Session) -> Result<(), RequestError> {
-        let (since, older) = if self.has_delivery_options() {
+        let (since, older) = if self.protection.is_some() && !self.once.is_empty() {
+            (PROTECTION_SINCE, OLDER_THAN_PROTECTION)
+        } else if self.has_delivery_options() {
             (DELIVERY_SINCE, OLDER_THAN_DELIVERY)
         } else if self.keys != Keys::None {
             (KEYS_SINCE, OLDER_THAN_KEYS)
@@ -319,6 +349,24 @@ impl SendOptions {
         self.delivery.time_to_reach_queue
     }
 
+    pub(crate) fn protects(&self) -> bool {
+        self.protection.is_some()
+    }
+
+    /// Encrypts and signs the messages. This comes first, so that a wait for capacity counts the added bytes.
+    pub(crate) fn protect(&self, queue: &str, messages: Vec<Message>) -> Result<Vec<Message>, SendError> {
+        let Some(protection) = &self.protection else { return Ok(messages) };
+        let key = |index: usize| match &self.keys {
+            Keys::None => None,
+            Keys::All(key) => Some(key.as_str()),
+            Keys::Each(keys) => keys.get(index)?.as_deref(),
+        };
+        let protect = |(index, message): (usize, Message)| {
+            message.protect(protection, queue, key(index)).map_err(|cause| SendError::Message { index, cause })
+        };
+        messages.into_iter().enumerate().map(protect).collect()
+    }
+
     /// Gives the messages their delivery times, keys and delivery options.
     pub(crate) fn apply(&self, messages: Outgoing) -> Result<Outgoing, SendError> {
         let messages = messages.deliver(&self.deliver).keys(&self.keys)?;
@@ -354,6 +402,7 @@ impl SendOptions {
     ) -> Result<Outgoing, SendError> {
         self.refuse_express(&Malformed::ExpressInTransaction)?;
         self.without_id("a transaction", &work.session).await?;
+        let messages = self.protect(queue, messages)?;
         if let WhenFull::Wait(wait) = self.when_full {
             wait_for_room(&work.session, queue, &messages, wait.min(work.patience())).await?;
         }

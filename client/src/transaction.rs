@@ -64,6 +64,7 @@ pub struct Transaction {
     counts_cuts: bool,
     counts_attempts: bool,
     counts_refusals: bool,
+    hides_errors: bool,
     /// Commit or rollback has taken over.
     is_ended: bool,
 }
@@ -137,6 +138,7 @@ impl Transaction {
             counts_cuts,
             counts_attempts,
             counts_refusals: true,
+            hides_errors: false,
             is_ended,
         })
     }
@@ -527,6 +529,13 @@ impl Transaction {
         self.counts_refusals = false;
     }
 
+    /// Makes the client report only the codes of database errors to the server, and in the outcome of the commit. Call it
+    /// before decrypted values go to a database, whose error texts may quote them. A text that you pass to
+    /// [`Self::rollback`] or [`Self::abandon`] is reported as it is.
+    pub fn hide_database_errors(&mut self) {
+        self.hides_errors = true;
+    }
+
     fn end(mut self) -> (Ending, InDoubt) {
         let in_doubt = InDoubt::new(self.own.session.clone(), self.id);
         (self.ending(), in_doubt)
@@ -548,6 +557,7 @@ impl Transaction {
             counts_cuts: self.counts_cuts,
             counts_attempts: self.counts_attempts,
             counts_refusals: self.counts_refusals && self.counts_attempts,
+            hides_errors: self.hides_errors,
             request: self.commit_request.take(),
             decided: None,
         }
@@ -555,7 +565,8 @@ impl Transaction {
 
     /// The first failure of this transaction or of a branch.
     fn failure(&self) -> Option<BranchFailure> {
-        self.own.failure().or_else(|| self.branches.values().find_map(Branch::failure))
+        let failure = self.own.failure().or_else(|| self.branches.values().find_map(Branch::failure))?;
+        Some(if self.hides_errors { failure.without_text() } else { failure })
     }
 }
 

@@ -148,7 +148,7 @@ impl Handfast {
         self.change_access(Change::SetOwner(v1::SetOwner { queue: queue.to_owned(), owner: owner.to_owned() })).await
     }
 
-    async fn change_access(&self, change: Change) -> Result<(), RequestError> {
+    pub(crate) async fn change_access(&self, change: Change) -> Result<(), RequestError> {
         self.done(Ask::ChangeAccess(v1::ChangeAccess { change: Some(change) })).await
     }
 

@@ -9,7 +9,7 @@ use handfast_bench::{
     BenchError, CONCURRENCY_MAX, Compared, Database, DiskLimit, Display, Figures, Fixture, Kind, Load, Measured,
     SECONDS_MAX, WINDOW_MAX, measure_disk, run_load,
 };
-use handfast_client::Handfast;
+use handfast_client::{Handfast, PrivateKey, Protection};
 use handfast_protocol::limits::BODY_BYTES_MAX;
 use serde::Serialize;
 
@@ -59,6 +59,12 @@ enum Action {
         /// Send to a topic with N subscribers, each of which gets a copy of every message
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1000))]
         subscribers: Option<u16>,
+        /// Sign each message with this private key, which must be registered, and send to a queue that requires it
+        #[arg(long, value_name = "FILE")]
+        sign: Option<PathBuf>,
+        /// Encrypt each message for a new key
+        #[arg(long)]
+        encrypt: bool,
         #[command(flatten)]
         run: Run,
     },
@@ -150,6 +156,8 @@ struct LoadReport<'a> {
     /// Whether a client starts its next transaction as soon as the database has committed.
     phase_one: bool,
     express: bool,
+    signed: bool,
+    encrypted: bool,
     size: usize,
     /// The measured duration, excluding the warm-up.
     seconds: f64,
@@ -168,6 +176,13 @@ impl Args {
         let own = options.clone();
         let keys = if let Action::Transfer { keys, .. } = self.action { keys } else { None };
         let subscribers = if let Action::Send { subscribers, .. } = self.action { subscribers } else { None };
+        let protection = match &self.action {
+            Action::Send { sign, encrypt, .. } => {
+                let recipient = encrypt.then(|| PrivateKey::generate().public_key().clone());
+                Protection::new(sign.as_ref().map(PrivateKey::read).transpose()?, recipient)
+            }
+            _ => Protection::default(),
+        };
         let (kind, load, run) = match self.action {
             Action::Compare(compare) => {
                 return options.block_on_one_thread(async move { compare.run(&own).await });
@@ -184,7 +199,7 @@ impl Args {
                 (Kind::Pair(database), Load { goes_on: phase_one, ..run.load() }, run)
             }
         };
-        options.block_on_one_thread(async move { run.run(&own, kind, keys, subscribers, load).await })
+        options.block_on_one_thread(async move { run.run(&own, kind, keys, subscribers, protection, load).await })
     }
 }
 
@@ -195,6 +210,7 @@ impl Run {
         kind: Kind,
         keys: Option<NonZeroU64>,
         subscribers: Option<u16>,
+        protection: Protection,
         load: Load,
     ) -> Result<Ended, CommandError> {
         load.check(&kind)?;
@@ -207,6 +223,8 @@ impl Run {
         let (limit, limit_dir) = measure_limit(&self, &load, &place, &display, &mut stopped).await?;
         let name = kind.name();
         let fixture = Fixture::new(handfast.clone(), kind).with_keys(keys).with_subscribers(subscribers);
+        let (signed, encrypted) = (protection.sign.is_some(), protection.encrypt_to.is_some());
+        let fixture = fixture.with_protection(protection);
         let measured = measure(handfast, fixture, &load, &display, stopped).await?;
         drop(display);
         let report = LoadReport {
@@ -217,6 +235,8 @@ impl Run {
             subscribers,
             phase_one: load.goes_on,
             express: load.express,
+            signed,
+            encrypted,
             size: load.size,
             seconds: measured.span.as_secs_f64(),
             count: measured.count,
@@ -342,10 +362,12 @@ impl LoadReport<'_> {
         let window = if *window > 1 { format!(" with {window} in flight each") } else { String::new() };
         let phase_one = if *phase_one { " after phase one" } else { "" };
         let express = if self.express { "express " } else { "" };
+        let signed = if self.signed { "signed " } else { "" };
+        let encrypted = if self.encrypted { "encrypted " } else { "" };
         let keys = self.keys.map(|keys| format!(", {keys} keys")).unwrap_or_default();
         let subscribers = self.subscribers.map(|count| format!(", {count} subscribers")).unwrap_or_default();
         let mut text = format!(
-            "{express}{benchmark}{phase_one}, concurrency {concurrency}{window}{keys}{subscribers}, \
+            "{signed}{encrypted}{express}{benchmark}{phase_one}, concurrency {concurrency}{window}{keys}{subscribers}, \
              {size} bytes, {seconds:.1} s\n\n"
         );
         text.push_str("              per second     p50 us     p99 us\n");

@@ -97,6 +97,10 @@ pub enum CommandError {
     RemoteName(#[from] RemoteNameError),
     #[error("specify at least one setting for queue {queue}, such as --quota 1GiB; see: handfast queue set --help")]
     NothingToSet { queue: QueueName },
+    #[error(transparent)]
+    KeyFile(#[from] handfast_client::KeyFileError),
+    #[error(transparent)]
+    Unreadable(#[from] Box<super::protection::Unreadable>),
     #[error("cancelled; nothing was removed")]
     NotConfirmed,
     #[error("cannot read standard input: {0}")]

@@ -58,6 +58,10 @@ impl InputArgs {
         self.lines || self.csv || self.messages
     }
 
+    pub fn takes_keys_from_bodies(&self) -> bool {
+        self.key_from.is_some()
+    }
+
     /// Opens the input. Returns its records and a description of the detected format.
     pub fn open(&self, input: File, edition: Edition) -> Result<(Records, String), ImportError> {
         let input = BufReader::with_capacity(READ_BYTES, UntilEnd::new(input));

@@ -2,12 +2,13 @@
 
 use std::io::{self, BufWriter, IsTerminal, Stdout, Write};
 
-use handfast_client::Received;
+use handfast_client::{Received, Signer};
 use handfast_json::MessageRecord;
 
 use super::OutputFormat;
 use super::escape::{self, SafeJson};
 use super::output::JsonArray;
+use super::protection::Opened;
 
 /// Prints messages one after the other. Text is followed by a line end; other bodies are written as they are. A
 /// terminal gets control characters and bytes that are no text as escapes.
@@ -35,11 +36,15 @@ impl MessagePrinter {
     }
 
     pub fn print(&mut self, message: &Received) -> io::Result<()> {
-        self.print_held(message, None)
+        self.print_with(message, None, None)
     }
 
     /// Prints a message with the transaction that holds it, if one does.
-    pub fn print_held(&mut self, message: &Received, holder: Option<&str>) -> io::Result<()> {
+    pub fn print_opened(&mut self, opened: &Opened, holder: Option<&str>) -> io::Result<()> {
+        self.print_with(&opened.message, holder, opened.signer.as_ref())
+    }
+
+    fn print_with(&mut self, message: &Received, holder: Option<&str>, signer: Option<&Signer>) -> io::Result<()> {
         match self {
             MessagePrinter::Text { out, places, is_terminal } => {
                 if *places {
@@ -52,6 +57,9 @@ impl MessagePrinter {
                     let of = escape::bytes(&message.properties.correlation_id, escape::one_line);
                     return writeln!(out, "{class} {of}");
                 }
+                if let Some(key) = message.encrypted_for() {
+                    return writeln!(out, "encrypted for key {key}");
+                }
                 if *is_terminal {
                     // In a listing, a line of a body must not pass for another message.
                     let escape = if *places || holder.is_some() { escape::one_line } else { escape::lines };
@@ -63,7 +71,7 @@ impl MessagePrinter {
                 }
                 Ok(())
             }
-            MessagePrinter::Json(array) => array.push(&MessageRecord::from(message).held_by(holder)),
+            MessagePrinter::Json(array) => array.push(&MessageRecord::from(message).held_by(holder).signed_by(signer)),
         }
     }
 

@@ -24,6 +24,7 @@ mod error;
 mod escape;
 mod form;
 mod input;
+mod keypair;
 mod log;
 mod man_pages;
 mod member;
@@ -34,6 +35,7 @@ mod order_key;
 mod output;
 mod peek;
 mod progress;
+mod protection;
 mod queue;
 mod receive;
 mod remote;
@@ -45,6 +47,7 @@ mod send_many;
 mod serve;
 mod server_place;
 mod settings;
+mod signing_keys;
 mod status;
 mod stop_signal;
 mod subscriptions;
@@ -113,6 +116,8 @@ enum Command {
     Member(member::Args),
     /// Manage users, groups, keys and permissions
     User(user::Args),
+    /// Create key pairs for signing and encrypting messages
+    Keypair(keypair::Args),
     /// Process a queue's messages with the SQL statements of a trigger file
     Trigger(trigger::Args),
     /// Inspect transactions and resolve in-doubt transactions
@@ -155,6 +160,7 @@ impl Command {
             Command::Remote(args) => options.block_on(args.run(options)),
             Command::Member(args) => options.block_on(args.run(options)),
             Command::User(args) => options.block_on(args.run(options)),
+            Command::Keypair(args) => args.run(options),
             Command::Trigger(args) => args.run(options),
             Command::Transaction(args) => options.block_on(args.run(options)),
             Command::DeadLetter(args) => options.block_on(args.run(options)),

@@ -7,6 +7,8 @@ use handfast_protocol::limits::CHUNK_BYTES_MAX;
 use handfast_protocol::{QueueName, parse_duration};
 
 use super::messages::MessagePrinter;
+use super::output::print_note;
+use super::protection::OpenArgs;
 use super::queue::queue_to_read;
 use super::{CommandError, Ended, Options};
 
@@ -16,7 +18,8 @@ const PAGE: u32 = 100;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Prints the messages that are available to receive, in delivery order. Messages locked by a transaction are omitted \
-unless you pass --held. With --wait, the exit code is 3 if no message arrives.
+unless you pass --held. With --wait, the exit code is 3 if no message arrives. A message that cannot be verified or \
+decrypted is named on standard error, and makes the exit code 1.
 
 Examples:
   handfast peek orders --count 5
@@ -45,10 +48,13 @@ pub struct Args {
     /// How long to wait if there is no message, such as 5s
     #[arg(long, value_name = "TIME", conflicts_with = "before", value_parser = parse_duration)]
     wait: Option<Duration>,
+    #[command(flatten)]
+    open: OpenArgs,
 }
 
 impl Args {
     pub async fn run(self, options: &Options) -> Result<Ended, CommandError> {
+        let opener = self.open.opener(false)?;
         let handfast = options.connect().await?;
         let mut left = self.count.unwrap_or(u64::MAX);
         let after = match self.before {
@@ -60,7 +66,7 @@ impl Args {
             Pages { after, held: self.held, wait, ..Pages::new(&handfast, self.queue.as_str(), Bodies::Shown) };
         // The first page is read before anything is printed, so that an unknown queue prints nothing.
         let mut page = pages.next(left).await?;
-        let ended = if page.is_empty() && self.wait.is_some() { Ended::NoMessage } else { Ended::Done };
+        let mut ended = if page.is_empty() && self.wait.is_some() { Ended::NoMessage } else { Ended::Done };
         let mut printer = MessagePrinter::begin(options.output)?.with_places(self.places);
         while !page.is_empty() {
             left -= page.len() as u64;
@@ -70,8 +76,13 @@ impl Args {
             }
             for peeked in page {
                 let holder = peeked.held_by.clone();
-                if let Some(message) = whole(&handfast, peeked).await? {
-                    printer.print_held(&message, holder.as_deref())?;
+                let Some(message) = whole(&handfast, peeked).await? else { continue };
+                match opener.open(&handfast, &message).await? {
+                    Ok(opened) => printer.print_opened(&opened, holder.as_deref())?,
+                    Err(unreadable) => {
+                        print_note(&unreadable.to_string());
+                        ended = Ended::Unsound;
+                    }
                 }
             }
             printer.flush()?;

@@ -5,14 +5,16 @@
 
 use std::time::Duration;
 
-use handfast_client::{Blame, Handfast, QueuePosition, ReceiveOptions, RefusalCode, Transaction};
+use handfast_client::{Blame, Handfast, QueuePosition, ReceiveOptions, Received, RefusalCode, Transaction};
 use handfast_protocol::QueueName;
 use tokio::time::Instant;
 
 use super::messages::MessagePrinter;
 use super::order_key::order_key;
+use super::output::print_note;
+use super::protection::{OpenArgs, Opener, Unreadable, UnreadableCause};
 use super::queue::queue_to_read;
-use super::{CommandError, Ended, Options, parse_duration};
+use super::{CommandError, Ended, Options, OutputFormat, parse_duration};
 
 /// Messages per transaction. They share one fsync.
 const MESSAGES_PER_TRANSACTION: u64 = 100;
@@ -28,11 +30,16 @@ const WAIT_PER_TRANSACTION: Duration = Duration::from_secs(20);
 Prints one message body per line, or a JSON array of messages with --output json. Exits with code 0 if at least one \
 message was received, and 3 otherwise.
 
+With --verify or --trust, a message with a bad signature is dead-lettered and not printed, and the exit code is 1. A \
+message that is encrypted for another key than those of --decrypt stays in the queue, and ends the command. Without \
+--decrypt, JSON output has its ciphertext.
+
 Examples:
   handfast receive orders
   handfast receive orders --count 10 --wait 5s --output json
   handfast receive orders --key customer-7 --wait 5s
-  handfast receive orders --at 3.17")]
+  handfast receive orders --at 3.17
+  handfast receive payroll --trust signers/ --decrypt payroll.key")]
 pub struct Args {
     /// Name of the queue
     #[arg(value_parser = queue_to_read)]
@@ -49,10 +56,31 @@ pub struct Args {
     /// Receive only the message at this queue position, as shown by `handfast peek --places`
     #[arg(long, value_name = "PLACE", conflicts_with_all = ["count", "wait", "key"])]
     at: Option<QueuePosition>,
+    #[command(flatten)]
+    open: OpenArgs,
+}
+
+/// The state of one run.
+struct Reader<'a> {
+    handfast: &'a Handfast,
+    opener: Opener,
+    format: OutputFormat,
+    /// It begins with the first message, so that a run that only fails prints nothing.
+    printer: Option<MessagePrinter>,
+    has_rejected: bool,
+}
+
+/// The result of one transaction.
+enum Taken {
+    /// So many messages were printed or dead-lettered.
+    Messages(u64),
+    /// The message at this index has to stay in its queue, so the transaction has taken none.
+    Blocked(u64, Box<Unreadable>),
 }
 
 impl Args {
     pub async fn run(self, options: &Options) -> Result<Ended, CommandError> {
+        let opener = self.open.opener(options.output == OutputFormat::Text)?;
         let handfast = options.connect().await?;
         // Fail for an unknown queue before printing anything. A user may be allowed to receive from a queue but not to
         // inspect it.
@@ -71,81 +99,109 @@ impl Args {
             transaction.rollback(Blame::None).await.ok();
             refused?;
         }
-        let mut printer = MessagePrinter::begin(options.output)?;
-        let mut received = 0;
-        let mut deadline = Instant::now() + self.wait;
-        while received < self.count {
-            let taken = self.receive_some(&handfast, &mut printer, deadline, self.count - received).await?;
-            received += taken;
-            if taken > 0 {
-                deadline = Instant::now() + self.wait;
-            } else if Instant::now() >= deadline {
-                break;
+        let mut reader =
+            Reader { handfast: &handfast, opener, format: options.output, printer: None, has_rejected: false };
+        let (mut received, mut blocked) = (0, None);
+        let (mut deadline, mut count) = (Instant::now() + self.wait, self.count);
+        while received < count {
+            match self.receive_some(&mut reader, deadline, count - received).await? {
+                Taken::Messages(0) if Instant::now() >= deadline => break,
+                Taken::Messages(0) => {}
+                Taken::Messages(taken) => (received, deadline) = (received + taken, Instant::now() + self.wait),
+                // The messages before it are received again.
+                Taken::Blocked(index, unreadable) => (count, blocked) = (received + index, Some(unreadable)),
             }
         }
-        printer.end()?;
-        Ok(if received > 0 { Ended::Done } else { Ended::NoMessage })
+        match reader.printer {
+            Some(printer) => printer.end()?,
+            None if blocked.is_none() && !reader.has_rejected => MessagePrinter::begin(options.output)?.end()?,
+            None => {}
+        }
+        match blocked {
+            Some(unreadable) => Err(unreadable.into()),
+            None if reader.has_rejected => Ok(Ended::Unsound),
+            None => Ok(if received > 0 { Ended::Done } else { Ended::NoMessage }),
+        }
     }
 
-    /// Receives messages in one transaction, prints and flushes them, and commits. Returns their number.
+    /// Receives messages in one transaction, prints and flushes them, and commits.
     async fn receive_some(
         &self,
-        handfast: &Handfast,
-        printer: &mut MessagePrinter,
+        reader: &mut Reader<'_>,
         deadline: Instant,
         count: u64,
-    ) -> Result<u64, CommandError> {
-        let mut transaction = handfast.begin().await?;
-        let printed = match self.print_some(&mut transaction, printer, deadline, count).await {
-            Ok(printed) => printed,
-            Err(error) => {
-                // This reports the cause, not a failure of the rollback. The messages go back to their places either
-                // way.
-                transaction.rollback(Blame::None).await.ok();
-                return Err(error);
-            }
+    ) -> Result<Taken, CommandError> {
+        let mut transaction = reader.handfast.begin().await?;
+        let taken = match self.collect(&mut transaction, deadline, count).await {
+            Ok(messages) => reader.take(&mut transaction, &messages).await,
+            Err(error) => Err(error),
         };
-        if printed == 0 {
-            transaction.rollback(Blame::None).await?;
-        } else {
-            transaction.commit().await.into_result()?;
+        match &taken {
+            Ok(Taken::Messages(1..)) => transaction.commit().await.into_result()?,
+            Ok(_) => drop(transaction.rollback(Blame::None).await?),
+            // This reports the cause, not a failure of the rollback. The messages go back to their places either way.
+            Err(_) => drop(transaction.rollback(Blame::None).await),
         }
-        Ok(printed)
+        taken
     }
 
-    async fn print_some(
+    async fn collect(
         &self,
         transaction: &mut Transaction,
-        printer: &mut MessagePrinter,
         deadline: Instant,
         count: u64,
-    ) -> Result<u64, CommandError> {
+    ) -> Result<Vec<Received>, CommandError> {
         if let Some(place) = self.at {
-            printer.print(&transaction.receive_at(self.queue.as_str(), place).await?)?;
-            printer.flush()?;
-            return Ok(1);
+            return Ok(vec![transaction.receive_at(self.queue.as_str(), place).await?]);
         }
-        let (mut printed, mut bytes) = (0, 0);
+        let (mut messages, mut bytes) = (Vec::new(), 0);
         let mut wait = deadline.saturating_duration_since(Instant::now()).min(WAIT_PER_TRANSACTION);
-        let count = count.min(MESSAGES_PER_TRANSACTION);
+        let count = usize::try_from(count.min(MESSAGES_PER_TRANSACTION)).expect("at most a hundred");
         // A batch can be shorter than the backlog, and an older server returns one message at a time.
-        while printed < count && bytes < BYTES_PER_TRANSACTION {
-            let left = usize::try_from(count - printed).expect("at most a hundred");
-            let options = ReceiveOptions::new().max(left).wait(wait);
+        while messages.len() < count && bytes < BYTES_PER_TRANSACTION {
+            let options = ReceiveOptions::new().max(count - messages.len()).wait(wait);
             let options = self.key.iter().cloned().fold(options, ReceiveOptions::key);
             let batch = transaction.receive_with(self.queue.as_str(), options).await?;
             if batch.is_empty() {
                 break;
             }
-            for message in &batch {
-                printer.print(message)?;
-                printed += 1;
-                bytes += message.body.len();
-            }
+            bytes += batch.iter().map(|message| message.body.len()).sum::<usize>();
+            messages.extend(batch);
             // The first message is not held back in order to wait for more.
             wait = Duration::ZERO;
         }
-        printer.flush()?;
-        Ok(printed)
+        Ok(messages)
+    }
+}
+
+impl Reader<'_> {
+    /// Prints the messages, and rejects those that nobody could verify or decrypt.
+    async fn take(&mut self, transaction: &mut Transaction, messages: &[Received]) -> Result<Taken, CommandError> {
+        let mut results = Vec::new();
+        for (index, message) in (0..).zip(messages) {
+            // A dead letter and a journaled message cannot be rejected.
+            let is_final = message.queue == QueueName::dead_letter() || message.journaled.is_some();
+            match self.opener.open(self.handfast, message).await? {
+                Err(unreadable) if is_final || matches!(unreadable.cause, UnreadableCause::NeedsKey(_)) => {
+                    return Ok(Taken::Blocked(index, unreadable));
+                }
+                result => results.push(result),
+            }
+        }
+        for (message, result) in messages.iter().zip(results) {
+            match result {
+                Ok(opened) => {
+                    let printer = self.printer.take().map_or_else(|| MessagePrinter::begin(self.format), Ok)?;
+                    self.printer.insert(printer).print_opened(&opened, None)?;
+                }
+                Err(unreadable) => {
+                    transaction.reject(message, &unreadable.cause.to_string()).await?;
+                    print_note(&format!("{unreadable}; it is dead-lettered"));
+                    self.has_rejected = true;
+                }
+            }
+        }
+        self.printer.as_mut().map_or(Ok(()), MessagePrinter::flush)?;
+        Ok(Taken::Messages(messages.len() as u64))
     }
 }

@@ -3,16 +3,17 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use handfast_client::{Message, Received, ReplyError, RequestOptions, SendOptions, WhenFull};
+use handfast_client::{Message, Protection, Received, ReplyError, RequestOptions, SendOptions, WhenFull};
 use handfast_import::{ImportError, check_json};
 use handfast_protocol::{DeliveryOptions, Priority, Properties, QueueName, Timestamp};
 
 use super::messages::MessagePrinter;
 use super::order_key::order_key;
+use super::protection::{OpenArgs, ProtectArgs};
 use super::queue::queue_name;
 use super::send::{header, prompt_for_input, read_body};
 use super::send_many::ImportFailed;
-use super::{CommandError, Ended, Options, parse_duration};
+use super::{CommandError, Ended, Options, OutputFormat, parse_duration};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -21,6 +22,8 @@ in time; the request may then still be processed.
 
 Without --reply-to, the reply comes to a temporary queue, and the request is dropped if nobody receives it within the \
 wait. With --reply-to, the request has no time limit, so the responder can run later.
+
+--sign and --encrypt apply to the request, and --verify, --trust and --decrypt to the reply.
 
 Examples:
   handfast request prices '{\"item\": 7}' --wait 5s
@@ -80,19 +83,26 @@ pub struct Args {
     /// Custom header; can be repeated
     #[arg(long = "header", value_name = "NAME=VALUE", value_parser = header)]
     headers: Vec<(String, Bytes)>,
+    #[command(flatten)]
+    protect: ProtectArgs,
+    #[command(flatten)]
+    open: OpenArgs,
 }
 
 impl Args {
     pub async fn run(self, options: &Options) -> Result<Ended, CommandError> {
         let message = self.message()?;
-        let print = |reply: Received| {
-            let mut printer = MessagePrinter::begin(options.output)?;
-            printer.print(&reply)?;
-            Ok::<_, CommandError>(printer.end()?)
-        };
+        let opener = self.open.opener(options.output == OutputFormat::Text)?;
         let request = || async {
-            let handfast = options.connect().await?;
-            handfast.request_then(self.queue.as_str(), message.clone(), self.request_options(), print).await
+            let (handfast, opener) = (&options.connect().await?, &opener);
+            let print = |reply: Received| async move {
+                let opened = opener.open(handfast, &reply).await??;
+                let mut printer = MessagePrinter::begin(options.output)?;
+                printer.print_opened(&opened, None)?;
+                Ok::<_, CommandError>(printer.end()?)
+            };
+            let request_options = self.request_options(self.protect.protection(handfast, &self.queue).await?);
+            handfast.request_then(self.queue.as_str(), message.clone(), request_options, print).await
         };
         let patience = if self.once.is_some() { self.retry_for } else { Duration::ZERO };
         match options.patiently(patience, request).await {
@@ -128,7 +138,7 @@ impl Args {
         Ok(Message { properties, body })
     }
 
-    fn request_options(&self) -> RequestOptions {
+    fn request_options(&self, protection: Protection) -> RequestOptions {
         let mut delivery = DeliveryOptions::default();
         delivery.time_to_reach_queue = self.ttrq;
         (delivery.journal, delivery.dead_letter_at_source) = (self.journal, self.dead_letter_at_source);
@@ -137,7 +147,7 @@ impl Args {
         let send = self.after.into_iter().fold(send, SendOptions::after);
         let send = self.at.into_iter().fold(send, SendOptions::at);
         let send = self.once.iter().fold(send, SendOptions::once);
-        let options = RequestOptions::new().wait(self.wait).send_options(send);
+        let options = RequestOptions::new().wait(self.wait).send_options(send.protection(protection));
         self.reply_to.iter().map(QueueName::as_str).fold(options, RequestOptions::reply_to)
     }
 }

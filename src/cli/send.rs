@@ -4,7 +4,7 @@ use std::io::Read;
 use std::time::Duration;
 
 use bytes::Bytes;
-use handfast_client::{Handfast, Message, RemoteView, SendOptions, WhenFull};
+use handfast_client::{Handfast, Message, Protection, RemoteView, SendOptions, WhenFull};
 use handfast_import::{BATCH_MESSAGES_DEFAULT, BATCH_MESSAGES_MAX, Digest, Edition, ImportError, check_json};
 use handfast_json::{ImportPreview, MessageSent, MessagesImported, PreviewRecord};
 use handfast_protocol::limits::BODY_BYTES_MAX;
@@ -12,7 +12,8 @@ use handfast_protocol::{MessageId, MessageInvalid, Priority, QueueName, Timestam
 
 use super::delivery_options::{DeliveryArgs, report_reach};
 use super::input::{InputArgs, stdin_file};
-use super::output::{counted, print_done, print_report};
+use super::output::{counted, print_done, print_note, print_report};
+use super::protection::ProtectArgs;
 use super::queue::queue_name;
 use super::send_many::{self, ImportFailed, Totals};
 use super::terminal;
@@ -41,6 +42,7 @@ Examples:
   handfast send reminders '{\"order\": 17}' --after 15m
   handfast send orders '{\"id\": 1}' --once order-1
   handfast send orders '{\"id\": 1}' --key customer-7
+  handfast send payroll '{\"pay\": 100}' --sign shop.key --encrypt
   handfast send readings 21.5 --express
   handfast send orders '{\"id\": 1}' --acknowledge all --acknowledge-to acks
   handfast send shipments@berlin '{\"id\": 7}' --ttrq 1h --wait-reached 10s
@@ -94,6 +96,8 @@ pub struct Args {
     properties: Properties,
     #[command(flatten)]
     delivery: DeliveryArgs,
+    #[command(flatten)]
+    protect: ProtectArgs,
 }
 
 /// The properties that every message gets.
@@ -152,6 +156,9 @@ impl Properties {
 
 impl Args {
     pub async fn run(mut self, options: &Options) -> Result<Ended, CommandError> {
+        if self.protect.encrypts() && self.input.takes_keys_from_bodies() {
+            print_note("warning: keys are not encrypted, so the server can read what --key-from takes from each body");
+        }
         match self.input.is_many() {
             true if self.dry_run => self.preview(options),
             true => self.send_many(options).await,
@@ -188,6 +195,11 @@ impl Args {
         }
     }
 
+    async fn protection(&self, handfast: &Handfast, options: &Options) -> Result<Protection, CommandError> {
+        let patience = if self.producer.is_some() || self.once.is_some() { self.retry_for } else { Duration::ZERO };
+        options.patiently(patience, || self.protect.protection(handfast, &self.queue)).await
+    }
+
     async fn send_one(&mut self, options: &Options) -> Result<Ended, CommandError> {
         let body = match self.body.take() {
             Some(body) => Bytes::from(body),
@@ -200,9 +212,10 @@ impl Args {
             check_json(&body).map_err(|cause| ImportFailed::refused(ImportError::NotJson { line: 1, cause }))?;
         }
         let key = self.input.key_of(&body).map_err(ImportFailed::refused)?;
-        let send_options = self.send_options().each_key(vec![key.clone()]);
         let message = Message { body, ..self.properties.message() };
         let handfast = self.connect(options).await?;
+        let protection = self.protection(&handfast, options).await?;
+        let send_options = self.send_options().each_key(vec![key.clone()]).protection(protection);
         let queue = self.queue.as_str();
         if let Some(wait) = self.wait_reached {
             let (id, reach) = handfast.send_and_wait_reached(queue, message, send_options, wait).await?;
@@ -253,6 +266,7 @@ impl Args {
 
     async fn send_many(&self, options: &Options) -> Result<Ended, CommandError> {
         let handfast = self.connect(options).await?;
+        let protection = self.protection(&handfast, options).await?;
         prompt_for_input(if self.input.csv { "CSV, with a header" } else { "one message per line" });
         let input = stdin_file().map_err(CommandError::Input)?;
         let input_bytes = input.metadata().ok().filter(std::fs::Metadata::is_file).map(|file| file.len());
@@ -266,6 +280,7 @@ impl Args {
             wait: self.wait,
             when: (self.after.is_some() || self.at.is_some()).then(|| self.when()),
             delivery: self.delivery.options(),
+            protection,
             input_bytes,
         };
         let open = |edition| Ok(self.input.open(input, edition)?.0);

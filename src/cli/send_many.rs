@@ -48,6 +48,7 @@ pub struct Import<'a> {
     pub when: Option<SendOptions>,
     /// If not empty, these replace the options of the input.
     pub delivery: handfast_protocol::DeliveryOptions,
+    pub protection: handfast_client::Protection,
     /// The length of the input, if it is known.
     pub input_bytes: Option<u64>,
 }
@@ -231,11 +232,11 @@ impl Import<'_> {
         ImportCause::Away { server: server.to_owned(), within: self.retry_for }
     }
 
-    /// The delivery times, delivery options and order keys of a part of a batch.
+    /// The delivery times, delivery options, order keys and protection of a part of a batch.
     fn options(&self, batch: &Batch, part: Range<usize>) -> SendOptions {
         let when = self.when.clone().unwrap_or_else(|| SendOptions::new().each_at(&batch.deliver_at[part.clone()]));
         let options = when.delivery(self.delivery.clone()).each_delivery(batch.delivery[part.clone()].to_vec());
-        options.each_key(batch.order_keys[part].to_vec())
+        options.each_key(batch.order_keys[part].to_vec()).protection(self.protection.clone())
     }
 
     /// The send options for a part of a batch that waits for queue capacity.

@@ -2,8 +2,9 @@
 
 use clap::error::ErrorKind;
 use clap::{Arg, ArgMatches, Command, Error, FromArgMatches};
+use handfast_client::PublicKey;
 use handfast_protocol::settings::{SETTINGS, SettingRow};
-use handfast_protocol::{Settings, SettingsInForce};
+use handfast_protocol::{SettingInvalid, Settings, SettingsInForce};
 
 /// The settings that a command line names.
 #[derive(Debug, Clone, Default)]
@@ -43,6 +44,11 @@ fn flag(row: &'static SettingRow) -> Arg {
         return flag.action(clap::ArgAction::Set).num_args(0).default_missing_value("true");
     }
     let help = format!("{} [default: {}]", row.help, row.shown(&SettingsInForce::default()));
-    let value = |text: &str| row.canonical(text);
+    let value = |text: &str| match row.canonical(text) {
+        Err(_) if row.name == "recipient" => PublicKey::read(text)
+            .map(|key| key.encoded().to_string())
+            .map_err(|error| SettingInvalid(error.to_string())),
+        canonical => canonical,
+    };
     Arg::new(row.name).long(row.name).value_name(row.place).help(help).value_parser(value).allow_negative_numbers(true)
 }

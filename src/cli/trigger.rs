@@ -51,6 +51,10 @@ With [reply], the trigger replies to each message that has a response queue: wit
 as a JSON object, or with all rows as an array if [reply] has rows = \"all\". Without statements, it replies with the \
 message's own body.
 
+[verify] dead-letters a message without a valid signature: by the registered keys, or by those of trust = \"signers/\". \
+Statements can then use :handfast.signer and :handfast.nonce. [decrypt] takes keys = [\"payroll.key\"]. [send] and [reply] \
+take sign = \"ledger.key\" and encrypt_to = \"bank.pub\". Paths are relative to the trigger file.
+
 On SIGTERM or Ctrl-C, the trigger finishes the current transaction and exits.")]
     Run {
         /// Path of the trigger file

@@ -9,7 +9,7 @@ use handfast_tls::canonical_subject;
 
 use super::escape::one_line;
 use super::output::{print_done, print_list, print_note, print_one, print_pairs};
-use super::{CommandError, Ended, Options, OutputFormat, parse_duration, rights};
+use super::{CommandError, Ended, Options, OutputFormat, parse_duration, rights, signing_keys};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -70,6 +70,8 @@ enum Action {
         /// ID of the key, as shown by `handfast user list`
         key: String,
     },
+    #[command(flatten)]
+    Signing(signing_keys::Action),
     /// Add a user to a group; members of `administrators` have all permissions
     Join {
         /// Name of the user
@@ -156,6 +158,7 @@ impl Args {
             Action::Grant { name, rights } => rights::change(&handfast, output, None, &name, &rights, &[]).await?,
             Action::Revoke { name, rights } => rights::change(&handfast, output, None, &name, &[], &rights).await?,
             Action::Rights => rights::show(&handfast, output, None).await?,
+            Action::Signing(action) => action.run(&handfast, output).await?,
             action => change(&handfast, output, action).await?,
         }
         Ok(Ended::Done)
@@ -205,6 +208,7 @@ async fn change(handfast: &Handfast, output: OutputFormat, action: Action) -> Re
         Action::Add { .. }
         | Action::Key { .. }
         | Action::List
+        | Action::Signing(_)
         | Action::Grant { .. }
         | Action::Revoke { .. }
         | Action::Rights => return Ok(()),

@@ -28,8 +28,11 @@ hf = library.load(sys.argv[1])
 xa = library.Switch.in_dll(hf, "handfast_xa_switch")
 
 KINDS = {-1: "invalid", -2: "refused", -3: "unreachable", -4: "lost", -5: "rolled-back", -6: "unknown", -7: "heuristic"}
+KINDS.update({-10: "bad-signature", -11: "bad-encryption"})
 STATES = {0: "committed", -5: "rolled-back", -6: "undecided", -7: "heuristic", -8: "forgotten"}
 RMIDS = itertools.count()
+# The messages that were received since the last reset, by their ids.
+MESSAGES: dict[str | None, int] = {}
 
 
 class Failed(Exception):
@@ -60,6 +63,49 @@ def bytes_of(getter: Any, *arguments: Any) -> str:
     return b64encode(ctypes.string_at(pointer, size.value)).decode()
 
 
+def read_key(stack: contextlib.ExitStack, kind: str, path: str) -> Any:
+    key = ctypes.c_void_p()
+    check(getattr(hf, f"hf_{kind}_read")(path.encode(), ctypes.byref(key)))
+    stack.callback(getattr(hf, f"hf_{kind}_free"), key)
+    return key
+
+
+def protect(client: Any, properties: int, command: Json) -> None:
+    with contextlib.ExitStack() as stack:
+        if "sign" in command:
+            check(hf.hf_properties_set_sign(properties, read_key(stack, "private_key", command["sign"])))
+        if "encrypt_to" in command:
+            check(hf.hf_properties_set_encrypt_to(properties, read_key(stack, "public_key", command["encrypt_to"])))
+        if command.get("encrypt"):
+            key = ctypes.c_void_p()
+            check(hf.hf_recipient(client, command["queue"].encode(), ctypes.byref(key)))
+            stack.callback(hf.hf_public_key_free, key)
+            check(hf.hf_properties_set_encrypt_to(properties, key))
+
+
+def verify(client: Any, command: Json) -> Json:
+    message, queue = MESSAGES[command["message"]], command.get("signed_for", "").encode() or None
+    with contextlib.ExitStack() as stack:
+        if "trust" in command:
+            check(hf.hf_message_verify(message, read_key(stack, "trusted_keys", command["trust"]), queue))
+        else:
+            check(hf.hf_message_verify_registered(message, client, queue))
+    return {
+        "signer": text_of(hf.hf_message_signer(message)),
+        "key_id": text_of(hf.hf_message_signer_key(message)),
+        "nonce": text_of(hf.hf_message_nonce(message)),
+        "signed_at_ms": hf.hf_message_signed_at(message),
+    }
+
+
+def decrypt(_client: Any, command: Json) -> Json:
+    message = MESSAGES[command["message"]]
+    with contextlib.ExitStack() as stack:
+        keys = [read_key(stack, "private_key", path) for path in command["keys"]]
+        check(hf.hf_message_decrypt(message, (ctypes.c_void_p * len(keys))(*keys), len(keys)))
+    return {"body": bytes_of(hf.hf_message_plaintext, message)}
+
+
 def send(client: Any, command: Json) -> Json:
     batch = (library.Outgoing * len(command["messages"]))()
     with contextlib.ExitStack() as stack:
@@ -69,6 +115,7 @@ def send(client: Any, command: Json) -> Json:
             body = outgoing.body = b64decode(given["body"])
             outgoing.size = len(body)
             set_properties(properties, {**given, "express": command.get("express", False)})
+            protect(client, properties, command)
         queue = command["queue"].encode()
         if "once" in command:
             check(hf.hf_send_once(client, queue, body, len(body), properties, command["once"].encode()))
@@ -108,12 +155,15 @@ def consume(message: int) -> Json:
     dead = {
         name: text_of(getattr(hf, f"hf_message_dead_letter_{name}")(message)) for name in ("queue", "reason", "error")
     }
-    described = {
+    id_ = text_of(hf.hf_message_id(message))
+    hf.hf_message_free(MESSAGES.pop(id_, None))
+    MESSAGES[id_] = message
+    return {
         **{
             name: text_of(getattr(hf, f"hf_properties_{name}")(properties))
             for name in ("label", "response_queue", "key")
         },
-        "id": text_of(hf.hf_message_id(message)),
+        "id": id_,
         "body": bytes_of(hf.hf_message_body, message),
         "correlation_id": bytes_of(hf.hf_properties_correlation_id, properties),
         "priority": hf.hf_properties_priority(properties),
@@ -123,9 +173,8 @@ def consume(message: int) -> Json:
         "attempts": hf.hf_message_attempts(message),
         "abandoned": hf.hf_message_abandoned(message),
         "dead_letter": dead if dead["queue"] else None,
+        "encrypted_for": text_of(hf.hf_message_encrypted_for(message)),
     }
-    hf.hf_message_free(message)
-    return described
 
 
 def outcome(client: Any, transaction: str) -> Json:
@@ -173,7 +222,7 @@ class Client:
         with self.lent() as client:
             if op == "outcome":
                 return outcome(client, command["transaction"])
-            return {"send": send, "receive": receive}[op](client, command)
+            return {"send": send, "receive": receive, "verify": verify, "decrypt": decrypt}[op](client, command)
 
     @contextlib.contextmanager
     def lent(self) -> Iterator[Any]:
@@ -274,6 +323,8 @@ def run(op: str, command: Json) -> Json:
     if op == "reset":
         while OBJECTS:
             OBJECTS.popitem()[1].close()
+        while MESSAGES:
+            hf.hf_message_free(MESSAGES.popitem()[1])
     elif op == "connect":
         OBJECTS[command["name"]] = Client(command.get("url"))
     elif op in ("begin", "xa_start"):

@@ -29,6 +29,8 @@ extern "C" {
 #define HF_HEURISTIC (-7)   /* An operator has to look at the transaction. */
 #define HF_FORGOTTEN (-8)   /* The server no longer keeps the outcome of the transaction. */
 #define HF_INTERNAL (-9)    /* The library lacks a system resource, or has a bug. */
+#define HF_BAD_SIGNATURE (-10)  /* The message has no valid signature by a trusted key. */
+#define HF_BAD_ENCRYPTION (-11) /* The message cannot be decrypted with these keys. */
 
 /* The last error of this thread, also of an XA call. The text is never NULL, and is valid until the next error. */
 const char *hf_error(void);
@@ -153,6 +155,44 @@ uint32_t hf_message_abandoned(const hf_message *message);
 const char *hf_message_dead_letter_queue(const hf_message *message);
 const char *hf_message_dead_letter_reason(const hf_message *message);
 const char *hf_message_dead_letter_error(const hf_message *message);
+
+/* ---- Signing and encryption. The guide is docs/guides/signing-and-encryption.md. ---- */
+
+/* Keys never change, so threads may share them. */
+typedef struct hf_private_key hf_private_key;
+typedef struct hf_public_key hf_public_key;
+typedef struct hf_trusted_keys hf_trusted_keys;
+
+int hf_private_key_read(const char *path, hf_private_key **key);
+void hf_private_key_free(hf_private_key *key);
+int hf_public_key_read(const char *path, hf_public_key **key);
+/* Fetches the key of the queue's setting recipient. */
+int hf_recipient(hf_client *client, const char *queue, hf_public_key **key);
+void hf_public_key_free(hf_public_key *key);
+/* Reads a file NAME.pub, or all such files of a directory. NAME is the name of the signer. */
+int hf_trusted_keys_read(const char *path, hf_trusted_keys **keys);
+void hf_trusted_keys_free(hf_trusted_keys *keys);
+
+/* The key must not be NULL. All messages of a batch need the same keys. */
+int hf_properties_set_sign(hf_properties *properties, const hf_private_key *key);
+int hf_properties_set_encrypt_to(hf_properties *properties, const hf_public_key *key);
+
+/* signed_for is the queue or topic to which the message was sent. NULL means the queue from which it was received. */
+int hf_message_verify(hf_message *message, const hf_trusted_keys *keys, const char *signed_for);
+/* The same with the signing keys that are registered at the server. */
+int hf_message_verify_registered(hf_message *message, hf_client *client, const char *signed_for);
+/* These are NULL or 0 unless the last verification has succeeded, and are valid until the next one. */
+const char *hf_message_signer(const hf_message *message);
+const char *hf_message_signer_key(const hf_message *message);
+const char *hf_message_nonce(const hf_message *message);
+/* In milliseconds since 1970, by the signer's clock. */
+uint64_t hf_message_signed_at(const hf_message *message);
+
+/* The id of the key for which the body is encrypted, or NULL. */
+const char *hf_message_encrypted_for(const hf_message *message);
+int hf_message_decrypt(hf_message *message, hf_private_key *const *keys, size_t count);
+/* NULL until hf_message_decrypt has succeeded. hf_message_body keeps the ciphertext. */
+const void *hf_message_plaintext(const hf_message *message, size_t *size);
 
 /* ---- XA ---- */
 

@@ -20,6 +20,8 @@ pub const UNKNOWN: c_int = -6;
 pub const HEURISTIC: c_int = -7;
 pub const FORGOTTEN: c_int = -8;
 pub const INTERNAL: c_int = -9;
+pub const BAD_SIGNATURE: c_int = -10;
+pub const BAD_ENCRYPTION: c_int = -11;
 
 #[derive(Clone)]
 pub struct Error {

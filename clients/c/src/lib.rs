@@ -9,6 +9,7 @@
 //! queues       sends and receives
 //! properties   the properties of a message
 //! message      a received message
+//! protection   keys, and verifying and decrypting a message
 //! xa           the XA verbs
 //! switch       `xa_switch_t`, and what each thread has opened
 //! ```
@@ -21,6 +22,7 @@ mod error;
 mod message;
 mod pointers;
 mod properties;
+mod protection;
 mod queues;
 mod switch;
 mod xa;

@@ -6,6 +6,7 @@ use handfast_client::Received;
 
 use super::pointers::{Out, Terminated, lend, lend_sized};
 use super::properties::Properties;
+use super::protection::Protected;
 
 pub struct ReceivedMessage {
     id: Terminated,
@@ -14,6 +15,8 @@ pub struct ReceivedMessage {
     attempts: u32,
     abandoned: u32,
     dead_letter: Option<DeadLetter>,
+    /// Set if the message is signed or encrypted.
+    pub protected: Option<Box<Protected>>,
 }
 
 struct DeadLetter {
@@ -30,6 +33,7 @@ impl From<&Received> for ReceivedMessage {
             properties: received.into(),
             attempts: received.attempts,
             abandoned: received.abandoned,
+            protected: Protected::of(received),
             dead_letter: received.dead_letter.as_ref().map(|letter| DeadLetter {
                 queue: Terminated::new(letter.queue.as_str()),
                 reason: Terminated::new(letter.reason.as_str()),

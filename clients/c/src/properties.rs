@@ -3,7 +3,7 @@
 use std::ffi::{c_char, c_int};
 use std::time::Duration;
 
-use handfast_client::{Bytes, Priority, QueueName, Received};
+use handfast_client::{Bytes, Priority, Protection, QueueName, Received};
 
 use super::error::{Error, guard};
 use super::pointers::{Array, Out, Terminated, Text, lend, lend_sized, required};
@@ -19,6 +19,7 @@ pub struct Properties {
     headers: Vec<(Terminated, Terminated)>,
     key: Option<Terminated>,
     pub is_express: bool,
+    pub protection: Protection,
 }
 
 impl Properties {
@@ -57,6 +58,7 @@ impl From<&Received> for Properties {
                 .collect(),
             key: received.order_key.as_ref().map(Terminated::new),
             is_express: false,
+            protection: Protection::default(),
         }
     }
 }
@@ -67,7 +69,7 @@ fn with_text(queue: QueueName) -> (QueueName, Terminated) {
 }
 
 /// The caller evaluates `value` first, because C may pass a text that points into the same properties.
-fn set<T>(
+pub fn set<T>(
     properties: Option<&mut Properties>,
     value: Result<T, Error>,
     store: impl FnOnce(&mut Properties, T),

@@ -79,7 +79,12 @@ fn send(client: Option<&Client>, queue: Text<'_>, batch: &[Outgoing<'_>], option
         _ if express == batch.len() => options.express(),
         _ => return Err(Error::invalid("either all messages of a batch are express, or none is")),
     };
-    let ids = inner.send(queue.required("the queue")?, messages, options.each_key(keys))?;
+    let mut protections = batch.iter().map(|each| each.properties.map(|of| of.protection.clone()).unwrap_or_default());
+    let protection = protections.next().unwrap_or_default();
+    if protections.any(|other| other != protection) {
+        return Err(Error::invalid("all messages of a batch are signed and encrypted with the same keys, or none is"));
+    }
+    let ids = inner.send(queue.required("the queue")?, messages, options.each_key(keys).protection(protection))?;
     inner.sent = ids.iter().map(|id| Terminated::new(id.to_string())).collect();
     Ok(())
 }

@@ -7,7 +7,9 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use handfast_client::{Fate, Handfast, Message, QueueSettings, RefusalCode, SendError, SendOptions, Settings};
+use handfast_client::{
+    Fate, Handfast, Message, Protection, QueueSettings, RefusalCode, Require, SendError, SendOptions, Settings,
+};
 
 use crate::display::Display;
 use crate::error::BenchError;
@@ -27,6 +29,7 @@ pub struct Fixture {
     keys: Option<NonZeroU64>,
     /// The number of subscribers, if the run sends to a topic.
     subscribers: Option<u16>,
+    protection: Protection,
     queues: Vec<String>,
     /// The destination server and queue of the delivery benchmark.
     there: Option<(Handfast, String)>,
@@ -46,7 +49,16 @@ struct DatabaseSetup {
 
 impl Fixture {
     pub fn new(handfast: Handfast, kind: Kind) -> Fixture {
-        Fixture { handfast, kind, keys: None, subscribers: None, queues: Vec::new(), there: None, ledger: None }
+        Fixture {
+            handfast,
+            kind,
+            keys: None,
+            subscribers: None,
+            protection: Protection::default(),
+            queues: Vec::new(),
+            there: None,
+            ledger: None,
+        }
     }
 
     /// Spreads the messages of [`Kind::Transfer`] over this many order keys, in a queue that keeps each key's order.
@@ -61,6 +73,12 @@ impl Fixture {
         Fixture { subscribers, ..self }
     }
 
+    /// Makes [`Kind::Send`] sign and encrypt its messages.
+    #[must_use]
+    pub fn with_protection(self, protection: Protection) -> Fixture {
+        Fixture { protection, ..self }
+    }
+
     /// Creates everything the run needs. If the future is dropped halfway, [`Self::clear`] still removes what was
     /// created.
     pub async fn prepare(&mut self, load: &Load, display: &Display) -> Result<Work, BenchError> {
@@ -72,7 +90,16 @@ impl Fixture {
                     Some(subscribers) => self.topic(subscribers).await?,
                     None => self.queue("to", Settings::new()).await?,
                 };
-                Ok(Work::Send { to, size: load.size, noise: Noise::new(load.size) })
+                // Otherwise the server would not verify the signatures of a key that it does not know.
+                if self.protection.sign.is_some() {
+                    self.handfast.set_queue(&to, Settings::new().require(Require::Signed)).await?;
+                }
+                Ok(Work::Send {
+                    to,
+                    size: load.size,
+                    noise: Noise::new(load.size),
+                    protection: self.protection.clone(),
+                })
             }
             Kind::Deliver { remote } => {
                 let remotes = self.handfast.remotes().await?;

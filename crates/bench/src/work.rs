@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use handfast_client::{Handfast, Message, PhaseTwo, SendOptions, Sender, Transaction};
+use handfast_client::{Handfast, Message, PhaseTwo, Protection, SendError, SendOptions, Sender, Transaction};
 
 use crate::error::BenchError;
 use crate::ledger::{Database, Ledger, Order};
@@ -41,7 +41,7 @@ impl Kind {
 /// The operation to measure, with the queues and tables that it uses.
 #[derive(Debug)]
 pub enum Work {
-    Send { to: String, size: usize, noise: Noise },
+    Send { to: String, size: usize, noise: Noise, protection: Protection },
     Receive { from: String },
     Deliver { to: String, there: Handfast, from: String, size: usize, noise: Noise },
     Transfer { from: String, to: String, wait: Duration },
@@ -106,8 +106,9 @@ impl LoadClient for ServerClient<'_> {
     async fn turn(&mut self) -> Result<Iteration, BenchError> {
         let handfast = self.handfast;
         let (from, wait, to, ledger) = match self.work {
-            Work::Send { to, size, noise } => {
-                let message = Message::bytes(noise.piece(*size));
+            Work::Send { to, size, noise, protection } => {
+                let message = Message::bytes(noise.piece(*size)).protect(protection, to, None);
+                let message = message.map_err(|cause| SendError::Message { index: 0, cause })?;
                 match &self.sender {
                     Some(sender) => sender.send(message).await?.await?,
                     // Boxed, so that the futures of the other workloads stay small.

@@ -38,6 +38,7 @@ mod branch_status;
 pub mod conformance;
 mod database;
 mod driver;
+mod error_code;
 mod fault;
 mod findings;
 mod idle;
@@ -64,6 +65,7 @@ pub use branch::{
 pub use branch_status::{BranchStatus, status_with_timeout};
 pub use database::Database;
 pub use driver::{CallError, Class, Driver};
+pub use error_code::code_only;
 pub use fault::Fault;
 pub use findings::{Finding, Target};
 pub use idle::{Idle, IdleConnections};

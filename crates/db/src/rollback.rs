@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use handfast_protocol::{Blame, Resource, ResourceName};
 
+use crate::error_code::code_only;
 use crate::fault::Fault;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -112,6 +113,23 @@ impl BranchFailure {
     /// (P22).
     pub fn pending_refusal(&self) -> Option<&DatabaseRefusal> {
         self.refused.as_ref().filter(|refused| matches!(refused.fault, Fault::Cut | Fault::Unlisted))
+    }
+
+    /// Reduces the database's error to its code; see [`code_only`].
+    #[must_use]
+    pub fn without_text(mut self) -> BranchFailure {
+        let hide = |blame: &mut Blame| match blame {
+            Blame::Message { error } | Blame::Reject { error } => *error = code_only(error),
+            Blame::None => {}
+        };
+        hide(&mut self.blame);
+        if let RollbackCause::Statement { blame, .. } = &mut self.cause {
+            hide(blame);
+        }
+        if let RollbackCause::Statement { error, .. } | RollbackCause::Database { error, .. } = &mut self.cause {
+            *error = code_only(error);
+        }
+        self
     }
 
     /// Returns the failure with its blame decided.

@@ -33,6 +33,7 @@ mod requests;
 mod resources;
 mod rights;
 mod session_permits;
+mod signing_keys;
 mod subscriptions;
 mod transactions;
 mod users;
@@ -121,6 +122,11 @@ fn described_routes() -> OpenApiRouter<Gateway> {
         .routes(routes!(receive::receive))
         .routes(routes!(requests::request))
         .routes(routes!(order_keys::list))
+        .routes(routes!(signing_keys::recipient))
+        .routes(routes!(signing_keys::list))
+        .routes(routes!(signing_keys::show))
+        .routes(routes!(signing_keys::add))
+        .routes(routes!(signing_keys::end))
         .routes(routes!(subscriptions::list))
         .routes(routes!(subscriptions::subscribe))
         .routes(routes!(subscriptions::unsubscribe))

@@ -6,7 +6,9 @@ use std::time::Duration;
 use axum::extract::{FromRequestParts, Path, Query};
 use axum::http::request::Parts;
 use handfast_client::TransactionName;
-use handfast_protocol::{GlobalIdError, MessageId, MessageIdError, QueueName, duration_text, parse_duration};
+use handfast_protocol::{
+    GlobalIdError, KeyId, KeyIdError, MessageId, MessageIdError, QueueName, duration_text, parse_duration,
+};
 use serde::de::DeserializeOwned;
 use utoipa::IntoParams;
 use utoipa::openapi::path::{Parameter, ParameterBuilder, ParameterIn};
@@ -80,6 +82,31 @@ impl<S: Send + Sync> FromRequestParts<S> for MessageInPath {
     }
 }
 
+/// The user that the path names.
+#[derive(Debug)]
+pub struct UserInPath(pub String);
+
+impl<S: Send + Sync> FromRequestParts<S> for UserInPath {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<UserInPath, Problem> {
+        text_in_path(parts, state, "user").await.map(UserInPath)
+    }
+}
+
+/// The signing key that the path names.
+#[derive(Debug)]
+pub struct KeyInPath(pub KeyId);
+
+impl<S: Send + Sync> FromRequestParts<S> for KeyInPath {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<KeyInPath, Problem> {
+        let id = text_in_path(parts, state, "id").await?;
+        id.parse().map(KeyInPath).map_err(|error: KeyIdError| Problem::malformed(error.to_string()))
+    }
+}
+
 pub fn message_id(text: &str) -> Result<MessageId, Problem> {
     text.parse().map_err(|error: MessageIdError| Problem::malformed(error.to_string()))
 }
@@ -120,6 +147,8 @@ described! {
     TransactionInPath: "id", "The ID of the transaction, as in Handfast-Transaction";
     NameInPath: "id", "The ID of the transaction, or the xid of another coordinator's branch, as the list shows it";
     MessageInPath: "id", "The ID of the message";
+    UserInPath: "user", "The name of the user, percent-encoded";
+    KeyInPath: "id", "The ID of the key: 16 hexadecimal digits";
 }
 
 texts_in_path! {

@@ -81,7 +81,7 @@ impl Problem {
 fn status(code: RefusalCode) -> StatusCode {
     match code {
         RefusalCode::Invalid => StatusCode::BAD_REQUEST,
-        RefusalCode::AccessDenied => StatusCode::FORBIDDEN,
+        RefusalCode::AccessDenied | RefusalCode::BadSignature | RefusalCode::BadEncryption => StatusCode::FORBIDDEN,
         RefusalCode::QueueNotFound | RefusalCode::NotFound | RefusalCode::NotHere => StatusCode::NOT_FOUND,
         RefusalCode::QueueExists
         | RefusalCode::SharingViolation

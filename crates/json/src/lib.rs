@@ -9,6 +9,7 @@
 //!   [`DeadLetterGroupRecord`]
 //! - Sending: [`MessageSent`], [`MessageCancelled`], [`MessagesImported`], [`ImportPreview`]
 //! - Topics: [`SubscriptionRecord`], [`SubscriptionChanged`]
+//! - Signing and encryption: [`KeyPairCreated`], [`SigningKeyRecord`], [`SigningKeyChanged`], [`RecipientRecord`]
 //! - Resources: [`ResourceRecord`], [`FindingRecord`], [`ResourceChanged`]
 //! - Remotes: [`RemoteRecord`], [`RemoteChanged`]
 //! - Transactions: [`TransactionRecord`], [`TransactionOutcome`], [`TransactionResolved`]
@@ -19,6 +20,7 @@
 //! The reports of triggers, benchmarks, crash tests and the demo are defined in the crates that produce them.
 
 mod encoded;
+mod key_pair;
 mod member;
 mod message;
 mod order_key;
@@ -31,6 +33,7 @@ mod subscription;
 mod transaction;
 mod user;
 
+pub use key_pair::{KeyPairCreated, RecipientRecord, SigningKeyChanged, SigningKeyRecord};
 pub use member::{ChecksumRecord, MemberChanged, MemberRecord, MemberRecovered, MembersCompared};
 pub use message::{DeadLetterGroupRecord, DeadLettersDiscarded, DeadLettersReturned, MessageRecord};
 pub use order_key::OrderKeyRecord;

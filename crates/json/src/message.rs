@@ -3,7 +3,7 @@
 use std::marker::PhantomData;
 use std::time::Duration;
 
-use handfast_client::{AcknowledgmentClass, Bytes, DeadLetterGroup, Received};
+use handfast_client::{AcknowledgmentClass, Bytes, DeadLetterGroup, Received, Signer};
 use serde::Serialize;
 use utoipa::openapi::{RefOr, Schema};
 use utoipa::{PartialSchema, ToSchema};
@@ -66,6 +66,16 @@ pub struct MessageRecord {
     /// The topic that made this copy.
     #[serde(skip_serializing_if = "Option::is_none")]
     topic: Option<String>,
+    /// The id of the key for which the body is encrypted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    encrypted_for: Option<String>,
+    /// Who has signed the message. Only the command line verifies signatures.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(ignore)]
+    signer: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(ignore)]
+    nonce: Option<String>,
     #[serde(flatten)]
     #[schema(value_type = DeadLetterFields)]
     dead_letter: Option<DeadLetterRecord>,
@@ -155,6 +165,9 @@ impl From<&Received> for MessageRecord {
             class: received.acknowledgment_class.map(AcknowledgmentClass::as_str),
             class_number: received.acknowledgment_class.map(AcknowledgmentClass::number),
             topic: received.topic.clone(),
+            encrypted_for: received.encrypted_for().map(|key| key.to_string()),
+            signer: None,
+            nonce: None,
             dead_letter,
             journaled: received.journaled.as_ref().map(|journaled| JournalRecord {
                 queue: received.queue.to_string(),
@@ -166,6 +179,13 @@ impl From<&Received> for MessageRecord {
 }
 
 impl MessageRecord {
+    /// Sets the result of verifying the message's signature.
+    #[must_use]
+    pub fn signed_by(self, signer: Option<&Signer>) -> MessageRecord {
+        let (signer, nonce) = signer.map(|signer| (signer.name.clone(), signer.nonce.to_string())).unzip();
+        MessageRecord { signer, nonce, ..self }
+    }
+
     /// Sets the transaction that has locked the message, if any.
     #[must_use]
     pub fn held_by(self, transaction: Option<&str>) -> MessageRecord {

@@ -17,6 +17,7 @@ use toml::Spanned;
 
 use super::encoding::decode;
 use super::limits::{BATCH_MAX, FILE_BYTES_MAX, STATEMENTS_MAX, TIMEOUT_DEFAULT, TIMEOUT_MAX};
+use super::protection::{DecryptContent, KeyFiles, VerifyContent};
 
 /// A parsed trigger file.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -35,6 +36,7 @@ pub struct TriggerFile {
     pub move_to: Option<QueueName>,
     /// Set if the trigger replies: with these rows of its last statement, or without statements with the request's body.
     pub reply: Option<Wanted>,
+    pub key_files: KeyFiles,
 }
 
 /// The database must be registered, even if the trigger runs no statement there.
@@ -82,12 +84,16 @@ struct Content {
     #[serde(rename = "move")]
     move_to: Option<MoveContent>,
     reply: Option<ReplyContent>,
+    verify: Option<VerifyContent>,
+    decrypt: Option<DecryptContent>,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct ReplyContent {
     rows: Option<Spanned<Wanted>>,
+    sign: Option<String>,
+    encrypt_to: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -104,6 +110,8 @@ struct DatabaseContent {
 struct SendContent {
     queue: Spanned<String>,
     key: Option<Spanned<String>>,
+    sign: Option<String>,
+    encrypt_to: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -155,6 +163,12 @@ impl TriggerFile {
             check_target(&name, &source).map_err(|what| wrong(offset, what)).map(|()| name)
         };
         let timeout = |text: Spanned<String>| limit(text.get_ref()).map_err(|what| wrong(text.span().start, what));
+        let sections = [
+            content.send.as_ref().map(|send| [send.sign.as_deref(), send.encrypt_to.as_deref()]),
+            content.reply.as_ref().map(|reply| [reply.sign.as_deref(), reply.encrypt_to.as_deref()]),
+        ];
+        let key_files = KeyFiles::new(path, content.verify, content.decrypt, sections);
+        let key_files = key_files.map_err(|(offset, what)| wrong(offset, what))?;
         let has_statements = content.database.as_ref().is_some_and(|database| database.statements.is_some());
         let reply = content.reply.map(|reply| match reply.rows {
             Some(rows) if !has_statements => {
@@ -192,6 +206,7 @@ impl TriggerFile {
             move_to: content.move_to.map(|to| target(to.queue)).transpose()?,
             reply: reply.transpose()?,
             queue: source,
+            key_files,
         })
     }
 }
@@ -278,7 +293,8 @@ mod tests {
                 send: None,
                 send_key: None,
                 move_to: None,
-                reply: None
+                reply: None,
+                key_files: KeyFiles::default(),
             }
         );
         let file = parse("queue = 'orders'\n[database]\nresource = 'ledger'").unwrap();
@@ -306,7 +322,17 @@ mod tests {
                 "queue = 'orders'\n\nqueu = 'a'",
                 "a.toml:3: unknown field `queu`, expected one of `queue`, `timeout`, `batch`, `database`, `send`, `move`",
             ),
-            ("queue = 'a'\n[send]\nto = 'b'", "a.toml:3: unknown field `to`, expected `queue` or `key`"),
+            ("queue = 'a'\n[send]\nto = 'b'", "a.toml:3: unknown field `to`, expected one of `queue`, `key`, `sign`"),
+            ("queue = 'a'\n[decrypt]\nkeys = []", "a.toml:3: the list has no key"),
+            (
+                "queue = 'a'\n[decrypt]\nkeys = ['a.key']\n[reply]",
+                "a.toml:3: the trigger decrypts, so [reply] needs encrypt_to",
+            ),
+            (
+                "queue = 'a'\n[decrypt]\nkeys = ['a.key']\n[send]\nqueue = 'b'",
+                "a.toml:3: the trigger decrypts, so [send]",
+            ),
+            ("queue = 'a'\n[verify]\nsigned_for = ''", "a.toml:3: a queue name is"),
             ("queue = 'a'\n[move]\nqueue = 'b'\nkey = ':c'", "a.toml:4: unknown field `key`, expected `queue`"),
             ("queue = 'a'\n[send]\nqueue = 'b'\nkey = 'c'", "a.toml:4: key \"c\" is not a field of the message; write"),
             ("queue = 'a'\n[send]\nqueue = 'b'\nkey = ':c || :d'", "a.toml:4: key \":c || :d\" is not a field"),

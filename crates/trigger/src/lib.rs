@@ -8,8 +8,10 @@ mod encoding;
 mod file;
 mod limits;
 mod parameters;
+mod protection;
 pub mod runner;
 
 pub use file::{Database, TriggerFile, TriggerFileError};
 pub use handfast_protocol::{DurationError, parse_duration};
 pub use parameters::{ParameterError, Parameters};
+pub use protection::{KeyFiles, SendKeys, Verification};

@@ -14,6 +14,8 @@ pub struct Parameters<'a> {
     members: Members<'a>,
     /// The fields that default to null if missing, written as in a statement but without the colon.
     optional: &'a [String],
+    /// The value of `:handfast`, for a verified message.
+    verified: Option<&'a RawValue>,
 }
 
 /// The message itself is at fault, so the failure counts as an attempt (P22).
@@ -41,11 +43,29 @@ fn name(parameter: &Parameter) -> String {
     parameter.to_string().split_off(1)
 }
 
+/// Whether the parameter is `:handfast` or one of its fields. Names match in any case, and may be written with quotes
+/// around a dot.
+pub(crate) fn is_about_signature(parameter: &Parameter) -> bool {
+    parameter.path.first().and_then(|name| name.split('.').next()).is_some_and(|name| name.to_lowercase() == "handfast")
+}
+
 impl<'a> Parameters<'a> {
+    /// The parameters of a message whose body no statement needs.
+    pub(crate) fn none() -> Parameters<'a> {
+        Parameters { members: Members::new(), optional: &[], verified: None }
+    }
+
+    /// Makes `verified` the value of `:handfast`. The body's own fields of that name are then out of reach, or a sender
+    /// could claim to be another signer.
+    #[must_use]
+    pub(crate) fn with_verified(self, verified: Option<&'a RawValue>) -> Parameters<'a> {
+        Parameters { verified, ..self }
+    }
+
     pub fn parse(body: &'a [u8]) -> Result<Parameters<'a>, ParameterError> {
         let json = body.strip_prefix(UTF8_MARK).unwrap_or(body);
         let not_object = match serde_json::from_slice(json) {
-            Ok(members) => return Ok(Parameters { members, optional: &[] }),
+            Ok(members) => return Ok(Parameters { members, optional: &[], verified: None }),
             Err(cause) => cause,
         };
         let body: &RawValue = serde_json::from_slice(json)
@@ -94,7 +114,14 @@ impl<'a> Parameters<'a> {
     }
 
     fn find(&self, parameter: &Parameter) -> Result<Option<&'a RawValue>, ParameterError> {
-        Ok(find_member(&self.members, &parameter.path)?)
+        match self.verified.filter(|_| is_about_signature(parameter)) {
+            Some(verified) => {
+                let path: Vec<String> =
+                    parameter.path.iter().flat_map(|name| name.split('.')).map(str::to_owned).collect();
+                Ok(find_member(&Members::from([("handfast".to_owned(), verified)]), &path)?)
+            }
+            None => Ok(find_member(&self.members, &parameter.path)?),
+        }
     }
 }
 
@@ -151,6 +178,17 @@ mod tests {
         for name in [":c", ":d", ":e", ":f", ":g"] {
             assert!(key(name).unwrap_err().starts_with(&format!("{name} cannot be the order key for [send]: ")));
         }
+    }
+
+    #[test]
+    fn a_body_cannot_name_its_own_signer() {
+        let body = br#"{"Handfast": {"signer": "boss"}, "handfast.signer": "boss", "handfast": {"role": "boss"}}"#;
+        let verified: &RawValue = serde_json::from_str(r#"{"signer": "shop"}"#).unwrap();
+        let parameters = Parameters::parse(body).unwrap().with_verified(Some(verified));
+        for name in [":handfast.signer", ":Handfast.Signer", ":\"handfast.signer\""] {
+            assert_eq!(parameters.values(&[parameter(name)]).unwrap()[0].text(), "shop", "{name}");
+        }
+        assert!(parameters.values(&[parameter(":handfast.role")]).is_err());
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use std::io;
 
 use crate::TriggerFileError;
-use handfast_client::{EnlistError, RequestError};
+use handfast_client::{EnlistError, KeyFileError, KeyId, RequestError};
 use handfast_protocol::ResourceName;
 
 #[derive(Debug, thiserror::Error)]
@@ -19,6 +19,10 @@ pub enum TriggerError {
     NoResource { name: ResourceName },
     #[error("resource {name} is a service and cannot run SQL; use a database resource")]
     NotDatabase { name: ResourceName },
+    #[error(transparent)]
+    KeyFile(#[from] KeyFileError),
+    #[error("the messages of {queue} are encrypted for key {recipient}; add its private key to the keys of [decrypt]")]
+    OtherRecipient { queue: String, recipient: KeyId },
     #[error("cannot install the signal handlers: {0}")]
     Signal(io::Error),
     #[error("a worker exited unexpectedly")]

@@ -1,20 +1,22 @@
 //! Sends and moves the messages of a batch, without a round trip for each.
 
-use handfast_client::{Message, Received, SendOptions, Transaction};
+use handfast_client::{Message, Protection, Received, SendOptions, Transaction};
 use handfast_db::sql::Parameter;
 use handfast_protocol::limits::CHUNK_BYTES_MAX;
-use handfast_protocol::{GlobalId, Properties, QueueName};
+use handfast_protocol::{GlobalId, Properties, QueueName, SIGNATURE_HEADER};
 
 use crate::Parameters;
 use crate::runner::failure::{Failure, FailureKind};
 use crate::runner::limits::{MESSAGE_OVERHEAD_BYTES, SEND_BYTES};
 use crate::runner::observer::{Reporter, WorkerStep};
+use crate::runner::opening::require_plaintext;
 
 /// The `[send]` and `[move]` of a trigger file.
 #[derive(Debug)]
 pub struct Targets {
     pub send: Option<QueueName>,
     pub send_key: Option<Parameter>,
+    pub protection: Protection,
     pub move_to: Option<QueueName>,
 }
 
@@ -41,12 +43,18 @@ impl Targets {
         reporter: &Reporter,
     ) -> Result<(), FailureKind> {
         let elsewhere = reporter.move_message(message);
-        if self.send.is_some() && elsewhere.is_none() {
+        if let Some(queue) = self.send.as_ref().filter(|_| elsewhere.is_none()) {
+            // A ciphertext belongs to its signer (S23), so it can be sent on only if it has none and gets none.
+            if !self.protection.is_none() || message.properties.has_header(SIGNATURE_HEADER) {
+                require_plaintext(message)?;
+            }
             let key = match self.send_key.as_ref().zip(body) {
                 Some((field, body)) => Some(body.order_key(field)?),
                 None => message.order_key.clone(),
             };
-            forwarding.sends.push((reporter.mark_message(transaction, sent_on(message)), key));
+            let sent = reporter.mark_message(transaction, sent_on(message));
+            let sent = sent.protect(&self.protection, queue.as_str(), key.as_deref());
+            forwarding.sends.push((sent.map_err(|cause| FailureKind::Unusable { error: cause.to_string() })?, key));
         }
         forwarding.moves.extend(elsewhere.or_else(|| self.move_to.clone()).map(|queue| (message, queue)));
         Ok(())
@@ -114,7 +122,7 @@ fn fitting(sends: &[(Message, Option<String>)]) -> usize {
 }
 
 /// Builds the message to forward. By convention its correlation id is the id of the first message in the chain. The
-/// time limit is dropped, because it applied to the source queue.
+/// time limit and the signature are dropped, because they applied to the source queue.
 fn sent_on(message: &Received) -> Message {
     let properties = &message.properties;
     let correlation_id = if properties.correlation_id.is_empty() {
@@ -122,7 +130,8 @@ fn sent_on(message: &Received) -> Message {
     } else {
         properties.correlation_id.clone()
     };
-    let properties =
+    let mut properties =
         Properties { correlation_id, time_to_be_received: None, drop_expired: false, ..properties.clone() };
+    properties.extension.retain(|(name, _)| name != SIGNATURE_HEADER);
     Message { properties, body: message.body.clone() }
 }

@@ -7,7 +7,7 @@
 //! ```text
 //! workers                   the loop of each worker
 //! receive, process, commit  the three stages of its transactions
-//! work                      what a transaction does: `statements`, `reply`, then `forward`
+//! work                      what a transaction does: `opening`, `statements`, `reply`, then `forward`
 //! pace, suspects, memory    how many messages a transaction takes
 //! ```
 
@@ -23,6 +23,7 @@ mod interruptions;
 mod limits;
 mod memory;
 mod observer;
+mod opening;
 mod pace;
 mod process;
 mod receive;

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use handfast_client::{Received, Transaction};
-use handfast_db::sql::{Dialect, Obstacle, Statement, obstacles};
-use handfast_db::{Bound, Fault, JsonRows, Stopped, Time, Value, Wanted};
+use handfast_client::{Protection, Received, Transaction};
+use handfast_db::sql::{Dialect, Obstacle, Parameter, Statement, obstacles};
+use handfast_db::{Bound, Fault, JsonRows, Stopped, Time, Value, Wanted, code_only};
 use handfast_protocol::limits::BODY_BYTES_MAX;
 use handfast_protocol::{GlobalId, ResourceKind, ResourceName};
 use tokio::time::{Instant, timeout_at};
@@ -25,6 +25,8 @@ pub struct Statements {
     dialect: Dialect,
     statements: Vec<Statement>,
     obstacles: Vec<(usize, Obstacle)>,
+    /// The values are decrypted, so only the codes of errors are reported (S24).
+    pub hides_errors: bool,
 }
 
 /// The observer's statement for one message, with its values.
@@ -65,7 +67,13 @@ impl Limit {
 impl Statements {
     pub fn new(database: Database, dialect: Dialect) -> Result<Statements, TriggerFileError> {
         let statements = database.statements(dialect)?;
-        Ok(Statements { obstacles: obstacles(dialect, &statements), statements, database, dialect })
+        Ok(Statements {
+            obstacles: obstacles(dialect, &statements),
+            statements,
+            database,
+            dialect,
+            hides_errors: false,
+        })
     }
 
     pub fn resource(&self) -> &ResourceName {
@@ -76,8 +84,8 @@ impl Statements {
         self.statements.is_empty()
     }
 
-    pub fn needs_body(&self) -> bool {
-        self.statements.iter().any(|statement| !statement.parameters.is_empty())
+    pub fn parameters(&self) -> impl Iterator<Item = &Parameter> {
+        self.statements.iter().flat_map(|statement| &statement.parameters)
     }
 
     /// The number of statements and values that each message is bound to.
@@ -102,7 +110,7 @@ impl Statements {
         batch.iter().enumerate().map(mark).collect()
     }
 
-    /// Appends the statements of one message to `bound`. `body` is present if [`Self::needs_body`].
+    /// Appends the statements of one message to `bound`. `body` is present if there are [`Self::parameters`].
     pub fn bind<'b>(
         &'b self,
         body: Option<Parameters<'b>>,
@@ -151,7 +159,7 @@ impl Statements {
         &self,
         transaction: &mut Transaction,
         (batch, bound, marks): (&[Received], &[Bound<'_>], &[Option<Mark>]),
-        wanted: Wanted,
+        (wanted, protection): (Wanted, &Protection),
         limit: Limit,
         progress: &mut Option<Progress>,
     ) -> Result<(), Failure> {
@@ -168,7 +176,9 @@ impl Statements {
             };
             let in_batch = |stopped: Stopped| Stopped { index: stopped.index.map(|index| first + index), ..stopped };
             done.map_err(|stopped| self.failure(in_batch(stopped), batch, marks))?;
-            reply(transaction, request, rows.into_json().map(Into::into)).await.map_err(|kind| kind.at(index))?;
+            reply(transaction, protection, request, rows.into_json().map(Into::into))
+                .await
+                .map_err(|kind| kind.at(index))?;
             first += own.len();
         }
         *progress = Some(Progress { messages: batch.len(), elapsed: began.elapsed() });
@@ -199,6 +209,10 @@ impl Statements {
     fn failure(&self, stopped: Stopped, batch: &[Received], marks: &[Option<Mark>]) -> Failure {
         let Stopped { index, fault, mut error, has_ended } = stopped;
         let (message, statement) = index.and_then(|index| self.locate(index, marks)).unzip();
+        // An error of the statement itself has nothing of the message, and the operator needs its text.
+        if self.hides_errors && (fault != Fault::Statement || statement.flatten().is_none()) {
+            error = code_only(&error);
+        }
         if let Some(last) = message.filter(|_| has_ended && batch.len() > 1) {
             let ids: Vec<String> = batch[..=last].iter().map(|message| message.id.to_string()).collect();
             error += "; these messages are still in the queue, although their rows may be committed: ";

@@ -2,14 +2,16 @@
 
 use std::time::Duration;
 
-use handfast_client::{Received, Transaction};
+use handfast_client::{Protection, Received, Transaction};
 use handfast_db::Wanted;
 use handfast_protocol::QueueName;
 
 use crate::Parameters;
+use crate::parameters::is_about_signature;
 use crate::runner::failure::{Failure, FailureKind};
 use crate::runner::forward::Targets;
 use crate::runner::observer::{Reporter, WorkerStep};
+use crate::runner::opening::{Opened, Opener, require_plaintext};
 use crate::runner::reply::reply;
 use crate::runner::statements::{Limit, Statements};
 
@@ -20,6 +22,8 @@ pub struct Work {
     pub database: Option<Statements>,
     pub targets: Targets,
     pub reply: Option<Wanted>,
+    pub reply_protection: Protection,
+    pub opener: Opener,
 }
 
 /// How a transaction does its work.
@@ -53,13 +57,26 @@ impl Work {
         reporter: &Reporter,
     ) -> Result<(), Failure> {
         let id = transaction.id();
-        let needs_body = self.targets.send_key.is_some() || self.database.as_ref().is_some_and(Statements::needs_body);
+        if self.opener.decrypts() {
+            transaction.hide_database_errors();
+        }
+        let Opened { messages, verified } = self.opener.open(batch).await?;
+        let batch = &*messages;
+        let mut parameters = self.targets.send_key.iter().chain(self.database.iter().flat_map(Statements::parameters));
+        let needs_body = parameters.any(|parameter| !self.opener.verifies() || !is_about_signature(parameter));
+        let echoes = self.reply.is_some() && self.database.is_none();
         let marks = self.database.as_ref().map(|database| database.marks(id, batch, reporter)).transpose()?;
         let (mut bound, mut forwarding) = (Vec::new(), self.targets.forwarding());
         // All values are looked up before the database gets any statement.
         for (index, message) in batch.iter().enumerate() {
             let mut add = || {
+                if needs_body || echoes {
+                    require_plaintext(message)?;
+                }
                 let body = needs_body.then(|| Parameters::parse(&message.body)).transpose()?;
+                let verified = verified.get(index).map(Box::as_ref);
+                let body =
+                    body.or_else(|| verified.map(|_| Parameters::none())).map(|body| body.with_verified(verified));
                 self.targets.add(&mut forwarding, (message, body.as_ref()), id, reporter)?;
                 match self.database.as_ref().zip(marks.as_ref()) {
                     Some((database, marks)) => database.bind(body, marks[index].as_ref(), &mut bound),
@@ -70,7 +87,9 @@ impl Work {
         }
         let Some((database, marks)) = self.database.as_ref().zip(marks.as_ref()) else {
             for (index, request) in batch.iter().enumerate().filter(|_| self.reply.is_some()) {
-                reply(transaction, request, Some(request.body.clone())).await.map_err(|kind| kind.at(index))?;
+                reply(transaction, &self.reply_protection, request, Some(request.body.clone()))
+                    .await
+                    .map_err(|kind| kind.at(index))?;
             }
             forwarding.run(transaction, plan.overlaps, reporter).await?;
             *progress = Some(Progress { messages: batch.len(), elapsed: Duration::ZERO });
@@ -89,7 +108,9 @@ impl Work {
         let work = (batch, bound.as_slice(), marks.as_slice());
         let running = async {
             match self.reply {
-                Some(wanted) => database.run_and_reply(transaction, work, wanted, limit, progress).await,
+                Some(wanted) => {
+                    database.run_and_reply(transaction, work, (wanted, &self.reply_protection), limit, progress).await
+                }
                 None => database.run(transaction, work, limit, progress).await,
             }
         };

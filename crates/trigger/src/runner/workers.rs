@@ -21,6 +21,7 @@ use crate::runner::interruptions::Interruptions;
 use crate::runner::limits::{PAUSE_MAX, PAUSE_MIN};
 use crate::runner::memory::Memory;
 use crate::runner::observer::{Observer, Reporter};
+use crate::runner::opening::{Opener, protection};
 use crate::runner::pace::Pace;
 use crate::runner::statements::Statements;
 use crate::runner::suspects::Suspects;
@@ -121,7 +122,13 @@ impl Runner {
             Some(database) => Some(statements(&handfast, database).await?),
             None => None,
         };
-        let database = database.filter(|database| !database.is_empty());
+        let mut database = database.filter(|database| !database.is_empty());
+        let opener = Opener::new(&handfast, &file.key_files, &source).await?;
+        database.iter_mut().for_each(|database| database.hides_errors = opener.decrypts());
+        let (protection, reply_protection) = (protection(&file.key_files.send)?, protection(&file.key_files.reply)?);
+        if let Some(key) = file.send_key.as_ref().filter(|_| opener.decrypts() && protection.encrypt_to.is_some()) {
+            eprintln!("warning: keys are not encrypted, so the server can read the {key} of each message");
+        }
         if file.send_key.is_some() {
             handfast.check_order_keys().await?;
         }
@@ -130,10 +137,10 @@ impl Runner {
         }
         let memory = Memory::new(database.as_ref().map_or(0, Statements::size));
         let batch = usize::from(file.batch.unwrap_or(1)).min(memory.batch_max());
-        let targets = Targets { send: file.send, send_key: file.send_key, move_to: file.move_to };
+        let targets = Targets { send: file.send, send_key: file.send_key, protection, move_to: file.move_to };
         Ok(Runner {
             handfast,
-            work: Work { queue: file.queue, database, targets, reply: file.reply },
+            work: Work { queue: file.queue, database, targets, reply: file.reply, reply_protection, opener },
             timeout: file.timeout,
             max_attempts: source.max_attempts,
             is_keyed: source.settings.order.is_keyed(),

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use crate::command::{Command, describe, parse};
 use crate::failure::{Answer, Failure};
+use crate::protection;
 
 pub async fn call(client: &Handfast, command: &Command) -> Answer {
     let queue = &command.queue;
@@ -18,13 +19,19 @@ pub async fn call(client: &Handfast, command: &Command) -> Answer {
             if let Some(wait) = command.wait_reached_ms {
                 return send_and_wait(client, command, Duration::from_millis(wait)).await;
             }
-            let result = client.send_all(queue, command.messages()?, command.send_options()?).await?;
+            let mut options = command.send_options()?;
+            if command.encrypt {
+                options = options.encrypt_to(client.recipient(queue).await?);
+            }
+            let result = client.send_all(queue, command.messages()?, options).await?;
             return Ok(sent(&result.ids, result.repeated));
         }
         "receive" => {
             let received = client.receive(queue, command.wait()).await?;
             return Ok(json!({ "messages": received.iter().map(describe).collect::<Vec<_>>() }));
         }
+        "verify" => return protection::verify(client, command).await,
+        "decrypt" => return protection::decrypt(command),
         "request" => return request(client, command).await,
         "subscriptions" => {
             let found = client.subscriptions(&command.topic).await?.into_iter();
@@ -65,9 +72,8 @@ async fn request(client: &Handfast, command: &Command) -> Answer {
     if let Some(queue) = &command.reply_to {
         options = options.reply_to(queue);
     }
-    if let Some(id) = &command.once {
-        options = options.send_options(SendOptions::new().once(id));
-    }
+    let send = SendOptions::new().protection(command.protection()?);
+    options = options.send_options(command.once.iter().fold(send, SendOptions::once));
     match client.request_with(&command.queue, command.only_message()?, options).await {
         Err(ReplyError::NoReply { .. }) => Ok(json!({ "messages": [] })),
         reply => Ok(json!({ "messages": [describe(&reply?)] })),

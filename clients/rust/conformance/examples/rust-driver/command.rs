@@ -5,7 +5,10 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use handfast_client::{DeliveryOptions, Message, Priority, QueueName, Received, SendOptions, Timestamp, WhenFull};
+use handfast_client::{
+    DeliveryOptions, Message, Priority, PrivateKey, Protection, PublicKey, QueueName, Received, SendOptions, Timestamp,
+    WhenFull,
+};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -60,6 +63,12 @@ pub struct Command {
     pub connection: String,
     pub sql: String,
     pub value: Option<String>,
+    sign: Option<String>,
+    encrypt_to: Option<String>,
+    pub encrypt: bool,
+    pub trust: Option<String>,
+    pub signed_for: Option<String>,
+    pub keys: Vec<String>,
 }
 
 #[derive(Default, Deserialize)]
@@ -83,6 +92,20 @@ impl Command {
 
     pub fn messages(&self) -> Result<Vec<Message>, Failure> {
         self.messages.iter().map(NewMessage::message).collect()
+    }
+
+    pub fn protection(&self) -> Result<Protection, Failure> {
+        let sign = self.sign.as_ref().map(PrivateKey::read).transpose().map_err(Failure::invalid)?;
+        Ok(Protection::new(sign, self.encrypt_to.as_ref().map(PublicKey::read).transpose().map_err(Failure::invalid)?))
+    }
+
+    /// The messages for a call that takes no options.
+    pub fn protected_messages(&self) -> Result<Vec<Message>, Failure> {
+        let protection = self.protection()?;
+        let protect = |given: &NewMessage| {
+            given.message()?.protect(&protection, &self.queue, given.key.as_deref()).map_err(Failure::invalid)
+        };
+        self.messages.iter().map(protect).collect()
     }
 
     pub fn only_message(&self) -> Result<Message, Failure> {
@@ -110,7 +133,8 @@ impl Command {
     }
 
     pub fn send_options(&self) -> Result<SendOptions, Failure> {
-        let mut options = SendOptions::new().each_key(self.keys()).delivery(self.delivery()?);
+        let mut options =
+            SendOptions::new().each_key(self.keys()).delivery(self.delivery()?).protection(self.protection()?);
         if let Some(span) = self.after_ms {
             options = options.after(Duration::from_millis(span));
         }
@@ -157,6 +181,7 @@ pub fn parse<T: FromStr<Err: Display>>(text: &str) -> Result<T, Failure> {
 }
 
 pub fn describe(received: &Received) -> Value {
+    crate::lock(&crate::protection::RECEIVED).insert(received.id.to_string(), received.clone());
     let properties = &received.properties;
     let headers = properties.extension.iter().map(|(name, value)| (name, BASE64_STANDARD.encode(value)));
     let dead_letter = received.dead_letter.as_ref().map(
@@ -171,6 +196,7 @@ pub fn describe(received: &Received) -> Value {
         "priority": properties.priority.get(),
         "headers": headers.collect::<Vec<_>>(),
         "key": received.order_key,
+        "encrypted_for": received.encrypted_for().map(|key| key.to_string()),
         "attempts": received.attempts,
         "abandoned": received.abandoned,
         "place": received.place.to_string(),

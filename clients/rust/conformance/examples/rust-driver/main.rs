@@ -5,6 +5,7 @@ mod client;
 mod command;
 mod database;
 mod failure;
+mod protection;
 mod transaction;
 mod xa;
 
@@ -82,7 +83,10 @@ impl Driver {
                     client.delete_queue(&queue, Fate::Discard).await?;
                 }
             }
-            "reset" => lock(&self.objects).clear(),
+            "reset" => {
+                lock(&self.objects).clear();
+                lock(&protection::RECEIVED).clear();
+            }
             _ => return self.call(command).await,
         }
         Ok(json!({}))
@@ -121,7 +125,7 @@ impl Driver {
             (Object::Client(client), _) => client::call(&client, command).await,
             (Object::Reader(_, reader), "is_held") => Ok(json!({ "held": reader.is_held() })),
             (Object::Producer(producer), "send") => {
-                let sent = producer.lock().await.send_batch(&command.queue, command.messages()?).await?;
+                let sent = producer.lock().await.send_batch(&command.queue, command.protected_messages()?).await?;
                 Ok(client::sent(&sent.ids, sent.repeated))
             }
             (Object::Transaction(work), "join") => {

@@ -81,7 +81,11 @@ impl Work {
             }
             "reply" => {
                 let request = self.message(command)?;
-                at_server!(self.begun().await?, command, reply(&request, command.only_message()?));
+                at_server!(
+                    self.begun().await?,
+                    command,
+                    reply_with(&request, command.only_message()?, command.send_options()?)
+                );
             }
             "reject" => {
                 let message = self.message(command)?;
@@ -117,7 +121,7 @@ impl Work {
         let transaction = self.begun().await?;
         let mut ids = Vec::new();
         if command.with_commit {
-            for (message, key) in messages.into_iter().zip(command.keys()) {
+            for (message, key) in command.protected_messages()?.into_iter().zip(command.keys()) {
                 match key {
                     Some(key) => transaction.send_keyed_with_commit(queue, message, key),
                     None => transaction.send_with_commit(queue, message),
@@ -126,7 +130,7 @@ impl Work {
         } else if messages.len() == 1 {
             ids.push(at_server!(transaction, command, send_with(queue, messages.remove(0), options)));
         } else if let Some(server) = &command.server {
-            ids = transaction.queues(server).await?.send_batch(queue, messages).await?;
+            ids = transaction.queues(server).await?.send_batch(queue, command.protected_messages()?).await?;
         } else {
             ids = transaction.send_batch_with(queue, messages, options).await?;
         }

@@ -1,0 +1,95 @@
+//! The public keys that are registered at the server for users' signatures.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use handfast_crypto::PublicKey;
+use handfast_protocol::{KeyId, Timestamp};
+use handfast_wire::v1::change_access::Change;
+use handfast_wire::{Malformed, v1};
+
+use crate::error::{RefusalCode, Refused, RequestError};
+use crate::handfast::Handfast;
+use crate::protection::{OLDER_THAN_PROTECTION, PROTECTION_SINCE};
+use crate::session::{Ask, expect_response};
+
+/// A user's signing key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SigningKeyView {
+    pub user: String,
+    pub key: PublicKey,
+    /// When the key was dropped, or its user removed.
+    pub ended_at: Option<Timestamp>,
+}
+
+/// The keys that were looked up, each with the server's time of the answer. The server limits their number.
+#[derive(Debug, Default)]
+pub(crate) struct KnownSigningKeys(Mutex<BTreeMap<KeyId, (SigningKeyView, Timestamp)>>);
+
+impl KnownSigningKeys {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<KeyId, (SigningKeyView, Timestamp)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Handfast {
+    /// Registers a key with which `user` signs messages. A key belongs to one user, and cannot be registered again once
+    /// it was dropped.
+    pub async fn add_signing_key(&self, user: &str, key: &PublicKey) -> Result<(), RequestError> {
+        self.check_signing_keys().await?;
+        let add = v1::AddSigningKey { user: user.to_owned(), public_key: key.encoded().der().to_vec().into() };
+        self.change_access(Change::AddSigningKey(add)).await
+    }
+
+    /// Ends a signing key. It stays listed, and verifies the messages that arrived before.
+    pub async fn drop_signing_key(&self, user: &str, id: KeyId) -> Result<(), RequestError> {
+        self.check_signing_keys().await?;
+        self.change_access(Change::DropSigningKey(v1::DropSigningKey { user: user.to_owned(), id: id.to_string() }))
+            .await
+    }
+
+    /// Lists all signing keys, ordered by user.
+    pub async fn signing_keys(&self) -> Result<Vec<SigningKeyView>, RequestError> {
+        Ok(self.list_signing_keys(String::new()).await?.0)
+    }
+
+    /// Looks up one signing key, which needs no permission.
+    pub async fn signing_key(&self, id: KeyId) -> Result<Option<SigningKeyView>, RequestError> {
+        Ok(self.list_signing_keys(id.to_string()).await?.0.pop())
+    }
+
+    /// Like [`Self::signing_key`], but uses an earlier answer if that tells whether the key had ended at `time`.
+    pub(crate) async fn signing_key_at(
+        &self,
+        id: KeyId,
+        time: Timestamp,
+    ) -> Result<Option<SigningKeyView>, RequestError> {
+        let known = self.pool.signing_keys.lock().get(&id).cloned();
+        if let Some((key, _)) = known.filter(|(key, as_of)| key.ended_at.is_some() || time < *as_of) {
+            return Ok(Some(key));
+        }
+        let (mut keys, as_of) = self.list_signing_keys(id.to_string()).await?;
+        Ok(keys.pop().inspect(|key| drop(self.pool.signing_keys.lock().insert(id, (key.clone(), as_of)))))
+    }
+
+    /// Fails if the server is too old for signing keys. Used by triggers.
+    #[doc(hidden)]
+    pub async fn check_signing_keys(&self) -> Result<(), RequestError> {
+        if self.session.connection().await?.version >= PROTECTION_SINCE {
+            return Ok(());
+        }
+        Err(Refused { code: RefusalCode::Invalid, text: OLDER_THAN_PROTECTION.to_owned(), expected: 0 }.into())
+    }
+
+    async fn list_signing_keys(&self, id: String) -> Result<(Vec<SigningKeyView>, Timestamp), RequestError> {
+        self.check_signing_keys().await?;
+        let answer = self.session.send_request(Ask::ListSigningKeys(v1::ListSigningKeys { id })).await?;
+        let found = expect_response!(self.session, answer, SigningKeys, "list signing keys")?;
+        let view = |v1::SigningKey { user, public_key, ended_at_ms, .. }| {
+            let key = PublicKey::from_der(&public_key).map_err(|_| self.session.unreadable(Malformed::PublicKey))?;
+            Ok(SigningKeyView { user, key, ended_at: ended_at_ms.map(Timestamp) })
+        };
+        Ok((found.keys.into_iter().map(view).collect::<Result<_, RequestError>>()?, Timestamp(found.as_of_ms)))
+    }
+}
