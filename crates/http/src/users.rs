@@ -20,10 +20,12 @@ use super::{Gateway, Problem};
 
 /// A new user and its first key.
 #[derive(Debug, Default, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields, default)]
+#[serde(deny_unknown_fields)]
 pub struct UserToAdd {
     /// Existing groups. Members of `administrators` have all permissions.
+    #[serde(default)]
     groups: Vec<String>,
+    #[serde(default)]
     key: KeyToAdd,
 }
 
