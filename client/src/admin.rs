@@ -1,14 +1,18 @@
 //! Administrative requests and their results, one module per feature.
 
+mod connections;
 mod dead_letters;
 mod foreign;
 mod members;
+mod messages;
 mod queues;
 mod resources;
 mod server;
 mod transactions;
 
+pub use connections::ConnectionFilter;
 pub use foreign::TransactionName;
+pub use messages::{FoundMessage, MessageSearch, SearchPage};
 pub(crate) use queues::OLDER_THAN_MOVES;
 pub use queues::{Fate, QueueMoved, QueueSettings};
 pub use transactions::{Force, Resolution, TransactionFilter};

@@ -89,7 +89,10 @@ mod users;
 mod view;
 mod xa;
 
-pub use admin::{Fate, Force, QueueMoved, QueueSettings, Resolution, TransactionFilter, TransactionName};
+pub use admin::{
+    ConnectionFilter, Fate, Force, FoundMessage, MessageSearch, QueueMoved, QueueSettings, Resolution, SearchPage,
+    TransactionFilter, TransactionName,
+};
 pub use delegated::Delegated;
 pub use delivery::DeliverySession;
 pub use enlist::EnlistError;
@@ -122,9 +125,10 @@ pub use transaction::{FinishError, Transaction};
 pub use unread::Unread;
 pub use users::{MadeKey, NewKey, RightsView, UserKeyView, UserView};
 pub use view::{
-    BackupView, BranchView, ChecksumsView, DeadLetterGroup, DeadLetterGroups, Finding, GaugeView, KeyPage, KeyState,
-    KeyView, MemberChecksumView, MemberView, MembersView, PeekedMessage, QueueView, ResourceView, ServerView,
-    TransactionView,
+    BackupView, BranchView, ChecksumsView, ConnectionPage, ConnectionView, ConsumerView, DeadLetterGroup,
+    DeadLetterGroups, Finding, GaugeView, HeldMessage, HeldPage, HolderConnection, KeyPage, KeyState, KeyView,
+    MemberChecksumView, MemberView, MembersView, OpenTransactionView, Overview, PeekedMessage, QueueView, ResourceView,
+    ServerView, TransactionView, Usage,
 };
 pub use xa::XaBranch;
 

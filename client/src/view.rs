@@ -1,5 +1,6 @@
 //! Read-only snapshots of server state, decoded from the responses to administrative requests.
 
+mod connections;
 mod dead_letters;
 mod keys;
 mod members;
@@ -8,10 +9,13 @@ mod resources;
 mod server;
 mod transactions;
 
+pub use connections::{
+    ConnectionPage, ConnectionView, ConsumerView, HeldMessage, HeldPage, HolderConnection, OpenTransactionView,
+};
 pub use dead_letters::{DeadLetterGroup, DeadLetterGroups};
 pub use keys::{KeyPage, KeyState, KeyView};
 pub use members::{ChecksumsView, MemberChecksumView, MemberView, MembersView};
 pub use queues::{PeekedMessage, QueueView};
 pub use resources::{Finding, ResourceView};
-pub use server::{BackupView, GaugeView, ServerView};
+pub use server::{BackupView, GaugeView, Overview, ServerView, Usage};
 pub use transactions::{BranchView, TransactionView};

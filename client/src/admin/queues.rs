@@ -99,6 +99,12 @@ impl Handfast {
         self.queue_views(Ask::ListQueues(v1::ListQueues {})).await
     }
 
+    /// Lists up to `limit` queues, and at most 1,000, whose names follow `after`, in the order of their names.
+    pub async fn queues_after(&self, after: Option<&str>, limit: u32) -> Result<Vec<QueueView>, RequestError> {
+        let page = self.queue_views(Ask::PageQueues(v1::PageQueues { after: after.map(str::to_owned), limit })).await;
+        page.map_err(|error| or_older(error, "this server is too old to list queues in pages; upgrade the server"))
+    }
+
     pub async fn queue(&self, name: &str) -> Result<QueueView, RequestError> {
         let views = self.queue_views(Ask::ShowQueue(v1::ShowQueue { name: name.to_owned() })).await?;
         self.only(views, "queues")

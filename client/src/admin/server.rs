@@ -7,7 +7,7 @@ use super::or_older;
 use crate::error::RequestError;
 use crate::handfast::Handfast;
 use crate::session::{Ask, expect_response};
-use crate::view::{BackupView, GaugeView, ServerView};
+use crate::view::{BackupView, GaugeView, Overview, ServerView};
 
 impl Handfast {
     /// Returns the server's id and, to a client on the same host, its data directory and process id.
@@ -22,6 +22,13 @@ impl Handfast {
         let answer = self.session.send_request(Ask::ShowStatus(v1::ShowStatus {})).await?;
         let status = expect_response!(self.session, answer, Status, "show status")?;
         Ok(status.gauges.into_iter().map(GaugeView::from).collect())
+    }
+
+    /// Like [`Self::status`], with the server's name, version and uptime, and a summary of its usage.
+    pub async fn overview(&self) -> Result<Overview, RequestError> {
+        let answer = self.session.send_request(Ask::ShowStatus(v1::ShowStatus {})).await?;
+        let status = expect_response!(self.session, answer, Status, "show status")?;
+        Ok(Overview::new(self.server().await?.manager_id, status))
     }
 
     /// Takes an online backup. `directory` is the absolute path of a new or empty directory on the server's host.

@@ -2,7 +2,8 @@
 //! message. Responses arrive in any order and are matched by request id.
 
 use std::collections::{HashMap, VecDeque};
-use std::sync::Arc;
+use std::path::PathBuf;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use futures_util::StreamExt;
@@ -60,6 +61,15 @@ pub fn endpoint(url: &str) -> Result<Endpoint, tonic::transport::Error> {
         .keep_alive_while_idle(true))
 }
 
+/// Names the program too, so that an operator can find the process behind a connection.
+fn client_name() -> String {
+    static PROGRAM: LazyLock<String> = LazyLock::new(|| {
+        let path = PathBuf::from(std::env::args_os().next().unwrap_or_default());
+        path.file_name().unwrap_or_default().to_string_lossy().into_owned()
+    });
+    format!("handfast-client {} ({}, pid {})", env!("CARGO_PKG_VERSION"), *PROGRAM, std::process::id())
+}
+
 impl Link {
     pub async fn connect(address: &ServerAddress, shared: &Shared, generation: u64) -> Result<Link, RequestError> {
         let opening = Link::open(address, shared, generation);
@@ -72,8 +82,7 @@ impl Link {
     async fn open(address: &ServerAddress, shared: &Shared, generation: u64) -> Result<Link, RequestError> {
         let unreachable = |cause| RequestError::Unreachable { server: Arc::clone(&shared.server), cause };
         let failed = |status: Status| unreachable(Cause::Status(Arc::new(status)));
-        let hello =
-            v1::Hello { version: VERSION, client: concat!("handfast-client ", env!("CARGO_PKG_VERSION")).into() };
+        let hello = v1::Hello { version: VERSION, client: client_name() };
         let first = v1::ClientFrames { frames: vec![frame(1, Ask::Hello(hello))] };
         let (outbound, mut inbound) = address.open(&first).await.map_err(|failed| match failed {
             NotOpened::Unreachable(cause) => unreachable(cause),

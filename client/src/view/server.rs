@@ -1,6 +1,7 @@
 //! Server identity, metrics and backup results.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use handfast_protocol::Timestamp;
 use handfast_wire::{Malformed, v1};
@@ -27,6 +28,54 @@ impl TryFrom<v1::Server> for ServerView {
             data_directory: Some(wire.data_directory).filter(|path| !path.is_empty()).map(PathBuf::from),
             process_id: Some(wire.process_id).filter(|id| *id != 0),
         })
+    }
+}
+
+/// What an operator wants to know first about a server.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Overview {
+    /// The name of the queue manager. A server of an older version reports neither it, nor its version and uptime.
+    pub name: String,
+    pub version: String,
+    pub manager_id: Uuid,
+    pub started_at: Timestamp,
+    pub uptime: Duration,
+    /// The resident memory of the process. The limit is that of its control group, or the host's memory.
+    pub memory: Usage,
+    /// The size of the log and the store. At the limit, only the reserve is free, and sends are refused.
+    pub disk: Usage,
+    /// The limit follows from the process's limit of open files.
+    pub connections: Usage,
+    pub gauges: Vec<GaugeView>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Usage {
+    pub used: u64,
+    pub limit: Option<u64>,
+}
+
+impl Overview {
+    pub(crate) fn new(manager_id: Uuid, wire: v1::Status) -> Overview {
+        let usage = |name: &str| {
+            let gauge = wire.gauges.iter().find(|gauge| gauge.name == name);
+            gauge.map(|gauge| Usage { used: gauge.value, limit: gauge.limit }).unwrap_or_default()
+        };
+        let (log, store) = (usage("log_disk_bytes").used, usage("store_disk_bytes"));
+        let disk =
+            Usage { used: store.used.saturating_add(log), limit: store.limit.map(|limit| limit.saturating_add(log)) };
+        Overview {
+            memory: usage("memory_bytes"),
+            connections: usage("sessions"),
+            disk,
+            name: wire.name,
+            version: wire.version,
+            manager_id,
+            started_at: Timestamp(wire.started_at_ms),
+            uptime: Duration::from_millis(wire.uptime_ms),
+            gauges: wire.gauges.into_iter().map(GaugeView::from).collect(),
+        }
     }
 }
 

@@ -195,6 +195,17 @@ impl Coordinator {
         self.transactions.get(&id).is_some_and(|transaction| transaction.phase == Phase::Active)
     }
 
+    /// Returns the transactions that the connection leads or has joined, each with the time at which it began.
+    pub fn transactions_of(&self, connection: ConnectionId) -> impl Iterator<Item = (GlobalId, Timestamp)> {
+        let ids = self.led.get(&connection).into_iter().chain(self.shared.get(&connection)).flatten();
+        ids.filter_map(|id| Some((*id, self.transactions.get(id)?.began_at)))
+    }
+
+    /// The connection that leads the transaction, if it still has one.
+    pub fn connection_of(&self, id: GlobalId) -> Option<ConnectionId> {
+        self.transactions.get(&id)?.connection
+    }
+
     /// Whether the client disconnected after it requested the commit and before it reported the result.
     pub fn has_vanished(&self, id: GlobalId) -> bool {
         self.transactions.get(&id).is_some_and(|transaction| transaction.has_vanished)

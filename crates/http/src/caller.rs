@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use axum::extract::FromRequestParts;
-use axum::http::StatusCode;
 use axum::http::request::Parts;
+use axum::http::{StatusCode, header};
 use futures_util::FutureExt;
 use handfast_client::{Handfast, InProcess, RefusalCode, ServerFrames};
 use handfast_protocol::UserId;
@@ -16,17 +16,19 @@ use tokio_stream::wrappers::ReceiverStream;
 use super::limits::SESSION_CHECK_INTERVAL;
 use super::{Gateway, Problem};
 use handfast_server::auth::authenticator::{AuthError, Principal};
+use handfast_server::rpc::registry::Transport;
 use handfast_server::rpc::session::Sessions;
 
 #[derive(Debug, Clone)]
 pub struct Caller {
     sessions: Sessions,
     principal: Principal,
+    user_agent: Arc<str>,
 }
 
 impl Caller {
     pub fn new(sessions: Sessions, principal: Principal) -> Caller {
-        Caller { sessions, principal }
+        Caller { sessions, principal, user_agent: Arc::default() }
     }
 
     pub fn user(&self) -> UserId {
@@ -80,7 +82,8 @@ impl SessionWatch {
 
 impl InProcess for Caller {
     fn open(&self, frames: mpsc::Receiver<v1::ClientFrames>) -> ServerFrames {
-        Box::pin(self.sessions.open(ReceiverStream::new(frames).map(Ok), self.principal.clone()))
+        let transport = Transport::Http { user_agent: Arc::clone(&self.user_agent) };
+        Box::pin(self.sessions.open(transport, ReceiverStream::new(frames).map(Ok), self.principal.clone()))
     }
 }
 
@@ -92,6 +95,7 @@ impl FromRequestParts<Gateway> for Caller {
         let principal = parts.extensions.get::<Principal>().cloned().ok_or_else(|| {
             Problem::new(StatusCode::UNAUTHORIZED, RefusalCode::AccessDenied, AuthError::MissingCredentials.to_string())
         })?;
-        Ok(Caller { sessions: gateway.sessions.clone(), principal })
+        let user_agent = parts.headers.get(header::USER_AGENT).and_then(|name| name.to_str().ok());
+        Ok(Caller { sessions: gateway.sessions.clone(), principal, user_agent: user_agent.unwrap_or_default().into() })
     }
 }

@@ -287,3 +287,9 @@ pub const CATCH_UP_WITHIN: Duration = Duration::from_secs(60);
 
 /// How long a comparison waits for the other members after the leader has read its own store.
 pub const COMPARED_WITHIN: Duration = Duration::from_secs(300);
+
+/// The part of a client's name that is kept for operators. It fits a library with its version, and a program.
+pub const CLIENT_NAME_BYTES_MAX: usize = 200;
+
+/// The size at which a page of connections ends. A thousand ordinary connections take a fifth of it.
+pub const CONNECTIONS_PAGE_BYTES: usize = 1 << 20;

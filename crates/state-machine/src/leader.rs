@@ -42,6 +42,7 @@ mod continuation;
 mod entries;
 mod express;
 mod fetches;
+mod inspection;
 mod local_branches;
 mod outbound;
 mod remote_views;
@@ -211,6 +212,11 @@ impl Leader {
                 let unprepared = unprepared.then_some(&self.manager);
                 let found = context.state.foreign_branches(unprepared, context.now, after.as_ref(), limit);
                 out.push(Action::Response { request: caller.request, response: Ok(Response::Foreign(found)) });
+                Ok(())
+            }
+            Request::Inspect(inspection) => {
+                let response = self.inspect(context, caller.user, &inspection)?.map(Response::Inspected);
+                out.push(Action::Response { request: caller.request, response });
                 Ok(())
             }
             Request::Remote(req) => self.handle_remote(context, caller, req, out),

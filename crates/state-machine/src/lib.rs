@@ -26,6 +26,7 @@ mod fatal;
 mod foreign;
 mod held;
 mod identity;
+pub mod inspection;
 mod leader;
 pub mod limits;
 mod local;

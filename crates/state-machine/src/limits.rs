@@ -53,3 +53,9 @@ pub const LINGERING_COPIES_MAX: usize = 64;
 
 /// The number of branches in one page of a response to a coordinator or an operator.
 pub const FOREIGN_PAGE_MAX: usize = 1_000;
+
+/// The queues, and the transactions, that are listed for one connection. An operator would not read more.
+pub const ACTIVITY_LISTED_MAX: usize = 20;
+
+/// The size of the messages that are read for one page of held messages.
+pub const HELD_PAGE_BYTES: u64 = 4 << 20;

@@ -15,9 +15,10 @@ use handfast_access as access;
 use handfast_coordinator as coordinator;
 use handfast_protocol::{CoordinatorId, GlobalId, MessageId, QueueName, Rights, Xid};
 use handfast_queue::BodyId;
-use handfast_queue::leader::{self, MoveTarget, NewMessage, SubscriptionRequest};
+use handfast_queue::leader::{self, MessageSearch, MoveTarget, NewMessage, SubscriptionRequest};
 use handfast_queue::limits::INLINE_BODY_BYTES_MAX;
 
+use crate::inspection::Inspection;
 use crate::remotes::RemoteRequest;
 use crate::request::Request;
 
@@ -153,6 +154,23 @@ pub(crate) fn required_permissions(request: &Request) -> Requirements<'_> {
         Request::Remote(request) => remote_permissions(request),
         Request::ListSubscriptions { queue: name, .. } => queue(name, Rights::GET_QUEUE_PROPERTIES, "look at"),
         Request::ListForeign { .. } => on_manager(Rights::GET_PROPERTIES, "see transactions"),
+        Request::Inspect(inspection) => inspection_permissions(inspection),
+    }
+}
+
+fn inspection_permissions(inspection: &Inspection) -> Requirements<'_> {
+    match inspection {
+        Inspection::Activity { .. } | Inspection::Consumers { .. } | Inspection::LongestHold => {
+            on_manager(Rights::GET_PROPERTIES, "see connections")
+        }
+        Inspection::Held { queue: name, .. } if *name == QueueName::dead_letter() => {
+            on_manager(Rights::PEEK_DEAD_LETTER, "see all dead letters")
+        }
+        Inspection::Held { queue: name, .. } | Inspection::Messages(MessageSearch { queue: Some(name), .. }) => {
+            queue(name, Rights::PEEK_MESSAGE, "peek into")
+        }
+        // The results are filtered to what the user may see.
+        Inspection::Messages(MessageSearch { queue: None, .. }) | Inspection::Queues { .. } => ANY_USER,
     }
 }
 
@@ -185,6 +203,14 @@ fn queue_permissions(request: &leader::Request) -> Requirements<'_> {
         Request::CreateTemporaryQueue { .. } => ANY_USER,
         Request::DeleteQueue { name, .. } => queue(name, Rights::DELETE_QUEUE, "delete"),
         Request::Purge { name, .. } => queue(name, Rights::RECEIVE_MESSAGE, "purge"),
+        Request::RemoveMessage { place: Some((name, _)), .. } => {
+            queue(name, Rights::RECEIVE_MESSAGE, "remove messages of")
+        }
+        Request::RemoveMessage { id, place: None } => {
+            let (ids, rights) = (std::slice::from_ref(id), Rights::RECEIVE_MESSAGE);
+            let permission = Permission::DeadLetters { ids, rights, verb: "remove dead letters of", to: None };
+            Requirements { permission, ownership: Ownership::Nothing }
+        }
         Request::Subscription(request) => {
             Requirements { permission: Permission::Subscription(request), ownership: Ownership::Nothing }
         }
@@ -345,6 +371,7 @@ pub(crate) fn holds_memory(request: &Request) -> bool {
             | leader::Request::SetQueue { .. }
             | leader::Request::DeleteQueue { .. }
             | leader::Request::Purge { .. }
+            | leader::Request::RemoveMessage { .. }
             | leader::Request::Subscription(_)
             | leader::Request::MoveQueue { .. }
             | leader::Request::ListQueues
@@ -411,6 +438,7 @@ pub(crate) fn holds_memory(request: &Request) -> bool {
         | Request::Recover { .. }
         | Request::ListForeign { .. }
         | Request::ListSubscriptions { .. }
+        | Request::Inspect(_)
         | Request::Remote(_) => false,
     }
 }
@@ -487,6 +515,7 @@ pub(crate) fn effect(request: &Request) -> Effect {
         Request::Attach { .. }
         | Request::Recover { .. }
         | Request::ListForeign { .. }
+        | Request::Inspect(_)
         | Request::ListSubscriptions { .. } => Effect::None,
         Request::SendCommit { .. } | Request::ReportAhead { .. } | Request::Rollback { .. } => Effect::Durable,
     }
@@ -531,6 +560,7 @@ fn queue_effect(request: &leader::Request) -> Effect {
         | Request::CreateTemporaryQueue { .. } | Request::SetQueue { .. }
         | Request::DeleteQueue { .. }
         | Request::Purge { .. }
+        | Request::RemoveMessage { .. }
         | Request::Subscription(_)
         | Request::MoveQueue { .. }
         | Request::Send { xid: None, .. }
@@ -602,6 +632,7 @@ pub fn response_size(request: &Request) -> ResponseSize {
             | leader::Request::SetQueue { .. }
             | leader::Request::DeleteQueue { .. }
             | leader::Request::Purge { .. }
+            | leader::Request::RemoveMessage { .. }
             | leader::Request::Subscription(_)
             | leader::Request::MoveQueue { .. }
             | leader::Request::MoveReceived { .. }
@@ -689,7 +720,10 @@ pub fn response_size(request: &Request) -> ResponseSize {
         },
         Request::BeginReceive { .. } => ResponseSize::Message,
         Request::BeginReceiveMany { batch, .. } => batch_size(batch),
-        Request::Recover { .. } | Request::ListForeign { .. } | Request::ListSubscriptions { .. } => ResponseSize::List,
+        Request::Recover { .. }
+        | Request::ListForeign { .. }
+        | Request::ListSubscriptions { .. }
+        | Request::Inspect(_) => ResponseSize::List,
         Request::Participant(_)
         | Request::SendCommit { .. }
         | Request::ReportAhead { .. }
@@ -718,6 +752,7 @@ pub fn requires_session(request: &Request) -> bool {
             | leader::Request::SetQueue { .. }
             | leader::Request::DeleteQueue { .. }
             | leader::Request::Purge { .. }
+            | leader::Request::RemoveMessage { .. }
             | leader::Request::Subscription(_)
             | leader::Request::MoveQueue { .. }
             | leader::Request::MoveReceived { .. }
@@ -799,6 +834,7 @@ pub fn requires_session(request: &Request) -> bool {
         | Request::Attach { .. }
         | Request::Recover { .. }
         | Request::ListSubscriptions { .. }
+        | Request::Inspect(_)
         | Request::ListForeign { .. } => false,
     }
 }
@@ -816,6 +852,7 @@ pub fn requires_queue_manager(request: &Request) -> bool {
         | Request::Attach { .. }
         | Request::Remote(_)
         | Request::ListSubscriptions { .. }
+        | Request::Inspect(_)
         | Request::Recover { .. } => true,
         Request::Coordinator(_)
         | Request::Access(_)

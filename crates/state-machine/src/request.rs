@@ -13,6 +13,7 @@ use handfast_queue as queue;
 use handfast_queue::leader as queues;
 
 use crate::attachment::{Approach, Attached};
+use crate::inspection::{Inspected, Inspection};
 use crate::remotes::{RemoteRequest, RemoteResponse};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -81,6 +82,8 @@ pub enum Request {
         queue: QueueName,
         after: u64,
     },
+    /// -> [`Response::Inspected`]
+    Inspect(Box<Inspection>),
     /// Manages remotes, or accepts messages from another queue manager.
     Remote(RemoteRequest),
 }
@@ -96,6 +99,7 @@ pub enum Response {
     Recovered(Vec<Xid>),
     Foreign(Vec<ForeignBranch>),
     Subscriptions { page: Vec<SubscriptionView>, next: Option<u64> },
+    Inspected(Inspected),
     Remote(RemoteResponse),
 }
 

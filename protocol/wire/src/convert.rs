@@ -52,6 +52,12 @@ pub enum Malformed {
     ResourceId(usize),
     #[error("{0:?} is no group of dead letters; see: handfast dead-letter groups")]
     Group(String),
+    #[error("{0:?} is not the id of a connection, such as 4-1027; see: handfast connection list")]
+    ConnectionId(String),
+    #[error("{0:?} is not a position in a search; pass on what the previous page has returned")]
+    SearchPosition(String),
+    #[error("the search text is empty; give a message id, a part of a label or a correlation id")]
+    EmptySearch,
     #[error("{0}")]
     RemoteAddress(String),
     #[error("a public key is a P-256 key as SubjectPublicKeyInfo in DER")]

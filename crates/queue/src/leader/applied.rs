@@ -72,6 +72,7 @@ impl Manager {
                 self.unlock_removed(&key);
                 self.arrived_by(cx.state, fate);
             }
+            Continuation::RemoveMessage { request, key, id } => self.message_removed(cx, request, (key, id), &result),
             Continuation::Expire { messages, from_scan } => self.expire_applied(cx, &messages, from_scan, result),
             Continuation::Distribute { topic, step } => self.step_applied(cx, topic, *step, result),
             Continuation::Due { messages } => self.due_applied(cx, &messages, result),

@@ -274,7 +274,7 @@ impl Manager {
         reading: Reading,
     ) -> Received {
         let queue = cx.state.queue(key.queue).expect("a queue with a receivable message exists");
-        self.locks.lock(key, Owner::Branch(id));
+        self.locks.lock_since(key, Owner::Branch(id), cx.now);
         let branch = self.branches.get_mut(id).expect("only a live branch receives");
         branch.add_receive(key, connection);
         branch.charge += RECEIVE_BYTES;

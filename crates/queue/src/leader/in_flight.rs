@@ -87,6 +87,11 @@ pub(super) enum Continuation {
         key: MessageKey,
         fate: RemovalFate,
     },
+    RemoveMessage {
+        request: RequestId,
+        key: MessageKey,
+        id: MessageId,
+    },
     /// `from_scan`: the expiry scan found these messages and must run again.
     Expire {
         messages: Vec<MessageKey>,
@@ -147,6 +152,7 @@ impl Continuation {
             | Continuation::PhaseTwo(PhaseTwo { request, .. })
             | Continuation::Forget { request }
             | Continuation::Arrive { request, .. }
+            | Continuation::RemoveMessage { request, .. }
             | Continuation::ReturnDeadLetters { request, .. } => Some(*request),
             Continuation::Receive { waiter, .. } => Some(waiter.request),
             Continuation::Return { reply, .. } => *reply,

@@ -183,6 +183,19 @@ pub const ENDED_MAX: usize = 10_000;
 pub const PEEK_MESSAGES_MAX: usize = 1_000;
 pub const PEEK_BYTES_MAX: usize = 4 << 20;
 
+/// The cost at which one request of a message search ends, after a few milliseconds. A message costs one unit, and one
+/// more for each [`FIND_BYTES_PER_COST`] that are read, which also keeps a page near 2 MiB. Starting to read a queue
+/// costs [`FIND_SCAN_COST`].
+pub const FIND_COST_MAX: u64 = 4_096;
+pub const FIND_BYTES_PER_COST: u64 = 512;
+pub const FIND_SCAN_COST: u64 = 8;
+
+/// The queues that one request of a message search passes. An empty one takes only a few nanoseconds.
+pub const FIND_QUEUES_MAX: usize = 65_536;
+
+/// The part of a body that a message search returns, as a preview.
+pub const FOUND_BODY_BYTES: usize = 256;
+
 /// The maximum number of keys in one page.
 pub const KEYS_LISTED_MAX: usize = 1_000;
 

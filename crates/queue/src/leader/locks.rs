@@ -3,6 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use handfast_protocol::Timestamp;
+
 use super::branch::BranchId;
 use crate::command::RemovalFate;
 use crate::{MessageKey, QueueId};
@@ -20,6 +22,8 @@ pub(super) struct Lock {
     pub owner: Owner,
     /// Set if a purge skipped the locked message: what to do with it once it is unlocked (P17).
     pub purge: Option<RemovalFate>,
+    /// When a branch received the message. It has no meaning for a command.
+    pub since: Timestamp,
 }
 
 /// All locks, in the order of the messages.
@@ -32,7 +36,11 @@ pub(super) struct Locks {
 
 impl Locks {
     pub fn lock(&mut self, key: MessageKey, owner: Owner) {
-        let before = self.held.insert(key, Lock { owner, purge: None });
+        self.lock_since(key, owner, Timestamp::default());
+    }
+
+    pub fn lock_since(&mut self, key: MessageKey, owner: Owner, since: Timestamp) {
+        let before = self.held.insert(key, Lock { owner, purge: None, since });
         assert!(before.is_none(), "{key:?} is locked by {before:?} and was given to {owner:?}");
         *self.by_queue.entry(key.queue).or_default() += 1;
     }

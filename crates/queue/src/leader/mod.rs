@@ -19,6 +19,7 @@
     reason = "a refusal is made once and moved into its answer; a box would only add a step"
 )]
 
+mod activity;
 mod applied;
 mod batches;
 mod bodies;
@@ -48,6 +49,7 @@ mod key_list;
 mod keyed;
 pub mod limits;
 mod locks;
+mod message_search;
 mod moves;
 mod ordinals;
 mod peeks;
@@ -64,6 +66,7 @@ mod receives;
 mod refusal;
 mod remotes;
 mod removals;
+mod remove_message;
 mod replies;
 pub mod request;
 mod return_paths;
@@ -85,12 +88,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use handfast_protocol::{ConnectionId, QueueName, Xid};
 use uuid::Uuid;
 
+pub use activity::Hold;
 pub use batches::Batch;
 pub use distribution::IsActive;
 pub use event::{Action, Event, Proposal, Resolved, Space};
 pub use foreign::Unprepared;
 pub use invariants::Leak;
 pub use key_list::{Blocked, KeyView};
+pub use message_search::{Matches, MessageSearch, SearchPosition, Wanted};
 pub use moves::MoveTarget;
 pub use refusal::{QueueLimit, RequestRefused};
 pub use remotes::{Incoming, IncomingBundle, IncomingMessage, Obstacle, Taken};

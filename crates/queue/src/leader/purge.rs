@@ -313,7 +313,7 @@ impl Manager {
         }
     }
 
-    fn search_anew(&mut self, queue: QueueId) {
+    pub(super) fn search_anew(&mut self, queue: QueueId) {
         self.ready.drop_window(queue);
         self.peeks.recheck(queue);
         self.dirty_queues.insert(queue);

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use handfast_protocol::settings::SettingRow;
 use handfast_protocol::{Caller, Message, ProducerName, QueueName, QueuePart, Settings, Timestamp, UserId};
-use handfast_store::StoreError;
+use handfast_store::{Store, StoreError};
 
 use super::branch::envelope_bytes;
 use super::context::{Reply, StepContext};
@@ -18,7 +18,7 @@ use super::window::Reading;
 use super::{Manager, QueueView, Received, RequestRefused, Response};
 use crate::limits::{ACKNOWLEDGMENTS_LEVEL, PROTECTION_LEVEL};
 use crate::remote::Remote;
-use crate::state::expiry_of;
+use crate::state::{State, expiry_of};
 use crate::topic::TopicRefused;
 use crate::{Body, BodyId, Command, MessageKey, QueueId, QueueRecord, SettingsInForce, StoredMessage, Tally};
 
@@ -100,9 +100,21 @@ impl Manager {
     }
 
     pub(super) fn list_queues(&self, cx: &StepContext<'_>) -> Response {
-        // An outgoing queue exists as long as its remote, but is listed only while it has messages.
-        let is_shown = |record: &&QueueRecord| !record.id.is_outgoing() || record.messages > 0;
-        Response::Queues(cx.state.queues().filter(is_shown).map(|record| self.view(cx, record)).collect())
+        let listed = cx.state.queues().filter(|record| is_listed(record));
+        Response::Queues(listed.map(|record| self.view(cx, record)).collect())
+    }
+
+    /// Returns up to `limit` queues that follow `after` and pass `may_look`, in the order of their names.
+    pub fn page_queues(
+        &self,
+        (state, store, now): (&State, &dyn Store, Timestamp),
+        after: Option<&QueueName>,
+        limit: usize,
+        may_look: &dyn Fn(&QueueRecord) -> bool,
+    ) -> Vec<QueueView> {
+        let cx = StepContext { state, store, now, out: &mut Vec::new() };
+        let shown = state.queues_after(after).filter(|record| is_listed(record) && may_look(record));
+        shown.take(limit).map(|record| self.view(&cx, record)).collect()
     }
 
     pub(super) fn show_queue(&self, cx: &StepContext<'_>, name: &QueueName) -> Reply {
@@ -229,7 +241,7 @@ impl Manager {
     }
 
     /// Adds the currently receivable messages to the page, and optionally those that transactions hold.
-    fn show(
+    pub(super) fn show(
         &self,
         cx: &StepContext<'_>,
         name: &QueueName,
@@ -268,6 +280,11 @@ impl Manager {
     pub(super) fn is_free(&self, cx: &StepContext<'_>, key: &MessageKey) -> bool {
         !self.locks.contains(key) && cx.state.holder(key).is_none() && !self.removals.sweeps_over(key)
     }
+}
+
+/// An outgoing queue exists as long as its remote, but is listed only while it has messages.
+fn is_listed(record: &QueueRecord) -> bool {
+    !record.id.is_outgoing() || record.messages > 0
 }
 
 /// Whether the message's time-to-be-received ran out.

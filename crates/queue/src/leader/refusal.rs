@@ -203,6 +203,12 @@ pub enum RequestRefused {
     TooLate,
     #[error("queue {name} has no message at {}; see: handfast peek {name} --places", place(key))]
     NotAt { name: QueueName, key: MessageKey },
+    #[error("message {id} is no longer there; look for it with: handfast find {id}")]
+    MessageGone { id: MessageId },
+    #[error("message {id} is being received, moved or removed; try again in a moment")]
+    MessageBusy { id: MessageId },
+    #[error("message {id} is in flight to its remote and may have arrived; see: handfast remote list")]
+    MessageInFlight { id: MessageId },
     #[error("queue {name} is closed to receives; open it with: handfast queue set {name} --closed none")]
     ClosedToReceives { name: QueueName },
     #[error("message {id} was not received in this transaction")]

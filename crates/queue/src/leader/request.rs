@@ -51,6 +51,12 @@ pub enum Request {
         name: QueueName,
         to_dead_letter: bool,
     },
+    /// Discards one message that is not locked.
+    RemoveMessage {
+        id: MessageId,
+        /// The queue, and the priority level and sequence in it. `None` for a dead letter, which is found by its id.
+        place: Option<(QueueName, (u8, u64))>,
+    },
     Subscription(Box<SubscriptionRequest>),
     ListQueues,
     /// Returns one page of the queues that match a search.

@@ -1,6 +1,7 @@
 //! The in-memory mirror of all queue records, so that commands need not read them from the store.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 use std::sync::Arc;
 
 use handfast_protocol::{Aside, Order, Priority, QueueName, QueuePart, Settings, SettingsInForce, Timestamp};
@@ -134,6 +135,11 @@ impl Queues {
         self.names().filter_map(|(_, id)| self.by_id.get(&id)).map(|entry| &entry.record)
     }
 
+    pub(super) fn in_use_after(&self, folded: &str) -> impl Iterator<Item = &QueueRecord> + use<'_> {
+        let ids = self.by_name.range::<str, _>((Bound::Excluded(folded), Bound::Unbounded)).map(|(_, id)| id);
+        ids.filter(|id| id.part().is_none()).filter_map(|id| self.by_id.get(id)).map(|entry| &entry.record)
+    }
+
     pub(super) fn names(&self) -> impl Iterator<Item = (&str, QueueId)> {
         let named = self.by_name.iter().map(|(name, id)| (name.as_str(), *id));
         named.filter(|(_, id)| id.part().is_none())
@@ -152,6 +158,10 @@ impl Queues {
 
     pub(super) fn all(&self) -> impl Iterator<Item = &QueueEntry> {
         self.by_id.values()
+    }
+
+    pub(super) fn all_from(&self, from: QueueId) -> impl Iterator<Item = &QueueEntry> {
+        self.by_id.range(from..).map(|(_, entry)| entry)
     }
 
     pub(super) fn topics(&self) -> &BTreeSet<QueueId> {

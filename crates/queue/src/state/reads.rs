@@ -33,6 +33,16 @@ impl State {
         self.queues.in_use()
     }
 
+    /// Like [`State::queues`], for those whose names follow `after`.
+    pub fn queues_after(&self, after: Option<&QueueName>) -> impl Iterator<Item = &QueueRecord> + use<'_> {
+        self.queues.in_use_after(after.map_or("", QueueName::folded))
+    }
+
+    /// Returns the queues and parts from this id on, in the order of their ids, even if they are being deleted.
+    pub fn queues_from(&self, from: QueueId) -> impl Iterator<Item = &QueueRecord> {
+        self.queues.all_from(from).map(|entry| &entry.record)
+    }
+
     /// The number of queues that count toward their limit.
     pub fn queue_count(&self) -> usize {
         self.queues.len()

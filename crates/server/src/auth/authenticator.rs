@@ -36,6 +36,23 @@ pub struct ClientCertificate {
     pub ends: Timestamp,
 }
 
+/// Where a client is, as operators see it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Origin {
+    /// The client's IP address and port, or words for a client that has none.
+    pub address: Arc<str>,
+    /// The name of the follower that relays the connection.
+    pub via: Option<Arc<str>>,
+}
+
+impl Origin {
+    pub const LOCAL_SOCKET: &str = "local socket";
+
+    pub fn direct(address: &str) -> Origin {
+        Origin { address: address.into(), via: None }
+    }
+}
+
 /// The properties of a connection. Each of its requests carries a copy.
 #[derive(Debug, Clone)]
 pub struct ConnectionInfo {
@@ -43,6 +60,7 @@ pub struct ConnectionInfo {
     pub peer: Peer,
     /// The client's address; `None` for a local socket.
     pub from: Option<IpAddr>,
+    pub origin: Origin,
     /// The certificate that the client presented.
     pub certificate: Option<Arc<ClientCertificate>>,
     /// Counts the connection as unauthenticated until one of its requests authenticates (S17).
@@ -54,13 +72,15 @@ pub struct ConnectionInfo {
 pub struct Principal {
     pub user: UserId,
     pub peer: Peer,
+    pub origin: Origin,
     credential: Credential,
 }
 
 impl Principal {
     /// The principal of clients in the server's own process.
     pub fn own() -> Principal {
-        Principal { user: UserId::ADMINISTRATOR, peer: Peer::Local, credential: Credential::Own }
+        let origin = Origin::direct("this process");
+        Principal { user: UserId::ADMINISTRATOR, peer: Peer::Local, origin, credential: Credential::Own }
     }
 
     /// Whether this is the local administrator, whose rights do not depend on the stored users.
@@ -145,7 +165,9 @@ impl Authenticator {
             held.is_some_and(|(user, _)| user == principal.user)
         });
         match signed_in {
-            Some(principal) => Ok(Principal { peer: connection_info.peer, ..principal }),
+            Some(principal) => {
+                Ok(Principal { peer: connection_info.peer, origin: connection_info.origin.clone(), ..principal })
+            }
             None => self.admit(connection_info, headers),
         }
     }
@@ -163,13 +185,18 @@ impl Authenticator {
             ListenerKind::Loopback | ListenerKind::Network => shown(&users, connection_info, headers)?,
         };
         let (user, _) = holds(&users, &credential, wall_clock()).ok_or_else(|| wrong(&credential))?;
-        Ok(Principal { user, peer: connection_info.peer, credential })
+        Ok(Principal { user, peer: connection_info.peer, origin: connection_info.origin.clone(), credential })
     }
 
     /// Returns the principal that sends the web forms of a queue. There is no other way to authenticate as this user.
     pub fn authenticate_form(&self, connection_info: &ConnectionInfo, queue: &QueueName) -> Option<Principal> {
         let user = self.users.borrow().id_of(&UserName::new(&WebForm::user(queue)).ok()?)?;
-        Some(Principal { user, peer: connection_info.peer, credential: Credential::Form(user) })
+        Some(Principal {
+            user,
+            peer: connection_info.peer,
+            origin: connection_info.origin.clone(),
+            credential: Credential::Form(user),
+        })
     }
 
     /// Waits until the principal's credential is revoked or expires (S6).
@@ -280,7 +307,14 @@ mod tests {
     }
 
     fn connection_info(listener_kind: ListenerKind) -> ConnectionInfo {
-        ConnectionInfo { listener_kind, peer: Peer::Local, from: None, certificate: None, unauthenticated: None }
+        ConnectionInfo {
+            listener_kind,
+            peer: Peer::Local,
+            from: None,
+            origin: Origin::direct(Origin::LOCAL_SOCKET),
+            certificate: None,
+            unauthenticated: None,
+        }
     }
 
     fn with(key: &str) -> HeaderMap {

@@ -8,6 +8,8 @@ use bytes::Bytes;
 use handfast_wire::v1;
 use prost::{Enumeration, Message, Oneof};
 
+use crate::auth::authenticator::Origin;
+
 /// The first frame of a connection, in both directions.
 #[derive(Clone, PartialEq, Message)]
 pub struct Hello {
@@ -71,6 +73,19 @@ pub struct Arrival {
     /// The certificate chain whose key the client has proved to have.
     #[prost(bytes = "bytes", repeated, tag = "3")]
     pub certificates: Vec<Bytes>,
+    /// The fields of [`Origin`]. A member below feature level 12 sends neither.
+    #[prost(string, tag = "4")]
+    pub address: String,
+    #[prost(string, tag = "5")]
+    pub via: String,
+}
+
+impl Arrival {
+    pub fn origin(&self) -> Origin {
+        let address = [&self.address, &self.from].into_iter().find(|text| !text.is_empty());
+        let via = if self.via.is_empty() { "another member" } else { &self.via };
+        Origin { address: address.map_or(Origin::LOCAL_SOCKET, String::as_str).into(), via: Some(via.into()) }
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Enumeration)]

@@ -88,6 +88,11 @@ impl Cluster {
         self.is_leader() || self.member.as_ref().is_some_and(is_current)
     }
 
+    /// The name of the queue manager or, if it has none, of this server.
+    pub fn name(&self) -> String {
+        self.profile.manager_name.as_ref().map_or_else(|| self.profile.description.name.clone(), ToString::to_string)
+    }
+
     /// This member's number. A single server has the number 1.
     pub fn number(&self) -> u64 {
         self.profile.number

@@ -139,7 +139,8 @@ impl Upstream {
         {
             return Ok(open);
         }
-        let stream = member.transport.open(leader, Purpose::Relay, Some(self.arrival.clone())).await?;
+        let arrival = Arrival { via: member.profile.description.name.clone(), ..self.arrival.clone() };
+        let stream = member.transport.open(leader, Purpose::Relay, Some(arrival)).await?;
         if !can_keep(stream.get_ref().0, ListenerKind::Network) {
             return Err(io::Error::other(TOO_MANY_CONNECTIONS));
         }

@@ -9,6 +9,7 @@ use handfast_coordinator::{
 use handfast_protocol::{DeadLetterReason, Gauge, Rights, UserId};
 use handfast_queue::Tally;
 use handfast_queue::leader::{QueueView, Request as QueueRequest, Response as QueueResponse};
+use handfast_state_machine::inspection::{Inspected, Inspection};
 use handfast_state_machine::{ForeignBranch, ForeignState, RemoteView, Request, Response};
 
 use super::exposition::{MetricKind, Page};
@@ -71,6 +72,8 @@ async fn render_leader(core: &Core, role: Role) -> Option<String> {
         write_queues(&mut page, &queues);
         write_messages(&mut page, &messages);
         write_busiest(&mut page, core, queues).await?;
+        let longest = "The longest time for which an active transaction has held a message; 0 if none holds one";
+        page.single(MetricKind::Gauge, "handfast_locked_oldest_seconds", longest, ask_longest_hold(core).await?);
         write_foreign(&mut page, &ask_foreign(core).await?);
         write_remotes(&mut page, &list_remotes(core).await.ok()??);
     }
@@ -99,6 +102,13 @@ async fn ask_foreign(core: &Core) -> Option<Vec<ForeignBranch>> {
             branches.retain(|branch| matches!(branch.state, ForeignState::Prepared { .. }));
             Some(branches)
         }
+        Ok(Ok(_) | Err(_)) | Err(_) => None,
+    }
+}
+
+async fn ask_longest_hold(core: &Core) -> Option<u64> {
+    match core.send_request(Request::Inspect(Box::new(Inspection::LongestHold))).await {
+        Ok(Ok(Response::Inspected(Inspected::LongestHold(longest)))) => Some(longest.as_secs()),
         Ok(Ok(_) | Err(_)) | Err(_) => None,
     }
 }

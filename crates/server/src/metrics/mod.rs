@@ -4,4 +4,5 @@ pub mod endpoint;
 mod exposition;
 pub mod histogram;
 mod members;
+mod memory;
 pub mod stats;

@@ -12,10 +12,13 @@ use handfast_state_machine::{Recovery, RemoteRequest, Request};
 use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
 
 use super::histogram::Times;
+use super::memory;
 use crate::auth::authenticator::{Authenticator, Principal};
 use crate::cluster::Cluster;
 use crate::limits::REQUESTED_KIB_MAX;
 use crate::net::certificates::Certificates;
+use crate::net::descriptors;
+use crate::rpc::registry::SessionRegistry;
 use crate::runtime::core_thread::Core;
 use crate::storage::disk_space::free_bytes;
 use handfast_store_rocksdb::Flusher;
@@ -31,8 +34,7 @@ pub struct ServerStats {
     pub directories: [PathBuf; 2],
     /// Bytes that are kept free (P18).
     pub reserve: u64,
-    /// Every session holds a clone.
-    pub sessions: Arc<()>,
+    pub sessions: Arc<SessionRegistry>,
     pub started: SystemTime,
     pub times: Arc<Times>,
     pub authenticator: Authenticator,
@@ -64,11 +66,13 @@ impl ServerStats {
 
     /// Returns all gauges, those of the core thread last. Returns `None` while the server is stopping.
     pub async fn gauges(&self) -> Option<Vec<Gauge>> {
-        let mut gauges = vec![Gauge::new("sessions", "Open sessions", Arc::strong_count(&self.sessions) - 1)];
+        let sessions = Gauge::new("sessions", "Open sessions", self.sessions.count());
+        let mut gauges = vec![sessions.of(descriptors::ceiling(descriptors::limit()))];
         let held = REQUESTED_KIB_MAX.saturating_sub(self.requested.available_permits()) << 10;
         let held = Gauge::new("requested_bytes", "Size of the messages in open requests", held);
         gauges.push(held.of(REQUESTED_KIB_MAX << 10));
-        gauges.extend(memory().map(|bytes| Gauge::new("memory_bytes", "Memory of the process", bytes)));
+        let resident = memory::resident().map(|bytes| Gauge::new("memory_bytes", "Memory of the process", bytes));
+        gauges.extend(resident.map(|gauge| Gauge { limit: memory::limit(), ..gauge }));
         let unflushed =
             Gauge::new("log_unflushed_bytes", "Log not yet flushed to the store", self.replica.unflushed_bytes());
         gauges.push(unflushed.of(UNFLUSHED_BYTES_MAX));
@@ -137,12 +141,4 @@ pub fn allocated(directory: &Path) -> std::io::Result<u64> {
         bytes += entry?.metadata().map_or(0, |file| file.blocks() * BLOCK_BYTES);
     }
     Ok(bytes)
-}
-
-/// Returns the resident memory of the process, if the operating system reports it.
-fn memory() -> Option<u64> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
-    let kibibytes: u64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
-    Some(kibibytes << 10)
 }

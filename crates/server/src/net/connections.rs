@@ -29,7 +29,7 @@ use super::refusals::too_many_connections;
 use super::unauthenticated::{UnauthenticatedConnection, UnauthenticatedConnections};
 use super::unread_body::drained;
 use super::until::Until;
-use crate::auth::authenticator::{ConnectionInfo, ListenerKind};
+use crate::auth::authenticator::{ConnectionInfo, ListenerKind, Origin};
 use crate::cluster::messages::{Arrival, Listener};
 use crate::cluster::relay::{Relayed, Upstream};
 use crate::cluster::{LocalMember, MemberPort, is_member_hello};
@@ -313,11 +313,12 @@ impl Connections {
             }
         }
         let peer = if from.is_some() { Peer::at(from) } else { Peer::Local };
-        let from = from.map(|from| from.ip());
+        let address = from.map(|from| SocketAddr::new(from.ip().to_canonical(), from.port()).to_string());
         let connection_info = ConnectionInfo {
             listener_kind,
             peer,
-            from,
+            from: from.map(|from| from.ip()),
+            origin: Origin::direct(address.as_deref().unwrap_or(Origin::LOCAL_SOCKET)),
             certificate: None,
             unauthenticated: Some(Arc::clone(&unauthenticated)),
         };
@@ -372,6 +373,7 @@ impl Connections {
             listener_kind,
             peer: Peer::Remote,
             from: arrival.from.parse().ok(),
+            origin: arrival.origin(),
             certificate: tls.and_then(|tls| tls.verify(&arrival.certificates)),
             unauthenticated: Some(Arc::clone(&unauthenticated)),
         };
@@ -421,7 +423,8 @@ fn arrival(connection: &ConnectionInfo, chain: &[Bytes]) -> Arrival {
         ListenerKind::Network => Listener::Network,
     };
     let from = connection.from.map(|from| from.to_string()).unwrap_or_default();
-    Arrival { listener: listener.into(), from, certificates: chain.to_vec() }
+    let address = connection.origin.address.to_string();
+    Arrival { listener: listener.into(), from, certificates: chain.to_vec(), address, via: String::new() }
 }
 
 fn http(listener_kind: ListenerKind) -> auto::Builder<TokioExecutor> {

@@ -3,8 +3,10 @@
 //! Most traffic uses a [`session`], opened over gRPC or through an HTTP [`upgrade`]. [`unary`] serves single calls and
 //! administrative requests, and [`resource_manager`] serves other coordinators.
 
+mod connections;
 pub(crate) mod convert;
 pub mod grpc_tools;
+pub mod registry;
 pub mod remote_address;
 pub mod resource_manager;
 pub mod responses;

@@ -16,7 +16,8 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_stream::{Stream, StreamExt};
 use tonic::Status;
 
-use super::convert::{self, Decoded, OLDEST};
+use super::convert::{self, ConnectionRequest, Decoded, OLDEST};
+use super::registry::{Registration, SessionId, SessionInfo, Transport};
 use super::responses::{ResponseBody, ResponseStream, SessionResponse};
 use super::unary::AdminService;
 use super::upgrade::cluster_heartbeat;
@@ -28,6 +29,7 @@ use crate::limits::{
     STAGING_WINDOW,
 };
 use crate::runtime::core_thread::{Core, Input, Waiter, put};
+use crate::runtime::wall_clock::wall_clock;
 
 /// The messages that a client sends in one session.
 pub trait ClientFrames: Stream<Item = Result<v1::ClientFrames, Status>> + Send + Unpin + 'static {}
@@ -59,13 +61,19 @@ impl Sessions {
     }
 
     /// Starts a session over the frames that a client sends. Returns the messages for the client.
-    pub fn open(&self, frames: impl ClientFrames, principal: Principal) -> ResponseStream {
-        self.open_as(SessionKind::Direct, frames, principal)
+    pub fn open(&self, transport: Transport, frames: impl ClientFrames, principal: Principal) -> ResponseStream {
+        self.open_as(SessionKind::Direct, transport, frames, principal)
     }
 
     /// A session ends with the epoch in which it began, and so do its transactions, locks and exclusive readers (P2,
     /// P23).
-    pub fn open_as(&self, kind: SessionKind, frames: impl ClientFrames, principal: Principal) -> ResponseStream {
+    pub fn open_as(
+        &self,
+        kind: SessionKind,
+        transport: Transport,
+        frames: impl ClientFrames,
+        principal: Principal,
+    ) -> ResponseStream {
         // In this order, a session whose id is too old for the next epoch is also ended by it.
         let (epochs, connection) = (self.core.epochs(), self.core.new_connection());
         let kind = if self.resources.stats.cluster.is_member() { kind } else { SessionKind::Direct };
@@ -73,10 +81,18 @@ impl Sessions {
         let (replies, answered) = mpsc::channel(SESSION_UNITS_MAX);
         let window = Arc::new(Semaphore::new(SESSION_UNITS_MAX));
         let version = Arc::new(AtomicU32::new(OLDEST));
+        let (registration, closing) = self.resources.stats.sessions.register(SessionInfo {
+            id: SessionId { epoch: epochs.borrow().unwrap_or(0), connection },
+            user: principal.user,
+            origin: principal.origin.clone(),
+            transport,
+            client: Arc::default(),
+            connected_at: wall_clock(),
+        });
         let reader = Reader {
             core: self.core.clone(),
             resources: Arc::clone(&self.resources),
-            _counted: Arc::clone(&self.resources.stats.sessions),
+            registration,
             connection,
             kind,
             principal,
@@ -86,12 +102,17 @@ impl Sessions {
         };
         let mut stopping = self.stopping.clone();
         tokio::spawn(async move {
-            tokio::select! {
+            let closed = tokio::select! {
                 biased;
                 // The client is not at fault for a shutdown, so its messages must not count as abandoned (P22).
-                _ = stopping.wait_for(|stopping| *stopping) => {}
-                () = reader.run(frames, epochs) => {}
-            }
+                _ = stopping.wait_for(|stopping| *stopping) => return,
+                Ok(closed) = closing => closed,
+                () = reader.run(frames, epochs) => return,
+            };
+            // Nor are its messages at fault if an administrator closes the session.
+            reader.core.event(Event::Interrupted { connection }).await.ok();
+            drop(reader);
+            drop(closed);
         });
         ResponseStream::new(answered, window, version)
     }
@@ -105,7 +126,9 @@ pub struct OwnProcess(pub watch::Receiver<Weak<Sessions>>);
 impl InProcess for OwnProcess {
     fn open(&self, frames: mpsc::Receiver<v1::ClientFrames>) -> ServerFrames {
         match self.0.borrow().upgrade() {
-            Some(sessions) => Box::pin(sessions.open(ReceiverStream::new(frames).map(Ok), Principal::own())),
+            Some(sessions) => {
+                Box::pin(sessions.open(Transport::InProcess, ReceiverStream::new(frames).map(Ok), Principal::own()))
+            }
             None => Box::pin(tokio_stream::empty()),
         }
     }
@@ -114,7 +137,7 @@ impl InProcess for OwnProcess {
 struct Reader {
     core: Core,
     resources: Arc<AdminService>,
-    _counted: Arc<()>,
+    registration: Registration,
     connection: ConnectionId,
     kind: SessionKind,
     principal: Principal,
@@ -126,7 +149,7 @@ struct Reader {
 impl Reader {
     /// Reads requests until the client disconnects or violates the protocol, the epoch ends, or the credential becomes
     /// invalid (S6). Then reports the disconnect to the core thread.
-    async fn run(self, mut frames: impl ClientFrames, mut epochs: watch::Receiver<Option<u64>>) {
+    async fn run(&self, mut frames: impl ClientFrames, mut epochs: watch::Receiver<Option<u64>>) {
         let revoked = self.resources.stats.authenticator.clone().revoked(self.principal.clone());
         tokio::pin!(revoked);
         loop {
@@ -207,6 +230,7 @@ impl Reader {
         match asked {
             Decoded::Hello(hello) => {
                 tracing::debug!(client = hello.client, version = hello.version, "session");
+                self.registration.name_client(&hello.client);
                 let version = hello.version.clamp(OLDEST, VERSION);
                 self.version.store(version, Ordering::Relaxed);
                 let mut welcome = self.resources.identity.welcome(version);
@@ -219,7 +243,10 @@ impl Reader {
                 self.reply(id, v1::Reply { answer: Some(v1::reply::Answer::Welcome(welcome)) }).await;
             }
             Decoded::ShowServer => self.reply(id, self.resources.identity.server(self.principal.peer)).await,
-            asked => {
+            mut asked => {
+                if let Decoded::Connections(ConnectionRequest::List(query)) = &mut asked {
+                    query.current = Some(self.connection);
+                }
                 let (resources, replies) = (Arc::clone(&self.resources), self.responses.clone());
                 let principal = self.principal.clone();
                 let Ok(permit) = self.window.acquire().await else { return };

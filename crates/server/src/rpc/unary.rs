@@ -3,6 +3,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::UNIX_EPOCH;
 
 use futures_util::FutureExt;
 use handfast_access::{Kind, On, Request as Access};
@@ -10,13 +11,14 @@ use handfast_coordinator::{
     CallFailed, Identity, Request as CoordinatorRequest, Resource, ResourceView, Response as CoordinatorResponse,
 };
 use handfast_drivers::{BranchStatus, Drivers, Finding, Installed, Target, setting};
-use handfast_protocol::{Gauge, GlobalId, ResourceKind, ResourceName, Rights, RightsOn, UserId};
+use handfast_protocol::{Gauge, GlobalId, ResourceKind, ResourceName, Rights, RightsOn, Timestamp, UserId};
 use handfast_state_machine::{Refusal, Request, Response, policy};
 use handfast_wire::v1;
 use handfast_wire::v1::refusal::Code;
 use tonic::{Status, Streaming};
 
 use super::convert::{self, ClusterRequest, Decoded, OLDEST};
+use super::registry::Transport;
 use super::responses::ResponseStream;
 use super::session::{Peer, SessionIdentity, SessionKind, Sessions};
 use crate::auth::authenticator::{Principal, principal};
@@ -27,6 +29,7 @@ use crate::metrics::stats::ServerStats;
 use crate::runtime::core_thread::{Core, UNARY};
 use crate::runtime::remote_examination::{NotExamined, examine_remote};
 use crate::runtime::role::Role;
+use crate::runtime::wall_clock::wall_clock;
 use crate::storage::backup::back_up;
 
 const LIST_MEMBERS: (Rights, &str) = (Rights::GET_PROPERTIES, "list the members");
@@ -38,7 +41,7 @@ const BACK_UP: (Rights, &str) = (Rights::NONE, "back up the server");
 pub struct AdminService {
     core: Core,
     drivers: Arc<Drivers>,
-    role: Role,
+    pub(super) role: Role,
     pub stats: Arc<ServerStats>,
     pub identity: SessionIdentity,
 }
@@ -67,6 +70,7 @@ impl AdminService {
             | Decoded::BackUp { .. }
             | Decoded::OpenConsole
             | Decoded::Cluster(_)
+            | Decoded::Connections(_)
             | Decoded::MakeKey(_) => Ok(asked),
         }
     }
@@ -75,6 +79,7 @@ impl AdminService {
     /// (S6), so that it cannot overtake a revocation.
     pub async fn answer(&self, asked: Decoded, principal: &Principal) -> v1::Reply {
         let needed = match &asked {
+            Decoded::Connections(request) => return self.answer_connections(request.clone(), principal).await,
             Decoded::AddResource { .. } | Decoded::TestResource { .. } => {
                 (Rights::SET_PROPERTIES, "change or test resources")
             }
@@ -116,7 +121,11 @@ impl AdminService {
         }
     }
 
-    async fn authorize(&self, user: UserId, (rights, verb): (Rights, &'static str)) -> Result<(), Box<v1::Reply>> {
+    pub(super) async fn authorize(
+        &self,
+        user: UserId,
+        (rights, verb): (Rights, &'static str),
+    ) -> Result<(), Box<v1::Reply>> {
         if user == UserId::ADMINISTRATOR {
             return Ok(());
         }
@@ -239,7 +248,15 @@ impl AdminService {
             limit,
         };
         let gauges = gauges.into_iter().map(gauge).collect();
-        v1::Reply { answer: Some(v1::reply::Answer::Status(v1::Status { gauges })) }
+        let started_at = Timestamp::default().after(self.stats.started.duration_since(UNIX_EPOCH).unwrap_or_default());
+        let status = v1::Status {
+            gauges,
+            name: self.stats.cluster.name(),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            started_at_ms: started_at.0,
+            uptime_ms: wall_clock().0.saturating_sub(started_at.0),
+        };
+        v1::Reply { answer: Some(v1::reply::Answer::Status(status)) }
     }
 
     async fn back_up(&self, directory: PathBuf, principal: &Principal) -> v1::Reply {
@@ -343,7 +360,7 @@ impl v1::handfast_server::Handfast for Service {
     ) -> Result<tonic::Response<Self::SessionStream>, Status> {
         let principal = principal(&request)?;
         let kind = request.extensions().get::<Relayed>().cloned().map_or(SessionKind::Direct, SessionKind::Relayed);
-        Ok(tonic::Response::new(self.sessions.open_as(kind, request.into_inner(), principal)))
+        Ok(tonic::Response::new(self.sessions.open_as(kind, Transport::Grpc, request.into_inner(), principal)))
     }
 
     async fn call(&self, request: tonic::Request<v1::Request>) -> Result<tonic::Response<v1::Reply>, Status> {

@@ -17,6 +17,7 @@ use tokio::time::{Instant, interval_at};
 use tokio_stream::StreamExt;
 use tonic::Status;
 
+use super::registry::Transport;
 use super::responses::ResponseStream;
 use super::session::{SessionKind, Sessions};
 use crate::auth::authenticator::Principal;
@@ -74,8 +75,10 @@ async fn serve(
         let message = incoming.next(&mut reading).await?;
         Ok(message.map(|message| (message, (reading, incoming))))
     });
-    let (replies, is_member) =
-        (sessions.open_as(kind, Box::pin(incoming), principal), sessions.resources.stats.cluster.is_member());
+    let (replies, is_member) = (
+        sessions.open_as(kind, Transport::Upgraded, Box::pin(incoming), principal),
+        sessions.resources.stats.cluster.is_member(),
+    );
     // A client that does not read must not keep the store open.
     drop(sessions);
     let answered = write(replies, is_member, &mut writing).await;

@@ -344,7 +344,7 @@ fn is_own(context: StepContext<'_>, coordinator: CoordinatorId) -> bool {
     Some(coordinator.0) == context.state.manager_id()
 }
 
-fn sees_all_dead_letters(context: StepContext<'_>, user: UserId) -> bool {
+pub(super) fn sees_all_dead_letters(context: StepContext<'_>, user: UserId) -> bool {
     context.state.access.rights(user, On::MANAGER).include(Rights::PEEK_DEAD_LETTER)
 }
 

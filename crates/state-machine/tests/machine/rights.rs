@@ -10,8 +10,9 @@ use handfast_protocol::{
     Bqual, CoordinatorId, GlobalId, Gtrid, Incarnation, MessageId, Outcome, ProducerName, QueueName, RemoteName,
     RequestId, ResourceKind, ResourceName, Rights, Settings, UserId, UserName, Xid,
 };
-use handfast_queue::leader::{self, QueueSearch, RequestRefused};
+use handfast_queue::leader::{self, MessageSearch, QueueSearch, RequestRefused};
 use handfast_queue::{Blame, BodyId, Load};
+use handfast_state_machine::inspection::Inspection;
 use handfast_state_machine::{Approach, Refusal, RemoteRequest, Request, Response, local_branch};
 use uuid::Uuid;
 
@@ -292,6 +293,28 @@ fn of_machine(things: &Things) -> Vec<Row> {
     ]
 }
 
+fn of_operation(things: &Things) -> Vec<Row> {
+    let inspect = |inspection| Request::Inspect(Box::new(inspection));
+    let held = |name| inspect(Inspection::Held { queue: queue(name), from: (0, 0), limit: 1 });
+    let find = |queue| {
+        inspect(Inspection::Messages(MessageSearch { wanted: Default::default(), queue, from: None, limit: 1 }))
+    };
+    let remove = |place| Request::Queue(leader::Request::RemoveMessage { id: things.letter, place });
+    let sees = || Given::Manager(Rights::GET_PROPERTIES);
+    vec![
+        ("activity", sees(), inspect(Inspection::Activity { connections: Vec::new(), first: None }), GIVEN),
+        ("consumers", sees(), inspect(Inspection::Consumers { queue: None, held_for: None }), GIVEN),
+        ("longest hold", sees(), inspect(Inspection::LongestHold), GIVEN),
+        ("list-held", Given::Queue(Rights::PEEK_MESSAGE), held("orders"), Q_ONLY),
+        ("list held dead letters", Given::Manager(Rights::PEEK_DEAD_LETTER), held("dead-letter"), GIVEN),
+        ("find in a queue", Given::Queue(Rights::PEEK_MESSAGE), find(Some(queue("orders"))), Q_ONLY),
+        ("find anywhere", Given::Nothing, find(None), ALL),
+        ("page-queues", Given::Nothing, inspect(Inspection::Queues { after: None, limit: 1 }), ALL),
+        ("remove", Given::Queue(Rights::RECEIVE_MESSAGE), remove(Some((queue("orders"), (4, 1)))), Q_ONLY),
+        ("remove a dead letter", Given::Queue(Rights::RECEIVE_MESSAGE), remove(None), Q_ONLY),
+    ]
+}
+
 fn of_access() -> Vec<Row> {
     use access::Request as A;
     let (users, orders) = (Given::Manager(Rights::SET_PERMISSIONS), || Some(queue("orders")));
@@ -321,7 +344,10 @@ fn of_access() -> Vec<Row> {
 }
 
 fn rows(things: &Things) -> Vec<Row> {
-    [of_queues(things), of_coordinator(things), of_machine(things), of_access()].into_iter().flatten().collect()
+    [of_queues(things), of_coordinator(things), of_machine(things), of_operation(things), of_access()]
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
 /// Whether the request was authorized. It may still have been refused for another reason.

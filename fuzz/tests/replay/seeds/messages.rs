@@ -136,6 +136,19 @@ fn asks() -> Vec<(&'static str, Ask)> {
             Ask::Unsubscribe(v1::Unsubscribe { topic: topic(), queue: queue.clone(), conditions: conditions() }),
         ),
         ("subscriptions", Ask::ListSubscriptions(v1::ListSubscriptions { queue: topic(), after: 7 })),
+        (
+            "connections",
+            Ask::ListConnections(v1::ListConnections { after: Some("4-1027".to_owned()), ..Default::default() }),
+        ),
+        (
+            "find",
+            Ask::FindMessages(v1::FindMessages {
+                wanted: Some(v1::find_messages::Wanted::Text("order".to_owned())),
+                queue: Some(queue.clone()),
+                after: Some("1.4.17".to_owned()),
+                limit: 10,
+            }),
+        ),
         ("exclusive", Ask::OpenExclusive(v1::OpenExclusive { queue: queue.clone(), wait_ms: 5_000 })),
         ("start", Ask::BranchStart(v1::BranchStart { xid: Some(xid()), timeout_ms: 60_000 })),
         ("join_branch", Ask::BranchJoin(v1::BranchJoin { xid: Some(xid()) })),

@@ -8,6 +8,7 @@ mod access;
 mod branches;
 mod dead_letters;
 pub(crate) mod deliveries;
+mod inspection;
 mod older;
 mod queues;
 mod receiving;
@@ -20,7 +21,10 @@ mod sending;
 mod topics;
 mod transactions;
 
+pub use inspection::{ConnectionQuery, ConnectionRequest};
+pub(super) use inspection::{encode_connection, encode_held};
 pub use older::{OLDEST, delivery_for_version, for_version, result_for_version};
+pub(super) use receiving::encode_key;
 pub use refusal::{malformed, refusal, refused, stopping};
 pub use request::{ClusterRequest, Decoded, request};
 pub use response::reply;

@@ -176,6 +176,6 @@ pub fn encode_key_view(view: KeyView) -> v1::Key {
     v1::Key { key: view.key, messages: view.messages, since_ms: view.since.0, blocked }
 }
 
-fn encode_key(key: MessageKey) -> v1::MessageKey {
+pub fn encode_key(key: MessageKey) -> v1::MessageKey {
     v1::MessageKey { queue: key.queue.0, band: u32::from(key.priority_level), sequence: key.sequence }
 }

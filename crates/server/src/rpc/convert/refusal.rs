@@ -97,6 +97,8 @@ fn queue_refusal_code(refused: &leader::RequestRefused) -> Code {
         RequestRefused::NotAt { .. } | RequestRefused::NotWaiting { .. } | RequestRefused::CancelAtRemote { .. } => {
             Code::NotFound
         }
+        RequestRefused::MessageGone { .. } => Code::NotFound,
+        RequestRefused::MessageBusy { .. } | RequestRefused::MessageInFlight { .. } => Code::SharingViolation,
         RequestRefused::TooLate | RequestRefused::NeedsLevel { .. } => Code::Invalid,
         RequestRefused::NoAcknowledgmentQueue { .. } | RequestRefused::AwaitCombined => Code::Invalid,
         RequestRefused::NotForTemporary => Code::Invalid,

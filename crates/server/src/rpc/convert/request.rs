@@ -9,8 +9,10 @@ use handfast_state_machine::{RemoteRequest, Request};
 use handfast_wire::v1::request::Ask;
 use handfast_wire::{Malformed, v1};
 
+use super::inspection::ConnectionRequest;
 use super::{
-    access, branches, dead_letters, deliveries, queues, receiving, remotes, resources, sending, topics, transactions,
+    access, branches, dead_letters, deliveries, inspection, queues, receiving, remotes, resources, sending, topics,
+    transactions,
 };
 use crate::auth::keys::KeyRequest;
 
@@ -47,6 +49,7 @@ pub enum Decoded {
     /// The server generates the key, and passes only its hash to the state machine.
     MakeKey(KeyRequest),
     Cluster(ClusterRequest),
+    Connections(ConnectionRequest),
 }
 
 impl Decoded {
@@ -114,6 +117,13 @@ pub fn request(wire: v1::Request) -> Result<Decoded, Malformed> {
         Ask::OpenExclusive(wire) => Request::Queue(receiving::open_exclusive(wire)?),
         Ask::CloseExclusive(wire) => Request::Queue(receiving::close_exclusive(wire)?),
         Ask::MoveMessage(wire) => Request::Queue(receiving::move_received(wire)?),
+
+        Ask::ListConnections(wire) => return inspection::list_connections(wire),
+        Ask::CloseConnection(wire) => return inspection::close_connection(&wire),
+        Ask::ListHeld(wire) => return inspection::list_held(wire),
+        Ask::FindMessages(wire) => inspection::find(wire)?,
+        Ask::RemoveMessage(wire) => Request::Queue(inspection::remove(wire)?),
+        Ask::PageQueues(wire) => inspection::page_queues(wire)?,
 
         Ask::Subscribe(wire) => topics::subscribe(wire)?,
         Ask::Unsubscribe(wire) => topics::unsubscribe(wire)?,

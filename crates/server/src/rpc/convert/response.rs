@@ -11,7 +11,7 @@ use super::dead_letters::encode_group;
 use super::queues::encode_queue;
 use super::receiving::{encode_batch, encode_key_view, encode_received};
 use super::transactions::encode_begun;
-use super::{access, branches, deliveries, remotes, sending, topics, transactions};
+use super::{access, branches, deliveries, inspection, remotes, sending, topics, transactions};
 
 /// Encodes a response from the state machine.
 pub fn reply(response: Response) -> v1::Reply {
@@ -31,6 +31,7 @@ pub fn reply(response: Response) -> v1::Reply {
             Wire::Transactions(v1::Transactions { transactions: branches.iter().map(encode_foreign).collect() })
         }
         Response::Subscriptions { page, next } => Wire::Subscriptions(topics::encode_page(&page, next)),
+        Response::Inspected(inspected) => inspection::encode_inspected(inspected),
         Response::Attached(attached) => Wire::SourceAttached(deliveries::encode_attached(attached)),
         Response::Remote(response) => remotes::encode_response(response),
     };

@@ -1,0 +1,96 @@
+//! Listing and closing connections, and finding out who holds a message.
+
+use std::time::Duration;
+
+use handfast_wire::v1;
+
+use super::or_older;
+use crate::error::RequestError;
+use crate::handfast::Handfast;
+use crate::position::QueuePosition;
+use crate::session::{Ask, expect_response};
+use crate::view::{ConnectionPage, ConnectionView, HeldMessage, HeldPage};
+
+const OLDER_THAN_CONNECTIONS: &str = "this server is too old to show its connections; upgrade the server";
+
+/// Selects connections. All conditions must hold. The default is the first 100 of all connections.
+#[derive(Debug, Clone)]
+#[must_use]
+pub struct ConnectionFilter(v1::ListConnections);
+
+impl Default for ConnectionFilter {
+    fn default() -> ConnectionFilter {
+        ConnectionFilter(v1::ListConnections { limit: 100, ..v1::ListConnections::default() })
+    }
+}
+
+impl ConnectionFilter {
+    pub fn new() -> ConnectionFilter {
+        ConnectionFilter::default()
+    }
+
+    pub fn user(self, user: &str) -> ConnectionFilter {
+        ConnectionFilter(v1::ListConnections { user: Some(user.to_owned()), ..self.0 })
+    }
+
+    /// Selects the queue's consumers: the connections that wait on it, hold its messages or read it exclusively.
+    pub fn queue(self, queue: &str) -> ConnectionFilter {
+        ConnectionFilter(v1::ListConnections { queue: Some(queue.to_owned()), ..self.0 })
+    }
+
+    /// Selects the connections that have held a message for at least this long.
+    pub fn held_for(self, time: Duration) -> ConnectionFilter {
+        let held_for_ms = Some(u64::try_from(time.as_millis()).unwrap_or(u64::MAX));
+        ConnectionFilter(v1::ListConnections { held_for_ms, ..self.0 })
+    }
+
+    /// Continues with the [`ConnectionPage::next`] of the previous page.
+    pub fn after(self, next: &str) -> ConnectionFilter {
+        ConnectionFilter(v1::ListConnections { after: Some(next.to_owned()), ..self.0 })
+    }
+
+    /// The size of a page, from 1 to 1,000.
+    pub fn limit(self, limit: u32) -> ConnectionFilter {
+        ConnectionFilter(v1::ListConnections { limit, ..self.0 })
+    }
+}
+
+impl Handfast {
+    /// Returns one page of the server's connections, oldest first.
+    pub async fn connections(&self, filter: ConnectionFilter) -> Result<ConnectionPage, RequestError> {
+        let answer = self.session.send_request(Ask::ListConnections(filter.0)).await;
+        let answer = answer.map_err(|error| or_older(error, OLDER_THAN_CONNECTIONS))?;
+        expect_response!(self.session, answer, Connections, "list connections").map(ConnectionPage::from)
+    }
+
+    pub async fn connection(&self, id: &str) -> Result<ConnectionView, RequestError> {
+        let filter = ConnectionFilter(v1::ListConnections { id: Some(id.to_owned()), ..ConnectionFilter::new().0 });
+        self.only(self.connections(filter).await?.connections, "connections")
+    }
+
+    /// Closes a connection, which needs an administrator. Its transactions are rolled back unless they are prepared,
+    /// and no attempt is counted for their messages. The client may connect again.
+    pub async fn close_connection(&self, id: &str) -> Result<(), RequestError> {
+        let closed = self.done(Ask::CloseConnection(v1::CloseConnection { id: id.to_owned() })).await;
+        closed.map_err(|error| or_older(error, OLDER_THAN_CONNECTIONS))
+    }
+
+    /// Lists up to `limit` messages of a queue that transactions hold, starting at the position `from`.
+    pub async fn held_messages(
+        &self,
+        queue: &str,
+        from: Option<QueuePosition>,
+        limit: u32,
+    ) -> Result<HeldPage, RequestError> {
+        let ask = Ask::ListHeld(v1::ListHeld { queue: queue.to_owned(), from: from.map(|place| place.0), limit });
+        let answer = self.session.send_request(ask).await.map_err(|error| or_older(error, OLDER_THAN_CONNECTIONS))?;
+        let held = expect_response!(self.session, answer, HeldMessages, "list held messages")?;
+        held.try_into().map_err(|malformed| self.session.unreadable(malformed))
+    }
+
+    /// Returns who holds the message at this position, if anybody does.
+    pub async fn holder(&self, queue: &str, place: QueuePosition) -> Result<Option<HeldMessage>, RequestError> {
+        let first = self.held_messages(queue, Some(place), 1).await?.messages.pop();
+        Ok(first.filter(|held| !place.comes_before(&held.place)))
+    }
+}

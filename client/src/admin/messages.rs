@@ -1,0 +1,138 @@
+//! Searching for messages, and removing a single one.
+
+use bytes::Bytes;
+use handfast_protocol::{MessageId, QueueName, QueuePart};
+use handfast_wire::v1::find_messages::Wanted;
+use handfast_wire::{Malformed, v1};
+
+use super::or_older;
+use crate::error::{RefusalCode, Refused, RequestError};
+use crate::handfast::Handfast;
+use crate::position::QueuePosition;
+use crate::session::{Ask, expect_response};
+use crate::view::PeekedMessage;
+
+const OLDER_THAN_SEARCH: &str = "this server is too old to search for or remove a message; upgrade the server";
+
+/// What to search for. By default, all queues are searched, and a page has at most 100 messages.
+#[derive(Debug, Clone)]
+#[must_use]
+pub struct MessageSearch(v1::FindMessages);
+
+impl MessageSearch {
+    fn of(wanted: Wanted) -> MessageSearch {
+        MessageSearch(v1::FindMessages { wanted: Some(wanted), queue: None, after: None, limit: 100 })
+    }
+
+    /// Finds the messages that have this text as their id or correlation id, or as a part of their label.
+    pub fn text(text: &str) -> MessageSearch {
+        MessageSearch::of(Wanted::Text(text.to_owned()))
+    }
+
+    pub fn id(id: MessageId) -> MessageSearch {
+        MessageSearch::of(Wanted::Id(id.to_string()))
+    }
+
+    /// Finds the messages whose label contains this text. Case matters.
+    pub fn label(part: &str) -> MessageSearch {
+        MessageSearch::of(Wanted::Label(part.to_owned()))
+    }
+
+    pub fn correlation_id(id: impl AsRef<[u8]>) -> MessageSearch {
+        MessageSearch::of(Wanted::CorrelationId(Bytes::copy_from_slice(id.as_ref())))
+    }
+
+    /// Searches only this queue with its subqueues, or one subqueue such as `orders+journal`.
+    pub fn queue(self, queue: &str) -> MessageSearch {
+        MessageSearch(v1::FindMessages { queue: Some(queue.to_owned()), ..self.0 })
+    }
+
+    /// Continues with the [`SearchPage::next`] of the previous page.
+    pub fn after(self, next: &str) -> MessageSearch {
+        MessageSearch(v1::FindMessages { after: Some(next.to_owned()), ..self.0 })
+    }
+
+    /// The most messages on a page, from 1 to 1,000.
+    pub fn limit(self, limit: u32) -> MessageSearch {
+        MessageSearch(v1::FindMessages { limit, ..self.0 })
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SearchPage {
+    pub messages: Vec<FoundMessage>,
+    /// The number of messages that the server has examined for this page.
+    pub examined: u64,
+    /// Set until the search is finished, even if this page is empty.
+    pub next: Option<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct FoundMessage {
+    /// The queue, or a subqueue such as `orders+later`.
+    pub queue: String,
+    /// The message with at most 256 bytes of its body. Peek at its position for the rest.
+    pub peeked: PeekedMessage,
+}
+
+impl Handfast {
+    /// Examines the next few thousand messages at which the user may peek, including held ones. A message that moves
+    /// while a search is under way may be missed, or found twice.
+    pub async fn find_messages(&self, search: MessageSearch) -> Result<SearchPage, RequestError> {
+        let answer = self.session.send_request(Ask::FindMessages(search.0)).await;
+        let answer = answer.map_err(|error| or_older(error, OLDER_THAN_SEARCH))?;
+        let v1::FoundMessages { messages, examined, next } =
+            expect_response!(self.session, answer, FoundMessages, "find messages")?;
+        let found = |v1::FoundMessage { queue, message }| -> Result<FoundMessage, Malformed> {
+            Ok(FoundMessage { queue, peeked: message.ok_or(Malformed::Missing("message"))?.try_into()? })
+        };
+        let messages = messages.into_iter().map(found).collect::<Result<_, _>>();
+        Ok(SearchPage { messages: messages.map_err(|malformed| self.session.unreadable(malformed))?, examined, next })
+    }
+
+    /// Permanently deletes one message, as a purge would. Without its `place`, the queue and its scheduled messages are
+    /// searched first. A message that a transaction holds is refused with [`RefusalCode::SharingViolation`].
+    pub async fn remove_message(
+        &self,
+        queue: &str,
+        id: MessageId,
+        place: Option<QueuePosition>,
+    ) -> Result<(), RequestError> {
+        let (queue, place) = match place {
+            _ if QueueName::new(queue).is_ok_and(|name| name == QueueName::dead_letter()) => {
+                return self.remove_dead_letter(id).await;
+            }
+            Some(place) => (queue.to_owned(), place),
+            None => self.locate(queue, id).await?,
+        };
+        self.remove(v1::RemoveMessage { id: id.to_string(), queue: Some(queue), place: Some(place.0) }).await
+    }
+
+    /// Permanently deletes one dead letter.
+    pub async fn remove_dead_letter(&self, id: MessageId) -> Result<(), RequestError> {
+        self.remove(v1::RemoveMessage { id: id.to_string(), queue: None, place: None }).await
+    }
+
+    async fn remove(&self, removal: v1::RemoveMessage) -> Result<(), RequestError> {
+        self.done(Ask::RemoveMessage(removal)).await.map_err(|error| or_older(error, OLDER_THAN_SEARCH))
+    }
+
+    /// A message in the journal has been received, so it counts only if the journal was named.
+    async fn locate(&self, queue: &str, id: MessageId) -> Result<(String, QueuePosition), RequestError> {
+        let is_journal =
+            |name: &str| QueueName::to_read(name).is_ok_and(|name| name.part() == Some(QueuePart::Journal));
+        let mut search = MessageSearch::id(id).queue(queue).limit(1);
+        loop {
+            let SearchPage { mut messages, next, .. } = self.find_messages(search.clone()).await?;
+            if let Some(found) = messages.pop().filter(|found| is_journal(&found.queue) == is_journal(queue)) {
+                return Ok((found.queue, found.peeked.place));
+            }
+            let Some(next) = next else { break };
+            search = search.after(&next);
+        }
+        let text = format!("queue {queue} has no message {id}; look for it with: handfast find {id}");
+        Err(RequestError::Refused(Refused { code: RefusalCode::NotFound, text, expected: 0 }))
+    }
+}

@@ -1,0 +1,130 @@
+//! Searches messages by id, label or correlation id. None of them has an index for all messages, so a search reads the
+//! queues in the order of their ids, a bounded part per request.
+
+use std::ops::ControlFlow;
+
+use bytes::Bytes;
+use handfast_protocol::{MessageId, QueueName, Timestamp};
+use handfast_store::{Store, StoreError};
+
+use super::context::StepContext;
+use super::limits::{FIND_BYTES_PER_COST, FIND_COST_MAX, FIND_QUEUES_MAX, FIND_SCAN_COST, FOUND_BODY_BYTES};
+use super::queues::PageSize;
+use super::{Manager, Received};
+use crate::state::State;
+use crate::{Body, MessageKey, QueueId, QueueRecord, StoredMessage};
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MessageSearch {
+    pub wanted: Wanted,
+    /// A queue, which is searched with its parts, or one part. `None` for all queues.
+    pub queue: Option<QueueName>,
+    pub from: Option<SearchPosition>,
+    pub limit: usize,
+}
+
+/// A message matches if any of the given values does.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Wanted {
+    pub id: Option<MessageId>,
+    /// A substring of the label.
+    pub label: Option<String>,
+    pub correlation_id: Option<Bytes>,
+}
+
+/// Where a search continues.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SearchPosition {
+    pub queue: QueueId,
+    /// The priority level and sequence of the last message that was examined in this queue.
+    pub after: Option<(u8, u64)>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Matches {
+    pub messages: Vec<Received>,
+    /// Counts only messages that the user may see.
+    pub examined: u64,
+    pub next: Option<SearchPosition>,
+}
+
+impl Wanted {
+    fn matches(&self, message: &StoredMessage) -> bool {
+        self.id == Some(message.id)
+            || self.label.as_ref().is_some_and(|label| message.properties.label.contains(label.as_str()))
+            || self.correlation_id.as_ref().is_some_and(|id| *id == message.properties.correlation_id)
+    }
+}
+
+impl Manager {
+    /// Searches the queues that pass `may_peek`, and in them the messages that pass `may_see`.
+    pub fn find_messages(
+        &self,
+        (state, store, now): (&State, &dyn Store, Timestamp),
+        search: &MessageSearch,
+        may_peek: &dyn Fn(&QueueRecord) -> bool,
+        may_see: &dyn Fn(QueueId, &StoredMessage) -> bool,
+    ) -> Result<Matches, StoreError> {
+        let cx = StepContext { state, store, now, out: &mut Vec::new() };
+        let from = search.from.unwrap_or(SearchPosition { queue: QueueId::DEAD_LETTER, after: None });
+        let size = PageSize { limit: search.limit, body_bytes: FOUND_BODY_BYTES, held: true };
+        let (mut matches, mut cost) = (Matches::default(), 0);
+        for (passed, record) in searched(state, search.queue.as_ref(), from.queue).enumerate() {
+            let (queue, after) = (record.id, from.after.filter(|_| record.id == from.queue));
+            if cost >= FIND_COST_MAX || passed >= FIND_QUEUES_MAX {
+                return Ok(Matches { next: Some(SearchPosition { queue, after }), ..matches });
+            }
+            if record.messages == 0 || record.deleting.is_some() {
+                continue;
+            }
+            cost += FIND_SCAN_COST;
+            if !may_peek(record) {
+                continue;
+            }
+            let after = after.map(|(priority_level, sequence)| MessageKey { queue, priority_level, sequence });
+            let mut found = Vec::new();
+            state.scan(store, queue, after, usize::MAX, usize::MAX, &mut |key, message| {
+                cost += cost_of(&message);
+                if may_see(queue, &message) {
+                    matches.examined += 1;
+                    if search.wanted.matches(&message) {
+                        found.push((key, message));
+                    }
+                }
+                if cost < FIND_COST_MAX && matches.messages.len() + found.len() < search.limit {
+                    return ControlFlow::Continue(());
+                }
+                matches.next = Some(SearchPosition { queue, after: Some((key.priority_level, key.sequence)) });
+                ControlFlow::Break(())
+            })?;
+            self.show(&cx, &record.name, found, size, &mut matches.messages, &mut 0)?;
+            if matches.next.is_some() {
+                break;
+            }
+        }
+        Ok(matches)
+    }
+}
+
+/// Returns the queues and parts that remain to be searched, in the order of their ids.
+fn searched<'a>(
+    state: &'a State,
+    name: Option<&QueueName>,
+    from: QueueId,
+) -> Box<dyn Iterator<Item = &'a QueueRecord> + 'a> {
+    let Some(name) = name else { return Box::new(state.queues_from(from)) };
+    let mut ids = Vec::from_iter(state.queue_named(name).map(|record| record.id));
+    if let Some(whole) = ids.first().copied().filter(|id| id.part().is_none()) {
+        ids.extend(whole.parts());
+    }
+    ids.sort_unstable();
+    Box::new(ids.into_iter().filter(move |id| *id >= from).filter_map(|id| state.queue(id)))
+}
+
+fn cost_of(message: &StoredMessage) -> u64 {
+    let inline = match &message.body {
+        Body::Inline(bytes) => bytes.len() as u64,
+        Body::Apart { .. } => 0,
+    };
+    1 + (message.properties.size() + inline) / FIND_BYTES_PER_COST
+}
