@@ -22,6 +22,7 @@ Examples:
   handfast dead-letter list --queue orders
   handfast dead-letter show ID --output json
   handfast dead-letter return ID
+  handfast dead-letter discard ID
   handfast dead-letter groups
   handfast dead-letter return --group 7c1e0a92b3
   handfast dead-letter return --all --queue orders --to orders-again")]
@@ -71,11 +72,14 @@ enum Action {
         #[arg(long, value_name = "QUEUE", value_parser = queue_name, requires = "all", default_value = DEAD_LETTERS)]
         r#in: QueueName,
     },
-    /// Permanently delete a group of dead letters
+    /// Permanently delete one dead letter, or a group
     Discard {
+        /// Message ID of the dead letter
+        #[arg(required_unless_present = "group", conflicts_with = "group")]
+        id: Option<MessageId>,
         /// Group to delete, as listed by `handfast dead-letter groups`
         #[arg(long, value_name = "GROUP")]
-        group: String,
+        group: Option<String>,
     },
 }
 
@@ -90,7 +94,12 @@ impl Args {
                 print_one(output, &MessageRecord::from(&handfast.dead_letter(id).await?))?;
             }
             Action::Groups => groups(&handfast, output).await?,
-            Action::Discard { group } => {
+            Action::Discard { id: Some(id), .. } => {
+                handfast.remove_dead_letter(id).await?;
+                print_done(output, &DeadLettersDiscarded { discarded: 1 }, &format!("dead letter {id} discarded"))?;
+            }
+            Action::Discard { group, .. } => {
+                let group = group.unwrap_or_default();
                 let found = handfast.dead_letter_groups().await?.groups.into_iter().find(|found| found.group == group);
                 if let Some(DeadLetterGroup { messages, .. }) = found {
                     confirm(&format!("Permanently delete {} of group {group}?", dead_letters(messages)))?;

@@ -11,6 +11,7 @@ mod bench_compare;
 mod bench_trigger;
 mod cancel;
 mod completions;
+mod connection;
 mod console;
 pub mod coordinator;
 mod crash_points;
@@ -22,6 +23,7 @@ mod demo;
 mod environment;
 mod error;
 mod escape;
+mod find;
 mod form;
 mod input;
 mod keypair;
@@ -39,6 +41,7 @@ mod protection;
 mod queue;
 mod receive;
 mod remote;
+mod remove;
 mod request;
 mod resource;
 mod rights;
@@ -75,7 +78,7 @@ Examples:
   handfast send orders --csv --producer orders-2026 < orders.csv
   handfast receive orders --wait 5s
 
-Exit codes: 0 success, 1 failure, 2 usage error, 3 no message (receive, request, peek --wait).";
+Exit codes: 0 success, 1 failure, 2 usage error, 3 no message (receive, request, find, peek --wait).";
 
 /// A transactional message queue and two-phase-commit coordinator
 #[derive(Debug, Parser)]
@@ -104,6 +107,10 @@ enum Command {
     Receive(receive::Args),
     /// Print messages without removing them from their queue
     Peek(peek::Args),
+    /// Search for messages by ID, label or correlation ID
+    Find(find::Args),
+    /// Permanently delete one message
+    Remove(remove::Args),
     /// Subscribe a queue to a topic
     Subscribe(subscriptions::SubscribeArgs),
     /// End a subscription, or remove one of its filters
@@ -124,7 +131,9 @@ enum Command {
     Transaction(transaction::Args),
     /// Inspect, return and discard dead letters
     DeadLetter(dead_letter::Args),
-    /// Show a server's memory and disk usage and their limits
+    /// List and close the connections of clients
+    Connection(connection::Args),
+    /// Show a server's name, version and uptime, and its usage of memory and disk
     Status(status::Args),
     /// Print a login link for the web console
     Console(console::Args),
@@ -154,6 +163,8 @@ impl Command {
             Command::Cancel(args) => options.block_on(args.run(options)),
             Command::Receive(args) => options.block_on(args.run(options)),
             Command::Peek(args) => options.block_on(args.run(options)),
+            Command::Find(args) => options.block_on(args.run(options)),
+            Command::Remove(args) => options.block_on(args.run(options)),
             Command::Subscribe(args) => options.block_on(args.run(options)),
             Command::Unsubscribe(args) => options.block_on(args.run(options)),
             Command::Resource(args) => options.block_on(args.run(options)),
@@ -164,6 +175,7 @@ impl Command {
             Command::Trigger(args) => args.run(options),
             Command::Transaction(args) => options.block_on(args.run(options)),
             Command::DeadLetter(args) => options.block_on(args.run(options)),
+            Command::Connection(args) => options.block_on(args.run(options)),
             Command::Status(args) => options.block_on(args.run(options)),
             Command::Console(args) => options.block_on(args.run(options)),
             Command::Backup(args) => options.block_on(args.run(options)),

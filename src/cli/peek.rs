@@ -42,7 +42,7 @@ pub struct Args {
     /// Print each message's queue position before its body
     #[arg(long)]
     places: bool,
-    /// Include messages locked by a transaction, and show that transaction
+    /// Include messages locked by a transaction, and show that transaction; see also `handfast queue held`
     #[arg(long)]
     held: bool,
     /// How long to wait if there is no message, such as 5s

@@ -14,7 +14,7 @@ use super::output::{counted, print_done, print_list, print_note, print_one};
 use super::progress::Progress;
 use super::rights::RightsAction;
 use super::settings::SettingFlags;
-use super::{CommandError, Ended, Options, OutputFormat, subscriptions, terminal};
+use super::{CommandError, Ended, Options, OutputFormat, connection, subscriptions, terminal};
 
 /// Interval at which the bar's progress is read from a queue that is being emptied.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -79,6 +79,12 @@ enum Action {
     },
     /// List the order keys that have messages in a queue, and what each is waiting for
     Keys(KeysArgs),
+    /// List the messages that transactions hold, with who holds each and since when
+    Held {
+        /// Name of the queue
+        #[arg(value_parser = queue_to_read)]
+        queue: QueueName,
+    },
     /// List the subscribers of a topic, and the topics to which a queue is subscribed
     Subscriptions {
         /// Name of the topic or queue
@@ -183,6 +189,7 @@ impl Args {
                 print_one(output, &QueueRecord::from(existing(&handfast, &queue).await?))?;
             }
             Action::Keys(keys) => keys.run(&handfast, output).await?,
+            Action::Held { queue } => connection::list_held(&handfast, output, &queue).await?,
             Action::Subscriptions { queue } => subscriptions::list(&handfast, output, &queue).await?,
             Action::Delete { queue, discard, journal } => {
                 let fate = if discard { Fate::Discard } else { Fate::DeadLetter };

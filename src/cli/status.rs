@@ -1,16 +1,18 @@
-//! `handfast status`: the server's use of memory and disk, with the limits.
+//! `handfast status`: which server this is, and its use of memory and disk with the limits.
 
-use handfast_client::GaugeView;
+use std::time::Duration;
+
+use handfast_client::{GaugeView, Overview, Usage};
 use handfast_json::StatusRecord;
 use handfast_protocol::show_byte_count;
 use serde::Serialize;
 
-use super::output::{OutputFormat, print_list, print_one};
+use super::output::{OutputFormat, print_list, print_one, print_pairs, print_report};
 use super::{CommandError, Ended, Options};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-The same values are exported at /metrics as handfast_NAME and handfast_NAME_limit.
+The figures in the table are exported at /metrics as handfast_NAME and handfast_NAME_limit.
 
 Examples:
   handfast status
@@ -29,19 +31,43 @@ struct Row {
 
 impl Args {
     pub async fn run(self, options: &Options) -> Result<Ended, CommandError> {
-        let handfast = options.connect().await?;
-        let gauges = handfast.status().await?;
+        let overview = options.connect().await?.overview().await?;
         match options.output {
             OutputFormat::Text => {
-                let rows: Vec<Row> = gauges.into_iter().map(Row::from).collect();
+                print_pairs(&summary(&overview))?;
+                print_report(OutputFormat::Text, &(), "")?;
+                let rows: Vec<Row> = overview.gauges.into_iter().map(Row::from).collect();
                 print_list(OutputFormat::Text, &rows, &["figure", "now", "limit", "what"])?;
             }
-            OutputFormat::Json => {
-                let manager_id = handfast.server().await?.manager_id;
-                print_one(OutputFormat::Json, &StatusRecord::new(manager_id, gauges))?;
-            }
+            OutputFormat::Json => print_one(OutputFormat::Json, &StatusRecord::from(overview))?,
         }
         Ok(Ended::Done)
+    }
+}
+
+fn summary(overview: &Overview) -> Vec<(&'static str, String)> {
+    let of = |Usage { used, limit }: Usage, shown: fn(u64) -> String| match limit {
+        Some(limit) => format!("{} of {}", shown(used), shown(limit)),
+        None => shown(used),
+    };
+    let uptime = format!("{}, since {}", uptime_text(overview.uptime), overview.started_at);
+    let identity = [("name", overview.name.clone()), ("version", overview.version.clone()), ("uptime", uptime)];
+    let usage = [
+        ("disk", of(overview.disk, show_byte_count)),
+        ("memory", of(overview.memory, show_byte_count)),
+        ("connections", of(overview.connections, |count| count.to_string())),
+    ];
+    // An older server does not say who it is.
+    identity.into_iter().filter(|_| !overview.version.is_empty()).chain(usage).collect()
+}
+
+/// Formats the two largest units, as in `3d 4h`.
+fn uptime_text(uptime: Duration) -> String {
+    match uptime.as_secs() {
+        seconds @ ..60 => format!("{seconds}s"),
+        seconds @ 60..3_600 => format!("{}m {}s", seconds / 60, seconds % 60),
+        seconds @ 3_600..86_400 => format!("{}h {}m", seconds / 3_600, seconds % 3_600 / 60),
+        seconds => format!("{}d {}h", seconds / 86_400, seconds % 86_400 / 3_600),
     }
 }
 

@@ -14,6 +14,7 @@ mod figures;
 mod harness;
 mod http;
 mod in_process;
+mod operation;
 mod pressure;
 mod reference;
 mod topics;

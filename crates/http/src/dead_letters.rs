@@ -85,6 +85,20 @@ pub async fn show(caller: Caller, MessageInPath(id): MessageInPath) -> Result<Js
     Ok(Json(MessageRecord::from(&letter)))
 }
 
+/// Permanently deletes one dead letter.
+#[utoipa::path(
+    delete, path = "/dead-letters/{id}", tag = "dead letters", operation_id = "discardDeadLetter",
+    params(MessageInPath),
+    responses(
+        (status = OK, description = "The dead letter was deleted", body = DeadLettersDiscarded),
+        ErrorResponses,
+    ),
+)]
+pub async fn remove(caller: Caller, MessageInPath(id): MessageInPath) -> Result<Json<DeadLettersDiscarded>, Problem> {
+    caller.client().await?.remove_dead_letter(id).await?;
+    Ok(Json(DeadLettersDiscarded { discarded: 1 }))
+}
+
 /// Counts dead letters by cause.
 #[utoipa::path(
     get, path = "/dead-letters/groups", tag = "dead letters", operation_id = "listDeadLetterGroups",

@@ -6,6 +6,7 @@
 mod accepted;
 mod body;
 mod caller;
+mod connections;
 mod content_encoding;
 mod dead_letters;
 mod delivery_options;
@@ -32,6 +33,7 @@ mod remotes;
 mod requests;
 mod resources;
 mod rights;
+mod search;
 mod session_permits;
 mod signing_keys;
 mod subscriptions;
@@ -116,7 +118,12 @@ pub fn routes(sessions: Sessions, body_bytes_max: usize) -> Router {
 fn described_routes() -> OpenApiRouter<Gateway> {
     OpenApiRouter::with_openapi(openapi::OpenApiHead::openapi())
         .routes(routes!(queues::list))
-        .routes(routes!(queues::show, queues::create, queues::delete))
+        .routes(routes!(queues::show, queues::create, queues::set, queues::delete))
+        .routes(routes!(queues::purge))
+        .routes(routes!(queues::move_messages))
+        .routes(routes!(connections::held))
+        .routes(routes!(search::find))
+        .routes(routes!(search::remove))
         .routes(routes!(messages::peek, messages::send))
         .routes(routes!(transactions::cancel))
         .routes(routes!(receive::receive))
@@ -144,7 +151,9 @@ fn described_routes() -> OpenApiRouter<Gateway> {
         .routes(routes!(dead_letters::groups))
         .routes(routes!(dead_letters::return_letters))
         .routes(routes!(dead_letters::discard))
-        .routes(routes!(dead_letters::show))
+        .routes(routes!(dead_letters::show, dead_letters::remove))
+        .routes(routes!(connections::list))
+        .routes(routes!(connections::show, connections::close))
         .routes(routes!(operation::status))
         .routes(routes!(operation::members))
         .routes(routes!(resources::list))

@@ -29,6 +29,9 @@ pub const PAGE_BYTES_AIM: usize = 4 << 20;
 /// Messages that one request scans, matching or not. With a filter, a page may therefore be short.
 pub const SCANNED_MAX: usize = 10_000;
 
+/// How long one request searches for messages before it returns what it has found.
+pub const SEARCH_TIME_MAX: Duration = Duration::from_millis(100);
+
 /// Cross-origin form submissions per second from one address.
 pub const FORMS_A_SECOND_MAX: u32 = 10;
 

@@ -19,7 +19,7 @@ use super::party::Party;
 use super::properties::TRANSACTION;
 use super::{Gateway, Problem};
 
-/// Shows the server's memory and disk usage and their limits.
+/// Shows the server's name, version and uptime, and its memory and disk usage with their limits.
 #[utoipa::path(
     get, path = "/status", tag = "operation", operation_id = "showStatus",
     responses(
@@ -28,9 +28,7 @@ use super::{Gateway, Problem};
     ),
 )]
 pub async fn status(caller: Caller) -> Result<Json<StatusRecord>, Problem> {
-    let client = caller.client().await?;
-    let gauges = client.status().await?;
-    Ok(Json(StatusRecord::new(client.server().await?.manager_id, gauges)))
+    Ok(Json(caller.client().await?.overview().await?.into()))
 }
 
 /// Lists the members of the cluster. A single server lists itself.

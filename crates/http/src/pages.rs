@@ -35,6 +35,16 @@ impl Pagination {
         let limit = self.limit.clone().map(|limit| ("limit", limit));
         std::iter::once(("after", last)).chain(limit).collect()
     }
+
+    /// Like [`Self::next`], and repeats the filters that the request has given.
+    pub fn next_with<const N: usize>(
+        &self,
+        last: String,
+        filters: [(&'static str, Option<String>); N],
+    ) -> Vec<(&'static str, String)> {
+        let given = filters.into_iter().filter_map(|(name, value)| Some((name, value?)));
+        self.next(last).into_iter().chain(given).collect()
+    }
 }
 
 /// A page. `next` has the parameters of the next one, if there may be one.

@@ -1,6 +1,8 @@
 //! Extractors and parsers for path and query parameters.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::str::FromStr;
 use std::time::Duration;
 
 use axum::extract::{FromRequestParts, Path, Query};
@@ -152,6 +154,7 @@ described! {
 }
 
 texts_in_path! {
+    ConnectionInPath: "id", "The ID of the connection, as the list shows it";
     ResourceInPath: "resource", "The name of the resource";
     RemoteInPath: "remote", "The name of the remote";
     UserInPath: "user", "The name of the user";
@@ -189,6 +192,11 @@ pub fn duration(name: &str, text: Option<&str>, longest: Duration) -> Result<Opt
         return Err(Problem::malformed(format!("{name}: at most {longest}, as in {name}={longest}")));
     }
     Ok(Some(duration))
+}
+
+/// Parses an optional parameter.
+pub fn parsed<T: FromStr<Err: Display>>(name: &str, text: Option<&str>) -> Result<Option<T>, Problem> {
+    text.map(str::parse).transpose().map_err(|error| Problem::malformed(format!("{name}: {error}")))
 }
 
 /// Parses a boolean parameter, which defaults to `false`.

@@ -1,20 +1,20 @@
-//! The queue routes: list, show, create and delete.
+//! The queue routes: list, show, create, change, purge, move and delete.
 
 use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
-use handfast_client::Fate;
-use handfast_json::{QueueCreated, QueueDeleted, QueueRecord, SettingFields};
+use handfast_client::{Fate, MoveOptions, QueueMoved, QueuePurge};
+use handfast_json::{QueueCreated, QueueDeleted, QueueMovedRecord, QueuePurged, QueueRecord, QueueSet, SettingFields};
 use handfast_protocol::QueueName;
 use serde::Deserialize;
-use utoipa::IntoParams;
+use utoipa::{IntoParams, ToSchema};
 
 use super::caller::Caller;
 use super::openapi::ErrorResponses;
 use super::pages::{Pagination, page};
-use super::parameters::{Parameters, QueueInPath, QueueToRead, flag};
+use super::parameters::{Parameters, QueueInPath, QueueToRead, flag, parsed};
 use super::queue_settings::{self, SettingMembers, settings};
 use super::{Gateway, Problem};
 
@@ -29,15 +29,15 @@ use super::{Gateway, Problem};
     ),
 )]
 pub async fn list(caller: Caller, Parameters(pagination): Parameters<Pagination>) -> Result<Response, Problem> {
-    let limit = pagination.limit()? as usize;
+    let limit = pagination.limit()?;
     let after = pagination.after.as_deref().map(QueueName::new).transpose();
     let after = after.map_err(|error| Problem::malformed(format!("after: {error}")))?;
-    let views = caller.client().await?.queues().await?;
-    let name = |name: &str| QueueName::new(name).ok();
-    let mut views: Vec<_> = views.into_iter().filter(|view| after.is_none() || name(&view.name) > after).collect();
-    views.sort_by_cached_key(|view| name(&view.name));
-    let has_more = views.len() > limit;
-    views.truncate(limit);
+    let client = caller.client().await?;
+    let views = client.queues_after(after.as_ref().map(QueueName::as_str), limit).await?;
+    let has_more = match views.get(limit as usize - 1) {
+        Some(last) => !client.queues_after(Some(&last.name), 1).await?.is_empty(),
+        None => false,
+    };
     let last = views.last().filter(|_| has_more).map(|view| view.name.clone());
     let records: Vec<QueueRecord> = views.into_iter().map(QueueRecord::from).collect();
     Ok(page(&records, last.map(|last| pagination.next(last))))
@@ -79,6 +79,106 @@ pub async fn create(
     Ok((StatusCode::CREATED, Json(QueueCreated { queue: queue.as_str(), created: true })).into_response())
 }
 
+/// Changes the settings in the body, and leaves the others unchanged.
+#[utoipa::path(
+    patch, path = "/queues/{queue}", tag = "queues", operation_id = "setQueue",
+    params(QueueInPath),
+    request_body(content = SettingFields, description = "The settings to change"),
+    responses(
+        (status = OK, description = "The settings were changed", body = QueueSet),
+        ErrorResponses,
+    ),
+)]
+pub async fn set(
+    State(gateway): State<Gateway>,
+    caller: Caller,
+    QueueInPath(queue): QueueInPath,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Response, Problem> {
+    let fields: SettingMembers = gateway.bodies.json(caller.user(), &headers, body, queue_settings::EXAMPLE).await?;
+    let settings = settings(&fields)?;
+    if settings.is_empty() {
+        return Err(Problem::malformed(format!("specify the settings to change, as in {}", queue_settings::EXAMPLE)));
+    }
+    let set = settings.changes().map(|(row, _)| row.field()).collect();
+    caller.client().await?.set_queue(queue.as_str(), settings).await?;
+    Ok(Json(QueueSet { queue: queue.as_str(), set }).into_response())
+}
+
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub struct Purge {
+    /// Dead-letter the messages instead of deleting them.
+    #[param(value_type = Option<bool>)]
+    to_dead_letter: Option<String>,
+}
+
+/// Permanently deletes all messages of a queue, including scheduled ones.
+#[utoipa::path(
+    post, path = "/queues/{queue}/purge", tag = "queues", operation_id = "purgeQueue",
+    params(QueueToRead, Purge),
+    responses(
+        (status = OK, description = "The messages were removed", body = QueuePurged),
+        ErrorResponses,
+    ),
+)]
+pub async fn purge(
+    caller: Caller,
+    QueueToRead(queue): QueueToRead,
+    Parameters(purge): Parameters<Purge>,
+) -> Result<Response, Problem> {
+    let fate = if flag("to-dead-letter", purge.to_dead_letter.as_deref())? { Fate::DeadLetter } else { Fate::Discard };
+    let QueuePurge { removed, on_their_way, .. } = caller.client().await?.purge(queue.as_str(), fate).await?;
+    Ok(Json(QueuePurged { queue: queue.as_str(), removed, on_their_way }).into_response())
+}
+
+/// The messages to move, and their destination.
+#[derive(Debug, Default, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct Move {
+    /// The destination queue.
+    to: String,
+    /// Move only the first messages.
+    count: Option<u64>,
+    /// Move only messages that arrived at or after this time, such as 2026-12-23T08:00Z.
+    since: Option<String>,
+    /// Move only messages that arrived before this time.
+    before: Option<String>,
+}
+
+/// Moves messages to the end of another queue. Messages that a transaction holds are not moved.
+#[utoipa::path(
+    post, path = "/queues/{queue}/move", tag = "queues", operation_id = "moveQueue",
+    params(QueueToRead),
+    request_body = Move,
+    responses(
+        (status = OK, description = "The messages were moved", body = QueueMovedRecord),
+        ErrorResponses,
+    ),
+)]
+pub async fn move_messages(
+    State(gateway): State<Gateway>,
+    caller: Caller,
+    QueueToRead(queue): QueueToRead,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Response, Problem> {
+    const EXAMPLE: &str = r#"{"to": "orders", "count": 100}"#;
+    let Move { to, count, since, before } = gateway.bodies.json(caller.user(), &headers, body, EXAMPLE).await?;
+    if to.is_empty() || count == Some(0) {
+        return Err(Problem::malformed(format!(
+            "specify the destination, and a count above 0 or none, as in {EXAMPLE}"
+        )));
+    }
+    let options = count.into_iter().fold(MoveOptions::new(), MoveOptions::count);
+    let options = parsed("since", since.as_deref())?.into_iter().fold(options, MoveOptions::since);
+    let options = parsed("before", before.as_deref())?.into_iter().fold(options, MoveOptions::before);
+    let QueueMoved { moved, held, .. } = caller.client().await?.move_queue_with(queue.as_str(), &to, options).await?;
+    Ok(Json(QueueMovedRecord { queue: queue.as_str(), to: &to, moved, held }).into_response())
+}
+
 /// What happens to the messages of a deleted queue.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
@@ -87,6 +187,9 @@ pub struct Deletion {
     /// Permanently delete the messages instead of dead-lettering them.
     #[param(value_type = Option<bool>)]
     discard: Option<String>,
+    /// Permanently delete the messages in the queue's journal. Without it, the journal must be empty.
+    #[param(value_type = Option<bool>)]
+    journal: Option<String>,
 }
 
 /// Deletes a queue and dead-letters or discards its messages.
@@ -105,6 +208,7 @@ pub async fn delete(
 ) -> Result<Response, Problem> {
     let discard = flag("discard", deletion.discard.as_deref())?;
     let fate = if discard { Fate::Discard } else { Fate::DeadLetter };
-    caller.client().await?.delete_queue(queue.as_str(), fate).await?;
+    let journal = flag("journal", deletion.journal.as_deref())?;
+    caller.client().await?.delete_queue_and_journal(queue.as_str(), fate, journal).await?;
     Ok(Json(QueueDeleted { queue: queue.as_str(), deleted: true }).into_response())
 }

@@ -6,7 +6,8 @@
 //! - Queues: [`QueueRecord`], [`QueueCreated`], [`QueueSet`], [`QueueDeleted`],
 //!   [`QueuePurged`], [`QueueMovedRecord`] and [`OrderKeyRecord`]
 //! - Messages and dead letters: [`MessageRecord`], [`DeadLettersReturned`], [`DeadLettersDiscarded`],
-//!   [`DeadLetterGroupRecord`]
+//!   [`DeadLetterGroupRecord`], [`FoundMessageRecord`], [`MessageRemoved`]
+//! - Connections: [`ConnectionRecord`], [`ConnectionClosed`], [`HeldMessageRecord`]
 //! - Sending: [`MessageSent`], [`MessageCancelled`], [`MessagesImported`], [`ImportPreview`]
 //! - Topics: [`SubscriptionRecord`], [`SubscriptionChanged`]
 //! - Signing and encryption: [`KeyPairCreated`], [`SigningKeyRecord`], [`SigningKeyChanged`], [`RecipientRecord`]
@@ -19,6 +20,7 @@
 //!
 //! The reports of triggers, benchmarks, crash tests and the demo are defined in the crates that produce them.
 
+mod connection;
 mod encoded;
 mod key_pair;
 mod member;
@@ -33,9 +35,12 @@ mod subscription;
 mod transaction;
 mod user;
 
+pub use connection::{ConnectionClosed, ConnectionRecord, HeldMessageRecord};
 pub use key_pair::{KeyPairCreated, RecipientRecord, SigningKeyChanged, SigningKeyRecord};
 pub use member::{ChecksumRecord, MemberChanged, MemberRecord, MemberRecovered, MembersCompared};
-pub use message::{DeadLetterGroupRecord, DeadLettersDiscarded, DeadLettersReturned, MessageRecord};
+pub use message::{
+    DeadLetterGroupRecord, DeadLettersDiscarded, DeadLettersReturned, FoundMessageRecord, MessageRecord, MessageRemoved,
+};
 pub use order_key::OrderKeyRecord;
 pub use queue::{QueueCreated, QueueDeleted, QueueMovedRecord, QueuePurged, QueueRecord, QueueSet, SettingFields};
 pub use remote::{RemoteChanged, RemoteRecord};

@@ -3,7 +3,7 @@
 use std::marker::PhantomData;
 use std::time::Duration;
 
-use handfast_client::{AcknowledgmentClass, Bytes, DeadLetterGroup, Received, Signer};
+use handfast_client::{AcknowledgmentClass, Bytes, DeadLetterGroup, FoundMessage, Received, Signer};
 use serde::Serialize;
 use utoipa::openapi::{RefOr, Schema};
 use utoipa::{PartialSchema, ToSchema};
@@ -191,6 +191,49 @@ impl MessageRecord {
     pub fn held_by(self, transaction: Option<&str>) -> MessageRecord {
         MessageRecord { held_by: transaction.map(str::to_owned), ..self }
     }
+}
+
+/// A message that a search has found.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct FoundMessageRecord {
+    /// The queue, or a subqueue such as `orders+later`.
+    queue: String,
+    place: String,
+    id: String,
+    label: String,
+    correlation_id: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    correlation_id_encoding: Option<&'static str>,
+    body_bytes: u64,
+    arrived_at: String,
+    /// The transaction that holds the message.
+    held_by: Option<String>,
+}
+
+impl From<FoundMessage> for FoundMessageRecord {
+    fn from(FoundMessage { queue, peeked, .. }: FoundMessage) -> FoundMessageRecord {
+        let message = peeked.message.message;
+        let correlation_id = Encoded::new(&message.properties.correlation_id);
+        FoundMessageRecord {
+            queue,
+            place: peeked.place.to_string(),
+            id: message.id.to_string(),
+            label: message.properties.label,
+            correlation_id: correlation_id.text,
+            correlation_id_encoding: correlation_id.encoding,
+            body_bytes: peeked.body_length,
+            arrived_at: message.arrived_at.to_string(),
+            held_by: peeked.held_by,
+        }
+    }
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+pub struct MessageRemoved<'a> {
+    pub queue: &'a str,
+    pub id: String,
+    /// The number of messages that were removed, which is 1.
+    pub removed: u64,
 }
 
 #[derive(Debug, Serialize, ToSchema)]

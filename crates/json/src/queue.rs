@@ -117,7 +117,7 @@ pub struct QueueCreated<'a> {
     pub created: bool,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, ToSchema)]
 pub struct QueueSet<'a> {
     pub queue: &'a str,
     /// The settings that the request specified, named as in the queue record.
@@ -130,7 +130,7 @@ pub struct QueueDeleted<'a> {
     pub deleted: bool,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, ToSchema)]
 pub struct QueuePurged<'a> {
     pub queue: &'a str,
     /// The number of messages that were removed.
@@ -139,7 +139,7 @@ pub struct QueuePurged<'a> {
     pub on_their_way: u64,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, ToSchema)]
 pub struct QueueMovedRecord<'a> {
     pub queue: &'a str,
     pub to: &'a str,

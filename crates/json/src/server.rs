@@ -1,6 +1,6 @@
 //! JSON records for server status, console login links and backups.
 
-use handfast_client::{BackupView, GaugeView, Uuid};
+use handfast_client::{BackupView, GaugeView, Overview};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -8,12 +8,37 @@ use utoipa::ToSchema;
 pub struct StatusRecord {
     manager_id: String,
     gauges: Vec<GaugeRecord>,
+    /// This field and the next three are `null` if the server is too old to report them.
+    name: Option<String>,
+    version: Option<String>,
+    started_at: Option<String>,
+    uptime_seconds: Option<u64>,
+    memory_bytes: u64,
+    memory_limit_bytes: Option<u64>,
+    /// The size of the log and the store.
+    disk_bytes: u64,
+    disk_limit_bytes: Option<u64>,
+    connections: u64,
+    connections_limit: Option<u64>,
 }
 
-impl StatusRecord {
-    pub fn new(manager_id: Uuid, gauges: Vec<GaugeView>) -> StatusRecord {
-        let gauges = gauges.into_iter().map(GaugeRecord::from).collect();
-        StatusRecord { manager_id: manager_id.to_string(), gauges }
+impl From<Overview> for StatusRecord {
+    fn from(overview: Overview) -> StatusRecord {
+        let is_reported = !overview.version.is_empty();
+        StatusRecord {
+            manager_id: overview.manager_id.to_string(),
+            gauges: overview.gauges.into_iter().map(GaugeRecord::from).collect(),
+            name: is_reported.then_some(overview.name),
+            version: is_reported.then_some(overview.version),
+            started_at: is_reported.then(|| overview.started_at.to_string()),
+            uptime_seconds: is_reported.then_some(overview.uptime.as_secs()),
+            memory_bytes: overview.memory.used,
+            memory_limit_bytes: overview.memory.limit,
+            disk_bytes: overview.disk.used,
+            disk_limit_bytes: overview.disk.limit,
+            connections: overview.connections.used,
+            connections_limit: overview.connections.limit,
+        }
     }
 }
 

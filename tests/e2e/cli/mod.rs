@@ -1,6 +1,7 @@
 //! Tests of the command line: the real binary against a real server, with assertions on complete outputs.
 
 mod acknowledgments;
+mod alert_rules;
 mod backup;
 mod browser;
 mod compatibility;
@@ -9,7 +10,7 @@ mod dead_letter;
 mod grpc_tools;
 mod import;
 mod messages;
-mod metrics;
+pub mod metrics;
 mod network;
 mod nginx;
 mod order_keys;

@@ -169,7 +169,10 @@ fn g7_status_reports_usage_and_limits() {
     assert!(metrics.contains("\nhandfast_waiting_receives_limit 65536\n"), "{metrics}");
     let status = server.run(&["status"]);
     let table = status.ok();
-    assert!(table.starts_with("FIGURE") && table.contains("\nwaiting receives"), "{table}");
+    assert!(
+        table.starts_with("name ") && table.contains("\n\nFIGURE") && table.contains("\nwaiting receives"),
+        "{table}"
+    );
 }
 
 #[test]

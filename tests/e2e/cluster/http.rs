@@ -26,6 +26,19 @@ fn metric(member: &Server, series: &str) -> Option<f64> {
 }
 
 #[test]
+fn p77_a_client_of_a_follower_is_listed_and_closed() {
+    let cluster = with_an_order();
+    let follower = cluster.follower();
+    receive(&cluster[follower], "orders");
+    let listed = cluster.run(&["connection", "list", "--queue", "orders", "--output", "json"]).json();
+    assert_eq!(listed[0]["via"], name(follower), "{listed}");
+    assert!(listed[0]["address"].as_str().unwrap().starts_with("127.0.0.1:"), "{listed}");
+    let close = format!("DELETE /v1/connections/{}", listed[0]["id"].as_str().unwrap());
+    assert_eq!(request(&cluster[follower], &close, "").status, 200);
+    assert_eq!(cluster[follower].bodies("orders"), ["one"]);
+}
+
+#[test]
 fn p74_transactions_end_with_the_epoch_and_a_repeated_commit_tells_the_outcome() {
     let cluster = with_an_order();
     let (first, second) = (cluster.leader(), cluster.follower());

@@ -111,7 +111,7 @@ async fn run(crowd: Crowd) {
 }
 
 /// The connections of the test are files as well.
-fn raise_file_limit() {
+pub fn raise_file_limit() {
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
     setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).unwrap();
 }

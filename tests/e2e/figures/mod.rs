@@ -15,6 +15,7 @@ mod crowd;
 mod journal;
 mod keys;
 mod large;
+mod pages;
 mod rabbitmq;
 mod trigger;
 

@@ -165,7 +165,7 @@ fn bad_input_is_refused_in_plain_words() {
         ("GET /v1/nothing", "", 404, "docs/guides/http.md"),
         ("GET /v1", "", 404, "docs/guides/http.md"),
         ("GET /v1/", "", 404, "docs/guides/http.md"),
-        ("PATCH /v1/queues/orders", "", 405, "Allow"),
+        ("POST /v1/queues/orders", "", 405, "Allow"),
     ];
     for (line, body, status, text) in table {
         let (_, detail) = request(&server, line, body).refused(status);

@@ -1,0 +1,104 @@
+//! The routes that search for messages, and remove a single one.
+
+use std::time::Instant;
+
+use axum::Json;
+use axum::response::{IntoResponse, Response};
+use handfast_client::MessageSearch;
+use handfast_json::{FoundMessageRecord, MessageRemoved};
+use serde::Deserialize;
+use utoipa::IntoParams;
+
+use super::Problem;
+use super::caller::Caller;
+use super::limits::SEARCH_TIME_MAX;
+use super::openapi::ErrorResponses;
+use super::pages::{Pagination, page};
+use super::parameters::{MessageInPath, Parameters, QueueToRead, message_id, parsed};
+
+/// What to search for, and where. Exactly one of the first four parameters is required.
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub struct SearchQuery {
+    /// A message ID, a correlation ID, or a part of a label.
+    text: Option<String>,
+    /// A message ID.
+    id: Option<String>,
+    /// A part of a label.
+    label: Option<String>,
+    /// A correlation ID.
+    correlation_id: Option<String>,
+    /// Only search this queue and its subqueues.
+    queue: Option<String>,
+    /// Pagination cursor, taken from the `Link` header of the previous page.
+    after: Option<String>,
+    /// Maximum number of items per page.
+    #[param(value_type = Option<u32>, minimum = 1, maximum = 1000)]
+    limit: Option<String>,
+}
+
+/// Searches the messages at which the caller may peek. A page may be empty although the search is not finished.
+#[utoipa::path(
+    get, path = "/messages", tag = "messages", operation_id = "findMessages",
+    params(SearchQuery),
+    responses(
+        (status = OK, description = "The messages that were found, without their bodies", body = Vec<FoundMessageRecord>,
+            headers(("Link" = String, description = "The URL of the next page, if there may be one"))),
+        ErrorResponses,
+    ),
+)]
+pub async fn find(caller: Caller, Parameters(wanted): Parameters<SearchQuery>) -> Result<Response, Problem> {
+    let SearchQuery { text, id, label, correlation_id, queue, after, limit } = wanted;
+    let search = match (&text, &id, &label, &correlation_id) {
+        (Some(text), None, None, None) => MessageSearch::text(text),
+        (None, Some(id), None, None) => MessageSearch::id(message_id(id)?),
+        (None, None, Some(label), None) => MessageSearch::label(label),
+        (None, None, None, Some(id)) => MessageSearch::correlation_id(id),
+        _ => return Err(Problem::malformed("specify one of text, id, label and correlation-id, as in ?label=invoice")),
+    };
+    let search = queue.as_deref().into_iter().fold(search, MessageSearch::queue);
+    let pagination = Pagination { after, limit };
+    let (mut left, client, began) = (pagination.limit()?, caller.client().await?, Instant::now());
+    let (mut records, mut next) = (Vec::new(), pagination.after.clone());
+    loop {
+        let step = next.as_deref().into_iter().fold(search.clone().limit(left), MessageSearch::after);
+        let found = client.find_messages(step).await?;
+        left = left.saturating_sub(u32::try_from(found.messages.len()).unwrap_or(u32::MAX));
+        records.extend(found.messages.into_iter().map(FoundMessageRecord::from));
+        next = found.next;
+        if next.is_none() || left == 0 || began.elapsed() >= SEARCH_TIME_MAX {
+            break;
+        }
+    }
+    let asked = [("text", text), ("id", id), ("label", label), ("correlation-id", correlation_id), ("queue", queue)];
+    Ok(page(&records, next.map(|next| pagination.next_with(next, asked))))
+}
+
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields)]
+pub struct Place {
+    /// The message's position, such as 3.17. Without it, the queue and its scheduled messages are searched.
+    place: Option<String>,
+}
+
+/// Permanently deletes one message that no transaction holds.
+#[utoipa::path(
+    post, path = "/queues/{queue}/messages/{id}/remove", tag = "messages", operation_id = "removeMessage",
+    params(QueueToRead, MessageInPath, Place),
+    responses(
+        (status = OK, description = "The message was deleted", body = MessageRemoved),
+        ErrorResponses,
+    ),
+)]
+pub async fn remove(
+    caller: Caller,
+    QueueToRead(queue): QueueToRead,
+    MessageInPath(id): MessageInPath,
+    Parameters(Place { place }): Parameters<Place>,
+) -> Result<Response, Problem> {
+    let place = parsed("place", place.as_deref())?;
+    caller.client().await?.remove_message(queue.as_str(), id, place).await?;
+    Ok(Json(MessageRemoved { queue: queue.as_str(), id: id.to_string(), removed: 1 }).into_response())
+}

@@ -1,0 +1,72 @@
+//! `handfast find`: searches for messages by id, label or correlation id.
+
+use handfast_client::MessageSearch;
+use handfast_json::FoundMessageRecord;
+use handfast_protocol::{MessageId, QueueName};
+
+use super::output::{counted, print_list, print_note};
+use super::queue::queue_to_read;
+use super::{CommandError, Ended, Options};
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Searches all queues at which you may peek, with their scheduled, journaled and held messages, and the dead letters. \
+The exit code is 3 if no message is found.
+
+Examples:
+  handfast find order-17
+  handfast find --label invoice --queue orders
+  handfast find --id 0198c5f2a6b77c10b3f1a2b3c4d5e6f7-1099511627777")]
+pub struct Args {
+    #[command(flatten)]
+    wanted: Wanted,
+    /// Only search this queue and its subqueues
+    #[arg(long, value_name = "QUEUE", value_parser = queue_to_read)]
+    queue: Option<QueueName>,
+    /// Stop after this many messages
+    #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..))]
+    count: u32,
+}
+
+#[derive(Debug, clap::Args)]
+#[group(required = true, multiple = false)]
+struct Wanted {
+    /// A message ID, a correlation ID, or a part of a label
+    text: Option<String>,
+    /// Only match the message ID
+    #[arg(long)]
+    id: Option<MessageId>,
+    /// Only match labels that contain this text
+    #[arg(long, value_name = "TEXT")]
+    label: Option<String>,
+    /// Only match the correlation ID
+    #[arg(long, value_name = "ID")]
+    correlation_id: Option<String>,
+}
+
+impl Args {
+    pub async fn run(self, options: &Options) -> Result<Ended, CommandError> {
+        let search = match self.wanted {
+            Wanted { id: Some(id), .. } => MessageSearch::id(id),
+            Wanted { label: Some(label), .. } => MessageSearch::label(&label),
+            Wanted { correlation_id: Some(id), .. } => MessageSearch::correlation_id(id),
+            Wanted { text, .. } => MessageSearch::text(&text.unwrap_or_default()),
+        };
+        let mut search = self.queue.iter().map(QueueName::as_str).fold(search, MessageSearch::queue);
+        let (handfast, mut records, mut left) = (options.connect().await?, Vec::new(), self.count);
+        let is_finished = loop {
+            let page = handfast.find_messages(search.clone().limit(left)).await?;
+            left = left.saturating_sub(u32::try_from(page.messages.len()).unwrap_or(u32::MAX));
+            records.extend(page.messages.into_iter().map(FoundMessageRecord::from));
+            match page.next {
+                Some(next) if left > 0 => search = search.after(&next),
+                next => break next.is_none(),
+            }
+        };
+        print_list(options.output, &records, &["queue", "place", "id", "label", "correlation_id", "arrived_at"])?;
+        if !is_finished {
+            print_note(&format!("stopped after {}; raise --count to see more", counted(self.count.into(), "message")));
+        }
+        Ok(if records.is_empty() { Ended::NoMessage } else { Ended::Done })
+    }
+}

@@ -1,0 +1,142 @@
+//! Searching for messages, and removing a single one.
+
+use std::time::Duration;
+
+use handfast_client::{
+    Blame, Handfast, Message, MessageSearch, Priority, ReceiveOptions, RefusalCode, Rights, SendOptions, Settings,
+};
+use serde_json::json;
+
+use super::{code, each, json, user, with_orders};
+use crate::harness::{Server, until};
+use crate::http::request;
+
+const LONG: Duration = Duration::from_secs(600);
+
+/// Gives the queue a journaled message, a dead letter, a scheduled and a ready message. Each has the label `order`.
+async fn fill(server: &Server, handfast: &Handfast, queue: &str) {
+    handfast.create_queue_with(queue, Settings::new().set("journal", "1d").unwrap()).await.unwrap();
+    // A dead letter belongs to its queue only if it was sent after the millisecond in which that was created.
+    tokio::time::sleep(Duration::from_millis(2)).await;
+    let order = |state: &str| Message::text(state).label("order").correlation_id(format!("{queue} {state}"));
+    handfast.send_batch(queue, ["journaled", "dead", "ready"].map(order).into()).await.unwrap();
+    handfast.send_with(queue, order("scheduled"), SendOptions::new().after(LONG)).await.unwrap();
+    handfast.receive(queue, LONG).await.unwrap().unwrap();
+    let (transaction, _) = handfast.begin_receive(queue, LONG).await.unwrap().unwrap();
+    transaction.rollback(Blame::Reject { error: "no".to_owned() }).await.unwrap();
+    until("it is dead-lettered", || server.queue(queue)["messages"] == 1);
+}
+
+/// Returns the queue and the body of each match, and the number of messages that each request has examined.
+async fn find(handfast: &Handfast, mut search: MessageSearch) -> (Vec<String>, Vec<u64>) {
+    let (mut found, mut examined) = (Vec::new(), Vec::new());
+    loop {
+        let page = handfast.find_messages(search.clone()).await.unwrap();
+        found.extend(page.messages.iter().map(|it| format!("{}: {}", it.queue, it.peeked.message.text().unwrap())));
+        examined.push(page.examined);
+        let Some(next) = page.next else { return (found, examined) };
+        search = search.after(&next);
+    }
+}
+
+#[tokio::test]
+async fn a_search_finds_messages_wherever_the_user_may_peek() {
+    let (server, handfast) = with_orders(&["another"]).await;
+    fill(&server, &handfast, "shop").await;
+    let all = ["dead-letter: dead", "shop: ready", "shop+journal: journaled", "shop+later: scheduled"];
+    assert_eq!(find(&handfast, MessageSearch::label("rde").limit(1)).await.0, all);
+    assert_eq!(find(&handfast, MessageSearch::text("order").queue("shop").limit(1)).await.0, all[1..]);
+    assert_eq!(find(&handfast, MessageSearch::text("order").queue("shop+later")).await.0, all[3..]);
+    assert!(find(&handfast, MessageSearch::correlation_id("shop")).await.0.is_empty(), "only a label matches in part");
+
+    let (transaction, held) = handfast.begin_receive("shop", LONG).await.unwrap().unwrap();
+    let (id, holder) = (held.id.to_string(), transaction.id().to_string());
+    for wanted in [&[id.as_str()][..], &["--id", &id], &["shop ready"], &["--correlation-id", "shop ready"]] {
+        assert_eq!(each(&json(&server, &[&["find"], wanted].concat()), "held_by"), [&holder], "{wanted:?}");
+    }
+    assert_eq!(server.run(&["find", "nothing"]).code, Some(3));
+    assert!(server.run(&["find", ""]).refused(1).contains("the search text is empty"));
+    let first = request(&server, "GET /v1/messages?label=order&limit=3", "");
+    let next = first.header("link").unwrap().trim_start_matches('<').split('>').next().unwrap();
+    assert_eq!(each(&request(&server, &format!("GET /v1/messages{next}"), "").json(), "queue"), ["shop+later"]);
+    for query in ["", "?label=a&id=b", "?id=7", "?text=", "?text=a&after=1.2"] {
+        request(&server, &format!("GET /v1/messages{query}"), "").refused(400);
+    }
+    request(&server, "GET /v1/messages?text=a&queue=none", "").refused(404);
+
+    fill(&server, &handfast, "payroll").await;
+    let ann = user(&server, &handfast, "ann").await;
+    assert_eq!(find(&ann, MessageSearch::label("order")).await, (vec![], vec![0]));
+    handfast.grant(Some("shop"), "ann", Rights::PEEK_MESSAGE, Rights::NONE).await.unwrap();
+    let (found, examined) = find(&ann, MessageSearch::label("order")).await;
+    assert_eq!((found, examined), ([all[0], all[1], all[3]].map(str::to_owned).into(), vec![3]));
+    let hidden = ann.find_messages(MessageSearch::label("order").queue("payroll")).await;
+    assert_eq!(code(hidden), Some(RefusalCode::QueueNotFound));
+}
+
+#[tokio::test]
+async fn one_request_examines_a_bounded_part_of_a_queue() {
+    let (_server, handfast) = with_orders(&[]).await;
+    for priority in [Priority::HIGHEST, Priority::default()] {
+        let large = Message::bytes(vec![0; 60_000]).priority(priority);
+        handfast.send_batch("orders", vec![large; 40]).await.unwrap();
+    }
+    let last = handfast.send("orders", Message::text("last")).await.unwrap();
+    let (found, examined) = find(&handfast, MessageSearch::id(last)).await;
+    assert_eq!((found, examined.iter().sum::<u64>()), (vec!["orders: last".to_owned()], 81));
+    assert!(examined.iter().all(|count| *count < 40), "{examined:?}");
+    handfast.remove_message("orders", last, None).await.unwrap();
+    assert_eq!(handfast.queue("orders").await.unwrap().messages, 80);
+}
+
+#[tokio::test]
+async fn one_message_is_removed_and_no_other() {
+    let (mut server, handfast) = with_orders(&["held", "unwanted", "kept"]).await;
+    let ids =
+        Vec::from_iter(handfast.peek("orders", None, 3, 0).await.unwrap().iter().map(|it| it.message.id.to_string()));
+    let (transaction, _) = handfast.begin_receive("orders", LONG).await.unwrap().unwrap();
+    assert!(server.run(&["remove", "orders", &ids[0]]).refused(1).contains("is held by transaction"));
+    assert!(server.run(&["remove", "orders", &ids[1], "--place", "3.2"]).refused(1).contains("no longer there"));
+    assert_eq!(json(&server, &["remove", "orders", &ids[1]]), json!({"queue": "orders", "id": ids[1], "removed": 1}));
+    assert!(server.run(&["remove", "orders", &ids[1]]).refused(1).contains("has no message"));
+    transaction.rollback(Blame::None).await.unwrap();
+    let (_, batch) = handfast.begin_receive_with("orders", ReceiveOptions::new().max(9)).await.unwrap().unwrap();
+    assert_eq!(Vec::from_iter(batch.iter().map(|it| it.text().unwrap())), ["held", "kept"]);
+
+    fill(&server, &handfast, "shop").await;
+    let found = json(&server, &["find", "--label", "order"]);
+    let [dead, ready, journaled, scheduled] = each(&found, "id")[..] else { panic!("{found:#}") };
+    let remove = |queue: &str, id: &str| request(&server, &format!("POST /v1/queues/{queue}/messages/{id}/remove"), "");
+    remove("shop", journaled).refused(404);
+    for (queue, id) in [("shop", ready), ("shop", scheduled), ("shop+journal", journaled)] {
+        assert_eq!(remove(queue, id).json()["removed"], 1, "{queue}");
+    }
+    assert_eq!(request(&server, &format!("DELETE /v1/dead-letters/{dead}"), "").json(), json!({"discarded": 1}));
+    assert!(server.run(&["dead-letter", "discard", dead]).refused(1).contains("no dead letter"));
+
+    server.kill();
+    server.start_again();
+    assert_eq!([json(&server, &["find", "order"]), json(&server, &["dead-letter", "groups"])], [json!([]), json!([])]);
+    assert_eq!(server.bodies("orders"), ["held", "kept"]);
+}
+
+#[tokio::test]
+async fn removing_a_message_that_blocks_its_key_lets_the_next_one_through() {
+    let server = Server::start();
+    server.run(&["queue", "create", "orders", "--order", "key", "--retry", "1h"]).ok();
+    let handfast = Handfast::connect(&server.url()).await.unwrap();
+    for body in ["poison", "next"] {
+        handfast.send_with("orders", Message::text(body), SendOptions::new().key("ann")).await.unwrap();
+    }
+    let (transaction, poison) = handfast.begin_receive("orders", LONG).await.unwrap().unwrap();
+    transaction.rollback(Blame::Message { error: "no".to_owned() }).await.unwrap();
+    until("its key waits for the retry", || json(&server, &["queue", "keys", "orders"])[0]["state"] == "retry");
+    let remove = async {
+        while handfast.queue("orders").await.unwrap().waiting_receives == 0 {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+        handfast.remove_message("orders", poison.id, None).await.unwrap();
+    };
+    let (received, ()) = tokio::join!(handfast.receive("orders", Duration::from_secs(60)), remove);
+    assert_eq!(received.unwrap().unwrap().text().unwrap(), "next");
+}
