@@ -64,6 +64,7 @@ if [ "$purpose" = tests ] || [ "$purpose" = nightly ]; then
 fi
 if [ "$purpose" = nightly ]; then
     have chromium || need chromium 'tests open web pages'
+    have promtool || need prometheus 'a test checks the alert rules with its promtool'
     have npm || need npm 'a test drives the browser with packages of npm'
     have mkfs.btrfs || have /usr/sbin/mkfs.btrfs || need btrfs-progs 'a test makes a snapshot of a disk'
 fi

@@ -1,0 +1,200 @@
+# Prometheus alert rules for Handfast. Add this file to `rule_files`, or copy it and adjust the thresholds.
+# docs/operations/monitoring.md explains how to scrape the metrics.
+groups:
+  - name: handfast-server
+    rules:
+      - alert: HandfastDown
+        expr: up{job="handfast"} == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Prometheus cannot scrape {{ $labels.instance }}
+          description: Check the service with `systemctl status handfast`. This rule expects the job name `handfast`.
+      - alert: HandfastDiskLow
+        expr: handfast_disk_free_bytes < 4 * handfast_disk_reserve_bytes
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $labels.instance }} has {{ $value | humanize1024 }}B of disk space left
+          description: Sends are refused when only the reserve is free. `handfast status` shows what takes the space.
+      - alert: HandfastDiskRefusesMessages
+        expr: handfast_disk_refuses_messages == 1
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            {{ $labels.instance }} refuses new messages for lack of disk space
+          description: Free disk space. Receives and commits still work.
+      - alert: HandfastDiskRefusesRemoteMessages
+        expr: handfast_disk_refuses_remote_messages == 1 and handfast_disk_refuses_messages == 0
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $labels.instance }} refuses messages for remotes for lack of disk space
+          description: Free disk space. `handfast remote list` shows where messages are waiting.
+      - alert: HandfastMemoryHigh
+        expr: handfast_memory_bytes / handfast_memory_bytes_limit > 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory
+          description: The kernel ends the process at the limit. `handfast status` shows what takes the memory.
+      - alert: HandfastConnectionsHigh
+        expr: handfast_sessions / handfast_sessions_limit > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $labels.instance }} has {{ $value | humanizePercentage }} of the connections that it can have
+          description: >-
+            `handfast connection list` shows the clients. Close idle connections, or raise LimitNOFILE.
+      - alert: HandfastCertificateExpires
+        expr: handfast_certificate_ends_seconds - time() < 20 * 86400
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}
+          description: Renew it. The server does not renew a certificate that you supplied.
+      - alert: HandfastKeyExpires
+        expr: handfast_key_ends_seconds - time() < 7 * 86400
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: A user's key on {{ $labels.instance }} expires within a week, or has expired
+          description: >-
+            `handfast user list` shows the key. Create a new one with `handfast user key NAME`, and remove the old one.
+  - name: handfast-messages
+    rules:
+      - alert: HandfastMessageHeld
+        expr: handfast_locked_oldest_seconds > 300
+        labels: {severity: warning}
+        annotations:
+          summary: A consumer has held a message for {{ $value | humanizeDuration }}
+          description: >-
+            `handfast connection list --held-for 5m` shows it. Closing its connection releases the message.
+      - alert: HandfastQueueStalled
+        expr: >-
+          handfast_queue_oldest_message_seconds{queue!="dead-letter"} > 900 and rate(handfast_queue_received_total[15m])
+          == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            Nothing is received from queue {{ $labels.queue }}, whose oldest message is {{ $value | humanizeDuration }}
+            old
+          description: >-
+            `handfast connection list --queue NAME` shows its consumers, and `handfast queue keys NAME --blocked` its
+            blocked keys.
+      - alert: HandfastDeadLetters
+        expr: sum without (instance) (increase(handfast_messages_dead_lettered_total[10m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Messages are dead-lettered with the reason {{ $labels.reason }}
+          description: >-
+            `handfast dead-letter groups` shows the errors.
+      - alert: HandfastQueueFull
+        expr: increase(handfast_full_refused_total[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Sends are refused because a queue is full
+          description: >-
+            `handfast queue list` shows the queue. Add consumers, or raise its quota.
+      - alert: HandfastSubscriptionSuspended
+        expr: handfast_subscriptions_suspended > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $value }} subscriptions get no messages because their user lacks a permission
+          description: >-
+            `handfast queue subscriptions TOPIC` shows them. Grant the permission again, or unsubscribe.
+  - name: handfast-transactions
+    rules:
+      - alert: HandfastTransactionInDoubt
+        expr: handfast_transactions_in_doubt_oldest_seconds > 120
+        labels: {severity: critical}
+        annotations:
+          summary: A transaction has been in doubt for {{ $value | humanizeDuration }}
+          description: >-
+            `handfast transaction list --in-doubt` shows what it waits for.
+      - alert: HandfastBranchInDoubt
+        expr: handfast_branches_in_doubt_oldest_seconds > 120
+        labels: {severity: critical}
+        annotations:
+          summary: A prepared branch has waited {{ $value | humanizeDuration }} for another coordinator
+          description: >-
+            `handfast transaction list --in-doubt` shows it. Bring its coordinator back.
+      - alert: HandfastResourceDown
+        expr: handfast_resource_attached == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Resource {{ $labels.resource }} is unavailable
+          description: >-
+            `handfast resource test NAME` gives the cause.
+  - name: handfast-remotes
+    rules:
+      - alert: HandfastRemoteUnreachable
+        expr: handfast_remote_connected + handfast_remote_paused + handfast_remote_quiet + handfast_remote_stopped == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Remote {{ $labels.remote }} is unreachable
+          description: >-
+            `handfast remote test NAME` gives the cause.
+      - alert: HandfastRemoteStopped
+        expr: handfast_remote_stopped == 1
+        labels: {severity: critical}
+        annotations:
+          summary: Delivery to remote {{ $labels.remote }} is stopped until an operator acts
+          description: >-
+            `handfast remote list` gives the cause and the remedy.
+      - alert: HandfastRemoteBehind
+        expr: handfast_remote_oldest_seconds > 900 and handfast_remote_paused == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Messages have waited {{ $value | humanizeDuration }} for remote {{ $labels.remote }}
+          description: >-
+            `handfast remote list` shows why they wait.
+      - alert: HandfastRemoteRefuses
+        expr: increase(handfast_remote_refused_total[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Remote {{ $labels.remote }} refuses messages
+          description: They are dead-lettered here. `handfast dead-letter groups` shows the reasons.
+  - name: handfast-cluster
+    rules:
+      - alert: HandfastNoLeader
+        expr: handfast_member_has_leader == 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            {{ $labels.instance }} knows no leader
+          description: It is cut off, or the cluster has no quorum. `handfast member list` shows the members.
+      - alert: HandfastNoRedundancy
+        expr: handfast_members_may_fail == 0 and handfast_members > 1 and handfast_member_is_leader == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Another failure would stop the cluster
+          description: >-
+            `handfast member list` gives the cause.
+      - alert: HandfastMemberBehind
+        expr: handfast_member_behind_seconds > 60 and ignoring (member) handfast_member_is_leader == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Member {{ $labels.member }} is {{ $value | humanizeDuration }} behind the leader
+          description: It is down or cannot keep up. `handfast member list` gives the cause.
+      - alert: HandfastMemberProblem
+        expr: handfast_member_problems > 0 and ignoring (member) handfast_member_is_leader == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Member {{ $labels.member }} may be unfit to lead
+          description: >-
+            `handfast member list` names the problem.
