@@ -16,6 +16,7 @@ import pickle
 import sqlite3
 import sys
 import warnings
+from base64 import b64encode
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Callable
 from urllib.parse import urlsplit
@@ -106,6 +107,8 @@ class Commands:
         if isinstance(given, str):
             return {"ids": await self._call(target.send_many, queue, given)}
         messages = [values.message(each, command) for each in given]
+        if command.get("encrypt"):
+            options["encrypt_to"] = await self._call(target.recipient, queue)
         if command.get("with_commit"):
             for message in messages:
                 await self._call(target.send_with_commit, queue, message, **options)
@@ -124,14 +127,27 @@ class Commands:
         message, wait = values.message(command["messages"][0], command), command["wait_ms"] / 1000
         options = {name: command[name] for name in ("reply_to", "once") if name in command}
         try:
-            reply = await self._call(client.request, command["queue"], message, wait, **options)
+            reply = await self._call(client.request, command["queue"], message, wait, **options, **values.keys(command))
         except handfast.NoReply:
             return {"messages": []}
+        self._received[reply.id] = reply
         return {"messages": [values.describe(reply)]}
 
     async def reply(self, tx: Any, command: Json) -> None:
         message = values.message(command["messages"][0], command)
-        await self._call(tx.reply, self._received[command["message"]], message)
+        await self._call(tx.reply, self._received[command["message"]], message, **values.keys(command))
+
+    async def verify(self, client: Any, command: Json) -> Json:
+        message, signed_for = self._received[command["message"]], command.get("signed_for")
+        if "trust" in command:
+            signer = message.verify(command["trust"], signed_for=signed_for)
+        else:
+            signer = await self._call(client.verify, message, signed_for=signed_for)
+        signed_at_ms = round(signer.signed_at.timestamp() * 1000)
+        return {"signer": signer.name, "key_id": signer.key_id, "nonce": signer.nonce, "signed_at_ms": signed_at_ms}
+
+    async def decrypt(self, _: Any, command: Json) -> Json:
+        return {"body": b64encode(self._received[command["message"]].decrypt(*command["keys"])).decode()}
 
     async def temporary_queue(self, client: Any, command: Json) -> Json:
         queue = self._objects[command["name"]] = await self._call(client.temporary_queue)

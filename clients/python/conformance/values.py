@@ -25,6 +25,8 @@ KINDS: list[tuple[type[BaseException] | tuple[type[BaseException], ...], str]] =
     (handfast.Unknown, "unknown"),
     (handfast.Heuristic, "heuristic"),
     (handfast.JoinError, "join"),
+    (handfast.BadSignature, "bad-signature"),
+    (handfast.BadEncryption, "bad-encryption"),
     ((handfast.NotReached, handfast.RequestFailed), "undelivered"),
     ((psycopg.Error, pymysql.Error, sqlite3.Error), "database"),
     (asyncio.CancelledError, "cancelled"),
@@ -72,14 +74,20 @@ def send_options(command: Json) -> Json:
         options["express"] = True
     if "at_ms" in command:
         options["at"] = datetime.fromtimestamp(command["at_ms"] / 1000, timezone.utc)
-    return options
+    return {**options, **keys(command)}
+
+
+def keys(command: Json) -> Json:
+    return {name: command[name] for name in ("sign", "encrypt_to") if name in command}
 
 
 def describe(received: handfast.Received) -> Json:
     dead = received.dead_letter
     return {
         **{name: getattr(received, name) for name in ("id", "label", "priority", "key", "attempts", "abandoned")},
-        **{name: getattr(received, name) for name in ("acknowledgment_class", "class_number", "topic")},
+        **{
+            name: getattr(received, name) for name in ("acknowledgment_class", "class_number", "topic", "encrypted_for")
+        },
         "body": b64encode(received.body).decode(),
         "correlation_id": b64encode(received.correlation_id).decode(),
         "response_queue": received.response_queue or None,

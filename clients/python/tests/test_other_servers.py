@@ -27,3 +27,29 @@ def test_s13_a_key_goes_only_to_the_servers_that_it_is_for(
     file.chmod(0o644)
     assert service_key("south", "https://a:1") == ""
     assert "chmod 600" in caplog.text
+
+
+def test_s13_a_secret_file_comes_first_and_is_only_for_its_servers(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    file = tmp_path / "north"
+    file.touch(0o644)
+    monkeypatch.setenv("CREDENTIALS_DIRECTORY", str(tmp_path))
+    monkeypatch.setenv("HANDFAST_PASSWORD_NORTH", "from the variable")
+    file.write_text("https://:k%401@127.0.0.1:1,b:2\n")
+    assert [service_key("north", f"https://{hosts}") for hosts in ("127.0.0.1:1#sha256:00", "b:2,127.0.0.1:1")] == [
+        "k@1"
+    ] * 2
+    assert service_key("south", "https://b:2") == ""
+    for url in ("https://c:2", "https://b:3", "http://b:2"):
+        with pytest.raises(handfast.JoinError, match=f"is for .*https://b:2, but north is registered at {url};"):
+            service_key("north", url)
+    file.write_text("hfk_secret")
+    assert service_key("north", "https://127.0.0.1:1") == "from the variable"
+    for directory, error in (
+        (tmp_path, "a URL with the key, such as https://:KEY@b:2$"),
+        (file, "must name a directory"),
+    ):
+        monkeypatch.setenv("HANDFAST_SECRETS", str(directory))
+        with pytest.raises(handfast.JoinError, match=error):
+            service_key("north", "https://b:2")

@@ -77,6 +77,10 @@ def test_the_examples_of_deduplication_and_administration_run_as_they_stand(own_
     assert run_example(own_server, "Managing queues") == "not a payment - no amount\n1\n"
 
 
+def test_the_example_of_signatures_and_encryption_runs_as_it_stands(own_server: Handfast) -> None:
+    assert run_example(own_server, "Signatures and encryption") == 'shop {"pay": 100}\n'
+
+
 def test_the_worker_and_its_test_run_as_they_stand(own_server: Handfast) -> None:
     run_example(own_server, "A first program")
     path = os.pathsep.join([str(Path(sys.executable).parent), str(Path(own_server.program).parent), os.environ["PATH"]])

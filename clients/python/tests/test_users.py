@@ -35,6 +35,24 @@ def test_a_client_keeps_its_first_key(secure: SecureHandfast, monkeypatch: pytes
             hf.receive("orders")
 
 
+def test_a_replaced_key_file_is_used_once_the_first_key_is_refused(
+    secure: SecureHandfast, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    file = secure.path / "key"
+    file.touch(0o644)
+    monkeypatch.setenv("HANDFAST_KEY_FILE", str(file))
+    with handfast.Handfast(secure.url) as hf:
+        with pytest.raises(handfast.Refused, match="both HANDFAST_KEY and HANDFAST_KEY_FILE"):
+            hf.send("orders", "never")
+        monkeypatch.delenv("HANDFAST_KEY")
+        for user in ("first", "second"):
+            file.write_text(secure.add_user(user, "--administrator"))
+            hf.send("orders", "1")
+            assert hf.receive("orders").headers["handfast-sender"] == user.encode()
+            hf.close()
+            secure.run("user", "remove", user)
+
+
 def test_a_pickle_has_the_fingerprint_and_no_key(secure: SecureHandfast) -> None:
     with handfast.Handfast(secure.pinned_url()) as hf, hf.transaction() as tx:
         tx.send("orders", "1")

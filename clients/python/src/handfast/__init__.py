@@ -17,6 +17,8 @@ from ._operations import AsyncQueuesBranch, QueuesBranch
 from ._producer import AsyncProducer, Producer
 from ._temporary import AsyncTemporaryQueue, TemporaryQueue
 from .errors import (
+    BadEncryption,
+    BadSignature,
     EndedByProgram,
     HandfastError,
     Heuristic,
@@ -38,7 +40,8 @@ from .errors import (
     Unreadable,
     UnsafeSqliteWarning,
 )
-from .messages import DeadLetter, Message, PeekedMessage, Received, Sent
+from .keypairs import PrivateKey, PublicKey, TrustedKeys
+from .messages import DeadLetter, Message, PeekedMessage, Received, Sent, Signer
 from .views import KeyView, MembersView, MemberView, QueueView, SubscriptionView
 
 connect = Handfast
@@ -51,6 +54,8 @@ __all__ = [
     "AsyncQueuesBranch",
     "AsyncTemporaryQueue",
     "AsyncTransaction",
+    "BadEncryption",
+    "BadSignature",
     "Branch",
     "DeadLetter",
     "Dependent",
@@ -71,7 +76,9 @@ __all__ = [
     "NotReached",
     "Outcome",
     "PeekedMessage",
+    "PrivateKey",
     "Producer",
+    "PublicKey",
     "QueueFull",
     "QueueNotFound",
     "QueueView",
@@ -82,9 +89,11 @@ __all__ = [
     "RequestFailed",
     "RolledBack",
     "Sent",
+    "Signer",
     "SubscriptionView",
     "TemporaryQueue",
     "Transaction",
+    "TrustedKeys",
     "Unknown",
     "Unreachable",
     "Unreadable",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from base64 import b64encode
 from collections.abc import Iterable, Mapping
 from datetime import timedelta
 from typing import Literal, TypeVar, Union, get_args
@@ -13,13 +14,14 @@ from ._bodies import BODY_BYTES_MAX, whole_body
 from ._session import Server, Session
 from ._single import not_retryable_if_done
 from .errors import INVALID, QUEUE_EXISTS, Refused, RequestError, Unreadable
+from .keypairs import PublicKey
 from .messages import PeekedMessage, Received, moment, peeked, received
 from .views import KeyView, MembersView, MemberView, QueueView
 
 A = TypeVar("A", bound=wire.Answer)
 
 Order = Literal["queue", "key", "correlation"]
-Setting = Union[str, int, float, timedelta, None]
+Setting = Union[str, int, float, timedelta, PublicKey, None]
 
 # The settings for which a number is seconds, as everywhere in this package.
 DURATIONS = ("retry", "ttbr", "ttrq", "journal")
@@ -41,6 +43,8 @@ def as_setting(name: str, value: object) -> wire.Setting:
     """Converts a keyword argument to the syntax of the command line. The server validates name and value."""
     if value is None:
         text = "" if name in ("label", "type") else "dead-letter" if name == "dead_letter" else "none"
+    elif isinstance(value, PublicKey):
+        text = b64encode(value.der).decode()
     elif name == "topic" and isinstance(value, bool):
         text = str(value).lower()
     elif isinstance(value, bool) or not isinstance(value, (str, int, float, timedelta)):

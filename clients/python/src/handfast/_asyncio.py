@@ -8,6 +8,7 @@ from datetime import datetime, timedelta
 from types import TracebackType
 from typing import TYPE_CHECKING, Any
 
+from . import _registered_keys as registered_keys
 from . import _single as single
 from . import _temporary as temporary
 from . import _wire as wire
@@ -28,7 +29,8 @@ from ._session import Server
 from ._temporary import AsyncTemporaryQueue
 from ._work import TIMEOUT, Work
 from .errors import Outcome
-from .messages import Message, Received, Sent
+from .keypairs import EncryptTo, PublicKey, Sign
+from .messages import Message, Received, Sent, Signer
 
 if TYPE_CHECKING:
     from ._branch import Connection
@@ -68,6 +70,8 @@ class AsyncHandfast(AsyncAdministration):
         once: str | None = None,
         express: bool = False,
         wait_reached: float | None = None,
+        sign: Sign = None,
+        encrypt_to: EncryptTo = None,
     ) -> str:
         """Sends a message in its own transaction, and returns its ID once the message is durable.
 
@@ -79,6 +83,9 @@ class AsyncHandfast(AsyncAdministration):
 
         With `wait_reached`, the call returns when the message is in its queue, which may be on a remote. It raises
         `NotReached` if the remote refuses the message, or after so many seconds.
+
+        `sign` is the private key that signs the message, and `encrypt_to` the public key that its body is encrypted to.
+        Each may also be the path of the key's file, which is then read for each call.
         """
         ids = await self.send_many(
             queue,
@@ -90,6 +97,8 @@ class AsyncHandfast(AsyncAdministration):
             once=once,
             express=express,
             wait_reached=wait_reached,
+            sign=sign,
+            encrypt_to=encrypt_to,
         )
         return ids[0]
 
@@ -105,11 +114,13 @@ class AsyncHandfast(AsyncAdministration):
         once: str | None = None,
         express: bool = False,
         wait_reached: float | None = None,
+        sign: Sign = None,
+        encrypt_to: EncryptTo = None,
     ) -> list[str]:
         """Sends up to 1,000 messages atomically, and returns their IDs. The options of `send` apply to all."""
         # A cancellation that the call before has postponed is raised here, before anything is sent.
         await asyncio.sleep(0)
-        outgoing = Outgoing(queue, messages, key, after, at, wait, wait_reached)
+        outgoing = Outgoing(queue, messages, key, after, at, wait, wait_reached, sign=sign, encrypt_to=encrypt_to)
         return (await single.send(self._server, outgoing, once, express=express)).ids
 
     async def send_once(
@@ -122,10 +133,13 @@ class AsyncHandfast(AsyncAdministration):
         after: float | timedelta | None = None,
         at: datetime | None = None,
         wait: float = 0,
+        sign: Sign = None,
+        encrypt_to: EncryptTo = None,
     ) -> Sent:
         """Like `send` with `once=id`, but also reports whether the message had been sent before."""
         await asyncio.sleep(0)
-        return await single.send(self._server, Outgoing(queue, [message], key, after, at, wait), as_text("id", id))
+        outgoing = Outgoing(queue, [message], key, after, at, wait, sign=sign, encrypt_to=encrypt_to)
+        return await single.send(self._server, outgoing, as_text("id", id))
 
     async def request(
         self,
@@ -136,6 +150,8 @@ class AsyncHandfast(AsyncAdministration):
         key: str | None = None,
         reply_to: str | None = None,
         once: str | None = None,
+        sign: Sign = None,
+        encrypt_to: EncryptTo = None,
     ) -> Received:
         """Sends a message in its own transaction, and returns the reply that a consumer sends with `reply`.
 
@@ -146,7 +162,7 @@ class AsyncHandfast(AsyncAdministration):
         If it also has the ID `once`, the same call again sends nothing and waits for the same reply.
         """
         await asyncio.sleep(0)
-        return await Request(queue, message, wait, key).call(self._server, reply_to, once)
+        return await Request(queue, message, wait, key, sign, encrypt_to).call(self._server, reply_to, once)
 
     async def temporary_queue(self, **settings: Setting) -> AsyncTemporaryQueue:
         """Creates a queue that ends with its `with` block or its connection. `settings` are those of `create_queue`."""
@@ -172,6 +188,14 @@ class AsyncHandfast(AsyncAdministration):
     async def receive(self, queue: str, wait: float = TIMEOUT, *, key: str | bytes | None = None) -> Received:
         """Receives and consumes a message in its own transaction. Use `transaction()` if processing can fail."""
         return await single.receive(self._server, queue, wait, key)
+
+    async def verify(self, message: Received, *, signed_for: str | None = None) -> Signer:
+        """Like `Received.verify`, with the signing keys that are registered for the server's users."""
+        return await registered_keys.verify(self._server, message, signed_for)
+
+    async def recipient(self, queue: str) -> PublicKey:
+        """Returns the queue's key for `encrypt_to`. Raises `BadEncryption` if it has none."""
+        return await registered_keys.recipient(self._server, queue)
 
     async def outcome(self, id: str) -> Outcome:  # noqa: A002
         """Returns the outcome of a transaction, waiting up to five seconds if it is still undecided."""
@@ -234,12 +258,16 @@ class AsyncTransaction(AsyncQueueOperations):
         key: str | None = None,
         after: float | timedelta | None = None,
         at: datetime | None = None,
+        sign: Sign = None,
+        encrypt_to: EncryptTo = None,
     ) -> None:
         """Like `send`, but saves its round trip: the message travels with the commit, behind those of `send`.
 
         If the server refuses the message, the commit raises `RolledBack`.
         """
-        await self._work.send_with_commit(Outgoing(queue, [message], key, after, at, 0))
+        await self._work.send_with_commit(
+            Outgoing(queue, [message], key, after, at, 0, sign=sign, encrypt_to=encrypt_to)
+        )
 
     async def export(self) -> str:
         """Returns a token with which one other process can join this transaction, once.

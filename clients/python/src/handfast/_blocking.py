@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import atexit
 import contextlib
+import dataclasses
 import os
 from collections.abc import Iterable
 from datetime import datetime, timedelta
 from types import TracebackType
 from typing import TYPE_CHECKING, Any
 
+from . import _registered_keys as registered_keys
 from . import _single as single
 from . import _temporary as temporary
 from . import _wire as wire
@@ -24,13 +26,15 @@ from ._io import Blocking, run
 from ._lease import Lease
 from ._operations import QueueOperations, QueuesBranch
 from ._producer import Producer, ProducerStream
+from ._protection import SIGNATURE
 from ._requests import WAIT, Request
 from ._sends import Outgoing
 from ._session import Server, log
 from ._temporary import TemporaryQueue
 from ._work import TIMEOUT, Work
 from .errors import HandfastError, Outcome
-from .messages import Message, Received, Sent
+from .keypairs import EncryptTo, PublicKey, Sign
+from .messages import Message, Received, Sent, Signer
 
 if TYPE_CHECKING:
     from ._branch import Connection
@@ -81,6 +85,8 @@ class Handfast(Administration):
         once: str | None = None,
         express: bool = False,
         wait_reached: float | None = None,
+        sign: Sign = None,
+        encrypt_to: EncryptTo = None,
     ) -> str:
         """Sends a message in its own transaction, and returns its ID once the message is durable.
 
@@ -92,6 +98,9 @@ class Handfast(Administration):
 
         With `wait_reached`, the call returns when the message is in its queue, which may be on a remote. It raises
         `NotReached` if the remote refuses the message, or after so many seconds.
+
+        `sign` is the private key that signs the message, and `encrypt_to` the public key that its body is encrypted to.
+        Each may also be the path of the key's file, which is then read for each call.
         """
         return self.send_many(
             queue,
@@ -103,6 +112,8 @@ class Handfast(Administration):
             once=once,
             express=express,
             wait_reached=wait_reached,
+            sign=sign,
+            encrypt_to=encrypt_to,
         )[0]
 
     def send_many(
@@ -117,9 +128,11 @@ class Handfast(Administration):
         once: str | None = None,
         express: bool = False,
         wait_reached: float | None = None,
+        sign: Sign = None,
+        encrypt_to: EncryptTo = None,
     ) -> list[str]:
         """Sends up to 1,000 messages atomically, and returns their IDs. The options of `send` apply to all."""
-        outgoing = Outgoing(queue, messages, key, after, at, wait, wait_reached)
+        outgoing = Outgoing(queue, messages, key, after, at, wait, wait_reached, sign=sign, encrypt_to=encrypt_to)
         return run(single.send(self._server, outgoing, once, express=express)).ids
 
     def send_once(
@@ -132,9 +145,12 @@ class Handfast(Administration):
         after: float | timedelta | None = None,
         at: datetime | None = None,
         wait: float = 0,
+        sign: Sign = None,
+        encrypt_to: EncryptTo = None,
     ) -> Sent:
         """Like `send` with `once=id`, but also reports whether the message had been sent before."""
-        return run(single.send(self._server, Outgoing(queue, [message], key, after, at, wait), as_text("id", id)))
+        outgoing = Outgoing(queue, [message], key, after, at, wait, sign=sign, encrypt_to=encrypt_to)
+        return run(single.send(self._server, outgoing, as_text("id", id)))
 
     def request(
         self,
@@ -145,6 +161,8 @@ class Handfast(Administration):
         key: str | None = None,
         reply_to: str | None = None,
         once: str | None = None,
+        sign: Sign = None,
+        encrypt_to: EncryptTo = None,
     ) -> Received:
         """Sends a message in its own transaction, and returns the reply that a consumer sends with `reply`.
 
@@ -154,7 +172,7 @@ class Handfast(Administration):
         `reply_to` names a queue with the order "correlation" instead, and the request then stays until it is received.
         If it also has the ID `once`, the same call again sends nothing and waits for the same reply.
         """
-        return run(Request(queue, message, wait, key).call(self._server, reply_to, once))
+        return run(Request(queue, message, wait, key, sign, encrypt_to).call(self._server, reply_to, once))
 
     def temporary_queue(self, **settings: Setting) -> TemporaryQueue:
         """Creates a queue that ends with its `with` block or its connection. `settings` are those of `create_queue`."""
@@ -193,6 +211,14 @@ class Handfast(Administration):
                     return kept
         return run(single.receive(self._server, queue, wait, key, keep))
 
+    def verify(self, message: Received, *, signed_for: str | None = None) -> Signer:
+        """Like `Received.verify`, with the signing keys that are registered for the server's users."""
+        return run(registered_keys.verify(self._server, message, signed_for))
+
+    def recipient(self, queue: str) -> PublicKey:
+        """Returns the queue's key for `encrypt_to`. Raises `BadEncryption` if it has none."""
+        return run(registered_keys.recipient(self._server, queue))
+
     def outcome(self, id: str) -> Outcome:  # noqa: A002
         """Returns the outcome of a transaction, waiting up to five seconds if it is still undecided."""
         return run(ask_outcome(self._server, id))
@@ -212,7 +238,10 @@ class Handfast(Administration):
     def _send_back(self, queue: str, messages: list[Received]) -> None:
         for old in messages:
             try:
-                self.send(queue, old.to_message())
+                again = old.to_message()
+                if SIGNATURE in old.headers:
+                    again = dataclasses.replace(again, correlation_id=old.correlation_id)
+                self.send(queue, again)
             except HandfastError as error:
                 self._kept.setdefault((os.getpid(), queue), []).append(old)
                 log.error("%r was received and cannot be sent back: %s", old, error)
@@ -273,12 +302,15 @@ class Transaction(QueueOperations):
         key: str | None = None,
         after: float | timedelta | None = None,
         at: datetime | None = None,
+        sign: Sign = None,
+        encrypt_to: EncryptTo = None,
     ) -> None:
         """Like `send`, but saves its round trip: the message travels with the commit, behind those of `send`.
 
         If the server refuses the message, the commit raises `RolledBack`.
         """
-        run(self._work.send_with_commit(Outgoing(queue, [message], key, after, at, 0)))
+        outgoing = Outgoing(queue, [message], key, after, at, 0, sign=sign, encrypt_to=encrypt_to)
+        run(self._work.send_with_commit(outgoing))
 
     def export(self) -> str:
         """Returns a token with which one other process can join this transaction, once.

@@ -10,6 +10,7 @@ from ._arguments import as_text
 from ._io import run
 from ._sends import Outgoing
 from ._work import Work
+from .keypairs import EncryptTo, Sign
 from .messages import Message, Received
 
 
@@ -55,13 +56,16 @@ class QueueOperations(ABC):
         after: float | timedelta | None = None,
         at: datetime | None = None,
         wait: float = 0,
+        sign: Sign = None,
+        encrypt_to: EncryptTo = None,
     ) -> str:
         """Sends a message and returns its ID. The message becomes visible when the transaction commits.
 
         The options are those of `Handfast.send`, except `once`, `express` and `wait_reached`. After `QueueFull`, the
         transaction remains usable.
         """
-        return (self.send_many(queue, [message], key=key, after=after, at=at, wait=wait))[0]
+        ids = self.send_many(queue, [message], key=key, after=after, at=at, wait=wait, sign=sign, encrypt_to=encrypt_to)
+        return ids[0]
 
     def send_many(
         self,
@@ -72,16 +76,21 @@ class QueueOperations(ABC):
         after: float | timedelta | None = None,
         at: datetime | None = None,
         wait: float = 0,
+        sign: Sign = None,
+        encrypt_to: EncryptTo = None,
     ) -> list[str]:
         """Sends several messages in order, in a single request, and returns their IDs. The options apply to all."""
-        return run(self._active().send(Outgoing(queue, messages, key, after, at, wait), self._remote))
+        outgoing = Outgoing(queue, messages, key, after, at, wait, sign=sign, encrypt_to=encrypt_to)
+        return run(self._active().send(outgoing, self._remote))
 
-    def reply(self, request: Received, message: str | bytes | Message) -> str | None:
+    def reply(
+        self, request: Received, message: str | bytes | Message, *, sign: Sign = None, encrypt_to: EncryptTo = None
+    ) -> str | None:
         """Sends a message to the response queue of a `request` that this transaction has received, at the commit.
 
         The server sets the correlation ID. Returns the reply's ID, or `None` if the request has no response queue.
         """
-        return run(self._active().reply(request, message, self._remote))
+        return run(self._active().reply(request, message, sign, encrypt_to, self._remote))
 
     def cancel(self, queue: str, id: str) -> None:  # noqa: A002
         """Cancels a scheduled message when the transaction commits. Raises `Refused` if it is already due."""
@@ -152,13 +161,18 @@ class AsyncQueueOperations(ABC):
         after: float | timedelta | None = None,
         at: datetime | None = None,
         wait: float = 0,
+        sign: Sign = None,
+        encrypt_to: EncryptTo = None,
     ) -> str:
         """Sends a message and returns its ID. The message becomes visible when the transaction commits.
 
         The options are those of `Handfast.send`, except `once`, `express` and `wait_reached`. After `QueueFull`, the
         transaction remains usable.
         """
-        return (await self.send_many(queue, [message], key=key, after=after, at=at, wait=wait))[0]
+        ids = await self.send_many(
+            queue, [message], key=key, after=after, at=at, wait=wait, sign=sign, encrypt_to=encrypt_to
+        )
+        return ids[0]
 
     async def send_many(
         self,
@@ -169,16 +183,21 @@ class AsyncQueueOperations(ABC):
         after: float | timedelta | None = None,
         at: datetime | None = None,
         wait: float = 0,
+        sign: Sign = None,
+        encrypt_to: EncryptTo = None,
     ) -> list[str]:
         """Sends several messages in order, in a single request, and returns their IDs. The options apply to all."""
-        return await self._active().send(Outgoing(queue, messages, key, after, at, wait), self._remote)
+        outgoing = Outgoing(queue, messages, key, after, at, wait, sign=sign, encrypt_to=encrypt_to)
+        return await self._active().send(outgoing, self._remote)
 
-    async def reply(self, request: Received, message: str | bytes | Message) -> str | None:
+    async def reply(
+        self, request: Received, message: str | bytes | Message, *, sign: Sign = None, encrypt_to: EncryptTo = None
+    ) -> str | None:
         """Sends a message to the response queue of a `request` that this transaction has received, at the commit.
 
         The server sets the correlation ID. Returns the reply's ID, or `None` if the request has no response queue.
         """
-        return await self._active().reply(request, message, self._remote)
+        return await self._active().reply(request, message, sign, encrypt_to, self._remote)
 
     async def cancel(self, queue: str, id: str) -> None:  # noqa: A002
         """Cancels a scheduled message when the transaction commits. Raises `Refused` if it is already due."""

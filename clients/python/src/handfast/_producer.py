@@ -16,6 +16,7 @@ from ._sends import Outgoing
 from ._session import Server
 from ._single import send_idempotent
 from .errors import HandfastError, RequestError
+from .keypairs import EncryptTo, Sign
 from .messages import Message, Sent
 
 
@@ -62,7 +63,8 @@ class ProducerStream:
 def _mark(mark: int, messages: list[wire.NewMessage]) -> int:
     """Extends the digest of the stream, by which the server tells a repetition from another sender's messages.
 
-    The digest does not depend on how messages are batched. The lowest and highest marks are reserved.
+    The digest depends neither on how messages are batched nor on the random bytes of signatures and encryption. The
+    lowest and highest marks are reserved.
     """
     for message in messages:
         digest = hashlib.blake2b(f"{mark}\n{message.queue}\n{message.order_key}\n".encode(), digest_size=7)
@@ -102,12 +104,16 @@ class Producer(_Numbered):
         after: float | timedelta | None = None,
         at: datetime | None = None,
         wait: float = 0,
+        sign: Sign = None,
+        encrypt_to: EncryptTo = None,
     ) -> Sent:
         """Sends a message with the next sequence number. The options are those of `Handfast.send`.
 
         If this is interrupted, or raises an error that `may_have_happened`, the next send must repeat it.
         """
-        return self.send_many(queue, [message], key=key, after=after, at=at, wait=wait)
+        return self.send_many(
+            queue, [message], key=key, after=after, at=at, wait=wait, sign=sign, encrypt_to=encrypt_to
+        )
 
     def send_many(
         self,
@@ -118,9 +124,11 @@ class Producer(_Numbered):
         after: float | timedelta | None = None,
         at: datetime | None = None,
         wait: float = 0,
+        sign: Sign = None,
+        encrypt_to: EncryptTo = None,
     ) -> Sent:
         """Sends up to 1,000 messages atomically. Each takes one sequence number."""
-        return run(self._stream.send(Outgoing(queue, messages, key, after, at, wait)))
+        return run(self._stream.send(Outgoing(queue, messages, key, after, at, wait, sign=sign, encrypt_to=encrypt_to)))
 
 
 class AsyncProducer(_Numbered):
@@ -135,12 +143,16 @@ class AsyncProducer(_Numbered):
         after: float | timedelta | None = None,
         at: datetime | None = None,
         wait: float = 0,
+        sign: Sign = None,
+        encrypt_to: EncryptTo = None,
     ) -> Sent:
         """Sends a message with the next sequence number. The options are those of `Handfast.send`.
 
         If this is interrupted, or raises an error that `may_have_happened`, the next send must repeat it.
         """
-        return await self.send_many(queue, [message], key=key, after=after, at=at, wait=wait)
+        return await self.send_many(
+            queue, [message], key=key, after=after, at=at, wait=wait, sign=sign, encrypt_to=encrypt_to
+        )
 
     async def send_many(
         self,
@@ -151,8 +163,11 @@ class AsyncProducer(_Numbered):
         after: float | timedelta | None = None,
         at: datetime | None = None,
         wait: float = 0,
+        sign: Sign = None,
+        encrypt_to: EncryptTo = None,
     ) -> Sent:
         """Sends up to 1,000 messages atomically. Each takes one sequence number."""
         # A cancellation that the call before has postponed is raised here, before anything is sent.
         await asyncio.sleep(0)
-        return await self._stream.send(Outgoing(queue, messages, key, after, at, wait))
+        outgoing = Outgoing(queue, messages, key, after, at, wait, sign=sign, encrypt_to=encrypt_to)
+        return await self._stream.send(outgoing)

@@ -22,7 +22,8 @@ def handfast_server(
     with PrivateServer(tmp_path_factory.mktemp("handfast"), port=_port) as server:
         _port = server.port
         monkeypatch.setenv("HANDFAST_SERVER", server.url)
-        monkeypatch.delenv("HANDFAST_KEY", raising=False)
+        for name in ("HANDFAST_KEY", "HANDFAST_KEY_FILE"):
+            monkeypatch.delenv(name, raising=False)
         yield server
 
 

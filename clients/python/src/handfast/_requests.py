@@ -17,6 +17,7 @@ from ._session import DELIVERY_SINCE, Server, Session
 from ._single import send, send_over
 from ._work import TIMEOUT, Work
 from .errors import HandfastError, Lost, NoMessage, NoReply, Refused, RequestError, RequestFailed, Unreachable
+from .keypairs import EncryptTo, Sign
 from .messages import ACKNOWLEDGE, Message, Received
 
 # The default wait for a reply.
@@ -28,11 +29,19 @@ BY_CORRELATION = wire.Setting("order", "correlation")
 class Request:
     """The validated arguments of a request."""
 
-    def __init__(self, queue: str, message: str | bytes | Message, wait: float, key: str | None) -> None:
+    def __init__(
+        self,
+        queue: str,
+        message: str | bytes | Message,
+        wait: float,
+        key: str | None,
+        sign: Sign,
+        encrypt_to: EncryptTo,
+    ) -> None:
         self._wait = as_seconds("wait", wait, may_be_past=True)
         self._until = time.monotonic() + self._wait
         self._expires_with_wait = False
-        self._outgoing = Outgoing(queue, [message], key, None, None, 0)
+        self._outgoing = Outgoing(queue, [message], key, None, None, 0, sign=sign, encrypt_to=encrypt_to)
         [new] = self._outgoing.messages
         self._properties = new.properties = new.properties or wire.Properties()
         self._options = new.options = new.options or wire.DeliveryOptions()

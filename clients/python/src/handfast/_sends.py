@@ -10,12 +10,16 @@ from typing import Callable
 from . import _wire as wire
 from ._arguments import as_epoch_ms, as_seconds
 from ._bodies import ids, stage
+from ._protection import check_signable, protect
 from ._session import DELIVERY_SINCE, Session
 from .errors import QueueFull
-from .messages import Message, Sent, outgoing
+from .keypairs import EncryptTo, Sign, as_private_key, as_public_key
+from .messages import Message, Received, Sent, outgoing
 
 # The first version of the wire that has delivery times and idempotent sends.
 TIMES_SINCE = 6
+# The first version whose servers leave the random bytes of such a send out of its digest.
+CRYPTO_SINCE = 11
 
 
 class Outgoing:
@@ -30,6 +34,9 @@ class Outgoing:
         at: datetime | None,
         wait: float,
         wait_reached: float | None = None,
+        *,
+        sign: Sign,
+        encrypt_to: EncryptTo,
     ) -> None:
         if after is not None and at is not None:
             raise ValueError("give either after or at, not both")
@@ -44,13 +51,32 @@ class Outgoing:
         for message in () if wait_reached is None else self.messages:
             message.options = message.options or wire.DeliveryOptions()
             message.options.await_reached = True
+        self._sign = None if sign is None else as_private_key("sign", sign)
+        self._encrypt_to = None if encrypt_to is None else as_public_key("encrypt_to", encrypt_to)
+        self._protected: list[wire.NewMessage] | None = None
+        for message in self.messages if self._sign and not self._encrypt_to else ():
+            check_signable(message)
+
+    def as_sent(self) -> list[wire.NewMessage]:
+        """The messages with their signatures and ciphertexts. `messages` keeps the input, and is final from now on."""
+        if self._sign is None and self._encrypt_to is None:
+            return self.messages
+        if self._protected is None:
+            self._protected = [protect(each, self._sign, self._encrypt_to) for each in self.messages]
+        return self._protected
+
+    def address_reply(self, request: Received) -> None:
+        """The server sets the queue and the correlation ID of a reply, and a signature has to cover the same."""
+        for message in self.messages if self._sign else ():
+            message.queue, message.properties = request.response_queue, message.properties or wire.Properties()
+            message.properties.correlation_id = request.correlation_id or request.id.encode()
 
     def give_up_at(self, until: float) -> None:
         self._until = min(self._until, until)
 
     @property
     def size(self) -> int:
-        return sum(map(_stored_bytes, self.messages))
+        return sum(map(_stored_bytes, self.as_sent()))
 
     def check_support(self, session: Session, *, is_idempotent: bool = False) -> None:
         if any(message.order_key for message in self.messages):
@@ -59,13 +85,15 @@ class Outgoing:
             session.require(TIMES_SINCE, "scheduled messages and idempotent sends")
         if any(message.options for message in self.messages):
             session.require(DELIVERY_SINCE, "acknowledgments and the other delivery options")
+        if is_idempotent and (self._sign or self._encrypt_to):
+            session.require(CRYPTO_SINCE, "idempotent sends that are signed or encrypted")
 
     async def send(self, session: Session, ask: wire.Send, is_wanted: Callable[[], bool] | None = None) -> Sent:
         """Fills in `ask` and sends it. Only a wait for capacity is withdrawn once `is_wanted` returns false."""
         self.check_support(session, is_idempotent=bool(ask.once))
         while True:
             # A refusal discards the staged bodies.
-            ask.messages = await stage(session, self.messages)
+            ask.messages = await stage(session, self.as_sent())
             try:
                 sent = await session.ask(ask, wire.Sent)
                 return Sent(ids(sent, len(ask.messages)), sent.repeated_send)

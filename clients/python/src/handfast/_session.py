@@ -9,6 +9,7 @@ import logging
 import os
 import re
 import ssl
+import sys
 import time
 from collections import deque
 from collections.abc import Iterator
@@ -22,6 +23,7 @@ from ._arguments import as_text
 from ._batches import BatchLimits
 from ._io import Blocking, Broken, Io, Owner, Stream
 from ._members import Members, Unavailable
+from ._secret_files import KEY, KEY_FILE, access_key
 from ._tls import Distrusted, Trust, is_overloaded
 from .errors import (
     ACCESS_DENIED,
@@ -45,7 +47,7 @@ log = logging.getLogger("handfast")
 A = TypeVar("A", bound=wire.Answer)
 B = TypeVar("B", bound=wire.Answer)
 
-VERSION = 10
+VERSION = 11
 # The first version of the wire that has order keys and `ReceiveMany`.
 KEYS_SINCE = 8
 # The first version that has delivery options, temporary queues, replies and topics.
@@ -59,9 +61,6 @@ REFUSALS: dict[int, type[Refused]] = {QUEUE_NOT_FOUND: QueueNotFound, QUEUE_FULL
 
 # How a server refuses a request of a later version.
 UNKNOWN_REQUEST = "field ask is missing"
-
-# The environment variable that holds the API key.
-KEY = "HANDFAST_KEY"
 
 # The server's heartbeat interval, unless its welcome names another.
 HEARTBEAT = 10.0
@@ -129,6 +128,8 @@ class Server:
         self._others: dict[str, Server] = {}
         self._pools: dict[Owner, Pool] = {}
         self.batch_limits = BatchLimits()
+        self.signing_keys: dict[str, wire.SigningKeys] = {}
+        """The server's latest answer about each signing key, by its ID."""
 
     def __reduce__(self) -> tuple[Any, ...]:
         """A pickle has neither sessions nor the key."""
@@ -201,10 +202,10 @@ class Server:
             self.keep(session)
 
     async def connect(self) -> Session:
-        """Connects with the key accepted earlier. A changed `HANDFAST_KEY` is used only once that key is refused."""
+        """Connects with the key accepted earlier. A changed variable or file is used only once that key is refused."""
         if self._own_key is not None:
             return await self._connect(self._own_key)
-        current = os.environ.get(KEY, "").strip()
+        current = access_key()
         if self._key and current and current != self._key:
             with contextlib.suppress(Refused):
                 return await self._connect(self._key)
@@ -214,7 +215,8 @@ class Server:
     async def _connect(self, key: str) -> Session:
         if not re.fullmatch("[!-~]*", key):
             remedy = "set it to the key alone, as `handfast user add` printed it"
-            raise Refused(f"{KEY} has a space or another character that no key has; {remedy}", ACCESS_DENIED)
+            source = KEY_FILE if os.environ.get(KEY_FILE) else KEY
+            raise Refused(f"{source} has a space or another character that no key has; {remedy}", ACCESS_DENIED)
         session = await self.members.connect(self.io, functools.partial(self._open, key), has_key=bool(key))
         self._key = key
         log.debug("connected to %s", session.address.host_and_port)
@@ -316,7 +318,7 @@ class Session:
         head, _, _ = bytes(received).partition(b"\r\n\r\n")
         self._check_upgrade(head)
         del received[: len(head) + 4]
-        welcome = await self.ask(wire.Hello(VERSION, CLIENT), wire.Welcome, within)
+        welcome = await self.ask(wire.Hello(VERSION, _client_name()), wire.Welcome, within)
         if not 1 <= welcome.version <= VERSION:
             said = f"speaks version {welcome.version} of the protocol; this client speaks 1 to {VERSION}"
             raise Unreadable(f"{self.server.url} {said}; update the package handfast")
@@ -558,3 +560,10 @@ class Session:
         return Unreadable(
             f"{self.server.url} answered what this client cannot read: {what}; update the package handfast"
         )
+
+
+def _client_name() -> str:
+    """Lets an operator find the process behind a connection."""
+    script, *_ = getattr(sys, "argv", None) or [""]
+    program = os.path.basename(script.removesuffix(f"{os.sep}__main__.py")).encode(errors="replace").decode()
+    return f"{CLIENT} ({program[:100] or 'python'}, pid {os.getpid()})"

@@ -666,6 +666,18 @@ class AskOutcome(Ask):
     wait_ms: int = _number(2)
 
 
+@dataclasses.dataclass
+class ShowRecipient(Ask):
+    ASKS = 170
+    queue: str = _text(1)
+
+
+@dataclasses.dataclass
+class ListSigningKeys(Ask):
+    ASKS = 171
+    id: str = _text(1)
+
+
 # The server's answers, with the number of each in `Reply`.
 
 
@@ -942,6 +954,26 @@ class TransactionOutcome(Answer):
     kind: int = _number(1)
     reason: str = _text(2)
     heuristic: int = _number(3)
+
+
+@dataclasses.dataclass
+class Recipient(Answer):
+    ANSWERS = 170
+    public_key: bytes = _data(1)
+
+
+@dataclasses.dataclass
+class SigningKey(Message):
+    user: str = _text(2)
+    public_key: bytes = _data(3)
+    ended_at_ms: int | None = _optional_number(4)
+
+
+@dataclasses.dataclass
+class SigningKeys(Answer):
+    ANSWERS = 171
+    keys: list[SigningKey] = _repeated(1, SigningKey)
+    as_of_ms: int = _number(2)
 
 
 ANSWERS: dict[int, type[Answer]] = {answer.ANSWERS: answer for answer in Answer.__subclasses__()}

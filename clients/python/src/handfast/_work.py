@@ -25,6 +25,7 @@ from ._remote import RemoteBranch
 from ._sends import Outgoing
 from ._session import DELIVERY_SINCE, KEYS_SINCE, Server, Session, Withdrawn, log
 from .errors import HandfastError, JoinError, NoMessage, NotCommitted, Outcome, Refused, RequestError, RolledBack
+from .keypairs import EncryptTo, Sign
 from .messages import Message, Received, received
 
 if TYPE_CHECKING:
@@ -228,12 +229,12 @@ class Work:
             outgoing.check_support(session)
             size = self._last_sends_size + outgoing.size
             if size <= PART_BYTES_MAX and len(self._last_sends) < LAST_SENDS_MAX:
-                self._last_sends += outgoing.messages
+                self._last_sends += outgoing.as_sent()
                 self._last_sends_size = size
                 return
             # The transaction has to own a staged body, however the commit ends.
             try:
-                messages = await stage(session, self._last_sends + outgoing.messages)
+                messages = await stage(session, self._last_sends + outgoing.as_sent())
                 await session.ask(wire.Send(transaction, messages), wire.Sent)
             except BaseException as error:
                 self._fail("a send", error)
@@ -256,17 +257,20 @@ class Work:
             ask.key, ask.id = self._key_of("message", message, remote), message.id
             await self._ask_done("a move", ask, remote)
 
-    async def reply(self, request: Received, message: str | bytes | Message, remote: str | None) -> str | None:
+    async def reply(
+        self, request: Received, message: str | bytes | Message, sign: Sign, encrypt_to: EncryptTo, remote: str | None
+    ) -> str | None:
         # The server takes the queue from the request.
-        reply = Outgoing("", [message], None, None, None, 0)
+        reply = Outgoing("", [message], None, None, None, 0, sign=sign, encrypt_to=encrypt_to)
         async with self._turn():
             key = self._key_of("request", request, remote)
             session, transaction = await self._begin_at(remote)
             if not request.response_queue:
                 return None
             session.require(DELIVERY_SINCE, "replies")
+            reply.address_reply(request)
             try:
-                [staged] = await stage(session, reply.messages)
+                [staged] = await stage(session, reply.as_sent())
                 sent = await session.ask(wire.SendReply(transaction, request.id, key, staged), wire.Sent)
                 return ids(sent, 1)[0] if sent.ids else None
             except BaseException as error:

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import pickle
-from typing import Any, Callable, Literal, NamedTuple
+from typing import TYPE_CHECKING, Any, Callable, Literal, NamedTuple
 
-from .messages import Received
+if TYPE_CHECKING:
+    from .messages import Received
 
 State = Literal["committed", "rolled back", "heuristic", "undecided", "forgotten"]
 
@@ -69,6 +70,7 @@ class Unreadable(RequestError):
 # Refusal codes of `handfast.proto`.
 INVALID, COMMIT_UNDER_WAY, UNKNOWN, NOT_LEADER, STOPPING, TOO_LARGE, ACCESS_DENIED = 1, 16, 18, 19, 20, 24, 60
 QUEUE_NOT_FOUND, QUEUE_EXISTS, QUEUE_FULL = 2, 3, 23
+BAD_SIGNATURE, BAD_ENCRYPTION = 64, 65
 _RETRYABLE = {4, 5, 6, 8, 9, 10, 15, UNKNOWN, NOT_LEADER, STOPPING}
 
 
@@ -128,6 +130,14 @@ class NoReply(HandfastError, TimeoutError):
         super().__init__(text)
         self.id = id
         """The request's message ID, which is the `key` for a later receive from the queue `reply_to`."""
+
+
+class BadSignature(HandfastError):
+    """A received message is not signed, its signer is not accepted, or it was changed or meant for another queue."""
+
+
+class BadEncryption(HandfastError):
+    """A received message cannot be decrypted with the given keys, or a queue has no recipient."""
 
 
 class JoinError(HandfastError):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import json
+import re
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timezone
@@ -12,9 +13,15 @@ from typing import Any, NamedTuple
 
 from . import _wire as wire
 from ._arguments import PRIORITY_MAX, as_bytes, as_key, as_seconds, as_text
+from ._protection import Signature, bad_signature, decrypt, recipient_id
+from .errors import BadEncryption
+from .keypairs import File, PrivateKey, PublicKey, TrustedKeys, as_private_key, as_trusted_keys
 
 # The wire's bits for the events that can be acknowledged.
 ACKNOWLEDGE = {"reach": 1, "receive": 2, "failures": 4, "all": 7}
+
+# The last second that a `datetime` holds, in milliseconds. A signer may claim a later one.
+LAST_MOMENT = 253_402_300_799_000
 
 
 @dataclass(frozen=True)
@@ -66,6 +73,25 @@ class DeadLetter:
 
 
 @dataclass(frozen=True)
+class Signer:
+    """The result of verifying a signature."""
+
+    name: str
+    """The user for whom the key is registered, or its name among the trusted keys."""
+    key_id: str
+    nonce: str
+    """Unique for each signature. Store it under a unique key to detect a message that is sent twice."""
+    signed_at: datetime
+    """By the sender's clock."""
+
+
+class RepeatedHeaders(dict[str, bytes]):
+    """The headers of a message that repeats a name. A signature covers the values that a dictionary drops."""
+
+    all: list[wire.Header]
+
+
+@dataclass(frozen=True)
 class Received:
     """A received message."""
 
@@ -99,11 +125,40 @@ class Received:
 
     @property
     def text(self) -> str:
-        return self.body.decode()
+        try:
+            return self.body.decode()
+        except ValueError:
+            self._refuse_if_encrypted()
+            raise
 
     def json(self) -> Any:
         """Parses the body as JSON."""
-        return json.loads(self.body)
+        try:
+            return json.loads(self.body)
+        except ValueError:
+            self._refuse_if_encrypted()
+            raise
+
+    @property
+    def encrypted_for(self) -> str | None:
+        """The ID of the key that the body is encrypted to, or `None`."""
+        return recipient_id(self._all_headers())
+
+    def verify(self, trust: TrustedKeys | File, *, signed_for: str | None = None) -> Signer:
+        """Returns the signer, or raises `BadSignature`. `Handfast.verify` uses the server's registered keys instead.
+
+        The message must be signed for the queue that it was read from. For a copy from a topic, or a message that was
+        moved, name the queue that it was sent to in `signed_for`.
+        """
+        trusted, signature = as_trusted_keys("trust", trust), self._signature()
+        if signature.key_id not in trusted._by_id:
+            raise bad_signature(f"key {signature.key_id} is not trusted")
+        return self._verify_with(signature, *trusted._by_id[signature.key_id], signed_for)
+
+    def decrypt(self, key: PrivateKey | File, *others: PrivateKey | File) -> bytes:
+        """Returns the plaintext, or raises `BadEncryption`. This does not show who has sent it, so `verify` first."""
+        keys = [as_private_key("key", each) for each in (key, *others)]
+        return decrypt(self._whole_body(), self._all_headers(), keys)
 
     def to_message(self) -> Message:
         """A message to send, with the same body, properties and key. It has no time limits and no delivery options.
@@ -112,7 +167,31 @@ class Received:
         """
         correlation_id = self.correlation_id or (self.id.encode() if self.response_queue else b"")
         properties = self.label, correlation_id, self.response_queue, self.priority
-        return Message(self.body, *properties, headers=self.headers, key=self.key)
+        return Message(self._whole_body(), *properties, headers=self.headers, key=self.key)
+
+    def _whole_body(self) -> bytes:
+        return self.body
+
+    def _all_headers(self) -> list[wire.Header]:
+        if isinstance(self.headers, RepeatedHeaders):
+            return self.headers.all
+        return [wire.Header(*each) for each in self.headers.items()]
+
+    def _refuse_if_encrypted(self) -> None:
+        if recipient := self.encrypted_for:
+            raise BadEncryption(f"encrypted for key {recipient}; call decrypt with that key") from None
+
+    def _signature(self) -> Signature:
+        return Signature.of(self._all_headers())
+
+    def _verify_with(self, signature: Signature, name: str, key: PublicKey, signed_for: str | None) -> Signer:
+        queue = (
+            re.sub(r"\+(later|journal)$", "", self.queue) if signed_for is None else as_text("signed_for", signed_for)
+        )
+        properties = wire.Properties(self.label, self.correlation_id, self.response_queue, self.priority)
+        properties.extension = self._all_headers()
+        signature.check(key, wire.NewMessage(queue, properties, self._whole_body(), order_key=self.key or ""))
+        return Signer(name, key.id, signature.nonce, moment(min(int(signature.time), LAST_MOMENT)))
 
 
 @dataclass(frozen=True)
@@ -124,10 +203,10 @@ class PeekedMessage(Received):
     held_by: str | None = None
     """The transaction that has locked the message."""
 
-    def to_message(self) -> Message:
+    def _whole_body(self) -> bytes:
         if len(self.body) < self.body_length:
             raise ValueError("the body of this message is truncated; peek without body_bytes")
-        return super().to_message()
+        return self.body
 
 
 class Sent(NamedTuple):
@@ -236,7 +315,7 @@ def received(answer: wire.Received) -> Received:
         correlation_id=properties.correlation_id,
         response_queue=properties.response_queue,
         priority=3 if properties.priority is None else properties.priority,
-        headers={header.name: header.value for header in properties.extension} if properties.extension else {},
+        headers=_headers(properties.extension) if properties.extension else {},
         attempts=answer.attempts,
         abandoned=answer.abandoned,
         sent_at=moment(answer.sent_at_ms),
@@ -250,6 +329,15 @@ def received(answer: wire.Received) -> Received:
         topic=answer.topic or None,
     )
     return message
+
+
+def _headers(headers: list[wire.Header]) -> dict[str, bytes]:
+    by_name = {header.name: header.value for header in headers}
+    if len(by_name) == len(headers):
+        return by_name
+    repeated = RepeatedHeaders(by_name)
+    repeated.all = headers
+    return repeated
 
 
 def peeked(answer: wire.Received) -> PeekedMessage:
