@@ -17,7 +17,7 @@ if ! [ -x "$HANDFAST_PROGRAM" ]; then
     exit 1
 fi
 command -v mvn >/dev/null && command -v javac >/dev/null || "$checkout/scripts/setup.sh"
-unset HANDFAST_SERVER HANDFAST_KEY
+unset HANDFAST_SERVER HANDFAST_KEY HANDFAST_KEY_FILE
 
 scratch=$(mktemp -d)
 trap 'wait; rm -rf "$scratch"' EXIT

@@ -49,7 +49,9 @@ enum Ask {
     SEND_REPLY(115, Answer.SENT),
     SUBSCRIBE(116, Answer.DONE),
     UNSUBSCRIBE(117, Answer.DONE),
-    LIST_SUBSCRIPTIONS(118, Answer.SUBSCRIPTIONS);
+    LIST_SUBSCRIPTIONS(118, Answer.SUBSCRIPTIONS),
+    SHOW_RECIPIENT(170, Answer.RECIPIENT),
+    LIST_SIGNING_KEYS(171, Answer.SIGNING_KEYS);
 
     private final int number;
     private final int[] answers;
@@ -100,6 +102,8 @@ enum Ask {
         static final int RECEIVED_MANY = 111;
         static final int TEMPORARY_QUEUE = 114;
         static final int SUBSCRIPTIONS = 118;
+        static final int RECIPIENT = 170;
+        static final int SIGNING_KEYS = 171;
 
         private Answer() { }
     }

@@ -29,12 +29,17 @@ public final class Handfast implements AutoCloseable {
     private static final String DEFAULT_URL = "http://127.0.0.1:1801";
 
     private final Server server;
+    private final RegisteredKeys registeredKeys;
 
     private Handfast(Server server) {
         this.server = server;
+        registeredKeys = new RegisteredKeys(server);
     }
 
-    /** Creates a client for {@code HANDFAST_SERVER}, by default 127.0.0.1:1801, with {@code HANDFAST_KEY}. */
+    /**
+     * Creates a client for {@code HANDFAST_SERVER}, by default 127.0.0.1:1801. Its key is {@code HANDFAST_KEY}, or is
+     * read from the file {@code HANDFAST_KEY_FILE} for each connection.
+     */
     public static Handfast connect() {
         return connect(null, null);
     }
@@ -46,9 +51,10 @@ public final class Handfast implements AutoCloseable {
 
     /** Creates a client with an API key. For an argument that is null, the environment variable applies. */
     public static Handfast connect(String url, String key) {
+        String own = variable("HANDFAST_KEY_FILE", "").isEmpty() ? variable("HANDFAST_KEY", "") : null;
         return new Handfast(new Server(
             url == null ? variable("HANDFAST_SERVER", DEFAULT_URL) : url,
-            key == null ? variable("HANDFAST_KEY", "") : key.strip()));
+            key == null ? own : key.strip()));
     }
 
     static String variable(String name, String otherwise) {
@@ -148,6 +154,25 @@ public final class Handfast implements AutoCloseable {
     /** Returns messages in the order of their delivery, without locking them. An empty list is the end of the queue. */
     public List<Received> peek(String queue, PeekOptions options) {
         return server.with(session -> options.peek(session, Objects.requireNonNull(queue, "queue")));
+    }
+
+    /** Like {@link Received#verify}, with the signing keys that are registered for the server's users. */
+    public Signer verify(Received message) {
+        return verify(message, null);
+    }
+
+    /** The same for a copy from a topic or a message that was moved, with the queue that it was sent to. */
+    public Signer verify(Received message, String signedFor) {
+        return registeredKeys.verify(message, signedFor);
+    }
+
+    /**
+     * Returns the queue's key for {@link Message#encryptTo}.
+     *
+     * @throws BadEncryptionException if it has none
+     */
+    public PublicKey recipient(String queue) {
+        return registeredKeys.recipient(queue);
     }
 
     /** Cancels a scheduled message in a transaction of its own. The server refuses one that is already due. */

@@ -6,6 +6,7 @@ import java.time.Duration;
 import java.time.Instant;
 import java.util.Arrays;
 import java.util.LinkedHashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.function.Consumer;
@@ -20,7 +21,7 @@ public final class Message {
     private static final int DELIVER_AFTER = 5;
     private static final int DELIVER_AT = 6;
 
-    private final byte[] body;
+    private byte[] body;
     private String label = "";
     private byte[] correlationId = {};
     private String responseQueue;
@@ -37,6 +38,8 @@ public final class Message {
     private boolean journal;
     private boolean deadLetterAtSource;
     private boolean awaited;
+    private PrivateKey signer;
+    private PublicKey recipient;
 
     private Message(byte[] body) {
         this.body = body;
@@ -148,6 +151,53 @@ public final class Message {
         return with(copy -> copy.deadLetterAtSource = value);
     }
 
+    /** Returns a copy that each send signs for its queue. The signature also covers properties that are set later. */
+    public Message sign(PrivateKey value) {
+        return with(copy -> copy.signer = Objects.requireNonNull(value, "key"));
+    }
+
+    /** Returns a copy whose body each send encrypts. Label, key and headers remain readable. */
+    public Message encryptTo(PublicKey value) {
+        return with(copy -> copy.recipient = Objects.requireNonNull(value, "key"));
+    }
+
+    boolean hasKeys() {
+        return signer != null || recipient != null;
+    }
+
+    /** Returns the message as it goes to this queue: encrypted, and then signed. */
+    Message asSent(String queue) {
+        if (!hasKeys()) {
+            return this;
+        }
+        if (recipient == null && headers.containsKey(Encryption.HEADER)) {
+            // The ciphertext is bound to its first signer, so nobody could decrypt it under another signature.
+            throw new IllegalArgumentException(
+                "this message is encrypted already; send its plaintext with both sign and encryptTo");
+        }
+        return with(copy -> {
+            copy.signer = null;
+            copy.recipient = null;
+            copy.headers = new LinkedHashMap<>(headers);
+            copy.headers.keySet().removeAll(List.of(SignatureHeader.NAME, Encryption.HEADER));
+            if (recipient != null) {
+                copy.body = Encryption.encrypt(body, recipient, signer);
+                copy.headers.put(Encryption.HEADER, Encryption.header(recipient));
+            }
+            if (signer != null) {
+                SignatureHeader.Content content = new SignatureHeader.Content(label, correlationId, key, priority,
+                    responseQueue, List.copyOf(copy.headers.entrySet()), copy.body);
+                copy.headers.put(SignatureHeader.NAME, SignatureHeader.sign(signer, queue, content));
+            }
+        });
+    }
+
+    /** The same for a reply, whose queue and correlation ID the server takes from the request. */
+    Message asReplyTo(Received request) {
+        return !hasKeys() ? this
+            : withCorrelationId(request.replyId()).asSent(Objects.toString(request.responseQueue(), ""));
+    }
+
     /** Returns a copy whose arrival in its queue the sender is going to wait for. */
     Message awaited() {
         return with(copy -> copy.awaited = true);
@@ -199,6 +249,8 @@ public final class Message {
         copy.journal = journal;
         copy.deadLetterAtSource = deadLetterAtSource;
         copy.awaited = awaited;
+        copy.signer = signer;
+        copy.recipient = recipient;
         change.accept(copy);
         return copy;
     }
@@ -240,7 +292,7 @@ public final class Message {
             message.explicitNumber(deliverField, deliverMs);
         }
         if (acknowledge != 0 || timeToReachQueueMs != null || journal || deadLetterAtSource || awaited) {
-            session.require(Session.VERSION, "acknowledgments and other delivery options");
+            session.require(Session.DELIVERY_SINCE, "acknowledgments and other delivery options");
             Encoder options = new Encoder().number(1, acknowledge).text(2, acknowledgeTo).flag(4, journal)
                 .flag(5, deadLetterAtSource).flag(6, awaited);
             message.message(8, timeToReachQueueMs == null ? options : options.explicitNumber(3, timeToReachQueueMs));

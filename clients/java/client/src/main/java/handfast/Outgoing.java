@@ -12,12 +12,15 @@ final class Outgoing {
 
     private final String queue;
     private final List<Message> messages;
+    private final boolean hasKeys;
+    private boolean isOnce;
     private long waitsUntil;
     private boolean requested;
 
     Outgoing(String queue, List<Message> messages, SendOptions options) {
         this.queue = Objects.requireNonNull(queue, "queue");
-        this.messages = List.copyOf(messages);
+        hasKeys = messages.stream().anyMatch(Message::hasKeys);
+        this.messages = hasKeys ? messages.stream().map(each -> each.asSent(queue)).toList() : List.copyOf(messages);
         waitsUntil = Clock.now() + options.waitMs();
     }
 
@@ -30,6 +33,9 @@ final class Outgoing {
      * interrupted, or {@code wanted} turns false, during a wait for capacity.
      */
     Sent send(Session session, Supplier<Encoder> head, BooleanSupplier wanted) {
+        if (isOnce && hasKeys) {
+            session.require(Session.CRYPTO_SINCE, "idempotent sends that are signed or encrypted");
+        }
         while (true) {
             requested = false;
             // A refusal discards the staged bodies.
@@ -54,7 +60,8 @@ final class Outgoing {
 
     /** Sends the messages in a transaction of their own. */
     Sent sendAlone(Server server, SendOptions options) {
-        if (options.once() != null) {
+        isOnce = options.once() != null;
+        if (isOnce) {
             long patience = server.members().isCluster() ? Session.PATIENCE : 0;
             return sendIdempotent(server, () -> new Encoder().text(5, options.once()), patience);
         }
@@ -72,6 +79,7 @@ final class Outgoing {
 
     /** The same over a given session, without waiting for capacity. {@code once} may be null. */
     Sent sendAlone(Session session, String once) {
+        isOnce = once != null;
         try {
             return send(session, () -> new Encoder().text(5, once), () -> true);
         } catch (RequestException error) {

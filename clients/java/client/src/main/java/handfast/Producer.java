@@ -80,7 +80,8 @@ public final class Producer {
 
     /**
      * Extends the digest of the stream, by which the server tells a repetition from another sender's messages (P24). It
-     * does not depend on how messages are batched, and avoids the lowest and highest marks, which are reserved.
+     * depends neither on how messages are batched nor on the random bytes of signatures and encryption, and avoids the
+     * lowest and highest marks, which are reserved.
      */
     private long extend(String queue, List<Message> messages) {
         MessageDigest digest;

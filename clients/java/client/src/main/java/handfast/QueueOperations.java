@@ -64,9 +64,9 @@ public abstract class QueueOperations {
      * null if the request names no response queue.
      */
     public final String reply(Received request, Message message) {
-        Objects.requireNonNull(message, "message");
+        Message reply = Objects.requireNonNull(message, "message").asReplyTo(request);
         Fields sent = work().ask(remote, "a reply", Ask.SEND_REPLY,
-            session -> request.reference().messages(4, Bodies.stage(session, "", List.of(message))));
+            session -> request.reference().messages(4, Bodies.stage(session, "", List.of(reply))));
         return sent.message(1).textOrNull(1);
     }
 

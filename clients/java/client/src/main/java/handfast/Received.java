@@ -7,9 +7,11 @@ import java.nio.charset.CharacterCodingException;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.LinkedHashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
+import java.util.stream.Stream;
 
 /** A message that was received or peeked at. Its arrays belong to the caller, and are not copied. */
 public final class Received {
@@ -56,11 +58,20 @@ public final class Received {
         return body;
     }
 
-    /** Returns the body as UTF-8. Throws an {@link IllegalStateException} if it is something else. */
+    /**
+     * Returns the body as UTF-8.
+     *
+     * @throws BadEncryptionException if it is encrypted
+     * @throws IllegalStateException if it is something else
+     */
     public String text() {
         try {
             return UTF_8.newDecoder().decode(ByteBuffer.wrap(body)).toString();
         } catch (CharacterCodingException error) {
+            if (encryptedFor() != null) {
+                throw new BadEncryptionException(
+                    "encrypted for key " + encryptedFor() + "; call decrypt with that key");
+            }
             throw new IllegalStateException("the body of message " + id() + " is not UTF-8; use body()", error);
         }
     }
@@ -159,20 +170,62 @@ public final class Received {
         return fields.has(12) ? new DeadLetter(dead.text(1), dead.text(2), dead.text(3), dead.time(4)) : null;
     }
 
+    /** Returns the ID of the key that the body is encrypted to, or null. */
+    public String encryptedFor() {
+        return Encryption.recipientId(allHeaders());
+    }
+
+    /**
+     * Returns the signer of a message that was signed for the queue that it was read from. {@link Handfast#verify} uses
+     * the server's registered keys instead.
+     *
+     * @throws BadSignatureException if the message is not signed by one of these keys, or was changed
+     */
+    public Signer verify(TrustedKeys trusted) {
+        return verify(trusted, null);
+    }
+
+    /** The same for a copy from a topic or a message that was moved, with the queue that it was sent to. */
+    public Signer verify(TrustedKeys trusted, String signedFor) {
+        return trusted.verify(this, signedFor);
+    }
+
+    /**
+     * Returns the plaintext. This does not show who has sent it, so verify first.
+     *
+     * @throws BadEncryptionException if the message is not encrypted to one of these keys, or was changed
+     */
+    public byte[] decrypt(PrivateKey key, PrivateKey... others) {
+        return Encryption.decrypt(body, allHeaders(), Stream.concat(Stream.of(key), Stream.of(others)).toList());
+    }
+
     /**
      * Returns a message to send, with the same body, properties and key. It has no time to be received. A request
      * without a correlation ID gets its own ID as one, so that the reply still finds its caller.
      */
     public Message toMessage() {
-        boolean needsId = responseQueue() != null && correlationId().length == 0;
         return Message.bytes(body).withLabel(label())
-            .withCorrelationId(needsId ? id().getBytes(UTF_8) : correlationId())
+            .withCorrelationId(responseQueue() == null ? correlationId() : replyId())
             .withResponseQueue(responseQueue()).withPriority(priority()).withHeaders(headers()).withKey(key());
     }
 
     @Override
     public String toString() {
         return "message " + id() + " of " + queue();
+    }
+
+    /** Returns the correlation ID that the server gives a reply to this message. */
+    byte[] replyId() {
+        return correlationId().length == 0 ? id().getBytes(UTF_8) : correlationId();
+    }
+
+    /** Includes the earlier values of a repeated name, which a signature covers too. */
+    List<Map.Entry<String, byte[]>> allHeaders() {
+        return properties.messages(7).stream().map(header -> Map.entry(header.text(1), header.bytes(2))).toList();
+    }
+
+    static List<byte[]> valuesOf(List<Map.Entry<String, byte[]>> headers, String name) {
+        return headers.stream().filter(header -> header.getKey().equals(name)).map(Map.Entry::getValue).toList();
     }
 
     /** Returns the fields by which {@code MoveMessage} and {@code SendReply} name this message. */

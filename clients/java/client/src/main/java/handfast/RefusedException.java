@@ -32,6 +32,10 @@ public final class RefusedException extends RequestException {
     /** The ID of an idempotent send was used for other messages. */
     public static final int ID_USED = 26;
     public static final int ACCESS_DENIED = 60;
+    /** The queue takes only messages with a valid signature of their sender. */
+    public static final int BAD_SIGNATURE = 64;
+    /** The queue takes only encrypted messages. */
+    public static final int BAD_ENCRYPTION = 65;
     /** An operator has committed the prepared XA branch. */
     public static final int HEURISTIC_COMMIT = 70;
     /** An operator has rolled back the prepared XA branch. */

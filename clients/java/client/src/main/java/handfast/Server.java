@@ -6,6 +6,7 @@ import java.util.Arrays;
 import java.util.Deque;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ConcurrentLinkedDeque;
@@ -14,6 +15,7 @@ import java.util.function.Function;
 /** The address of a server or cluster, the key for it, and the idle sessions with it. Threads share it. */
 final class Server {
     static final System.Logger LOG = System.getLogger("handfast");
+    static final String KEY_FORM = "[!-~]*";
 
     private static final int IDLE_MAX = 100;
     private static final long PAUSE_MIN = 50;
@@ -34,7 +36,7 @@ final class Server {
     private volatile Fields welcome;
     private volatile boolean closed;
 
-    /** No key is an empty string. */
+    /** No key is an empty string. Null stands for the key in {@code HANDFAST_KEY_FILE}. */
     Server(String urlWithFingerprint, String key) {
         String[] parts = urlWithFingerprint.strip().split("#", 2);
         String fingerprint = parts.length == 2 ? parts[1] : "";
@@ -42,7 +44,7 @@ final class Server {
         if (!fingerprint.isEmpty() && !addresses.get(0).tls()) {
             throw new IllegalArgumentException(parts[0] + ": only https:// has a fingerprint");
         }
-        if (!key.matches("[!-~]*")) {
+        if (key != null && !key.matches(KEY_FORM)) {
             throw new IllegalArgumentException("the key (by default HANDFAST_KEY) has a space or another character "
                 + "that no key has; give the key alone, as `handfast user add` printed it");
         }
@@ -82,7 +84,8 @@ final class Server {
 
     /** Returns whether both clients reach the same queue manager as the same user. */
     boolean isSameAs(Server other) {
-        return this == other || key.equals(other.key) && Arrays.equals(welcome().bytes(2), other.welcome().bytes(2));
+        return this == other
+            || Objects.equals(key, other.key) && Arrays.equals(welcome().bytes(2), other.welcome().bytes(2));
     }
 
     private Fields welcome() {
@@ -158,18 +161,19 @@ final class Server {
     }
 
     Session connect() {
-        Session session = members.connect(this::open, !key.isEmpty());
+        String current = key == null ? SecretFiles.accessKey() : key;
+        Session session = members.connect((address, withinMs) -> open(address, current, withinMs), !current.isEmpty());
         welcome = session.welcome();
         LOG.log(System.Logger.Level.DEBUG, "connected to {0}", session.address());
         return session;
     }
 
-    private Session open(Address address, long withinMs) {
+    private Session open(Address address, String current, long withinMs) {
         Session session = null;
         try {
             Link link = trust == null ? Link.open(address, null, withinMs) : trust.connect(address, withinMs);
             session = new Session(this, address, link);
-            session.open(key, withinMs);
+            session.open(current, withinMs);
             Session opened = session;
             session = null;
             return opened;

@@ -15,17 +15,25 @@ import java.util.stream.IntStream;
  * Looks up the API key for a queue manager that is registered with a coordinator.
  *
  * <p>The coordinator names the address, so the client's own key never goes there, and a key from the environment goes
- * only to this host (S13). Other keys come from PostgreSQL's password file, whose lines name their server.
+ * only to this host (S13). Other keys come from a secret file or from PostgreSQL's password file, which both name their
+ * server.
  */
 final class ServiceKeys {
     private static final String FIELD = "((?:\\\\.|[^:\\\\])*)";
     private static final Pattern LINE = Pattern.compile(String.join(":", Collections.nCopies(5, FIELD)));
+    /** A queue manager is registered without a user, so one before the key is ignored. */
+    private static final Pattern SECRET = Pattern.compile("(https?://)[^:@]*:([^@]+)@([^@#]+)(?:#[^@]*)?");
 
     private ServiceKeys() { }
 
     /** The key of a list goes to each of its addresses, so it must be allowed for all. No key is an empty string. */
     static String find(String name, String url) {
         List<Address> addresses = Address.parse(url.split("#")[0]);
+        String filed = fromSecretFile(
+            Handfast.variable("HANDFAST_SECRETS", ""), Handfast.variable("CREDENTIALS_DIRECTORY", ""), name, addresses);
+        if (!filed.isEmpty()) {
+            return filed;
+        }
         String variable = "HANDFAST_PASSWORD_" + name.toUpperCase(Locale.ROOT).replace('-', '_');
         String given = Handfast.variable(variable, "");
         if (!given.isEmpty() && addresses.stream().allMatch(Address::isLocal)) {
@@ -41,6 +49,42 @@ final class ServiceKeys {
                 + "~/.pgpass, with mode 0600, for each of " + addresses);
         }
         return "";
+    }
+
+    /** A directory that is not set is an empty string. */
+    static String fromSecretFile(String own, String ofSystemd, String name, List<Address> addresses) {
+        if (!own.isEmpty() && !Files.isDirectory(Path.of(own))) {
+            throw new JoinException("HANDFAST_SECRETS must name a directory, and " + own + " is none");
+        }
+        String directory = own.isEmpty() ? ofSystemd : own;
+        if (directory.isEmpty() || !name.matches("[^/\\\\]+") || !Files.exists(Path.of(directory, name))) {
+            return "";
+        }
+        Path file = Path.of(directory, name);
+        try {
+            String text = SecretFiles.read(file);
+            // systemd's directory may have a bare password under this name.
+            if (own.isEmpty() && !text.contains("://")) {
+                return "";
+            }
+            Matcher found = SECRET.matcher(text);
+            if (!found.matches()) {
+                throw new IllegalArgumentException(
+                    file + " must have a URL with the key, such as https://:KEY@" + addresses.get(0));
+            }
+            List<Address> allowed = Address.parse(found.group(1) + found.group(3));
+            if (!allowed.containsAll(addresses)) {
+                throw new JoinException(file + " is for " + urls(allowed) + ", but " + name + " is registered at "
+                    + urls(addresses) + "; no key was sent");
+            }
+            return Session.unescape(found.group(2));
+        } catch (IllegalArgumentException error) {
+            throw new JoinException("the secret file of " + name + " cannot be used: " + error.getMessage());
+        }
+    }
+
+    private static String urls(List<Address> addresses) {
+        return String.join(",", addresses.stream().map(each -> (each.tls() ? "https://" : "http://") + each).toList());
     }
 
     private static List<String> passwordFile() {

@@ -19,7 +19,11 @@ import java.util.regex.Pattern;
 
 /** A session with the server, on a connection of its own. One caller at a time uses it. */
 final class Session {
-    static final int VERSION = 10;
+    static final int VERSION = 11;
+    /** The first version of the wire that has delivery options. */
+    static final int DELIVERY_SINCE = 10;
+    /** The first version whose servers leave the random bytes of signatures and encryption out of a send's digest. */
+    static final int CRYPTO_SINCE = 11;
     /** The first version of the wire that has all that this client sends without {@link #require}. */
     static final int VERSION_MIN = 9;
     /** How long a request that the server answers at once may take. */
@@ -27,7 +31,8 @@ final class Session {
     /** How long a request is waited for or repeated after a failure. This allows for a restart of the server. */
     static final long PATIENCE = 15_000;
 
-    private static final String CLIENT = "handfast-java 0.1.0";
+    private static final String CLIENT =
+        "handfast-java 0.1.0 (" + program() + ", pid " + ProcessHandle.current().pid() + ")";
     /** How a server refuses a request of a later version. */
     private static final String UNKNOWN_REQUEST = "field ask is missing";
     private static final long HEARTBEAT_MS = 10_000;
@@ -69,6 +74,12 @@ final class Session {
         closer = CLEANER.register(this, link::close);
     }
 
+    /** Returns the main class or the name of the jar, without the arguments, which may have secrets. */
+    private static String program() {
+        String main = System.getProperty("sun.java.command", "java").split(" ", 2)[0];
+        return main.replaceFirst("^.*[/\\\\]", "");
+    }
+
     /** Upgrades the connection, and agrees on a version. */
     void open(String key, long withinMs) throws IOException {
         // The key is never sent where others can read it.
@@ -102,7 +113,7 @@ final class Session {
         }
     }
 
-    private static String unescape(String text) {
+    static String unescape(String text) {
         try {
             return URLDecoder.decode(text.replace("+", "%2B"), UTF_8);
         } catch (IllegalArgumentException notEscaped) {

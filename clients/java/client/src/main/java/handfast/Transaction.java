@@ -71,7 +71,8 @@ public final class Transaction extends QueueOperations implements AutoCloseable 
      * the message, the commit rolls back.
      */
     public void sendWithCommit(String queue, Message message) {
-        work.sendWithCommit(Objects.requireNonNull(queue, "queue"), Objects.requireNonNull(message, "message"));
+        Objects.requireNonNull(queue, "queue");
+        work.sendWithCommit(queue, Objects.requireNonNull(message, "message").asSent(queue));
     }
 
     /** Sends now what {@link #sendWithCommit} has kept. After a refusal the transaction can only be rolled back. */

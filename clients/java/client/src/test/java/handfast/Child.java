@@ -34,7 +34,7 @@ public final class Child implements AutoCloseable {
         this.readyText = readyText;
         builder = new ProcessBuilder(command).directory(log.getParent().toFile()).redirectErrorStream(true)
             .redirectOutput(ProcessBuilder.Redirect.appendTo(log.toFile()));
-        builder.environment().keySet().removeAll(Set.of("HANDFAST_SERVER", "HANDFAST_KEY"));
+        builder.environment().keySet().removeAll(Set.of("HANDFAST_SERVER", "HANDFAST_KEY", "HANDFAST_KEY_FILE"));
         builder.environment().putAll(environment);
     }
 

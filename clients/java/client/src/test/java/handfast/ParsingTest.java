@@ -6,8 +6,13 @@ import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.List;
 import java.util.Random;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
@@ -33,6 +38,28 @@ class ParsingTest {
         assertEquals(new Address(true, "beta", 2), source.named("https://beta:2"));
         assertNull(source.named("https://127.0.0.1:2"));
         assertNull(source.named("http://beta:2"));
+    }
+
+    @Test
+    void aSecretFileIsOnlyForTheServersThatItNames(@TempDir Path directory) throws IOException {
+        Path file = Files.move(Files.createTempFile(directory, "", ""), directory.resolve("north"));
+        Files.writeString(file, "\uFEFFhttps://:k%401@a:1,b:2\n");
+        List<Address> both = Address.parse("https://b:2,a:1");
+        assertEquals("k@1", ServiceKeys.fromSecretFile("", directory.toString(), "north", both));
+        assertEquals("", ServiceKeys.fromSecretFile(directory.toString(), "", "south", both));
+        for (String url : List.of("https://c:2", "https://b:3", "http://b:2")) {
+            assertEquals(file + " is for https://a:1,https://b:2, but north is registered at " + url
+                + "; no key was sent", refusal(directory, url));
+        }
+        Files.writeString(file, "hfk_secret");
+        assertEquals("", ServiceKeys.fromSecretFile("", directory.toString(), "north", both));
+        assertTrue(refusal(directory, "https://b:2").endsWith("a URL with the key, such as https://:KEY@b:2"));
+        assertTrue(refusal(file, "https://b:2").contains("must name a directory"));
+    }
+
+    private static String refusal(Path directory, String url) {
+        return assertThrows(JoinException.class,
+            () -> ServiceKeys.fromSecretFile(directory.toString(), "", "north", Address.parse(url))).getMessage();
     }
 
     @Test

@@ -4,15 +4,19 @@ import handfast.Blame;
 import handfast.ExclusiveReader;
 import handfast.Handfast;
 import handfast.Message;
+import handfast.PrivateKey;
 import handfast.Producer;
 import handfast.QueueInfo;
 import handfast.QueueOperations;
 import handfast.ReceiveOptions;
 import handfast.Received;
 import handfast.Sent;
+import handfast.Signer;
 import handfast.TemporaryQueue;
 import handfast.Transaction;
+import handfast.TrustedKeys;
 import handfast.UnknownOutcomeException;
+import java.nio.file.Path;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.SQLException;
@@ -122,7 +126,23 @@ final class Commands {
             case "send" -> command.has("wait_reached_ms")
                 ? sent(new Sent(List.of(client.sendAndAwaitReached(
                     queue, Values.messages(command).get(0), command.millis("wait_reached_ms"))), false))
-                : sent(client.send(queue, Values.messages(command), Values.sendOptions(command)));
+                : sent(client.send(queue, Values.messages(command).stream()
+                    .map(each -> command.flag("encrypt") ? each.encryptTo(client.recipient(queue)) : each).toList(),
+                    Values.sendOptions(command)));
+            case "verify" -> {
+                Received message = received.get(command.text("message"));
+                Signer signer = command.has("trust")
+                    ? message.verify(TrustedKeys.read(Path.of(command.text("trust"))), command.text("signed_for"))
+                    : client.verify(message, command.text("signed_for"));
+                yield Map.of("signer", signer.name(), "key_id", signer.keyId(), "nonce", signer.nonce(),
+                    "signed_at_ms", signer.signedAt().toEpochMilli());
+            }
+            case "decrypt" -> {
+                PrivateKey[] keys =
+                    Stream.of(command.texts("keys")).map(Path::of).map(PrivateKey::read).toArray(PrivateKey[]::new);
+                PrivateKey[] others = Arrays.copyOfRange(keys, 1, keys.length);
+                yield Map.of("body", Values.base64(received.get(command.text("message")).decrypt(keys[0], others)));
+            }
             case "request" -> {
                 Message message = Values.messages(command).get(0);
                 if (command.has("once") && !command.has("reply_to")) {

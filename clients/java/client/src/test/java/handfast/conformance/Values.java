@@ -5,6 +5,8 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import com.google.gson.JsonArray;
 import com.google.gson.JsonElement;
 import handfast.Acknowledge;
+import handfast.BadEncryptionException;
+import handfast.BadSignatureException;
 import handfast.HandfastException;
 import handfast.HeuristicException;
 import handfast.JoinException;
@@ -12,6 +14,8 @@ import handfast.Message;
 import handfast.NotCommittedException;
 import handfast.Outcome;
 import handfast.PeekOptions;
+import handfast.PrivateKey;
+import handfast.PublicKey;
 import handfast.Received;
 import handfast.RefusedException;
 import handfast.RequestException;
@@ -28,6 +32,7 @@ import java.io.IOException;
 import java.io.ObjectInputStream;
 import java.io.ObjectOutputStream;
 import java.net.URI;
+import java.nio.file.Path;
 import java.sql.Connection;
 import java.sql.DriverManager;
 import java.sql.SQLException;
@@ -52,6 +57,8 @@ final class Values {
         Map.entry(UnknownOutcomeException.class, "unknown"),
         Map.entry(HeuristicException.class, "heuristic"),
         Map.entry(JoinException.class, "join"),
+        Map.entry(BadSignatureException.class, "bad-signature"),
+        Map.entry(BadEncryptionException.class, "bad-encryption"),
         Map.entry(UndeliveredException.class, "undelivered"),
         Map.entry(SQLException.class, "database"),
         Map.entry(WaitInterruptedException.class, "cancelled"),
@@ -117,6 +124,10 @@ final class Values {
             plain.withJournal(send.flag("journal")).withDeadLetterAtSource(send.flag("dead_letter_at_source"));
         message = send.has("after_ms") ? message.withDelay(send.millis("after_ms")) : message;
         message = send.has("at_ms") ? message.withDeliveryTime(Instant.ofEpochMilli(send.number("at_ms"))) : message;
+        message = send.has("sign") ? message.sign(PrivateKey.read(Path.of(send.text("sign")))) : message;
+        if (send.has("encrypt_to")) {
+            message = message.encryptTo(PublicKey.read(Path.of(send.text("encrypt_to"))));
+        }
         if (send.has("time_to_reach_queue_ms")) {
             message = message.withTimeToReachQueue(send.millis("time_to_reach_queue_ms"));
         }
@@ -153,6 +164,7 @@ final class Values {
             .map(header -> List.of(header.getKey(), base64(header.getValue()))).toList());
         fields.put("response_queue", message.responseQueue());
         fields.put("key", message.key());
+        fields.put("encrypted_for", message.encryptedFor());
         fields.put("topic", message.topic());
         fields.put("acknowledgment_class", message.acknowledgmentClass());
         fields.put("class_number", message.acknowledgmentClass() == null ? null : message.classNumber());
@@ -191,7 +203,7 @@ final class Values {
             + ("mysql".equals(System.getProperty("mysql.driver")) ? "DISABLED" : "disable"));
     }
 
-    private static String base64(byte[] bytes) {
+    static String base64(byte[] bytes) {
         return Base64.getEncoder().encodeToString(bytes);
     }
 }

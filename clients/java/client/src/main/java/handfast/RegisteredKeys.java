@@ -1,0 +1,50 @@
+package handfast;
+
+import java.time.Instant;
+import java.util.Map;
+import java.util.concurrent.ConcurrentHashMap;
+
+/** Looks up the public keys that a server has: its users' signing keys, and the recipients of its queues. */
+final class RegisteredKeys {
+    /** The server's answer about a signing key. Without an end, it says nothing about the time after {@code asOf}. */
+    private record Known(String user, PublicKey key, Instant endedAt, Instant asOf) { }
+
+    private final Server server;
+    private final Map<String, Known> byId = new ConcurrentHashMap<>();
+
+    RegisteredKeys(Server server) {
+        this.server = server;
+    }
+
+    Signer verify(Received message, String signedFor) {
+        SignatureHeader signature = SignatureHeader.of(message.allHeaders());
+        Known known = byId.get(signature.keyId());
+        if (known == null || known.endedAt == null && !message.arrivedAt().isBefore(known.asOf)) {
+            known = lookUp(signature.keyId());
+            byId.put(signature.keyId(), known);
+        }
+        if (known.endedAt != null && !message.arrivedAt().isBefore(known.endedAt)) {
+            throw new BadSignatureException("key " + signature.keyId() + " was dropped before the message arrived");
+        }
+        return signature.verify(known.user, known.key, message, signedFor);
+    }
+
+    private Known lookUp(String id) {
+        Fields answer = server.ask(Ask.LIST_SIGNING_KEYS, new Encoder().text(1, id), Session.ANSWERED_WITHIN);
+        if (!answer.has(1)) {
+            throw new BadSignatureException("key " + id + " is not registered");
+        }
+        Fields key = answer.message(1);
+        return new Known(
+            key.text(2), PublicKey.fromDer(key.bytes(3)), key.time(4), Instant.ofEpochMilli(answer.number(2)));
+    }
+
+    PublicKey recipient(String queue) {
+        Fields answer = server.ask(Ask.SHOW_RECIPIENT, new Encoder().explicitText(1, queue), Session.ANSWERED_WITHIN);
+        if (answer.bytes(1).length == 0) {
+            throw new BadEncryptionException(
+                queue + " has no recipient; set one with: handfast queue set " + queue + " --recipient FILE");
+        }
+        return PublicKey.fromDer(answer.bytes(1));
+    }
+}

@@ -1,0 +1,56 @@
+package handfast;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.attribute.PosixFilePermission;
+
+/** Reads keys from files, such as systemd's credentials and the secrets of containers. */
+final class SecretFiles {
+    private SecretFiles() { }
+
+    /** The secrets of containers are readable by all, so that is no fault. */
+    static String read(Path file) {
+        String text;
+        try {
+            if (file.getFileSystem().supportedFileAttributeViews().contains("posix") && Files.isRegularFile(file)
+                    && Files.getPosixFilePermissions(file).contains(PosixFilePermission.OTHERS_WRITE)) {
+                throw new IllegalArgumentException("other users can write " + file + "; run: chmod o-w " + file);
+            }
+            text = new String(Files.readAllBytes(file), UTF_8).replaceFirst("^\\uFEFF", "").strip();
+        } catch (IOException error) {
+            throw new IllegalArgumentException(file + " cannot be read: " + error, error);
+        }
+        if (text.isEmpty()) {
+            throw new IllegalArgumentException(file + " is empty");
+        }
+        return text;
+    }
+
+    /** Returns the key that {@code HANDFAST_KEY_FILE} has now. */
+    static String accessKey() {
+        String file = Handfast.variable("HANDFAST_KEY_FILE", "");
+        if (!Handfast.variable("HANDFAST_KEY", "").isEmpty()) {
+            throw refused("both HANDFAST_KEY and HANDFAST_KEY_FILE are set; unset one of them");
+        }
+        if (file.startsWith("hfk_") && !Files.exists(Path.of(file))) {
+            throw refused("HANDFAST_KEY_FILE has a key, and not the path of a file; use HANDFAST_KEY");
+        }
+        String key;
+        try {
+            key = read(Path.of(file));
+        } catch (IllegalArgumentException error) {
+            throw refused("HANDFAST_KEY_FILE: " + error.getMessage());
+        }
+        if (!key.matches(Server.KEY_FORM)) {
+            throw refused("HANDFAST_KEY_FILE: " + file + " has a space or another character that no key has");
+        }
+        return key;
+    }
+
+    private static RefusedException refused(String text) {
+        return new RefusedException(RefusedException.ACCESS_DENIED, text);
+    }
+}
