@@ -17,6 +17,9 @@ from driver import Driver, DriverError
 from features import CAPABILITIES, CLIENTS, FEATURES
 from private_servers import IS_NIGHTLY
 
+# What a case can name in `needs`.
+NEEDED = {**FEATURES, **CAPABILITIES}
+
 
 class Suite:
     """The pytest plugin that runs each case for each driver that has its feature, and prints the results."""
@@ -37,6 +40,14 @@ class Suite:
         yield self._drivers[request.param]
         self._drivers[request.param].reset()
 
+    @pytest.fixture
+    def peers(self, request: pytest.FixtureRequest) -> Iterator[list[Driver]]:
+        """All drivers of this run that have the case's feature."""
+        peers = [driver for name, driver in self._drivers.items() if name in FEATURES[request.path.stem].clients]
+        yield peers
+        for peer in peers:
+            peer.reset()
+
     def pytest_generate_tests(self, metafunc: pytest.Metafunc) -> None:
         # Only a wrong result counts as finding a bug, and not a driver that fails to run.
         must_fail = pytest.mark.xfail(raises=AssertionError, strict=True)
@@ -46,7 +57,7 @@ class Suite:
     def pytest_collection_modifyitems(self, items: list[pytest.Function]) -> None:
         def applies(item: pytest.Function) -> bool:
             name, feature = self._groups[item.nodeid] = str(item.callspec.params["driver"]), item.path.stem
-            rows = [FEATURES[feature], *(CAPABILITIES[mark.args[0]] for mark in item.iter_markers("needs"))]
+            rows = [FEATURES[feature], *(NEEDED[mark.args[0]] for mark in item.iter_markers("needs"))]
             is_listed = name not in self._drivers or all(name in row.clients for row in rows)
             return is_listed and (IS_NIGHTLY or not item.get_closest_marker("nightly"))
 
@@ -96,7 +107,7 @@ def main() -> int:
     if not os.access(os.environ.get("HANDFAST_PROGRAM", ""), os.X_OK):
         parser.error("set HANDFAST_PROGRAM to the path of the handfast program")
     os.environ["HANDFAST_PROGRAM"] = os.path.abspath(os.environ["HANDFAST_PROGRAM"])
-    for name in ("HANDFAST_SERVER", "HANDFAST_KEY"):
+    for name in ("HANDFAST_SERVER", "HANDFAST_KEY", "HANDFAST_KEY_FILE"):
         os.environ.pop(name, None)
     with contextlib.ExitStack() as stack:
         try:

@@ -1,4 +1,4 @@
-"""The pytest fixtures for servers, databases and proxies. The tests of the Python client use them too."""
+"""The pytest fixtures for servers, databases, keys and proxies. The tests of the Python client use them too."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ import private_servers
 import psycopg
 import pymysql
 import pytest
+from key_files import Keys
 from private_servers import Handfast, Stock
 from proxy import Proxy
 from stored import Database
@@ -86,6 +87,11 @@ def registered(
         return database
 
     return register
+
+
+@pytest.fixture(scope="session")
+def keys(tmp_path_factory: pytest.TempPathFactory) -> Keys:
+    return Keys(tmp_path_factory.mktemp("keys"))
 
 
 @pytest.fixture

@@ -39,3 +39,19 @@ def test_a_reconnect_does_not_trust_another_server(
                 tx.call("ask_again")
             gate.to = secure.port
             assert tx.call("ask_again")["state"] == ("committed" if granted.texts() else "rolled-back")
+
+
+def test_the_key_comes_from_a_file_that_others_cannot_write(
+    driver: Driver, secure: SecureHandfast, gate: Proxy, key: str, granted: Queue, tmp_path: Path
+) -> None:
+    file, url = tmp_path / "key", secure.pinned_url(gate.port)
+    with Driver(driver.command, HANDFAST_KEY_FILE=str(file)) as shop:
+        with fails("refused", "invalid", retryable=False, text=str(file)):
+            shop.connect(url).send(granted, "never")
+        file.write_text(f"{key}\n")
+        file.chmod(0o666)
+        with fails("refused", "invalid", retryable=False, text="chmod"):
+            shop.connect(url).send(granted, "never")
+        file.chmod(0o644)
+        shop.connect(url).send(granted, "order")
+    assert granted.texts() == ["order"]
