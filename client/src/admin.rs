@@ -1,5 +1,6 @@
 //! Administrative requests and their results, one module per feature.
 
+mod audit;
 mod connections;
 mod dead_letters;
 mod foreign;

@@ -150,6 +150,7 @@ pub use handfast_protocol::{
     RetryDelays, Rights, RightsOn, ServerListError, SettingInvalid, Settings, SettingsInForce, Timestamp, UnknownRight,
     Xid, settings,
 };
+pub use handfast_protocol::{AuditAction, AuditFilter, AuditPage, AuditRecord};
 pub use uuid::Uuid;
 pub use {mysql_async, rusqlite, tokio_postgres};
 

@@ -15,6 +15,7 @@
 
 mod acknowledgment;
 mod aside;
+mod audit;
 mod blame;
 mod byte_count;
 mod call;
@@ -45,6 +46,7 @@ mod xid;
 
 pub use acknowledgment::{Acknowledge, AcknowledgmentClass, UnknownClass, UnknownEvent};
 pub use aside::Aside;
+pub use audit::{AuditAction, AuditFilter, AuditPage, AuditRecord};
 pub use blame::Blame;
 pub use byte_count::{ByteCountError, exact_byte_count, parse_byte_count, show_byte_count};
 #[allow(deprecated)]
@@ -76,5 +78,5 @@ pub use resource::{
 pub use rights::{Rights, RightsOn, UnknownRight};
 pub use server_list::{ServerList, ServerListError};
 pub use settings::{Closed, FullQueue, Order, Require, RetryDelays, SettingInvalid, Settings, SettingsInForce};
-pub use timestamp::{Timestamp, TimestampError};
+pub use timestamp::{MomentError, Timestamp, TimestampError, parse_moment};
 pub use xid::{Bqual, Gtrid, IdTooLong, Xid, XidInvalid};

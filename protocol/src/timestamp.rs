@@ -61,6 +61,17 @@ impl FromStr for Timestamp {
     }
 }
 
+/// The error of [`parse_moment`].
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0:?} is neither an age such as 15m or 1d, nor a time such as 2026-12-23T08:00Z")]
+pub struct MomentError(pub String);
+
+/// Parses a timestamp, or a duration that counts back from `now`.
+pub fn parse_moment(text: &str, now: Timestamp) -> Result<Timestamp, MomentError> {
+    let ago = crate::parse_duration(text).ok().map(|age| Timestamp(now.0.saturating_sub(Timestamp(0).after(age).0)));
+    ago.or_else(|| read(text)).ok_or_else(|| MomentError(text.to_owned()))
+}
+
 fn read(text: &str) -> Option<Timestamp> {
     let (date, time) = text.split_once(['T', 't', ' '])?;
     let [year, month, day] = numbers(date, '-', [4, 2, 2])?;

@@ -4,6 +4,7 @@
 //! an arm to `Command::run`. The output of `--output json` is a stable interface, described in
 //! `docs/reference/json.md`.
 
+mod audit;
 mod backup;
 mod bench;
 mod bench_baseline;
@@ -125,6 +126,8 @@ enum Command {
     User(user::Args),
     /// Create key pairs for signing and encrypting messages
     Keypair(keypair::Args),
+    /// Print the audit log: who has changed what, and whose requests were refused
+    Audit(audit::Args),
     /// Process a queue's messages with the SQL statements of a trigger file
     Trigger(trigger::Args),
     /// Inspect transactions and resolve in-doubt transactions
@@ -172,6 +175,7 @@ impl Command {
             Command::Member(args) => options.block_on(args.run(options)),
             Command::User(args) => options.block_on(args.run(options)),
             Command::Keypair(args) => args.run(options),
+            Command::Audit(args) => options.block_on(args.run(options)),
             Command::Trigger(args) => args.run(options),
             Command::Transaction(args) => options.block_on(args.run(options)),
             Command::DeadLetter(args) => options.block_on(args.run(options)),

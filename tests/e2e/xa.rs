@@ -16,7 +16,7 @@ use crate::http::request;
 
 const TIMEOUT: Duration = Duration::from_secs(600);
 
-async fn with_orders(orders: &[&str]) -> (Server, Handfast) {
+pub async fn with_orders(orders: &[&str]) -> (Server, Handfast) {
     let server = Server::start();
     let handfast = Handfast::connect(&server.url()).await.unwrap();
     for queue in ["orders", "shipments"] {
@@ -33,7 +33,7 @@ fn xid(text: &str) -> Xid {
 }
 
 /// Prepares a branch that turns the next order into a shipment.
-async fn prepare(handfast: &Handfast, xid: &Xid) {
+pub async fn prepare(handfast: &Handfast, xid: &Xid) {
     let mut branch = handfast.start_branch(xid, TIMEOUT).await.unwrap();
     let order = branch.receive("orders").await.unwrap();
     branch.send("shipments", Message::text(order.text().unwrap())).await.unwrap();

@@ -54,6 +54,28 @@ impl Coordinator {
         out.push(Action::Propose { proposal, command });
     }
 
+    /// The operator's request that a command in flight carries out.
+    pub fn request_of(&self, proposal: Proposal) -> Option<RequestId> {
+        match self.proposals.get(&proposal)? {
+            Pending::Forget { request, .. }
+            | Pending::AddResource { request, .. }
+            | Pending::RemoveResource { request, .. } => Some(*request),
+            Pending::Conclude { id, outcome } => {
+                let agreeing = self.transactions.get(id)?.resolvers.iter().filter(|found| found.outcome == *outcome);
+                agreeing.min_by_key(|found| !found.force).map(|found| found.request)
+            }
+            // If an operator gives up on several branches, only the last command has the request.
+            Pending::Acknowledge { id, .. } => self.proposals.range(proposal..).find_map(|(_, later)| match later {
+                Pending::Acknowledge { id: of, request, .. } if of == id => *request,
+                _ => None,
+            }),
+            Pending::Record { .. }
+            | Pending::Contradiction { .. }
+            | Pending::ForgetOutcomes
+            | Pending::MarkersCleared { .. } => None,
+        }
+    }
+
     pub(super) fn applied(
         &mut self,
         cx: &mut Context<'_>,

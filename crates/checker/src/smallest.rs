@@ -168,6 +168,7 @@ fn part_of(finding: &Finding, is_kept: &impl Fn(Name<'_>) -> bool) -> Option<Fin
         | Finding::Log { .. }
         | Finding::Upgraded { .. }
         | Finding::Unauthorized { .. }
+        | Finding::Change { .. }
         | Finding::Broken { .. } => {}
     }
     Some(part)

@@ -4,6 +4,7 @@
 //! session. The JSON records are defined in `handfast-json`.
 
 mod accepted;
+mod audit;
 mod body;
 mod caller;
 mod connections;
@@ -173,6 +174,7 @@ fn described_routes() -> OpenApiRouter<Gateway> {
         .routes(routes!(users::drop_key))
         .routes(routes!(rights::of_manager, rights::change_of_manager))
         .routes(routes!(rights::of_queue, rights::change_of_queue))
+        .routes(routes!(audit::list))
         .routes(routes!(events::events))
         .routes(routes!(openapi::show))
 }

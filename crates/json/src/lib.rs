@@ -15,11 +15,13 @@
 //! - Remotes: [`RemoteRecord`], [`RemoteChanged`]
 //! - Transactions: [`TransactionRecord`], [`TransactionOutcome`], [`TransactionResolved`]
 //! - The server: [`StatusRecord`], [`BackupRecord`], [`ConsoleOpened`]
+//! - The audit log: [`AuditEntryRecord`]
 //! - Clusters: [`MemberRecord`], [`MemberChanged`], [`MembersCompared`], [`MemberRecovered`]
 //! - Users and permissions: [`UserRecord`], [`RightsRecord`], [`KeyRecord`], [`UserChanged`], [`RightsChanged`]
 //!
 //! The reports of triggers, benchmarks, crash tests and the demo are defined in the crates that produce them.
 
+mod audit;
 mod connection;
 mod encoded;
 mod key_pair;
@@ -35,6 +37,7 @@ mod subscription;
 mod transaction;
 mod user;
 
+pub use audit::AuditEntryRecord;
 pub use connection::{ConnectionClosed, ConnectionRecord, HeldMessageRecord};
 pub use key_pair::{KeyPairCreated, RecipientRecord, SigningKeyChanged, SigningKeyRecord};
 pub use member::{ChecksumRecord, MemberChanged, MemberRecord, MemberRecovered, MembersCompared};

@@ -41,6 +41,8 @@ mutants! {
     ServesBehind = "serves-behind",
     /// Messages sent beside a two-phase branch are visible before that branch has committed (P10).
     ShowsHeldSends = "shows-held-sends",
+    /// An audit record is written in an entry after that of its change (S15).
+    RecordsAfterChange = "records-after-change",
 
     /// A user is authorized once when connecting, instead of on every request (S6).
     AuthorizesOnlyAtConnect = "authorizes-only-at-connect",

@@ -69,6 +69,9 @@ pub const PRODUCER_WINDOW: u64 = 1_000;
 /// The first feature level with signing keys, the settings `require` and `recipient`, and their dead-letter reasons.
 pub const PROTECTION_LEVEL: u16 = 12;
 
+/// The first feature level with the audit log and the setting `audit`.
+pub const AUDIT_LEVEL: u16 = 12;
+
 /// The first feature level that has topics.
 pub const TOPICS_LEVEL: u16 = 11;
 

@@ -26,8 +26,8 @@ pub enum SignatureCheck {
 pub enum Unprotected {
     #[error("{queue} takes only signed messages; use --sign")]
     Unsigned { queue: QueueName },
-    #[error(transparent)]
-    Signature(#[from] BadSignature),
+    #[error("{fault}")]
+    Signature { queue: QueueName, fault: BadSignature },
     #[error(
         "{queue} takes only messages that their sender has signed for it, and its own dead letters; receive the message, \
          and send it with --sign"
@@ -59,18 +59,20 @@ impl QueueRecord {
         if !self.settings.require.signed() {
             return Ok(());
         }
-        let header = properties.signature().ok_or_else(|| Unprotected::Unsigned { queue: self.name.clone() })??;
+        let bad = |fault| Unprotected::Signature { queue: self.name.clone(), fault };
+        let header = properties.signature().ok_or_else(|| Unprotected::Unsigned { queue: self.name.clone() })?;
+        let header = header.map_err(bad)?;
         let sender = properties.extension.iter().find(|(name, _)| name == SENDER_HEADER);
         let fault = match (check, sender) {
             (SignatureCheck::OfSender, _) if is(Mutant::AdmitsOtherQueues) => return Ok(()),
-            (SignatureCheck::OfSender, _) => return Ok(header.check_queue(self.name.as_str())?),
+            (SignatureCheck::OfSender, _) => return header.check_queue(self.name.as_str()).map_err(bad),
             (SignatureCheck::Mismatch, _) => BadSignature::Changed,
             (_, Some((_, user))) => {
                 BadSignature::NotOfSender { key: header.key, user: String::from_utf8_lossy(user).into_owned() }
             }
             (_, None) => BadSignature::NotOfSender { key: header.key, user: "any user".to_owned() },
         };
-        Err(fault.into())
+        Err(bad(fault))
     }
 
     fn admit_encryption(&self, properties: &Properties) -> Result<(), Unprotected> {

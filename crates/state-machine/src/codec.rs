@@ -3,6 +3,8 @@
 //! An entry has a fixed header, followed for each command by a tag byte and one or two length-prefixed parts. Each part
 //! is encoded by the core that owns the command. Decoded message bodies are slices of the entry, not copies.
 
+pub(crate) mod audit;
+
 use bytes::Bytes;
 use handfast_protocol::{CoordinatorId, Incarnation, MessageId, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -82,6 +84,7 @@ const TOGETHER: u8 = 4;
 const ATTACH: u8 = 5;
 // Tag 6 is reserved: older releases decode it as a command that none of them ever wrote.
 const ACCESS: u8 = 7;
+const AUDIT: u8 = 10;
 
 /// The size of an entry's header: version, epoch, time, number and command count, all little-endian.
 const HEAD_BYTES: usize = 1 + 8 + 8 + 8 + 4;
@@ -178,6 +181,10 @@ fn encode_command(command: &Command, bytes: &mut Vec<u8>) {
         Command::Access(command) => {
             bytes.push(ACCESS);
             part(bytes, |bytes| handfast_access::encode_command(command, bytes));
+        }
+        Command::Audit(command) => {
+            bytes.push(AUDIT);
+            part(bytes, |bytes| audit::encode_command(command, bytes));
         }
     }
 }
@@ -284,6 +291,7 @@ fn decode_command(rest: &mut Bytes) -> Result<Command, BatchUnreadable> {
             Ok(Command::Attach { coordinator_identity, approach })
         }
         ACCESS => Ok(Command::Access(handfast_access::decode_command(&next_part(rest)?)?)),
+        AUDIT => Ok(Command::Audit(Box::new(audit::decode_command(&next_part(rest)?)?))),
         other => Err(BatchUnreadable::Kind(other)),
     }
 }

@@ -7,6 +7,7 @@ use handfast_queue as queue;
 use uuid::Uuid;
 
 use crate::attachment::{Approach, Attached};
+use crate::audit::{AuditCommand, Audited};
 
 /// One log entry: commands that were validated in one epoch and are applied together with one timestamp.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,6 +45,7 @@ pub enum Command {
     },
     /// A change to users or permissions.
     Access(access::Command),
+    Audit(Box<AuditCommand>),
 }
 
 /// The result of applying one command.
@@ -64,4 +66,13 @@ pub enum Applied {
         queue: Result<queue::Done, queue::Refused>,
         coordinator: Result<coordinator::Done, coordinator::Refused>,
     },
+    /// `None` if no record was written.
+    Audit(Option<Box<Audited>>),
+}
+
+impl Applied {
+    /// Whether this is the result of a change that can have an audit record, and the change has taken effect.
+    pub(crate) fn is_effect(&self) -> bool {
+        matches!(self, Applied::Queue(Ok(_)) | Applied::Coordinator { result: Ok(_), .. } | Applied::Access(Ok(_)))
+    }
 }

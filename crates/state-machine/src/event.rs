@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use handfast_coordinator as coordinator;
-use handfast_protocol::{Caller, ConnectionId, Incarnation, RemoteName, RequestId};
+use handfast_protocol::{AuditRecord, Caller, ConnectionId, Incarnation, RemoteName, RequestId};
 use handfast_queue::leader::Space;
 use uuid::Uuid;
 
@@ -100,6 +100,8 @@ pub enum Action {
         note: coordinator::Note,
         received: Option<String>,
     },
+    /// Write this record to the server's log. Every member does so when it applies the record, also in a replay.
+    Audited(Box<AuditRecord>),
     /// Send [`Event::BarrierPassed`] once a quorum has confirmed that this member leads (P73), and everything that is
     /// committed now has been applied (P8). Retry until then, or until the epoch ends.
     Barrier {

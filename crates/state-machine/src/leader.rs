@@ -29,13 +29,15 @@ use crate::remotes::LinkAction;
 use crate::request::{Refusal, Request, Response};
 use crate::sizes::Sizes;
 use crate::step_context::StepContext;
-use continuation::{Continuation, RemoteContinuation};
+use audit::Auditor;
+use continuation::{AuditContinuation, Continuation, RemoteContinuation};
 use entries::Entries;
 use rollbacks::Rollbacks;
 use sources::Sources;
 pub(crate) use topics::suspended_subscriptions;
 
 mod admission;
+mod audit;
 mod authorization;
 mod combined;
 mod continuation;
@@ -81,6 +83,7 @@ pub(crate) struct Leader {
     spare: Vec<leader::Action>,
     forwarder: Forwarder,
     sources: Sources,
+    auditor: Auditor,
 }
 
 impl Leader {
@@ -113,6 +116,7 @@ impl Leader {
             spare: Vec::new(),
             forwarder: Forwarder::new(identity.epoch, identity.manager_id.as_u128() as u64 ^ identity.incarnation.0),
             sources: Sources::default(),
+            auditor: Auditor::default(),
         };
         for (name, remote) in context.state.queue.remotes() {
             leader.forwarder.keep(context.now, name, remote.paused);
@@ -167,7 +171,9 @@ impl Leader {
         req: Request,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
+        self.expect_change(context, caller, &req)?;
         match req {
+            Request::Audit(req) => self.handle_audit(context, caller, *req, out),
             Request::Queue(leader::Request::SendExpress { messages }) => {
                 self.send_express(context, caller, messages, out)
             }
@@ -319,6 +325,7 @@ impl Leader {
     pub fn tick(&mut self, context: StepContext<'_>, out: &mut Vec<Action>) -> Result<(), StoreError> {
         self.step_manager(context, leader::Event::Tick, out)?;
         self.step_coordinator(context, coordinator::Event::Tick, out)?;
+        self.write_refusals(context, out);
         self.distribute(context, out)?;
         self.drive(context, out)
     }
@@ -330,7 +337,8 @@ impl Leader {
     /// When the next tick is due.
     pub fn next_tick(&self) -> Option<Timestamp> {
         let due = self.entries.due().filter(|_| self.has_capacity());
-        let ticks = [self.manager.next_tick(), self.coordinator.next_tick(), self.forwarder.next_tick(), due];
+        let refusals = self.auditor.refusals.due();
+        let ticks = [self.manager.next_tick(), self.coordinator.next_tick(), self.forwarder.next_tick(), due, refusals];
         ticks.into_iter().flatten().min()
     }
 
@@ -422,6 +430,10 @@ impl Leader {
             }
             (Continuation::Remote(followed), Applied::Queue(result)) => {
                 self.remote_applied(context, followed, result, out);
+                Ok(())
+            }
+            (Continuation::Audit(continuation), Applied::Audit(audited)) => {
+                self.audit_applied(continuation, audited, out);
                 Ok(())
             }
             (continuation, applied) => unreachable!("{continuation:?} waits for another result than {applied:?}"),
@@ -546,7 +558,23 @@ impl Leader {
         self.carry_coordinator(context, actions, out)
     }
 
+    #[inline]
     fn propose(
+        &mut self,
+        context: StepContext<'_>,
+        command: Command,
+        continuation: Continuation,
+        out: &mut Vec<Action>,
+    ) {
+        if self.expects_changes() {
+            self.propose_expected(context, command, continuation, out);
+        } else {
+            self.append(context, command, continuation, out);
+        }
+    }
+
+    /// Adds a command to the open entry, and seals the entry if it is full.
+    fn append(
         &mut self,
         context: StepContext<'_>,
         command: Command,
@@ -602,6 +630,7 @@ impl Leader {
                     out.push(Action::Response { request, response: Err(Refusal::NotLeader) });
                 }
                 Continuation::Access { request: Some(request) }
+                | Continuation::Audit(AuditContinuation::Respond(request, _))
                 | Continuation::Remote(RemoteContinuation::Changed { request: Some(request), .. }) => {
                     out.push(Action::Response { request, response: Err(Refusal::Unknown) });
                 }

@@ -18,6 +18,7 @@
 
 mod attachment;
 mod attachments;
+mod audit;
 mod clock;
 mod codec;
 mod command;
@@ -45,6 +46,7 @@ mod step_context;
 pub use handfast_mutants::BUILT_IN as MUTANTS_BUILT_IN;
 
 pub use attachment::{Approach, Attached, Attachment};
+pub use audit::{AuditCommand, AuditEntry, AuditRequest, Audited, Change};
 pub use clock::Clock;
 pub use codec::{BatchUnreadable, commands_in, decode_batch, encode_batch};
 pub use command::{Applied, Batch, Command};

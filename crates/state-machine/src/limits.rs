@@ -51,6 +51,37 @@ pub const SUBSCRIPTIONS_PAGE_BYTES: usize = 512 << 10;
 /// The most copies of a topic's messages that linger. More of them are worth an fsync of their own.
 pub const LINGERING_COPIES_MAX: usize = 64;
 
+/// How long audit records are kept: a year, and time for the review of that year.
+pub const AUDIT_KEPT_FOR: Duration = Duration::from_secs(400 * 24 * 60 * 60);
+
+/// The number of audit records of changes that are kept, and that of refusals (S21). A record takes about 100 bytes.
+pub const AUDIT_CHANGES_MAX: u64 = 1_000_000;
+pub const AUDIT_REFUSALS_MAX: u64 = 100_000;
+
+/// The number of outdated records that one new record deletes, which bounds the work of its command.
+pub const AUDIT_DELETES_MAX: usize = 16;
+
+/// The length at which a text in an audit record is cut. It holds all settings of a queue, with old and new values.
+pub const AUDIT_TEXT_BYTES_MAX: usize = 8 << 10;
+
+/// A page of the audit log ends with this number of records, with this size, or when this number of records has been
+/// examined, which takes the core's thread some 20 ms.
+pub const AUDIT_PAGE_MAX: u32 = 1_000;
+pub const AUDIT_PAGE_BYTES: usize = 1 << 20;
+pub const AUDIT_EXAMINED_MAX: usize = 5_000;
+
+/// For this time after a refusal, its repetitions raise the count of its record (S21).
+pub const REFUSAL_WINDOW: Duration = Duration::from_secs(60);
+
+/// How long repetitions of a refusal are only counted in memory, so that a flood costs one fsync in this time.
+pub const REPETITIONS_LINGER: Duration = Duration::from_secs(1);
+
+/// The number of different refusals that are counted at a time. Further ones are counted for their user alone.
+pub const REFUSALS_COUNTED_MAX: usize = 10_000;
+
+/// The number of refusal records in flight, so that they take a small part of an entry.
+pub const REFUSALS_IN_FLIGHT_MAX: usize = 100;
+
 /// The number of branches in one page of a response to a coordinator or an operator.
 pub const FOREIGN_PAGE_MAX: usize = 1_000;
 

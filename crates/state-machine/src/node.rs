@@ -1,6 +1,7 @@
 //! One cluster member: its store, its state and, while it is the leader, the leader's in-memory state. The server and
 //! the simulation drive a [`Node`] by passing it events and executing the actions that it returns.
 
+use core::net::IpAddr;
 use std::fmt;
 use std::time::Duration;
 
@@ -171,10 +172,20 @@ impl<S: Store> Node<S> {
         self.leader.as_ref().and_then(Leader::next_tick)
     }
 
+    /// Sets the client's address for the audit records of the following requests.
+    pub fn set_address(&mut self, address: Option<IpAddr>) {
+        if let Some(leader) = &mut self.leader {
+            leader.set_address(address);
+        }
+    }
+
     /// Handles one event and appends its actions to `out`. Call [`Node::flush`] when no more events are pending.
     pub fn step(&mut self, now: Timestamp, event: Event, out: &mut Vec<Action>) -> Result<(), Fatal> {
         let first = out.len();
         self.handle(now, event, out)?;
+        if let Some(leader) = self.leader.as_mut().filter(|leader| leader.expects_changes()) {
+            leader.record_answered(StepContext { state: &self.state, store: &self.store, now }, first, out);
+        }
         if let Some(held) = &mut self.held {
             held.finish_step(self.leader.as_ref().map_or(0, Leader::entries_pending), first, out);
         }
@@ -290,6 +301,10 @@ impl<S: Store> Node<S> {
                 }
             } else if self.leader.is_none() {
                 self.replayed += 1;
+                out.extend(batch.results.into_iter().filter_map(|result| match result {
+                    Applied::Audit(audited) => Some(Action::Audited(Box::new(audited?.record))),
+                    _ => None,
+                }));
             }
         }
         if let Some(leader) = &mut self.leader {

@@ -13,11 +13,12 @@
 
 use handfast_access as access;
 use handfast_coordinator as coordinator;
-use handfast_protocol::{CoordinatorId, GlobalId, MessageId, QueueName, Rights, Xid};
+use handfast_protocol::{CoordinatorId, GlobalId, MessageId, QueueName, Rights, Settings, Xid};
 use handfast_queue::BodyId;
 use handfast_queue::leader::{self, MessageSearch, MoveTarget, NewMessage, SubscriptionRequest};
 use handfast_queue::limits::INLINE_BODY_BYTES_MAX;
 
+use crate::audit::AuditRequest;
 use crate::inspection::Inspection;
 use crate::remotes::RemoteRequest;
 use crate::request::Request;
@@ -47,6 +48,8 @@ pub(crate) enum Permission<'a> {
     /// queue, the user also needs permission to send to that queue.
     Settings {
         of: Option<&'a QueueName>,
+        /// What the user needs on `of`.
+        rights: Rights,
         letters: Option<QueueName>,
     },
     Manager {
@@ -123,8 +126,11 @@ fn moves<'a>(from: Option<&'a QueueName>, to: Option<&'a QueueName>) -> Requirem
     Requirements { permission: Permission::Move { from, to }, ownership: Ownership::Nothing }
 }
 
-fn sets(of: Option<&QueueName>, letters: Option<QueueName>) -> Requirements<'_> {
-    Requirements { permission: Permission::Settings { of, letters }, ownership: Ownership::Nothing }
+fn sets<'a>(of: Option<&'a QueueName>, changes: &Settings) -> Requirements<'a> {
+    let needs = |name| if name == "audit" { Rights::CHANGE_QUEUE_PERMISSIONS } else { Rights::SET_QUEUE_PROPERTIES };
+    let rights = changes.changes().map(|(row, _)| needs(row.name)).reduce(|all, one| all | one);
+    let (rights, letters) = (rights.unwrap_or(Rights::SET_QUEUE_PROPERTIES), changes.dead_letter_queue());
+    Requirements { permission: Permission::Settings { of, rights, letters }, ownership: Ownership::Nothing }
 }
 
 fn branch(xid: Option<&Xid>) -> Ownership<'_> {
@@ -152,6 +158,11 @@ pub(crate) fn required_permissions(request: &Request) -> Requirements<'_> {
             Requirements { ownership, ..on_manager(Rights::COORDINATE, "recover branches") }
         }
         Request::Remote(request) => remote_permissions(request),
+        Request::Audit(request) => match **request {
+            AuditRequest::Read(_) => on_manager(Rights::GET_PERMISSIONS, "read the audit log"),
+            // Only the server makes this request, for a user whom it has authorized.
+            AuditRequest::Record(_) => ANY_USER,
+        },
         Request::ListSubscriptions { queue: name, .. } => queue(name, Rights::GET_QUEUE_PROPERTIES, "look at"),
         Request::ListForeign { .. } => on_manager(Rights::GET_PROPERTIES, "see transactions"),
         Request::Inspect(inspection) => inspection_permissions(inspection),
@@ -198,8 +209,8 @@ fn remote_permissions(request: &RemoteRequest) -> Requirements<'_> {
 fn queue_permissions(request: &leader::Request) -> Requirements<'_> {
     use leader::Request;
     match request {
-        Request::CreateQueue { settings, .. } => sets(None, settings.dead_letter_queue()),
-        Request::SetQueue { name, changes } => sets(Some(name), changes.dead_letter_queue()),
+        Request::CreateQueue { settings, .. } => sets(None, &settings.differences()),
+        Request::SetQueue { name, changes } => sets(Some(name), changes),
         Request::CreateTemporaryQueue { .. } => ANY_USER,
         Request::DeleteQueue { name, .. } => queue(name, Rights::DELETE_QUEUE, "delete"),
         Request::Purge { name, .. } => queue(name, Rights::RECEIVE_MESSAGE, "purge"),
@@ -430,6 +441,7 @@ pub(crate) fn holds_memory(request: &Request) -> bool {
         },
         Request::BeginReceive { .. } | Request::BeginReceiveMany { .. } => true,
         Request::Participant(_)
+        | Request::Audit(_)
         | Request::Access(_)
         | Request::SendCommit { .. }
         | Request::ReportAhead { .. }
@@ -510,6 +522,10 @@ pub(crate) fn effect(request: &Request) -> Effect {
             | RemoteRequest::Pause { .. }
             | RemoteRequest::Adopt { .. }
             | RemoteRequest::TakeBack { .. } => Effect::Durable,
+        },
+        Request::Audit(request) => match **request {
+            AuditRequest::Read(_) => Effect::None,
+            AuditRequest::Record(_) => Effect::Durable,
         },
         Request::BeginReceive { .. } | Request::BeginReceiveMany { .. } => Effect::InTransaction,
         Request::Attach { .. }
@@ -718,6 +734,7 @@ pub fn response_size(request: &Request) -> ResponseSize {
             | RemoteRequest::CheckDestination { .. }
             | RemoteRequest::Probe { .. } => ResponseSize::Small,
         },
+        Request::Audit(_) => ResponseSize::List,
         Request::BeginReceive { .. } => ResponseSize::Message,
         Request::BeginReceiveMany { batch, .. } => batch_size(batch),
         Request::Recover { .. }
@@ -827,6 +844,7 @@ pub fn requires_session(request: &Request) -> bool {
         },
         Request::BeginReceive { .. } | Request::BeginReceiveMany { .. } => true,
         Request::Participant(_)
+        | Request::Audit(_)
         | Request::Access(_)
         | Request::SendCommit { .. }
         | Request::ReportAhead { .. }
@@ -855,6 +873,7 @@ pub fn requires_queue_manager(request: &Request) -> bool {
         | Request::Inspect(_)
         | Request::Recover { .. } => true,
         Request::Coordinator(_)
+        | Request::Audit(_)
         | Request::Access(_)
         | Request::ReportAhead { .. }
         | Request::Rollback { .. }

@@ -7,12 +7,13 @@ use std::time::Duration;
 use handfast_access as access;
 use handfast_coordinator as coordinator;
 use handfast_protocol::{
-    CoordinatorId, Filter, GlobalId, Outcome, QueueName, Rights, RightsOn, Timestamp, UserName, Xid,
+    AuditPage, CoordinatorId, Filter, GlobalId, Outcome, QueueName, Rights, RightsOn, Timestamp, UserName, Xid,
 };
 use handfast_queue as queue;
 use handfast_queue::leader as queues;
 
 use crate::attachment::{Approach, Attached};
+use crate::audit::AuditRequest;
 use crate::inspection::{Inspected, Inspection};
 use crate::remotes::{RemoteRequest, RemoteResponse};
 
@@ -86,6 +87,7 @@ pub enum Request {
     Inspect(Box<Inspection>),
     /// Manages remotes, or accepts messages from another queue manager.
     Remote(RemoteRequest),
+    Audit(Box<AuditRequest>),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -101,6 +103,8 @@ pub enum Response {
     Subscriptions { page: Vec<SubscriptionView>, next: Option<u64> },
     Inspected(Inspected),
     Remote(RemoteResponse),
+    Audit(AuditPage),
+    Recorded,
 }
 
 /// A branch of another coordinator's transaction, as an operator sees it.

@@ -14,6 +14,7 @@ use handfast_store::{Family, Overlay, Store, StoreError, WriteBatch};
 use uuid::Uuid;
 
 use crate::attachments::Attachments;
+use crate::audit;
 use crate::codec::{decode_batch_knowing, decode_identity, encode_identity};
 use crate::command::{Applied, Batch, Command};
 use crate::event::Entry;
@@ -184,12 +185,20 @@ impl State {
             identity.now = now;
         }
         for command in commands {
-            applied.results.push(self.apply_command(overlay, now, command)?);
+            let result = self.apply_command(overlay, now, command, &applied.results)?;
+            applied.results.push(result);
         }
         Ok(applied)
     }
 
-    fn apply_command(&mut self, overlay: &mut Overlay<'_>, now: Timestamp, command: Command) -> Result<Applied, Fatal> {
+    /// `earlier` has the results of the entry's preceding commands.
+    fn apply_command(
+        &mut self,
+        overlay: &mut Overlay<'_>,
+        now: Timestamp,
+        command: Command,
+        earlier: &[Applied],
+    ) -> Result<Applied, Fatal> {
         Ok(match command {
             Command::BeginEpoch { leadership, manager_id, incarnation, level } => {
                 check_level(level)?;
@@ -205,6 +214,10 @@ impl State {
                 Applied::Attach(self.attachments.attach(overlay, coordinator_identity, approach))
             }
             Command::Access(command) => Applied::Access(self.access.apply(overlay, now, command)),
+            Command::Audit(command) => {
+                let follows_effect = earlier.last().is_some_and(Applied::is_effect);
+                Applied::Audit(audit::log::apply(overlay, now, *command, follows_effect)?.map(Box::new))
+            }
         })
     }
 

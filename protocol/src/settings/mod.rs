@@ -6,6 +6,7 @@
 //! Each value has one canonical text, which is used on the wire, in the log and in the store. Users may enter other
 //! forms: for example, `1GiB` becomes `1073741824`.
 
+mod audit;
 mod form;
 mod full_queue;
 mod kind;
@@ -15,6 +16,7 @@ mod retry;
 
 use std::collections::BTreeMap;
 
+pub use audit::Audit;
 pub use form::{FormValues, WebForm, WebFormError};
 pub use full_queue::FullQueue;
 use kind::{
@@ -176,6 +178,9 @@ settings! {
     31 when_full "when-full": FullQueue = FullQueue::Wait,
         "What messages from other servers do while the queue is full: wait at their source, or refuse (dead-letter \
          them there)";
+    /// Whether the audit log records refused requests on the queue. Changing it needs ChangeQueuePermissions.
+    37 audit "audit": Audit = Audit::None,
+        "Record requests that lack a permission or a signature in the audit log: refused or none";
 }
 
 impl Settings {
@@ -342,6 +347,7 @@ mod tests {
             "text",
             "1h",
             "refuse",
+            "refused",
         ];
         assert_eq!(others.len(), SETTINGS.len(), "a value for each row");
         let mut all = Settings::new();
@@ -376,6 +382,7 @@ mod tests {
             "text",
             "1h",
             "refuse",
+            "refused",
         ];
         assert_eq!(shown, expected);
     }

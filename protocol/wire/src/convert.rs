@@ -58,6 +58,8 @@ pub enum Malformed {
     SearchPosition(String),
     #[error("the search text is empty; give a message id, a part of a label or a correlation id")]
     EmptySearch,
+    #[error("{action:?} is no action of the audit log; these are: {known}")]
+    Action { action: String, known: String },
     #[error("{0}")]
     RemoteAddress(String),
     #[error("a public key is a P-256 key as SubjectPublicKeyInfo in DER")]

@@ -11,6 +11,7 @@ pub mod v1 {
 /// The encoded descriptors of the `.proto` files, which servers publish through gRPC reflection.
 pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
 
+mod audit;
 mod codec;
 mod convert;
 mod delimited;

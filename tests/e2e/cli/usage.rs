@@ -23,6 +23,7 @@ fn help_and_version_are_there_for_every_command() {
         "resource",
         "transaction",
         "user",
+        "audit",
         "dead-letter",
         "status",
         "connection",

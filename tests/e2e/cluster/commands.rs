@@ -50,6 +50,16 @@ fn the_leadership_moves_and_the_leader_is_removed() {
     let rest = Value::from(cluster.list());
     assert!(column(&rest, "name").len() == 2 && !column(&rest, "name").contains(&name(next).as_str()), "{rest}");
     assert!(cluster[next].wait_for_refusal().contains("removed"));
+
+    // A request that an election interrupts is repeated, and recorded again.
+    let audit = cluster.run(&["audit", "--output", "json"]).json();
+    let mut recorded = Vec::from_iter(column(&audit, "action").into_iter().zip(column(&audit, "object")));
+    recorded.dedup();
+    let next = name(next);
+    assert_eq!(
+        recorded,
+        [("member.join", "b"), ("member.join", "c"), ("member.lead", &next), ("member.remove", &next)]
+    );
 }
 
 #[test]
@@ -61,6 +71,11 @@ fn the_last_member_lists_the_others_and_is_recovered() {
     let first_lost = 3 - leader - last;
     cluster[last].run(&["backup", "backup"]).ok();
     assert!(cluster[last].path("backup/identity").exists());
+    let recorded = cluster[last].run(&["audit", "--action", "backup", "--output", "json"]).json();
+    assert_eq!(column(&recorded, "detail"), [format!("member: {}", name(last))]);
+    cluster.until("every member logs the record", || {
+        cluster.members.iter().all(|member| member.log().contains(r#"action="backup""#))
+    });
 
     cluster[first_lost].kill();
     let compared = cluster.run(&["member", "compare", "--output", "json"]);

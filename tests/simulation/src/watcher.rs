@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use std::ops::ControlFlow;
 
+use crate::changes;
 use crate::server::in_doubt;
-use handfast_checker::history::{Outcome, State as Stage};
+use handfast_checker::history::{Finding, Outcome, State as Stage};
 use handfast_coordinator as coordinator;
 use handfast_protocol::{self as protocol, GlobalId, Xid};
 use handfast_queue as queue;
@@ -31,6 +32,8 @@ pub struct Watcher {
     prepared: BTreeMap<Xid, u64>,
     /// Descriptions of the faults that were found.
     pub errors: Vec<String>,
+    /// The changes that need an audit record.
+    pub changes: Vec<Finding>,
 }
 
 /// The other fields follow from these two.
@@ -44,7 +47,14 @@ impl Default for Watcher {
     fn default() -> Watcher {
         let store = MemStore::default();
         let state = State::open(&store).expect("an empty store is a state");
-        Watcher { state, store, entries: BTreeMap::new(), prepared: BTreeMap::new(), errors: Vec::new() }
+        Watcher {
+            state,
+            store,
+            entries: BTreeMap::new(),
+            prepared: BTreeMap::new(),
+            errors: Vec::new(),
+            changes: Vec::new(),
+        }
     }
 }
 
@@ -84,7 +94,10 @@ impl Watcher {
         let branches = self.recorded_branches(&commands);
         match self.state.apply(&mut self.store, vec![entry.clone()]) {
             Ok(batches) => {
-                let results = batches.into_iter().flat_map(|batch| batch.results);
+                let results = batches.into_iter().next().map(|batch| batch.results).unwrap_or_default();
+                if self.state.level() >= queue::limits::AUDIT_LEVEL {
+                    self.changes.extend(changes::in_entry(entry.index, &commands, &results));
+                }
                 let steps =
                     commands.iter().zip(results).flat_map(|(command, applied)| steps(command, &applied, &branches));
                 steps.map(|(transaction, stage)| TransactionStep { transaction, stage, epoch }).collect()
@@ -150,7 +163,9 @@ fn steps(command: &Command, applied: &Applied, branches: &BTreeMap<GlobalId, Vec
         }
         // The command was refused, or it belongs to no transaction.
         (Command::Queue(_) | Command::Coordinator(_) | Command::Together { .. }, _)
-        | (Command::BeginEpoch { .. } | Command::Attach { .. } | Command::Access(_), _) => Vec::new(),
+        | (Command::BeginEpoch { .. } | Command::Attach { .. } | Command::Access(_) | Command::Audit(_), _) => {
+            Vec::new()
+        }
     }
 }
 
@@ -161,7 +176,11 @@ fn prepares(command: &Command) -> Option<&Xid> {
             queue::Command::Prepare { xid, .. } => Some(xid),
             _ => None,
         },
-        Command::Coordinator(_) | Command::BeginEpoch { .. } | Command::Attach { .. } | Command::Access(_) => None,
+        Command::Coordinator(_)
+        | Command::BeginEpoch { .. }
+        | Command::Attach { .. }
+        | Command::Access(_)
+        | Command::Audit(_) => None,
     }
 }
 

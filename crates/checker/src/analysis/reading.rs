@@ -182,6 +182,7 @@ impl<'h> Analysis<'h> {
             | Finding::Log { .. }
             | Finding::Upgraded { .. }
             | Finding::Unauthorized { .. }
+            | Finding::Change { .. }
             | Finding::Broken { .. } => {}
         }
         self.findings.push(found);

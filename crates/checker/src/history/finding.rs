@@ -39,6 +39,9 @@ pub enum Finding {
     /// A user sent a request after losing the permission for it.
     #[serde(rename = "unentitled")]
     Unauthorized { user: String, request: String, refused: bool },
+    /// An entry of the process's log has made a change that the audit log must have. `recorded`: the same entry has
+    /// written its record.
+    Change { entry: u64, action: String, recorded: bool },
     /// An invariant of the process's own state does not hold.
     Broken { what: String },
 }

@@ -34,6 +34,7 @@ mod a44_replies;
 mod a45_express;
 mod a46_topics;
 mod a50_permissions;
+mod a51_audit;
 mod substance;
 
 use crate::analysis::Analysis;
@@ -51,7 +52,7 @@ const fn property(id: &'static str, name: &'static str, check: fn(&Analysis<'_>,
     Property { id, name, check }
 }
 
-const PROPERTIES: [Property; 34] = [
+const PROPERTIES: [Property; 35] = [
     property("S", "substance", substance::check),
     property("A1", "atomicity", a01_atomicity::check),
     property("A2", "votes", a02_votes::check),
@@ -86,6 +87,7 @@ const PROPERTIES: [Property; 34] = [
     property("A45", "express", a45_express::check),
     property("A46", "topics", a46_topics::check),
     property("A50", "rights", a50_permissions::check),
+    property("A51", "audit", a51_audit::check),
 ];
 
 /// Checks a history against all properties.

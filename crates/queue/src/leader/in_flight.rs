@@ -179,6 +179,17 @@ pub(super) struct InFlight {
     next: u64,
 }
 
+impl super::Manager {
+    /// The request for which a command in flight was proposed.
+    pub fn request_of(&self, proposal: Proposal) -> Option<RequestId> {
+        let (_, continuation) = self.in_flight.queue.iter().rfind(|(proposed, _)| *proposed == proposal)?;
+        match continuation {
+            Continuation::DeleteQueue { queue } | Continuation::Sweep { queue, .. } => self.removals.running(*queue),
+            continuation => continuation.request(),
+        }
+    }
+}
+
 impl InFlight {
     pub fn next_proposal(&self) -> Proposal {
         Proposal(self.next)

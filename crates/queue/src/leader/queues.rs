@@ -297,6 +297,9 @@ fn require_level_of(cx: &StepContext<'_>, changes: &Settings, is_outgoing: bool)
     if changes.changes().any(|(row, _)| matches!(row.name, "require" | "recipient")) {
         cx.require_level(PROTECTION_LEVEL)?;
     }
+    if changes.changes().any(|(row, _)| row.name == "audit") {
+        cx.require_level(crate::limits::AUDIT_LEVEL)?;
+    }
     let is_new = |(row, _): (&SettingRow, &str)| match row.name {
         "ttrq" | "when-full" => true,
         "journal" => is_outgoing,

@@ -91,14 +91,18 @@ impl IncomingMessage {
 
     /// Returns why the queue's setting `require` keeps the message out (S22). A subscription request is not stored, and
     /// a message without its body is refused for its size.
-    fn protection_refusal(&self, queue: &QueueRecord) -> Option<Refusal> {
+    pub fn unprotected(&self, queue: &QueueRecord) -> Option<crate::Unprotected> {
         let is_acknowledgment = self.class.is_some() && self.body == NewBody::Inline(Bytes::new());
         let admitted = match is_acknowledgment {
             _ if self.topic.is_request() || self.too_large > 0 => Ok(()),
             true => queue.admit_signature(&self.properties, self.signature),
             false => queue.admit(&self.properties, self.signature),
         };
-        admitted.err().map(|unprotected| {
+        admitted.err()
+    }
+
+    fn protection_refusal(&self, queue: &QueueRecord) -> Option<Refusal> {
+        self.unprotected(queue).map(|unprotected| {
             let mut text = unprotected.to_string();
             text.truncate(text.floor_char_boundary(ERROR_TEXT_BYTES_MAX));
             Refusal { reason: unprotected.reason(), text }

@@ -81,6 +81,11 @@ impl Removals {
         self.wait_lists.get_mut(&queue)?.front_mut()
     }
 
+    /// The request of the queue's running removal.
+    pub fn running(&self, queue: QueueId) -> Option<RequestId> {
+        self.wait_lists.get(&queue)?.front()?.request
+    }
+
     pub fn pop(&mut self, queue: QueueId) -> Removal {
         let wait_list = self.wait_lists.get_mut(&queue).expect("a removal that ends stands in a line");
         let removal = wait_list.pop_front().expect("a line is not empty");

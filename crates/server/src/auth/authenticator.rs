@@ -72,6 +72,8 @@ pub struct ConnectionInfo {
 pub struct Principal {
     pub user: UserId,
     pub peer: Peer,
+    /// The client's address; `None` for a local socket and for clients in the server's own process.
+    pub address: Option<IpAddr>,
     pub origin: Origin,
     credential: Credential,
 }
@@ -80,7 +82,7 @@ impl Principal {
     /// The principal of clients in the server's own process.
     pub fn own() -> Principal {
         let origin = Origin::direct("this process");
-        Principal { user: UserId::ADMINISTRATOR, peer: Peer::Local, origin, credential: Credential::Own }
+        Principal { user: UserId::ADMINISTRATOR, peer: Peer::Local, address: None, origin, credential: Credential::Own }
     }
 
     /// Whether this is the local administrator, whose rights do not depend on the stored users.
@@ -165,9 +167,12 @@ impl Authenticator {
             held.is_some_and(|(user, _)| user == principal.user)
         });
         match signed_in {
-            Some(principal) => {
-                Ok(Principal { peer: connection_info.peer, origin: connection_info.origin.clone(), ..principal })
-            }
+            Some(principal) => Ok(Principal {
+                peer: connection_info.peer,
+                address: connection_info.from,
+                origin: connection_info.origin.clone(),
+                ..principal
+            }),
             None => self.admit(connection_info, headers),
         }
     }
@@ -185,7 +190,13 @@ impl Authenticator {
             ListenerKind::Loopback | ListenerKind::Network => shown(&users, connection_info, headers)?,
         };
         let (user, _) = holds(&users, &credential, wall_clock()).ok_or_else(|| wrong(&credential))?;
-        Ok(Principal { user, peer: connection_info.peer, origin: connection_info.origin.clone(), credential })
+        Ok(Principal {
+            user,
+            peer: connection_info.peer,
+            address: connection_info.from,
+            origin: connection_info.origin.clone(),
+            credential,
+        })
     }
 
     /// Returns the principal that sends the web forms of a queue. There is no other way to authenticate as this user.
@@ -194,6 +205,7 @@ impl Authenticator {
         Some(Principal {
             user,
             peer: connection_info.peer,
+            address: connection_info.from,
             origin: connection_info.origin.clone(),
             credential: Credential::Form(user),
         })

@@ -188,7 +188,7 @@ impl LocalMember {
     fn serves(&self, purpose: Purpose) -> bool {
         match purpose {
             Purpose::Unknown => false,
-            Purpose::Relay | Purpose::Barrier => self.core.epoch().is_some(),
+            Purpose::Relay | Purpose::Barrier | Purpose::Backup => self.core.epoch().is_some(),
             Purpose::Control | Purpose::Log | Purpose::Snapshot | Purpose::Gossip | Purpose::Authority => true,
         }
     }
@@ -212,6 +212,7 @@ impl LocalMember {
             Purpose::Authority => {
                 link(stream).send(tokio::fs::read(BuiltInCa::file(&self.profile.data)).await?.into()).await
             }
+            Purpose::Backup => self.serve_backup(link(stream)).await,
             Purpose::Unknown => Ok(()),
         }
     }

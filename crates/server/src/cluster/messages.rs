@@ -50,6 +50,8 @@ pub enum Purpose {
     Barrier = 6,
     /// The member sends its file of the built-in CA.
     Authority = 7,
+    /// A follower sends one [`Backup`]. The leader records it in the audit log, and then sends an empty frame.
+    Backup = 8,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Enumeration)]
@@ -162,6 +164,20 @@ pub struct Barrier {
     /// Everything that was committed before the connection was opened is at or below this index.
     #[prost(uint64, tag = "1")]
     pub index: u64,
+}
+
+/// A backup that a follower is about to make.
+#[derive(Clone, PartialEq, Message)]
+pub struct Backup {
+    #[prost(uint32, tag = "1")]
+    pub user: u32,
+    /// The client's IP address; empty for a Unix socket.
+    #[prost(string, tag = "2")]
+    pub address: String,
+    #[prost(string, tag = "3")]
+    pub directory: String,
+    #[prost(string, tag = "4")]
+    pub member: String,
 }
 
 /// A step in the transfer of a store.

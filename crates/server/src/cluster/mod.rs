@@ -8,9 +8,10 @@
 //! | what members tell each other | `messages`, `gossip`, `registry` |
 //! | promotion, replacement and removal | `plan` decides, `supervisor` acts |
 //! | `handfast member` | `requests`, `report`, `checksums`, [`recover`] |
-//! | clients at a follower | [`relay`] |
+//! | clients at a follower | [`relay`], `backups` |
 //! | copying the store to a member | [`snapshot`] |
 
+mod backups;
 mod checksums;
 mod error;
 mod gossip;

@@ -1,21 +1,24 @@
 //! The requests of `handfast member`, and the leader's side of a join. The caller has authorized them.
+//!
+//! A change of the members is an entry of Raft's own, which cannot hold an audit record. So the record is written first.
 
 use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
-use handfast_protocol::ResourceKind;
+use handfast_protocol::{AuditAction, ResourceKind};
 use handfast_replica::{ChangeError, Membership};
 use handfast_wire::v1;
 use handfast_wire::v1::refusal::Code;
 use handfast_wire::v1::reply::Answer;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::Cluster;
 use super::local_member::LocalMember;
 use super::messages::Checksum;
 use super::plan::{Step, View, check_join, is_loopback};
 use super::registry::{Descriptions, roster_of};
+use crate::auth::authenticator::Principal;
 use crate::limits::{COMPARED_WITHIN, EPOCH_LOOK, GOSSIP_EVERY, RELAY_RETRY_AFTER, SUPERVISE_EVERY};
 use crate::rpc::convert::{self, ClusterRequest};
 
@@ -52,13 +55,13 @@ fn done(notes: Vec<String>) -> Answer {
 }
 
 impl Cluster {
-    pub(crate) async fn answer(&self, request: ClusterRequest) -> v1::Reply {
+    pub(crate) async fn answer(&self, request: ClusterRequest, by: &Principal) -> v1::Reply {
         let answer = match (request, &self.member) {
             (ClusterRequest::List, _) => Ok(Answer::Members(self.list().await)),
             (ClusterRequest::Compare, _) => self.compare().await.map(Answer::Checksums),
-            (ClusterRequest::Join(join), _) => self.admit(join).await.map(Answer::Joined),
-            (ClusterRequest::Remove { name }, Some(member)) => member.remove(&name).await,
-            (ClusterRequest::Transfer { name }, Some(member)) => member.transfer(&name).await,
+            (ClusterRequest::Join(join), _) => self.admit(join, by).await.map(Answer::Joined),
+            (ClusterRequest::Remove { name }, Some(member)) => member.remove(&name, by).await,
+            (ClusterRequest::Transfer { name }, Some(member)) => member.transfer(&name, by).await,
             (ClusterRequest::Transfer { name }, None) if name == self.profile.description.name => Ok(done(Vec::new())),
             (ClusterRequest::Remove { .. } | ClusterRequest::Transfer { .. }, None) => {
                 Err(invalid("this is a single server without other members".to_owned()))
@@ -107,7 +110,7 @@ impl Cluster {
         }
     }
 
-    async fn admit(&self, join: v1::Join) -> Result<v1::Joined, Refused> {
+    async fn admit(&self, join: v1::Join, by: &Principal) -> Result<v1::Joined, Refused> {
         let new = join.member.clone().unwrap_or_default();
         let Some(member) = &self.member else {
             self.check_join(&join, &[(self.profile.number, self.profile.description.clone())].into()).await?;
@@ -132,6 +135,8 @@ impl Cluster {
             }
             None => {
                 self.check_join(&join, &view.members).await?;
+                let detail = format!("address: {}", new.address);
+                self.core.record(by, AuditAction::MemberJoin, &new.name, detail).await.map_err(|_| not_leader())?;
                 let number = membership.index + 1;
                 member.take_step(&membership, &view, Step::Describe(number, new)).await.map_err(unfinished)?;
                 number
@@ -204,23 +209,29 @@ impl Cluster {
 }
 
 impl LocalMember {
-    async fn remove(&self, name: &str) -> Result<Answer, Refused> {
+    async fn remove(&self, name: &str, by: &Principal) -> Result<Answer, Refused> {
         let _alone = self.changing.lock().await;
         let (membership, view) = self.view().ok_or_else(not_leader)?;
         let id = view.named(name).map_err(|text| (Code::NotFound, text))?;
         view.check_removal(id).map_err(invalid)?;
         let leaving = v1::MemberDescription { leaving: true, ..view.members[&id].clone() };
+        let detail = format!("address: {}", leaving.address);
+        self.core.record(by, AuditAction::MemberRemove, &leaving.name, detail).await.map_err(|_| not_leader())?;
         self.take_step(&membership, &view, Step::Describe(id, leaving)).await.map_err(unfinished)?;
         let note = "Two members are a leader and a learner, and none may fail until a third one joins.";
         Ok(done(Vec::from_iter((view.members.len() == 3).then(|| note.to_owned()))))
     }
 
-    async fn transfer(&self, name: &str) -> Result<Answer, Refused> {
+    async fn transfer(&self, name: &str, by: &Principal) -> Result<Answer, Refused> {
         let _alone = self.changing.lock().await;
         let (membership, view) = self.view().ok_or_else(not_leader)?;
         let id = view.named(name).map_err(|text| (Code::NotFound, text))?;
         view.check_transfer(id).map_err(|reason| invalid(format!("{name} cannot become the leader: {reason}")))?;
         if id != view.leader {
+            let detail = format!("leader: {} -> {name}", self.profile.description.name);
+            // A leader whose store has stalled must still be able to hand over.
+            let recorded = self.core.record(by, AuditAction::MemberLead, name, detail);
+            timeout(self.profile.unreachable_after(), recorded).await.ok();
             self.take_step(&membership, &view, Step::Transfer(id)).await.map_err(unfinished)?;
         }
         Ok(done(Vec::new()))

@@ -1,7 +1,7 @@
 //! Serves the requests about connections. The registry knows who is behind a session, and the state machine knows what
 //! the session is waiting for and holding. Followers relay their clients, so the leader has all of them (P77).
 
-use handfast_protocol::{ConnectionId, Rights, UserId};
+use handfast_protocol::{AuditAction, ConnectionId, Rights, UserId};
 use handfast_state_machine::inspection::{Inspected, Inspection};
 use handfast_state_machine::{Request, Response};
 use handfast_wire::v1;
@@ -69,10 +69,14 @@ impl AdminService {
 
     async fn close_connection(&self, id: SessionId, principal: &Principal) -> Answered {
         self.authorize(principal.user, (Rights::NONE, "close connections")).await?;
-        if !self.stats.sessions.close(id).await {
-            return Err(no_connection(id));
-        }
-        tracing::info!(%id, by = %self.stats.authenticator.name_of(principal.user), "a connection was closed");
+        let session = self.stats.sessions.get(id.connection).filter(|info| info.id == id);
+        let session = session.ok_or_else(|| no_connection(id))?;
+        let user = self.stats.authenticator.name_of(session.user);
+        let detail = format!("user: {user}; address: {}", session.origin.address);
+        let recorded = self.stats.core.record(principal, AuditAction::ConnectionClose, &id.to_string(), detail).await;
+        recorded.map_err(|refusal| Box::new(convert::refusal(&refusal)))?;
+        // The session may have ended by itself in the meantime, with the same effect.
+        self.stats.sessions.close(id).await;
         Ok(Answer::Done(v1::Done::default()))
     }
 

@@ -204,7 +204,10 @@ impl Reader {
                 }
                 let waiter = Waiter::Session { frame: id, units, responses: self.responses.clone(), messages };
                 let caller = self.core.caller(self.connection, self.principal.user);
-                self.core.send(Input::Request { caller, request: req, waiter }).await.is_ok()
+                self.core
+                    .send(Input::Request { caller, address: self.principal.address, request: req, waiter })
+                    .await
+                    .is_ok()
             }
             Ok(Decoded::StopWaiting { frame }) => {
                 let Ok(permit) = self.window.acquire().await else { return false };

@@ -87,14 +87,14 @@ impl AdminService {
             Decoded::ShowStatus => (Rights::GET_PROPERTIES, "see the status"),
             Decoded::BackUp { directory } => return self.back_up(directory.clone(), principal).await,
             Decoded::Cluster(ClusterRequest::List) => match self.authorize_here(principal, LIST_MEMBERS) {
-                Ok(()) => return self.stats.cluster.answer(ClusterRequest::List).await,
+                Ok(()) => return self.stats.cluster.answer(ClusterRequest::List, principal).await,
                 Err(refused) => return *refused,
             },
             Decoded::Cluster(_) => (Rights::NONE, "change or compare the members"),
             // The login link carries only this user's own permissions.
             Decoded::OpenConsole => return self.open_console(principal),
             // The leader authorizes the resulting change.
-            Decoded::MakeKey(wanted) => return self.make_key(wanted.clone(), principal.user).await,
+            Decoded::MakeKey(wanted) => return self.make_key(wanted.clone(), principal).await,
             Decoded::StateMachine(_)
             | Decoded::Hello(_)
             | Decoded::KeepAlive
@@ -108,7 +108,7 @@ impl AdminService {
         }
         match asked {
             Decoded::AddResource { name, kind, address, foreign_keys } => {
-                self.add(name, kind, &address, foreign_keys).await
+                self.add(name, kind, &address, foreign_keys, principal).await
             }
             Decoded::TestResource { name } => self.test(&name).await,
             Decoded::TestRemote { name, queue } => match examine_remote(&self.core, &name, queue.as_ref()).await {
@@ -116,7 +116,7 @@ impl AdminService {
                 Err(NotExamined::Refused(refusal)) => convert::refusal(&refusal),
                 Err(NotExamined::Stopped) => convert::stopping(),
             },
-            Decoded::Cluster(request) => self.stats.cluster.answer(request).await,
+            Decoded::Cluster(request) => self.stats.cluster.answer(request, principal).await,
             _ => self.status().await,
         }
     }
@@ -164,7 +164,7 @@ impl AdminService {
         Err(Box::new(convert::refused(Code::AccessDenied, text)))
     }
 
-    async fn make_key(&self, KeyRequest { whose, label, lives }: KeyRequest, user: UserId) -> v1::Reply {
+    async fn make_key(&self, KeyRequest { whose, label, lives }: KeyRequest, principal: &Principal) -> v1::Reply {
         let key = match keys::draw() {
             Ok(key) => key,
             Err(error) => return convert::refused(Code::NotHere, format!("cannot generate random numbers: {error}")),
@@ -175,7 +175,7 @@ impl AdminService {
             KeyOwner::Known(user) => Access::AddKey { user, key: stored },
         };
         let is_first = !self.stats.authenticator.has_users();
-        let reply = self.send_request(Request::Access(req), user).await;
+        let reply = self.send_request(Request::Access(req), principal).await;
         if !matches!(reply.answer, Some(v1::reply::Answer::Done(_))) {
             return reply;
         }
@@ -205,7 +205,14 @@ impl AdminService {
         self.drivers.branch_status(resource, id).await
     }
 
-    async fn add(&self, name: ResourceName, kind: ResourceKind, address: &str, foreign_keys: bool) -> v1::Reply {
+    async fn add(
+        &self,
+        name: ResourceName,
+        kind: ResourceKind,
+        address: &str,
+        foreign_keys: bool,
+        principal: &Principal,
+    ) -> v1::Reply {
         if let Err(reason) = self.stats.cluster.check_resource(kind).await {
             return convert::refused(Code::Resource, reason);
         }
@@ -226,9 +233,8 @@ impl AdminService {
             Err(error) => return convert::refused(Code::Resource, error),
         };
         let (name, resource) = (resource.name.clone(), Resource { foreign_keys, ..resource });
-        let mut reply = self
-            .send_request(Request::Coordinator(CoordinatorRequest::AddResource { resource }), UserId::ADMINISTRATOR)
-            .await;
+        let mut reply =
+            self.send_request(Request::Coordinator(CoordinatorRequest::AddResource { resource }), principal).await;
         if let Some(v1::reply::Answer::Done(done)) = &mut reply.answer {
             done.notes = notes;
             // If the resource was registered before, it may have kept its settings.
@@ -275,7 +281,7 @@ impl AdminService {
         if principal.peer == Peer::Remote {
             return convert::refused(Code::NotHere, "a backup is written on the server's host; run the command there");
         }
-        match back_up(Arc::clone(&self.stats), self.role, self.identity.manager_id, directory).await {
+        match back_up(Arc::clone(&self.stats), self.role, self.identity.manager_id, directory, principal).await {
             Ok(backed_up) => v1::Reply { answer: Some(v1::reply::Answer::BackedUp(backed_up)) },
             Err(error) => convert::refused(error.code(), error),
         }
@@ -317,12 +323,12 @@ impl AdminService {
     }
 
     /// Makes a request outside any session.
-    pub async fn send_request(&self, mut request: Request, user: UserId) -> v1::Reply {
+    pub async fn send_request(&self, mut request: Request, principal: &Principal) -> v1::Reply {
         let Ok(messages) = self.stats.hold_messages(&request).await else { return convert::stopping() };
         if has_signatures(&mut request) {
-            verify_signatures(&self.core, (UNARY, user), &mut request).await;
+            verify_signatures(&self.core, (UNARY, principal.user), &mut request).await;
         }
-        match self.core.send_request_as(user, request, messages).await {
+        match self.core.send_request_from((principal.user, principal.address), request, messages).await {
             Ok(Ok(response)) => convert::reply(response),
             Ok(Err(refusal)) => convert::refusal(&refusal),
             Err(_) => convert::stopping(),
@@ -371,7 +377,7 @@ impl v1::handfast_server::Handfast for Service {
             Ok(Decoded::StateMachine(request)) if policy::requires_session(&request) => {
                 convert::refused(Code::NotHere, "this request requires a session")
             }
-            Ok(Decoded::StateMachine(request)) => resources.send_request(request, principal.user).await,
+            Ok(Decoded::StateMachine(request)) => resources.send_request(request, &principal).await,
             Ok(asked) => resources.answer(asked, &principal).await,
             Err(refused) => *refused,
         };

@@ -25,6 +25,7 @@ fn names(command: &Command) -> Vec<&'static str> {
         Command::Coordinator(command) => vec![of_coordinator(command)],
         Command::Together { queue, coordinator } => vec![of_queue(queue), of_coordinator(coordinator)],
         Command::Attach { .. } => vec!["attach"],
+        Command::Audit(_) => vec!["audit"],
         Command::Access(command) => vec![of_access(command)],
     }
 }

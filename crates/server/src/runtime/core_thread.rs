@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::net::IpAddr;
 use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -27,6 +28,7 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
 use tokio::task;
 use tokio::time::timeout;
 
+use super::audit;
 use super::command_names::commands_of_all;
 use super::remote_links::LinkCommand;
 use super::resource_calls::Call;
@@ -96,6 +98,8 @@ fn is_commit(req: &Request) -> bool {
 pub enum Input {
     Request {
         caller: Caller,
+        /// The client's address, for the audit log.
+        address: Option<IpAddr>,
         request: Request,
         waiter: Waiter,
     },
@@ -263,9 +267,19 @@ impl Core {
         req: Request,
         messages: Option<OwnedSemaphorePermit>,
     ) -> Result<Result<Response, Refusal>, Stopped> {
+        self.send_request_from((user, None), req, messages).await
+    }
+
+    /// Like [`Core::send_request_as`], for a request that can get an audit record, which has the client's address.
+    pub async fn send_request_from(
+        &self,
+        (user, address): (UserId, Option<IpAddr>),
+        req: Request,
+        messages: Option<OwnedSemaphorePermit>,
+    ) -> Result<Result<Response, Refusal>, Stopped> {
         let (reply, resp) = oneshot::channel();
         let waiter = Waiter::Once { reply, messages };
-        self.send(Input::Request { caller: self.caller(UNARY, user), request: req, waiter }).await?;
+        self.send(Input::Request { caller: self.caller(UNARY, user), address, request: req, waiter }).await?;
         resp.await.map_err(|_| Stopped)
     }
 
@@ -505,7 +519,7 @@ impl<S: Store> CoreThread<S> {
             {
                 waiter.respond(Err(Refusal::NotLeader));
             }
-            Input::Request { caller, request: req, mut waiter } => {
+            Input::Request { caller, address, request: req, mut waiter } => {
                 if matches!(req, Request::SendCommit { .. }) {
                     // From here on, the messages count towards their branch's memory. The commit may wait a long time
                     // for other branches, so release the reservation now.
@@ -513,13 +527,14 @@ impl<S: Store> CoreThread<S> {
                 }
                 let since = is_commit(&req).then(Instant::now);
                 self.waiters.insert(caller.request, (waiter, since));
+                self.node.set_address(address.map(|address| address.to_canonical()));
                 self.node.step(now, Event::Request { caller, request: req }, &mut self.actions)?;
             }
             Input::StopWaiting { caller, frame, waiter } => {
                 match self.waiters.iter().rfind(|(_, (open, _))| open.is_frame_of(&waiter, frame)) {
                     Some((request, _)) => {
                         let request = Request::Queue(leader::Request::StopWaiting { request: *request });
-                        return self.take(Input::Request { caller, request, waiter });
+                        return self.take(Input::Request { caller, address: None, request, waiter });
                     }
                     None => waiter.respond(Ok(Response::Queue(leader::Response::Done))),
                 }
@@ -601,6 +616,7 @@ impl<S: Store> CoreThread<S> {
                     put(&self.effects.barriers, barrier);
                 }
                 Action::Note { note, received } => log(&note, received.as_deref()),
+                Action::Audited(record) => audit::log(&record),
                 Action::Response { request, response: resp } => {
                     let (waiter, since) = self.waiters.remove(&request).expect("every request is answered once");
                     if let Some(since) = since {

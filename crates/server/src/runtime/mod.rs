@@ -3,6 +3,7 @@
 //! [`core_thread`] is the event loop. [`proposer`] passes its entries to the replicated log, [`resource_calls`] calls
 //! databases, and [`remote_links`] forwards messages to remotes.
 
+mod audit;
 mod command_names;
 pub mod core_thread;
 pub mod health_checks;

@@ -23,6 +23,7 @@ use uuid::Uuid;
 use super::backup_directory::{BackupDirectory, Unfit};
 use super::data_directory::{DirectoryError, write_identity_of_copy};
 use super::flush::{FlushFailed, flush};
+use crate::auth::authenticator::Principal;
 use crate::metrics::stats::ServerStats;
 use crate::runtime::role::Role;
 use crate::runtime::wall_clock::wall_clock;
@@ -48,6 +49,8 @@ pub enum BackupError {
     Replica(#[from] CopyError),
     #[error(transparent)]
     Identity(#[from] DirectoryError),
+    #[error("the backup cannot be recorded in the audit log, so none was made: {0}")]
+    Unrecorded(std::io::Error),
     #[error("the server is stopping, and the backup is not finished")]
     Cut,
 }
@@ -57,6 +60,7 @@ impl BackupError {
         match self {
             BackupError::Unfit(Unfit::NoSpace { .. }) => Code::NoSpace,
             BackupError::Unfit(_) => Code::Invalid,
+            BackupError::Unrecorded(_) => Code::NotLeader,
             BackupError::Cut => Code::Stopping,
             _ => Code::Unspecified,
         }
@@ -69,14 +73,20 @@ pub async fn back_up(
     role: Role,
     manager_id: Uuid,
     to: PathBuf,
+    by: &Principal,
 ) -> Result<v1::BackedUp, BackupError> {
     let up_to = wall_clock();
     // After the flush, the store contains every acknowledged write.
     flush(&stats.core, &stats.replica, &stats.store).await?;
-    let copying = spawn_blocking(move || {
-        let [_, store] = &stats.directories;
+    let ([_, store], reserve) = (stats.directories.clone(), stats.reserve);
+    let claiming = spawn_blocking(move || {
         let directory = BackupDirectory::claim(to)?;
-        directory.check_space(store, stats.reserve)?;
+        directory.check_space(&store, reserve)?;
+        Ok::<BackupDirectory, BackupError>(directory)
+    });
+    let directory = claiming.await.map_err(|_| BackupError::Cut)??;
+    stats.cluster.record_backup(by, directory.path()).await.map_err(BackupError::Unrecorded)?;
+    let copying = spawn_blocking(move || {
         copy(&stats, &directory)?;
         reach(CrashPoint::BackupCopied);
         write_identity_of_copy(directory.path(), role, manager_id)?;

@@ -2,6 +2,7 @@
 
 use handfast_coordinator as coordinator;
 use handfast_mutants::{Mutant, is};
+use handfast_protocol::settings::Audit;
 use handfast_protocol::{
     Acknowledge, Caller, DeadLetterReason, QueueName, RemoteName, Rights, SENDER_HEADER, UserId, UserName,
 };
@@ -12,7 +13,7 @@ use handfast_queue::topic::TopicRole;
 use handfast_store::StoreError;
 
 use super::Leader;
-use super::authorization::{authorize_queue, confirm_signer};
+use super::authorization::{authorize_queue, cause, confirm_signer};
 use super::remotes::shortened;
 use super::sources::speaks_for;
 use crate::attachment::{Approach, Attached};
@@ -52,6 +53,7 @@ impl Leader {
             }
         };
         let denied = sender.refusal(context, &incoming.queue);
+        let mut is_refused = false;
         let (name, is_older) = (sender.name(context), !incoming.knows_full_refusal);
         let mut needs_name = false;
         for message in incoming.bundles.iter_mut().flat_map(|bundle| &mut bundle.messages) {
@@ -71,6 +73,21 @@ impl Leader {
             let is_permitted =
                 denied.is_none() || is_for_temporary || matches!(message.topic, TopicRole::PermittedRequest(_));
             needs_name |= message.needs_source_name() && is_permitted;
+            is_refused |= !is_permitted;
+        }
+        match sender.user {
+            Some(user) if is_refused => {
+                self.record_refusal(context, user, &incoming.queue, || cause("deliver to", Rights::WRITE_MESSAGE));
+            }
+            Some(user) => {
+                let mut messages = incoming.bundles.iter().flat_map(|bundle| &bundle.messages);
+                let audited =
+                    queues.queue_named(&incoming.queue).filter(|queue| queue.settings.audit == Audit::Refused);
+                if let Some(unprotected) = audited.and_then(|queue| messages.find_map(|sent| sent.unprotected(queue))) {
+                    self.record_unprotected(context, user, &unprotected);
+                }
+            }
+            None => {}
         }
         let source_name = needs_name.then(|| {
             let name = self.name_source(context, incoming.source, out)?;

@@ -8,9 +8,10 @@ use handfast_access::On;
 use handfast_coordinator as coordinator;
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{
-    Caller, CoordinatorId, GlobalId, MessageId, Properties, QueueName, QueuePart, Rights, SENDER_HEADER, Timestamp,
-    UserId, Xid,
+    Caller, CoordinatorId, GlobalId, MessageId, Properties, QueueName, QueuePart, Rights, RightsOn, SENDER_HEADER,
+    Timestamp, UserId, Xid,
 };
+use handfast_queue::leader::SubscriptionChange::{End, Remove};
 use handfast_queue::leader::{self, QueueSearch, RequestRefused};
 use handfast_queue::limits::WAY_BACK_LEVEL;
 use handfast_queue::{Blame, QueueId, QueueRecord, SignatureCheck};
@@ -41,6 +42,9 @@ impl Leader {
             return self.carry_out(context, caller, req, out);
         }
         if let Err(refusal) = self.authorize(context, caller, &req)? {
+            if let Some((queue, verb, missing)) = lacking(context, &req, &refusal)? {
+                self.record_refusal(context, caller.user, queue, || cause(verb, missing));
+            }
             out.push(Action::Response { request: caller.request, response: Err(refusal) });
             if let Request::Queue(leader::Request::SendPipelined { line, messages }) = &req {
                 let (mut actions, queues) = (Vec::new(), &context.state.queue);
@@ -108,15 +112,9 @@ impl Leader {
                 let has = |rights| authorize_queue(context, caller.user, name, rights, "see the recipient of");
                 has(Rights::GET_QUEUE_PROPERTIES).or(has(Rights::PEEK_MESSAGE)).or(has(Rights::WRITE_MESSAGE))
             }
-            Permission::Settings { of, letters } => {
+            Permission::Settings { of, rights, letters } => {
                 let sets = match of {
-                    Some(of) => authorize_queue(
-                        context,
-                        caller.user,
-                        of,
-                        Rights::SET_QUEUE_PROPERTIES,
-                        "change the settings of",
-                    ),
+                    Some(of) => authorize_queue(context, caller.user, of, rights, "change the settings of"),
                     None => authorize_manager(context, caller.user, Rights::CREATE_QUEUE, "create queues"),
                 };
                 sets.and_then(|()| authorize_target(context, caller.user, letters.as_ref()))
@@ -246,6 +244,44 @@ impl Leader {
             req => req,
         }
     }
+}
+
+/// Returns the queue on which a refused request lacks a permission, with the request's verb and that permission. A
+/// refusal that hides its queue or its dead letter (S7) does not say these.
+fn lacking<'a>(
+    context: StepContext<'a>,
+    req: &Request,
+    refusal: &'a Refusal,
+) -> Result<Option<(&'a QueueName, &'static str, Rights)>, StoreError> {
+    let queue = match refusal {
+        Refusal::Denied(denied) => return Ok(denied.on.as_ref().map(|queue| (queue, denied.verb, denied.missing))),
+        Refusal::Queue(RequestRefused::QueueNotFound { name }) => name,
+        Refusal::Queue(RequestRefused::DeadLetterNotFound { id }) => {
+            let origin = origin_of(context, *id)?;
+            return Ok(origin.map(|origin| (&origin.name, "see dead letters of", Rights::PEEK_MESSAGE)));
+        }
+        _ => return Ok(None),
+    };
+    let (verb, rights) = match required_permissions(req).permission {
+        Permission::Queue { name, rights, verb } if name == queue => (verb, rights),
+        Permission::Settings { of, rights, .. } if of == Some(queue) => ("change the settings of", rights),
+        Permission::Move { from, .. } if from == Some(queue) => ("receive from", Rights::RECEIVE_MESSAGE),
+        Permission::Recipient(_) => ("see the recipient of", Rights::WRITE_MESSAGE),
+        Permission::Cancel { .. } => ("cancel messages of", Rights::RECEIVE_MESSAGE),
+        Permission::Subscription(request) if request.topic == *queue => ("subscribe to", Rights::RECEIVE_MESSAGE),
+        Permission::Subscription(request) if matches!(request.change, Remove(_) | End) => {
+            ("change the subscriptions of", Rights::RECEIVE_MESSAGE)
+        }
+        Permission::Queue { .. } => ("receive from", Rights::RECEIVE_MESSAGE),
+        // The request names every other queue as a target.
+        _ => ("send to", Rights::WRITE_MESSAGE),
+    };
+    Ok(Some((queue, verb, rights_on_part(queue.part(), rights))))
+}
+
+/// The cause of a refusal in the audit log.
+pub(super) fn cause(verb: &str, missing: Rights) -> String {
+    format!("may not {verb} the queue: lacks {}", missing.to_names(RightsOn::Queue).join(", "))
 }
 
 /// Sets the sender header of each message to the user's name, replacing any value from the client. The local

@@ -59,6 +59,7 @@ impl Leader {
             if let Err(refused) = sent
                 && !is(Mutant::CommitsUnsent)
             {
+                self.record_if_unprotected(context, caller.request, &refused);
                 out.push(Action::Response { request: caller.request, response: Err(Refusal::Queue(refused)) });
                 return Ok(());
             }
@@ -76,6 +77,9 @@ impl Leader {
         out: &mut Vec<Action>,
     ) -> Option<GlobalId> {
         self.shown.answered(request, &response);
+        if let Err(refused) = &response {
+            self.record_if_unprotected(context, request, refused);
+        }
         if let Ok(leader::Response::Forced { xid, outcome }) = &response {
             let note = coordinator::Note::ForcedBranch { xid: xid.clone(), outcome: *outcome };
             out.push(Action::Note { note, received: None });

@@ -6,6 +6,9 @@ use handfast_queue as queue;
 use handfast_queue::{QueueId, leader};
 use uuid::Uuid;
 
+use crate::audit::refusals::Refused;
+use crate::request::Response;
+
 /// The part of the leader that gets the result of a command, once it is applied.
 #[derive(Debug, Clone)]
 pub(super) enum Continuation {
@@ -35,6 +38,16 @@ pub(super) enum Continuation {
         request: Option<RequestId>,
     },
     Remote(RemoteContinuation),
+    Audit(AuditContinuation),
+}
+
+/// What the leader does once an audit record is applied, besides logging it.
+#[derive(Debug, Clone)]
+pub(super) enum AuditContinuation {
+    Nothing,
+    /// The response has waited for the record.
+    Respond(RequestId, Box<Response>),
+    Counted(Box<Refused>),
 }
 
 /// What the leader does once a command about remotes is applied.

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 use handfast_coordinator as coordinator;
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::{Caller, ConnectionId, RemoteName, RequestId, UserId};
+use handfast_protocol::{AuditAction, Caller, ConnectionId, RemoteName, RequestId, UserId};
+use handfast_queue as queue;
 use handfast_queue::leader::SourceName;
 use handfast_queue::limits::WAY_BACK_LEVEL;
 use handfast_queue::remote::{Claim, RemoteCommand};
@@ -13,6 +14,7 @@ use uuid::Uuid;
 use super::Leader;
 use super::continuation::{Continuation, RemoteContinuation};
 use crate::attachment::{Approach, Attached};
+use crate::audit::Change;
 use crate::command::Command;
 use crate::event::Action;
 use crate::request::{Refusal, Response};
@@ -177,8 +179,11 @@ impl Leader {
     pub(super) fn claim(&mut self, context: StepContext<'_>, id: Uuid, name: RemoteName, out: &mut Vec<Action>) {
         let Some(source) = self.sources.attached.get(&id) else { return };
         let command = RemoteCommand::Claim { name: name.clone(), claim: Claim { manager: id, user: source.user } };
+        let change =
+            (source.user, Change::new(AuditAction::RemoteAdd, &name, format!("claimed by queue manager {id}")));
         self.sources.claims.insert(id, name.clone());
-        self.command(context, command, RemoteContinuation::Claimed { name, source: id }, out);
+        let continuation = Continuation::Remote(RemoteContinuation::Claimed { name, source: id });
+        self.propose_change(context, (Command::Queue(queue::Command::Remote(command)), continuation), change, out);
     }
 }
 

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "in a test")]
 
 mod abandoned;
+mod audit;
 mod cluster;
 mod codec;
 mod combined;

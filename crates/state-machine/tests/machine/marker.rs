@@ -15,7 +15,7 @@ use handfast_state_machine::{Event, Refusal};
 use crate::world::{CONNECTION, World, message, queue, resource};
 
 /// A transaction that has moved an order to the shipments queue and was delegated to its database.
-fn delegated() -> (World, GlobalId) {
+pub fn delegated() -> (World, GlobalId) {
     let mut world = World::new();
     world.create("orders");
     world.create("shipments");
@@ -31,7 +31,7 @@ fn delegated() -> (World, GlobalId) {
     (world, id)
 }
 
-fn is_fence(request: &ResourceRequest) -> bool {
+pub fn is_fence(request: &ResourceRequest) -> bool {
     matches!(request, ResourceRequest::Fence { .. })
 }
 

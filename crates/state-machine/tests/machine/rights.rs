@@ -13,7 +13,7 @@ use handfast_protocol::{
 use handfast_queue::leader::{self, MessageSearch, QueueSearch, RequestRefused};
 use handfast_queue::{Blame, BodyId, Load};
 use handfast_state_machine::inspection::Inspection;
-use handfast_state_machine::{Approach, Refusal, RemoteRequest, Request, Response, local_branch};
+use handfast_state_machine::{Approach, AuditRequest, Refusal, RemoteRequest, Request, Response, local_branch};
 use uuid::Uuid;
 
 use crate::world::{World, message, queue, resource};
@@ -284,6 +284,12 @@ fn of_machine(things: &Things) -> Vec<Row> {
             GIVEN,
         ),
         ("recover", Given::Manager(Rights::COORDINATE), Request::Recover { coordinator, after: None, limit: 1 }, GIVEN),
+        (
+            "read-audit",
+            Given::Manager(Rights::GET_PERMISSIONS),
+            Request::Audit(Box::new(AuditRequest::Read(Default::default()))),
+            GIVEN,
+        ),
         (
             "list-foreign",
             Given::Manager(Rights::GET_PROPERTIES),

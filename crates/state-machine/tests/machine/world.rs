@@ -4,8 +4,8 @@ use bytes::Bytes;
 use handfast_coordinator as coordinator;
 use handfast_coordinator::{CallFailed, CallId, Note, Resource, ResourceRequest, ResourceResponse};
 use handfast_protocol::{
-    Caller, ConnectionId, GlobalId, Incarnation, Properties, QueueName, RequestId, ResourceKind, ResourceName,
-    Timestamp, UserId,
+    AuditRecord, Caller, ConnectionId, GlobalId, Incarnation, Properties, QueueName, RequestId, ResourceKind,
+    ResourceName, Timestamp, UserId,
 };
 use handfast_queue::leader::{self, NewBody, NewMessage};
 use handfast_state_machine::{Action, Entry, Event, LinkAction, Node, Refusal, Request, Response, Sizes, local_branch};
@@ -28,6 +28,8 @@ pub struct World {
     pub orders: Vec<(u64, LinkAction)>,
     /// For the server's log, with the messages concerned.
     pub notes: Vec<(Note, Option<String>)>,
+    /// For the log target `audit`.
+    pub audited: Vec<AuditRecord>,
     next_request: u64,
     /// The number of leaderships so far. Each has an id of its own.
     pub leaderships: u128,
@@ -101,6 +103,7 @@ impl World {
             barriers: Vec::new(),
             orders: Vec::new(),
             notes: Vec::new(),
+            audited: Vec::new(),
             next_request: 1,
             leaderships: 0,
         }
@@ -156,6 +159,7 @@ impl World {
                 Action::Call { call, resource, request: req } => self.calls.push((call, resource.name, req)),
                 Action::Barrier { barrier } => self.barriers.push(barrier),
                 Action::Note { note, received } => self.notes.push((note, received)),
+                Action::Audited(record) => self.audited.push(*record),
                 Action::Remote { link, order, .. } => self.orders.push((link, order)),
             }
         }

@@ -28,6 +28,7 @@ pub fn seeds() -> Vec<Seed> {
         ("queues", batch(queues.collect())),
         ("coordinator", batch(coordinators.collect())),
         ("access", batch(access_commands().into_iter().map(Command::Access).collect())),
+        ("audit", batch(audit_commands())),
         ("nothing", batch(Vec::new())),
     ];
     let mut seeds: Vec<Seed> =
@@ -66,6 +67,20 @@ fn machine_commands() -> Vec<Command> {
             coordinator: coordinator::Command::Decide { id: id(), branches: Vec::new() },
         },
     ]
+}
+
+fn audit_commands() -> Vec<Command> {
+    use handfast_state_machine::{AuditCommand, AuditEntry};
+    let [user, action, object, detail] = ["ann", "queue.set", "orders", "quota: none -> 1024"].map(str::to_owned);
+    let queues = vec![object.clone()];
+    let entry = AuditEntry { user, address: Some([192, 0, 2, 7].into()), action, object, detail, queues };
+    let commands = [
+        AuditCommand::Change(entry.clone()),
+        AuditCommand::Action(entry.clone()),
+        AuditCommand::Refusal { entry, count: 2 },
+        AuditCommand::Repeat { position: 0, count: 3 },
+    ];
+    commands.map(|command| Command::Audit(Box::new(command))).into()
 }
 
 fn key(sequence: u64) -> MessageKey {

@@ -246,7 +246,9 @@ impl World {
             replayed: watcher.digest(),
         };
         let errors = std::mem::take(&mut watcher.errors);
+        let changes = std::mem::take(&mut watcher.changes);
         self.found(id.name(), log);
+        changes.into_iter().for_each(|change| self.found(id.name(), change));
         for what in errors.into_iter().chain(broken.map(|broken| broken.to_string())) {
             self.found(id.name(), Finding::Broken { what });
         }

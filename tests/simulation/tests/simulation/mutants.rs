@@ -20,7 +20,7 @@ const THREADS: usize = 2;
 
 /// Each mutant with its expected failure: the property that does not hold or the way in which the run gets stuck, and
 /// sometimes words of the message.
-const EXPECTED: [(&str, &str); 82] = [
+const EXPECTED: [(&str, &str); 83] = [
     ("answers-before-sync", "A11"),
     ("purges-before-flush", "broken"),
     ("skips-replay", "A10"),
@@ -103,6 +103,7 @@ const EXPECTED: [(&str, &str); 82] = [
     ("releases-key-early", "A41: had committed"),
     ("authorizes-only-at-connect", "A50"),
     ("skips-permission-check", "A50"),
+    ("records-after-change", "A51"),
 ];
 
 /// The same for the mutants that only the seeds with clusters can show.

@@ -7,7 +7,7 @@ use std::fs;
 use handfast_simulation::plan::Mutant;
 
 /// The rule, the fault that it prevents, and the mutants that cause this fault, or tests as `FILE::FUNCTION`.
-const RULES: [(&str, &str, &[&str]); 81] = [
+const RULES: [(&str, &str, &[&str]); 82] = [
     ("P1", "a delayed message about an old transaction ends a new transaction", &["reuses-transaction-ids"]),
     (
         "P2",
@@ -352,6 +352,7 @@ const RULES: [(&str, &str, &[&str]); 81] = [
         "the first sender can read and purge everything that other users send to that queue",
         &["gives-outgoing-to-sender"],
     ),
+    ("S15", "a crash keeps the change and loses the record", &["records-after-change"]),
 ];
 
 /// The text after each `*Else:*`, with its rule.

@@ -5,6 +5,7 @@
 //! version.
 
 mod access;
+mod audit;
 mod branches;
 mod dead_letters;
 pub(crate) mod deliveries;

@@ -11,8 +11,8 @@ use handfast_wire::{Malformed, v1};
 
 use super::inspection::ConnectionRequest;
 use super::{
-    access, branches, dead_letters, deliveries, inspection, queues, receiving, remotes, resources, sending, topics,
-    transactions,
+    access, audit, branches, dead_letters, deliveries, inspection, queues, receiving, remotes, resources, sending,
+    topics, transactions,
 };
 use crate::auth::keys::KeyRequest;
 
@@ -185,6 +185,7 @@ pub fn request(wire: v1::Request) -> Result<Decoded, Malformed> {
         Ask::ListUsers(_) => Request::Access(handfast_access::Request::ListMembers),
         Ask::ListSigningKeys(wire) => access::list_signing_keys(&wire)?,
         Ask::ShowRights(wire) => access::show_rights(wire)?,
+        Ask::ReadAudit(wire) => audit::read(wire)?,
         Ask::OpenConsole(_) => return Ok(Decoded::OpenConsole),
     };
     Ok(Decoded::StateMachine(request))

@@ -26,6 +26,8 @@ pub fn reply(response: Response) -> v1::Reply {
         Response::BegunMany { id, deadline, received } => {
             Wire::ReceivedMany(encode_batch(received, Some(encode_begun(id, deadline))))
         }
+        Response::Audit(page) => Wire::AuditPage(page.into()),
+        Response::Recorded => Wire::Done(v1::Done::default()),
         Response::Recovered(xids) => Wire::Branches(branches::encode_xids(&xids)),
         Response::Foreign(branches) => {
             Wire::Transactions(v1::Transactions { transactions: branches.iter().map(encode_foreign).collect() })

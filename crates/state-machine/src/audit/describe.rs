@@ -1,0 +1,338 @@
+//! Describes the requests that the audit log records. Old values are those of the applied state when the request
+//! arrives. No match here has a `_` arm over requests, so a new request does not compile until it is classified.
+
+use std::collections::BTreeSet;
+use std::fmt::Display;
+
+use handfast_access::{self as access, Kind, NewKey, On};
+use handfast_coordinator::{self as coordinator, Resource};
+use handfast_protocol::{AuditAction, MessageId, Outcome, QueueName, Rights, RightsOn, Settings, UserId, UserName};
+use handfast_queue::leader::{self, SubscriptionChange, SubscriptionRequest};
+use handfast_queue::remote::Remote;
+use handfast_queue::{GroupId, SettingsInForce};
+use handfast_store::StoreError;
+
+use super::{AuditRequest, Change};
+use crate::limits::MESSAGES_NAMED_MAX;
+use crate::remotes::RemoteRequest;
+use crate::request::Request;
+use crate::step_context::StepContext;
+
+/// Returns `None` for a request that is not recorded, which includes all that are about a temporary queue.
+pub(crate) fn describe(context: StepContext<'_>, request: &Request) -> Result<Option<Change>, StoreError> {
+    Ok(match request {
+        Request::Queue(request) | Request::Participant(request) => of_queues(context, request)?,
+        Request::Coordinator(request) => of_coordinator(context, request),
+        Request::Access(request) => of_access(context, request),
+        Request::Remote(request) => of_remote(context, request),
+        Request::Audit(request) => match &**request {
+            AuditRequest::Record(change) => Some(change.clone()),
+            AuditRequest::Read(_) => None,
+        },
+        Request::BeginReceive { .. }
+        | Request::BeginReceiveMany { .. }
+        | Request::SendCommit { .. }
+        | Request::ReportAhead { .. }
+        | Request::Rollback { .. }
+        | Request::Attach { .. }
+        | Request::Recover { .. }
+        | Request::ListForeign { .. }
+        | Request::Inspect(_)
+        | Request::ListSubscriptions { .. } => None,
+    })
+}
+
+fn of_queues(context: StepContext<'_>, request: &leader::Request) -> Result<Option<Change>, StoreError> {
+    use leader::Request;
+    let record = |name: &QueueName| context.state.queue.queue_named(name);
+    let messages = |name| format!("messages: {}", record(name).map_or(0, |record| record.messages));
+    let fate = |is_discarded| if is_discarded { "discard" } else { "dead-letter" };
+    let on = |action, name, detail| on_queue(context, action, name, detail);
+    Ok(match request {
+        Request::CreateQueue { name, settings } => {
+            on(AuditAction::QueueCreate, name, settings_text(&SettingsInForce::default(), &settings.differences()))
+        }
+        Request::SetQueue { name, changes } => {
+            let before = record(name).map(|record| record.settings.clone()).unwrap_or_default();
+            on(AuditAction::QueueSet, name, settings_text(&before, changes))
+        }
+        Request::DeleteQueue { name, discard, .. } => {
+            on(AuditAction::QueueDelete, name, format!("{}; {}", fate(*discard), messages(name)))
+        }
+        Request::Purge { name, to_dead_letter } => {
+            on(AuditAction::QueuePurge, name, format!("{}; {}", fate(!to_dead_letter), messages(name)))
+        }
+        Request::MoveQueue { name, to, count, since, before } => {
+            let parts = [part("to", Some(to)), part("count", *count), part("from", *since), part("before", *before)];
+            let detail = format!("{}; {}", joined(parts), messages(name));
+            Some(Change::of_queue(AuditAction::QueueMove, name, detail).concerning([to]))
+        }
+        Request::Subscription(request) => of_subscription(context, request),
+        Request::ReturnDeadLetters { ids, to } => {
+            Some(of_dead_letters(context, AuditAction::DeadLetterReturn, ids, to.as_ref())?)
+        }
+        Request::RemoveMessage { id, place: Some((name, _)) } if *name != QueueName::dead_letter() => {
+            on(AuditAction::MessageRemove, name, format!("id: {id}"))
+        }
+        Request::RemoveMessage { id, .. } => {
+            Some(of_dead_letters(context, AuditAction::DeadLetterDiscard, &[*id], None)?)
+        }
+        Request::ReturnGroup { group, to } => {
+            Some(of_group(context, AuditAction::DeadLetterReturn, *group, to.as_ref()))
+        }
+        Request::DiscardGroup { group } => Some(of_group(context, AuditAction::DeadLetterDiscard, *group, None)),
+        Request::Resolve { xid, outcome, force } => Some(resolution(xid, *outcome, *force)),
+        Request::CreateTemporaryQueue { .. }
+        | Request::ListQueues
+        | Request::FindQueues(_)
+        | Request::ShowQueue { .. }
+        | Request::Send { .. }
+        | Request::SendPipelined { .. }
+        | Request::SendOnce { .. }
+        | Request::SendExpress { .. }
+        | Request::SendReply(_)
+        | Request::ReserveCapacity { .. }
+        | Request::AwaitReached { .. }
+        | Request::StageBody { .. }
+        | Request::ShowProducer { .. }
+        | Request::Receive { .. }
+        | Request::ReceiveMany { .. }
+        | Request::StopWaiting { .. }
+        | Request::ListKeys { .. }
+        | Request::ReceiveAt { .. }
+        | Request::Cancel { .. }
+        | Request::MoveReceived { .. }
+        | Request::Peek { .. }
+        | Request::PeekBack { .. }
+        | Request::PeekNext { .. }
+        | Request::PeekDeadLettersOf { .. }
+        | Request::ReadBody { .. }
+        | Request::ReadStagedBody { .. }
+        | Request::ShowRecipient { .. }
+        | Request::OpenExclusive { .. }
+        | Request::CloseExclusive { .. }
+        | Request::Start { .. }
+        | Request::Join { .. }
+        | Request::End { .. }
+        | Request::Prepare { .. }
+        | Request::Commit { .. }
+        | Request::Rollback { .. }
+        | Request::Recover { .. }
+        | Request::Forget { .. }
+        | Request::ShowDeadLetter { .. }
+        | Request::ListGroups
+        | Request::TakeIn { .. } => None,
+    })
+}
+
+fn is_temporary(context: StepContext<'_>, name: &QueueName) -> bool {
+    context.state.queue.queue_named(&name.whole()).is_some_and(|record| record.id.is_temporary())
+}
+
+fn on_queue(context: StepContext<'_>, action: AuditAction, name: &QueueName, detail: String) -> Option<Change> {
+    (!is_temporary(context, name)).then(|| Change::of_queue(action, name, detail))
+}
+
+fn settings_text(before: &SettingsInForce, changes: &Settings) -> String {
+    joined(changes.changes().map(|(row, text)| Some(changed(row.name, &row.text(before), text))))
+}
+
+fn of_subscription(
+    context: StepContext<'_>,
+    SubscriptionRequest { topic, queue, change }: &SubscriptionRequest,
+) -> Option<Change> {
+    let (action, filter) = match change {
+        SubscriptionChange::Add(filter) => (AuditAction::Subscribe, Some(filter.to_string())),
+        SubscriptionChange::OnDemand => (AuditAction::Subscribe, Some("on demand".to_owned())),
+        SubscriptionChange::Remove(filter) => (AuditAction::Unsubscribe, Some(filter.to_string())),
+        SubscriptionChange::End => (AuditAction::Unsubscribe, None),
+    };
+    let detail = joined([part("queue", Some(queue)), part("filter", filter)]);
+    (!is_temporary(context, queue)).then(|| Change::of_queue(action, topic, detail).concerning([queue]))
+}
+
+fn of_dead_letters(
+    context: StepContext<'_>,
+    action: AuditAction,
+    ids: &[MessageId],
+    to: Option<&QueueName>,
+) -> Result<Change, StoreError> {
+    let (queues, named) = (&context.state.queue, &ids[..ids.len().min(MESSAGES_NAMED_MAX)]);
+    let mut origins = BTreeSet::new();
+    for id in named {
+        if let Some(key) = queues.dead_letter_key(context.store, *id)? {
+            origins.extend(queues.message(context.store, &key)?.and_then(|message| Some(message.dead_letter?.queue)));
+        }
+    }
+    let detail = joined([part("messages", Some(ids.len())), part("ids", Some(listed(named))), part("to", to)]);
+    Ok(Change::new(action, &listed(&origins), detail).concerning(origins.iter().chain(to)))
+}
+
+/// The group's error text is omitted, because it can quote a message.
+fn of_group(context: StepContext<'_>, action: AuditAction, id: GroupId, to: Option<&QueueName>) -> Change {
+    let group = context.state.queue.group(id);
+    let origin = group.filter(|_| id != GroupId::OTHERS).map(|group| &group.queue);
+    let detail = joined([part("group", Some(id)), part("messages", group.map(|group| group.letters)), part("to", to)]);
+    Change::new(action, &listed(origin), detail).concerning(origin.into_iter().chain(to))
+}
+
+fn resolution(transaction: &impl Display, outcome: Option<Outcome>, force: bool) -> Change {
+    let decision = match outcome {
+        Some(Outcome::Committed) => "commit",
+        Some(Outcome::RolledBack) => "rollback",
+        None => "forget",
+    };
+    let detail = if force { format!("{decision} --force") } else { decision.to_owned() };
+    Change::new(AuditAction::TransactionResolve, transaction, detail)
+}
+
+fn of_coordinator(context: StepContext<'_>, request: &coordinator::Request) -> Option<Change> {
+    use coordinator::Request;
+    let text = |resource: &Resource| {
+        format!("{} {}{}", resource.kind, resource.address, if resource.foreign_keys { " --foreign-keys" } else { "" })
+    };
+    let registered = |name| context.state.coordinator.resource(name).map(text).unwrap_or_default();
+    match request {
+        Request::AddResource { resource } => {
+            let detail = changed("resource", &registered(&resource.name), &text(resource));
+            Some(Change::new(AuditAction::ResourceAdd, &resource.name, detail))
+        }
+        Request::RemoveResource { name } => {
+            Some(Change::new(AuditAction::ResourceRemove, name, changed("resource", &registered(name), "")))
+        }
+        Request::Adopt { name } => Some(Change::new(AuditAction::ResourceAdopt, name, registered(name))),
+        Request::Resolve { id, outcome, force } => Some(resolution(id, Some(*outcome), *force)),
+        Request::Forget { id } => Some(resolution(id, None, false)),
+        Request::Begin { .. }
+        | Request::Enlist { .. }
+        | Request::Commit { .. }
+        | Request::Report { .. }
+        | Request::Rollback { .. }
+        | Request::Outcome { .. }
+        | Request::Export { .. }
+        | Request::Join { .. }
+        | Request::EnlistAs { .. }
+        | Request::Finish { .. }
+        | Request::ListResources
+        | Request::ListTransactions { .. }
+        | Request::ShowTransaction { .. } => None,
+    }
+}
+
+fn of_access(context: StepContext<'_>, request: &access::Request) -> Option<Change> {
+    use access::Request;
+    let users = &context.state.access;
+    let key_text = |NewKey { hash, label, ends }: &NewKey| {
+        let label = Some(label).filter(|label| !label.is_empty());
+        joined([part("key", Some(hash)), part("label", label), part("expires", *ends)])
+    };
+    Some(match request {
+        Request::Add { name, kind: Kind::Group, .. } => Change::new(AuditAction::UserAddGroup, name, ""),
+        Request::Add { name, kind: Kind::User, groups, key } => {
+            let groups = (!groups.is_empty()).then(|| listed(groups));
+            Change::new(AuditAction::UserAdd, name, joined([part("groups", groups), key.as_ref().map(key_text)]))
+        }
+        Request::Remove { name, heir } => {
+            Change::new(AuditAction::UserRemove, name, joined([part("heir", heir.as_ref())]))
+        }
+        Request::Join { name, group } => Change::new(AuditAction::UserJoin, name, format!("group: {group}")),
+        Request::Leave { name, group } => Change::new(AuditAction::UserLeave, name, format!("group: {group}")),
+        Request::AddKey { user, key } => Change::new(AuditAction::UserKey, user, key_text(key)),
+        Request::RemoveKey { user, key } => Change::new(AuditAction::UserDropKey, user, format!("key: {key}")),
+        Request::AddSigningKey { user, key } => {
+            Change::new(AuditAction::UserSigningKey, user, format!("key: {}", key.id()))
+        }
+        Request::DropSigningKey { user, id } => {
+            Change::new(AuditAction::UserDropSigningKey, user, format!("key: {id}"))
+        }
+        Request::BindCertificate { name, user } => {
+            let before = listed(users.user_of_certificate(name).map(|user| users.name_of(user)));
+            Change::new(AuditAction::UserCertificate, name, changed("user", &before, &listed(user)))
+        }
+        Request::Grant { on, to, give, take } => return of_grant(context, on.as_ref(), to, *give, *take),
+        Request::SetOwner { queue, owner } => {
+            let before = context.state.queue.queue_named(queue).and_then(|record| users.owner(On(record.id.0)));
+            let before = users.name_of(before.unwrap_or(UserId::ADMINISTRATORS));
+            return on_queue(
+                context,
+                AuditAction::QueueOwner,
+                queue,
+                changed("owner", before.as_str(), owner.as_str()),
+            );
+        }
+        Request::ListMembers | Request::ListSigningKeys { .. } | Request::ShowRights { .. } | Request::May { .. } => {
+            return None;
+        }
+    })
+}
+
+fn of_grant(
+    context: StepContext<'_>,
+    queue: Option<&QueueName>,
+    to: &UserName,
+    give: Rights,
+    take: Rights,
+) -> Option<Change> {
+    let users = &context.state.access;
+    let (on, kind) = match queue {
+        Some(name) => (context.state.queue.queue_named(name).map(|record| On(record.id.0)), RightsOn::Queue),
+        None => (Some(On::MANAGER), RightsOn::QueueManager),
+    };
+    let id = users.id_of(to);
+    let before = on.and_then(|on| users.lines(on).find(|(member, _)| Some(*member) == id));
+    let before = before.map_or(Rights::NONE, |(_, line)| line.rights);
+    let after = (before & !take) | give;
+    let detail = changed(to.as_str(), &listed(before.to_names(kind)), &listed(after.to_names(kind)));
+    match (queue, give.is_empty()) {
+        (Some(queue), false) => on_queue(context, AuditAction::QueueGrant, queue, detail),
+        (Some(queue), true) => on_queue(context, AuditAction::QueueRevoke, queue, detail),
+        (None, false) => Some(Change::new(AuditAction::UserGrant, to, detail)),
+        (None, true) => Some(Change::new(AuditAction::UserRevoke, to, detail)),
+    }
+}
+
+fn of_remote(context: StepContext<'_>, request: &RemoteRequest) -> Option<Change> {
+    let settings = |name, address: &str, user: Option<&UserName>| {
+        let before: Option<&Remote> = context.state.queue.remote(name);
+        let user_before = listed(before.and_then(|remote| remote.user).map(|user| context.state.access.name_of(user)));
+        let address = changed("address", before.map_or("", |remote| &remote.address), address);
+        let has_user = user.is_some() || !user_before.is_empty();
+        joined([Some(address), has_user.then(|| changed("user", &user_before, &listed(user)))])
+    };
+    Some(match request {
+        RemoteRequest::Add { name, address, user } => {
+            Change::new(AuditAction::RemoteAdd, name, settings(name, address, user.as_ref()))
+        }
+        RemoteRequest::Remove { name } => Change::new(AuditAction::RemoteRemove, name, settings(name, "", None)),
+        RemoteRequest::Pause { name, paused: true } => Change::new(AuditAction::RemotePause, name, ""),
+        RemoteRequest::Pause { name, paused: false } => Change::new(AuditAction::RemoteResume, name, ""),
+        RemoteRequest::Adopt { name } => Change::new(AuditAction::RemoteAdopt, name, ""),
+        RemoteRequest::TakeBack { name } => Change::new(AuditAction::RemoteResolve, name, ""),
+        RemoteRequest::Retry { .. }
+        | RemoteRequest::List
+        | RemoteRequest::Attach { .. }
+        | RemoteRequest::Fetch { .. }
+        | RemoteRequest::TakeFetched { .. }
+        | RemoteRequest::TakeIn(_)
+        | RemoteRequest::CheckDestination { .. }
+        | RemoteRequest::Probe { .. } => return None,
+    })
+}
+
+/// `name: before -> after`, with `none` for an empty value.
+fn changed(name: &str, before: &str, after: &str) -> String {
+    let [before, after] = [before, after].map(|text| if text.is_empty() { "none" } else { text });
+    format!("{name}: {before} -> {after}")
+}
+
+fn part(name: &str, value: Option<impl Display>) -> Option<String> {
+    value.map(|value| format!("{name}: {value}"))
+}
+
+fn joined(parts: impl IntoIterator<Item = Option<String>>) -> String {
+    parts.into_iter().flatten().collect::<Vec<_>>().join("; ")
+}
+
+fn listed(items: impl IntoIterator<Item: Display>) -> String {
+    items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(", ")
+}
