@@ -244,6 +244,8 @@ pub enum ConnectError {
         "HANDFAST_KEY is not a valid key; a key is hfk_ followed by 64 hexadecimal digits; create one with: handfast user add NAME"
     )]
     Key,
+    #[error("cannot use HANDFAST_KEY_FILE: {reason}")]
+    KeyFile { reason: String },
     #[error(transparent)]
     Request(#[from] RequestError),
 }

@@ -38,12 +38,12 @@ impl Handfast {
     ///
     /// Use an `https` URL for a server on another host. To pin the server's CA, append `#` and its fingerprint; no
     /// other CA is then trusted. If the server has users, the client authenticates with the key in the environment
-    /// variable `HANDFAST_KEY`.
+    /// variable `HANDFAST_KEY`, or in the file that `HANDFAST_KEY_FILE` names.
     ///
     /// For a cluster, `url` may list several members, as in `https://alpha:1801,beta:1801#sha256:...`. The client finds
     /// the leader and the other members through any one of them.
     pub async fn connect(url: &str) -> Result<Handfast, ConnectError> {
-        let key = EntryKey::from_environment().map_err(|_| ConnectError::Key)?;
+        let key = EntryKey::from_environment().await?;
         Ok(Handfast { session: Session::connect(url, key, Route::Leader).await?, pool: Arc::default() })
     }
 
@@ -56,11 +56,11 @@ impl Handfast {
     /// Connects to the first member in `url` that answers, and not to the leader. This also works while the cluster has
     /// no leader. A member serves only [`Self::members`], [`Self::back_up`] and [`Self::server`] on such a connection.
     ///
-    /// Without a `key`, the client authenticates with `HANDFAST_KEY`.
+    /// Without a `key`, the client authenticates as [`Self::connect`] does.
     pub async fn connect_to_member(url: &str, key: Option<&str>) -> Result<Handfast, ConnectError> {
         let key = match key {
             Some(key) => Some(EntryKey::new(key).ok_or(ConnectError::Key)?),
-            None => EntryKey::from_environment().map_err(|_| ConnectError::Key)?,
+            None => EntryKey::from_environment().await?,
         };
         Ok(Handfast { session: Session::connect(url, key, Route::Member).await?, pool: Arc::default() })
     }

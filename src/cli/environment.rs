@@ -7,8 +7,8 @@ use super::{Cli, CommandError};
 
 const PREFIX: &str = "HANDFAST_";
 
-/// Variables without a flag: the client's API key, crash points, and those used by the project's tests and scripts.
-const NO_FLAGS: [&str; 17] = [
+/// Variables without a flag: the client's API key, secret files, crash points, and those used by the project's tests and scripts.
+const NO_FLAGS: [&str; 19] = [
     "HANDFAST_BATCH_KILLS",
     "HANDFAST_BENCH_DIR",
     "HANDFAST_CACHE",
@@ -17,6 +17,7 @@ const NO_FLAGS: [&str; 17] = [
     "HANDFAST_FIGURES_PERCENT",
     "HANDFAST_FUZZ_SECONDS",
     "HANDFAST_KEY",
+    "HANDFAST_KEY_FILE",
     "HANDFAST_KILLS",
     "HANDFAST_MEMBERS_SEED",
     "HANDFAST_MYSQL",
@@ -24,6 +25,7 @@ const NO_FLAGS: [&str; 17] = [
     "HANDFAST_PROGRAM",
     "HANDFAST_RABBITMQ",
     "HANDFAST_ROWS",
+    "HANDFAST_SECRETS",
     "HANDFAST_SEED",
     "HANDFAST_SYSCALLS",
 ];

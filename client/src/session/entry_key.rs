@@ -1,13 +1,18 @@
 //! The API key with which the client authenticates.
 
 use std::fmt;
+use std::path::PathBuf;
 use std::sync::Arc;
 
+use handfast_db::read_secret_file;
 use handfast_wire::is_key;
 use hyper::header::HeaderValue;
 
-/// The environment variable that holds the key.
+use crate::error::ConnectError;
+
+/// The environment variable that holds the key, and the one that names a file with it.
 const VARIABLE: &str = "HANDFAST_KEY";
+const FILE_VARIABLE: &str = "HANDFAST_KEY_FILE";
 
 /// An API key as an `Authorization` header value. It is never printed.
 #[derive(Clone)]
@@ -27,12 +32,22 @@ impl EntryKey {
     }
 
     /// The key of the environment. An empty variable counts as not set.
-    pub fn from_environment() -> Result<Option<EntryKey>, NoKey> {
-        match std::env::var(VARIABLE) {
-            Ok(text) if !text.is_empty() => EntryKey::new(&text).map(Some).ok_or(NoKey),
-            Err(std::env::VarError::NotUnicode(_)) => Err(NoKey),
-            Ok(_) | Err(std::env::VarError::NotPresent) => Ok(None),
-        }
+    pub async fn from_environment() -> Result<Option<EntryKey>, ConnectError> {
+        let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty());
+        let failed = |reason: String| ConnectError::KeyFile { reason };
+        let path = match (variable(VARIABLE), variable(FILE_VARIABLE)) {
+            (None, None) => return Ok(None),
+            (Some(text), None) => return text.to_str().and_then(EntryKey::new).map(Some).ok_or(ConnectError::Key),
+            (Some(_), Some(_)) => return Err(failed(format!("{VARIABLE} is set too; unset one of them"))),
+            (None, Some(path)) if path.to_str().and_then(EntryKey::new).is_some() => {
+                return Err(failed(format!("it has a key, and not the path of a file; use {VARIABLE}")));
+            }
+            (None, Some(path)) => PathBuf::from(path),
+        };
+        let malformed = || "it does not hold a key, which is hfk_ followed by 64 hexadecimal digits".to_owned();
+        let text = read_secret_file(&path).await.map_err(|error| error.to_string());
+        let key = text.and_then(|text| EntryKey::new(&text).ok_or_else(malformed));
+        key.map(Some).map_err(|reason| failed(format!("{}: {reason}", path.display())))
     }
 
     pub fn header(&self) -> &HeaderValue {
@@ -45,10 +60,6 @@ impl fmt::Debug for EntryKey {
         f.write_str("EntryKey(..)")
     }
 }
-
-/// The text is not a well-formed key.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct NoKey;
 
 #[cfg(test)]
 mod tests {

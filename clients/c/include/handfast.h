@@ -47,7 +47,8 @@ int hf_error_is_retryable(void);
  */
 typedef struct hf_client hf_client;
 
-/* If url is NULL, it is HANDFAST_SERVER or else http://127.0.0.1:1801. The key is HANDFAST_KEY. */
+/* If url is NULL, it is HANDFAST_SERVER or else http://127.0.0.1:1801. The key is HANDFAST_KEY, or in the
+ * file HANDFAST_KEY_FILE. */
 int hf_connect(const char *url, hf_client **client);
 int hf_connect_with_key(const char *url, const char *key, hf_client **client);
 /* Ends an open transaction as hf_abandon does, and frees the client. No other thread may be using it. */

@@ -16,7 +16,7 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Without a `url` or a `key`, it uses `HANDFAST_SERVER` or `HANDFAST_KEY`.
+    /// Without a `url` or a `key`, it uses those of the environment.
     pub fn open(url: Option<&str>, key: Option<&str>) -> Result<Connection, Error> {
         let variable = std::env::var("HANDFAST_SERVER").ok().filter(|url| !url.is_empty());
         let url = url.or(variable.as_deref()).unwrap_or(DEFAULT_URL);

@@ -91,6 +91,12 @@ impl MysqlAddress {
         if self.opts.tcp_port() == 0 { PORT } else { self.opts.tcp_port() }
     }
 
+    /// The text by which a secret file is matched.
+    pub fn login(&self) -> String {
+        let socket = self.socket().map(|socket| format!("?socket={socket}")).unwrap_or_default();
+        format!("mysql://{}@{}:{}{socket}", self.user, self.host().to_ascii_lowercase(), self.port())
+    }
+
     /// The server's socket: one that the address names, or that of `localhost` without a port.
     pub fn socket(&self) -> Option<String> {
         let of_localhost =

@@ -5,7 +5,9 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use handfast_db::{DriverPanic, PasswordFileIgnored, Secrets, catch_panic, in_parentheses, is_local, open_first_of};
+use handfast_db::{
+    DriverPanic, PasswordFileIgnored, SecretFileError, Secrets, catch_panic, in_parentheses, is_local, open_first_of,
+};
 use handfast_protocol::ResourceName;
 use handfast_tls::Connector;
 use handfast_tls::database::{DatabaseTls, TlsSettingError};
@@ -27,6 +29,8 @@ pub enum ConnectError {
     Address(#[from] AddressRefused),
     #[error(transparent)]
     Tls(#[from] TlsSettingError),
+    #[error(transparent)]
+    SecretFile(#[from] SecretFileError),
     #[error("{0}; check that the user has a supported authentication plugin")]
     Panic(#[from] DriverPanic),
     #[error("{server} did not respond within {within:?}")]
@@ -49,8 +53,8 @@ fn hint(cause: &Error, is_local: bool, resource: &ResourceName, ignored: Option<
         _ => return String::new(),
     }
     if !is_local {
-        return "; a password for a remote host needs ?ssl-mode=REQUIRED in the address, and a section with this host in \
-             ~/.my.cnf"
+        return "; a password for a remote host needs ?ssl-mode=REQUIRED in the address, and a secret file or a section \
+             with this host in ~/.my.cnf"
             .to_owned();
     }
     let (variable, ignored) = (Secrets::variable_of(resource), in_parentheses(ignored));
@@ -97,7 +101,9 @@ async fn open(
         }
     };
     let login = Login { resource, user, host, port, is_local, has_tls: protection.mode == Mode::Required };
-    let PasswordLookup { password, ignored } = find(secrets, login).await;
+    let logins_of = |url: &str| url.parse().iter().map(MysqlAddress::login).collect();
+    let filed = secrets.filed_password(resource, &[address.login()], logins_of).await?;
+    let PasswordLookup { password, ignored } = find(secrets, login, filed).await;
     let password = password.map(|password| String::from_utf8_lossy(password.as_bytes()).into_owned());
     // The crate would otherwise leave this address for a socket that the server names.
     let opts =

@@ -1,7 +1,7 @@
-//! Looks up the password for a local server: `HANDFAST_PASSWORD_<NAME>`, then `MYSQL_PWD`, then the sections
-//! `[client_NAME]` and `[client]` of `~/.my.cnf`, where NAME is the resource name.
+//! Looks up the password for a local server: the secret file, `HANDFAST_PASSWORD_<NAME>`, `MYSQL_PWD`, then the
+//! sections `[client_NAME]` and `[client]` of `~/.my.cnf`, where NAME is the resource name.
 //!
-//! A password is sent to a remote host only over TLS, and only from a section that names that host (S13).
+//! A password is sent to a remote host only over TLS, and only from a file or section that names that host (S13).
 
 use handfast_db::{Password, PasswordFileIgnored, Secrets, read_password_file};
 use handfast_protocol::ResourceName;
@@ -26,12 +26,14 @@ pub struct PasswordLookup {
     pub ignored: Option<PasswordFileIgnored>,
 }
 
-/// Looks up the password. There may be none, because the database may not require one.
-pub async fn find(secrets: &Secrets, login: Login<'_>) -> PasswordLookup {
+/// Looks up the password. There may be none, because the database may not require one. `filed` is that of the
+/// secret file.
+pub async fn find(secrets: &Secrets, login: Login<'_>, filed: Option<Password>) -> PasswordLookup {
     if !login.is_local && !login.has_tls {
         return PasswordLookup::default();
     }
-    if let Some((password, _)) = secrets.password_for(login.resource, "MYSQL_PWD").filter(|_| login.is_local) {
+    let set = || secrets.password_for(login.resource, "MYSQL_PWD").filter(|_| login.is_local);
+    if let Some(password) = filed.or_else(|| Some(set()?.0)) {
         return PasswordLookup { password: Some(password), ignored: None };
     }
     let text = match secrets.home() {

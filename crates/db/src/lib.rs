@@ -26,6 +26,7 @@
 //!
 //! recipe            SQL templates shared by the clients in all languages
 //! secrets           password lookup (S13)
+//! secret_files      passwords and keys in a directory of files
 //! service_key       API key lookup for other queue managers
 //! addresses         connects to a host name with several addresses
 //! ```
@@ -50,6 +51,7 @@ mod recipe;
 mod registration;
 mod rollback;
 mod rows;
+mod secret_files;
 mod secrets;
 mod service_key;
 mod sessions;
@@ -76,8 +78,10 @@ pub use recipe::{fill, recipe};
 pub use registration::{InstallError, Installed, Registration, adopt_note, tables_note};
 pub use rollback::{BranchFailure, DatabaseRefusal, RollbackCause};
 pub use rows::{Field, JsonRows, Wanted};
+pub use secret_files::{SecretFileError, read_secret_file};
 pub use secrets::{
-    IgnoredBecause, Password, PasswordElsewhere, PasswordFileIgnored, Secrets, in_parentheses, read_password_file,
+    IgnoredBecause, Password, PasswordElsewhere, PasswordFileIgnored, PasswordWithheld, Secrets, in_parentheses,
+    read_password_file,
 };
 pub use service_key::service_key;
 pub use sessions::{Lease, Session, Sessions};

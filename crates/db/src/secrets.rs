@@ -1,9 +1,9 @@
 //! Looks up database passwords. Passwords never appear in an address or a log, and are looked up again for each
 //! connection.
 //!
-//! `HANDFAST_PASSWORD_<NAME>` holds the password of one resource (its name in upper case, with `_` for `-`). Each
-//! database also checks the sources that its standard client uses. Environment variables are not tied to an address, so
-//! their passwords are sent only to local databases (S13).
+//! A secret file comes first. `HANDFAST_PASSWORD_<NAME>` holds the password of one resource (its name in upper case, with
+//! `_` for `-`). Each database also checks the sources that its standard client uses. Environment variables are not tied
+//! to an address, so their passwords are sent only to local databases (S13).
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -15,6 +15,7 @@ use std::sync::Arc;
 use handfast_protocol::ResourceName;
 
 use crate::limits::PASSWORD_FILE_BYTES;
+use crate::secret_files::{DIRECTORY_VARIABLES, SecretFileError};
 
 const OURS: &str = "HANDFAST_PASSWORD_";
 
@@ -42,8 +43,12 @@ impl Secrets {
 
     /// From these variables, in place of the process's own. Unrelated ones are dropped.
     pub fn given(variables: impl IntoIterator<Item = (String, OsString)>) -> Secrets {
-        let ours =
-            |name: &str| name == HOME || name.starts_with(OURS) || THEIRS.iter().any(|begin| name.starts_with(begin));
+        let ours = |name: &str| {
+            name == HOME
+                || DIRECTORY_VARIABLES.contains(&name)
+                || name.starts_with(OURS)
+                || THEIRS.iter().any(|begin| name.starts_with(begin))
+        };
         let variables = variables.into_iter().filter(|(name, value)| ours(name) && !value.is_empty());
         Secrets { variables: Arc::new(variables.collect()), home: None }
     }
@@ -139,6 +144,15 @@ pub struct PasswordElsewhere {
     pub variable: String,
     pub host: String,
     pub ignored: Option<PasswordFileIgnored>,
+}
+
+/// Why no connection is attempted although there is a password.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum PasswordWithheld {
+    #[error(transparent)]
+    Elsewhere(#[from] PasswordElsewhere),
+    #[error(transparent)]
+    File(#[from] SecretFileError),
 }
 
 pub fn in_parentheses(ignored: Option<&PasswordFileIgnored>) -> String {

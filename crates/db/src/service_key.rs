@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use handfast_protocol::{ResourceName, ServerList, pgpass};
 
 use crate::addresses::is_local_host;
-use crate::secrets::{Password, PasswordElsewhere, Secrets, read_password_file};
+use crate::secrets::{Password, PasswordElsewhere, PasswordWithheld, Secrets, read_password_file};
 
 /// The file that libpq reads if `PGPASSFILE` is not set.
 const PASSWORD_FILE: &str = ".pgpass";
@@ -15,15 +15,21 @@ const PASSWORD_FILE: &str = ".pgpass";
 const DATABASE: &str = "handfast";
 const USER: &str = "handfast";
 
-/// Returns `HANDFAST_PASSWORD_<NAME>` for a local server, and otherwise the password file entry for the server's
-/// address (S13). `None` is not an error, because the server may not require a key.
+/// Returns the key in the secret file, `HANDFAST_PASSWORD_<NAME>` for a local server, or the password file entry for the
+/// server's address (S13). `None` is not an error, because the server may not require a key.
 ///
 /// The key of a list goes to each of its addresses. So all of them must be local, or all must have an entry with that key.
 pub async fn service_key(
     secrets: &Secrets,
     resource: &ResourceName,
     address: &str,
-) -> Result<Option<Password>, PasswordElsewhere> {
+) -> Result<Option<Password>, PasswordWithheld> {
+    let wanted = logins(address);
+    if !wanted.is_empty()
+        && let Some(key) = secrets.filed_password(resource, &wanted, |url| logins(&without_user(url))).await?
+    {
+        return Ok(Some(key));
+    }
     let servers = servers(address);
     let variable = Secrets::variable_of(resource);
     let set = secrets.password_in(&variable);
@@ -40,7 +46,7 @@ pub async fn service_key(
         Some(Some(key)) if keys.iter().all(|other| other.as_ref() == Some(key)) => Ok(Some(Password::new(key.clone()))),
         _ if set.is_some() => {
             let hosts: Vec<&str> = servers.iter().map(|(host, _)| host.as_str()).collect();
-            Err(PasswordElsewhere { variable, host: hosts.join(" and "), ignored })
+            Err(PasswordElsewhere { variable, host: hosts.join(" and "), ignored }.into())
         }
         _ => Ok(None),
     }
@@ -69,6 +75,19 @@ impl Secrets {
 fn servers(address: &str) -> Vec<(String, u16)> {
     let Ok(list) = address.parse::<ServerList>() else { return Vec::new() };
     list.urls().iter().map(|url| host_and_port(url)).map(|(host, port)| (host.to_owned(), port)).collect()
+}
+
+/// The scheme, host and port of each server, by which a secret file is matched.
+fn logins(address: &str) -> Vec<String> {
+    let scheme = address.split_once("://").map_or("http", |(scheme, _)| scheme);
+    let login = |(host, port): (String, u16)| format!("{scheme}://{}:{port}", host.to_ascii_lowercase());
+    servers(address).into_iter().map(login).collect()
+}
+
+/// The key itself names its user.
+fn without_user(url: &str) -> String {
+    let parts = url.split_once("://").zip(url.rsplit_once('@'));
+    parts.map(|((scheme, _), (_, place))| format!("{scheme}://{place}")).unwrap_or_default()
 }
 
 /// The entry of each server in the password file.
@@ -121,6 +140,24 @@ mod tests {
         );
         let south = ResourceName::new("south").unwrap();
         assert_eq!(service_key(&secrets, &south, "https://south.example:1801").await, Ok(None));
+    }
+
+    #[tokio::test]
+    async fn s13_a_secret_file_comes_first_and_must_have_each_address() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = tempfile::NamedTempFile::new_in(&directory).unwrap();
+        std::fs::write(&file, "https://:hfk_1@A:1,127.0.0.1:1#sha256:00\n").unwrap();
+        file.persist(directory.path().join("north")).unwrap();
+        let variables = [("HANDFAST_PASSWORD_NORTH", "hfk_2".into()), ("HANDFAST_SECRETS", directory.path().into())];
+        let secrets = Secrets::given(variables.map(|(name, value): (&str, OsString)| (name.to_owned(), value)));
+        let key = async |list: &str| service_key(&secrets, &ResourceName::new("north").unwrap(), list).await;
+        for list in ["https://a:1", "https://127.0.0.1:1,a:1#sha256:11"] {
+            assert_eq!(key(list).await, Ok(Some(Password::new("hfk_1".to_owned()))), "{list}");
+        }
+        for list in ["http://127.0.0.1:1", "https://a:2", "https://a:1,b:1"] {
+            let refused = key(list).await.unwrap_err().to_string();
+            assert!(refused.contains("it is for https://a:1 and https://127.0.0.1:1, and north"), "{refused}");
+        }
     }
 
     #[cfg(unix)]

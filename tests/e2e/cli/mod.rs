@@ -23,6 +23,7 @@ pub mod request;
 mod resource;
 mod resource_at_terminal;
 mod scheduled;
+mod secret_files;
 mod serve;
 mod service;
 mod settings;

@@ -54,6 +54,7 @@ pub fn program(path: &str, args: &[&str]) -> Command {
         .args(args)
         .env_remove("HANDFAST_SERVER")
         .env_remove("HANDFAST_KEY")
+        .env_remove("HANDFAST_KEY_FILE")
         .env_remove("RUST_LOG")
         .stdin(Stdio::null());
     command

@@ -301,7 +301,9 @@ pub fn database(cause: Error) -> JoinError {
 fn not_connected(error: ConnectError) -> JoinError {
     match error {
         ConnectError::TimedOut { within, .. } => JoinError::TimedOut { within },
-        ConnectError::Address(_) | ConnectError::Tls(_) => JoinError::Withheld { reason: error.to_string() },
+        ConnectError::Address(_) | ConnectError::Tls(_) | ConnectError::SecretFile(_) => {
+            JoinError::Withheld { reason: error.to_string() }
+        }
         error => JoinError::Database(Box::new(error)),
     }
 }

@@ -20,7 +20,9 @@ pub async fn examine(target: Target<'_>, secrets: &Secrets) -> Vec<Finding> {
     if let Err(failure) = looked.unwrap_or(Err(Failure::TimedOut)) {
         let remedy = match &failure {
             Failure::Address(_) => "use a different address",
-            Failure::NotConnected(ConnectError::Address(_) | ConnectError::Tls(_)) => "then try again",
+            Failure::NotConnected(ConnectError::Address(_) | ConnectError::Tls(_) | ConnectError::SecretFile(_)) => {
+                "then try again"
+            }
             _ if findings.is_empty() => {
                 "check that the server is running and listens on this host and port, and that this user may log in"
             }

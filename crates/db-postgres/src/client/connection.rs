@@ -335,6 +335,7 @@ fn not_connected(resource: &ResourceName, error: ConnectError) -> JoinError {
         ConnectError::Unprotected(_)
         | ConnectError::Trust(_)
         | ConnectError::PasswordElsewhere(_)
+        | ConnectError::SecretFile(_)
         | ConnectError::NoServer => JoinError::Withheld { reason: error.to_string() },
     }
 }

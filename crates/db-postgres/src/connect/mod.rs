@@ -12,7 +12,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use handfast_db::{Password, PasswordElsewhere, PasswordFileIgnored, Secrets, in_parentheses, is_local, share};
+use handfast_db::{
+    Password, PasswordElsewhere, PasswordFileIgnored, SecretFileError, Secrets, in_parentheses, is_local, share,
+};
 use handfast_protocol::ResourceName;
 use handfast_tls::database::TlsSettingError;
 use rustls::ClientConfig;
@@ -29,7 +31,7 @@ use tracing::debug;
 
 use cleartext::CleartextGuard;
 use handshake::Handshake;
-use password::Login;
+use password::{Login, Lookup};
 use protection::{Mode, Protection};
 use server::Server;
 use settings::Settings;
@@ -73,6 +75,8 @@ pub enum ConnectError {
     Trust(#[from] TlsSettingError),
     #[error(transparent)]
     PasswordElsewhere(#[from] PasswordElsewhere),
+    #[error(transparent)]
+    SecretFile(#[from] SecretFileError),
     #[error("{server} did not respond within {within:?}")]
     TimedOut { server: String, within: Duration },
     #[error("{cause}{}", in_parentheses(ignored.as_ref()))]
@@ -164,7 +168,10 @@ impl Search<'_> {
             user,
             may_use_variables: is_local || !passwords_bound,
         };
-        let found = password::find(secrets, &login).await?;
+        let found = match secrets.filed_password(resource, &[server.login(config)], Server::logins_of).await? {
+            Some(password) => Lookup { password: Some(password), ignored: None },
+            None => password::find(secrets, &login).await?,
+        };
         let allows_cleartext = is_local || !passwords_bound;
         let (tls, tls_failure) = match protection.client_config() {
             Ok(tls) => (tls.map(Arc::new), None),

@@ -1,4 +1,4 @@
-//! Looks up the password for a PostgreSQL server: `HANDFAST_PASSWORD_<NAME>`, then `PGPASSWORD`, then the first
+//! Looks up the password for a server without a secret file: `HANDFAST_PASSWORD_<NAME>`, then `PGPASSWORD`, then the first
 //! matching line of the password file. That file is `PGPASSFILE` or `~/.pgpass`; on Windows the default is
 //! `postgresql\pgpass.conf` in the user's application data directory.
 

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use handfast_db::{CallError, Class, PasswordElsewhere};
+use handfast_db::{CallError, Class, PasswordWithheld};
 use handfast_protocol::Xid;
 use uuid::Uuid;
 
@@ -18,7 +18,7 @@ pub enum Failure {
     #[error("the address is not of the form http://HOST:PORT/PATH: {reason}")]
     Address { reason: &'static str },
     #[error(transparent)]
-    Key(#[from] PasswordElsewhere),
+    Key(#[from] PasswordWithheld),
     #[error("its key has characters that an HTTP header cannot carry")]
     KeyInvalid,
     #[error("cannot connect over TLS: {0}")]

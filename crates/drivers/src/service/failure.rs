@@ -2,7 +2,7 @@
 
 use std::io;
 
-use handfast_db::{CallError, Class, PasswordElsewhere};
+use handfast_db::{CallError, Class, PasswordWithheld};
 use handfast_protocol::{ResourceKind, ServerListError};
 use handfast_wire::Malformed;
 use uuid::Uuid;
@@ -19,7 +19,7 @@ pub enum Failure {
     #[error(transparent)]
     List(#[from] ServerListError),
     #[error(transparent)]
-    Key(#[from] PasswordElsewhere),
+    Key(#[from] PasswordWithheld),
     #[error("cannot connect over TLS: {0}")]
     Protection(String),
     /// There is no connection.

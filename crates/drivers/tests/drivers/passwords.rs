@@ -67,6 +67,34 @@ async fn the_resources_own_variable_comes_first_then_the_common_one_then_the_fil
 }
 
 #[tokio::test]
+async fn a_secret_file_comes_first_and_is_read_for_each_connection() {
+    let (server, address) = server_with_password();
+    let dir = TempDir::new().unwrap();
+    let save = |text: String| {
+        let file = tempfile::NamedTempFile::new_in(&dir).unwrap();
+        fs::write(&file, text + "\n").unwrap();
+        file.persist(dir.path().join("ledger")).unwrap();
+    };
+    let with = |password: &str| address.replace("app@", &format!("app:{password}@"));
+    let secrets = secrets(&[("HANDFAST_SECRETS", dir.path().to_str().unwrap()), ("PGPASSWORD", "wrong")]);
+    save(with(PASSWORD));
+    outcome(&address, secrets.clone()).await.unwrap();
+    server.psql("ALTER ROLE app PASSWORD 's3cret%2'").unwrap();
+    assert!(outcome(&address, secrets.clone()).await.unwrap_err().contains("password authentication failed"));
+    save(with("s3cret%252").replace("postgres://", "postgresql://"));
+    outcome(&address, secrets.clone()).await.unwrap();
+
+    let other_user = address.replace("app@", "root@");
+    for registered in [address.replace("127.0.0.1", "localhost"), other_user, format!("{address}?hostaddr=127.0.0.2")] {
+        let refused = outcome(&registered, secrets.clone()).await.unwrap_err();
+        assert!(
+            refused.contains("it is for postgres://app@127.0.0.1:") && refused.contains("no password"),
+            "{refused}"
+        );
+    }
+}
+
+#[tokio::test]
 async fn a_server_behind_a_socket_goes_by_its_directory() {
     let (mut server, address) = server_with_password();
     let sockets = server.data_directory().to_str().unwrap().to_owned();

@@ -176,7 +176,9 @@ pub(super) async fn key_of(remote: &RemoteName, address: &str, secrets: &Secrets
 
 pub(super) fn malformed_key(remote: &RemoteName) -> String {
     let variable = ResourceName::new(remote.as_str()).map(|name| Secrets::variable_of(&name)).unwrap_or_default();
-    format!("the key for {remote} in {variable} or the password file is not hfk_ and 64 hexadecimal digits")
+    format!(
+        "the key for {remote} in its secret file, {variable} or the password file is not hfk_ and 64 hexadecimal digits"
+    )
 }
 
 pub(super) async fn connect(remote: &RemoteName, address: &str, secrets: &Secrets) -> Result<DeliverySession, String> {
