@@ -6,9 +6,12 @@ use handfast_protocol::{Rights, Timestamp};
 use handfast_wire::v1;
 use handfast_wire::v1::change_access::Change;
 
-use crate::error::RequestError;
+use crate::error::{RefusalCode, Refused, RequestError};
 use crate::handfast::Handfast;
 use crate::session::{Ask, expect_response};
+
+/// The first wire version in which a user can be added without a key.
+const WITHOUT_KEY_SINCE: u32 = 11;
 
 /// The parameters of a new API key.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -81,8 +84,19 @@ impl From<v1::User> for UserView {
 impl Handfast {
     /// Creates a user and its first key. The groups must already exist.
     pub async fn add_user(&self, name: &str, groups: &[&str], key: NewKey) -> Result<MadeKey, RequestError> {
-        let add = v1::AddUser { name: name.to_owned(), is_group: false, groups: owned(groups), key: Some(key.into()) };
-        self.make_key(Change::AddUser(add)).await
+        let (name, groups, key) = (name.to_owned(), owned(groups), Some(key.into()));
+        self.make_key(Change::AddUser(v1::AddUser { name, groups, key, ..v1::AddUser::default() })).await
+    }
+
+    /// Creates a user who cannot authenticate until it gets a key or a certificate. Only a local administrator can create
+    /// the first user of a server in this way, because other clients need a key from then on.
+    pub async fn add_user_without_key(&self, name: &str) -> Result<(), RequestError> {
+        if self.session.connection().await?.version < WITHOUT_KEY_SINCE {
+            let text = "this server is too old for a user without a key; upgrade the server".to_owned();
+            return Err(RequestError::Refused(Refused { code: RefusalCode::Invalid, text, expected: 0 }));
+        }
+        let add = v1::AddUser { name: name.to_owned(), without_key: true, ..v1::AddUser::default() };
+        self.change_access(Change::AddUser(add)).await
     }
 
     pub async fn add_group(&self, name: &str) -> Result<(), RequestError> {

@@ -71,6 +71,7 @@ impl AdminService {
             | Decoded::OpenConsole
             | Decoded::Cluster(_)
             | Decoded::Connections(_)
+            | Decoded::AddUserWithoutKey { .. }
             | Decoded::MakeKey(_) => Ok(asked),
         }
     }
@@ -95,6 +96,15 @@ impl AdminService {
             Decoded::OpenConsole => return self.open_console(principal),
             // The leader authorizes the resulting change.
             Decoded::MakeKey(wanted) => return self.make_key(wanted.clone(), principal).await,
+            Decoded::AddUserWithoutKey { .. } if !principal.is_own() && !self.stats.authenticator.has_users() => {
+                let text = "the first user turns authentication on, and without a key this client would be locked out; \
+                            run: handfast user add NAME --administrator, and use that user's key";
+                return convert::refused(Code::Invalid, text);
+            }
+            Decoded::AddUserWithoutKey { name, groups } => {
+                let add = Access::Add { name: name.clone(), kind: Kind::User, groups: groups.clone(), key: None };
+                return self.send_request(Request::Access(add), principal).await;
+            }
             Decoded::StateMachine(_)
             | Decoded::Hello(_)
             | Decoded::KeepAlive

@@ -269,6 +269,7 @@ fn asks_about_users() -> Vec<(&'static str, Ask)> {
         (
             "user",
             change(Change::AddUser(v1::AddUser {
+                without_key: false,
                 name: "ann".to_owned(),
                 is_group: false,
                 groups: vec!["till".to_owned()],

@@ -20,6 +20,9 @@ pub fn change(wire: v1::ChangeAccess) -> Result<Decoded, Malformed> {
         Change::AddUser(add) if add.is_group => {
             Request::Add { name: user(&add.name)?, kind: Kind::Group, groups: users(&add.groups)?, key: None }
         }
+        Change::AddUser(add) if add.without_key => {
+            return Ok(Decoded::AddUserWithoutKey { name: user(&add.name)?, groups: users(&add.groups)? });
+        }
         Change::AddUser(add) => {
             let whose = KeyOwner::New { name: user(&add.name)?, groups: users(&add.groups)? };
             return Ok(key(whose, add.key));

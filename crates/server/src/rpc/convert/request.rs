@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use handfast_coordinator as coordinator;
-use handfast_protocol::{QueueName, RemoteName, ResourceKind, ResourceName};
+use handfast_protocol::{QueueName, RemoteName, ResourceKind, ResourceName, UserName};
 use handfast_queue::leader;
 use handfast_state_machine::{RemoteRequest, Request};
 use handfast_wire::v1::request::Ask;
@@ -48,6 +48,10 @@ pub enum Decoded {
     },
     /// The server generates the key, and passes only its hash to the state machine.
     MakeKey(KeyRequest),
+    AddUserWithoutKey {
+        name: UserName,
+        groups: Vec<UserName>,
+    },
     Cluster(ClusterRequest),
     Connections(ConnectionRequest),
 }
