@@ -7,6 +7,7 @@
 
 mod again;
 pub mod certificate;
+pub mod definitions;
 mod draws;
 pub mod filter;
 pub mod import;
@@ -39,6 +40,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "certificate", check: certificate::check, mutations: 5_000 },
     Target { name: "import", check: import::check, mutations: 20_000 },
     Target { name: "trigger", check: trigger::check, mutations: 20_000 },
+    Target { name: "definitions", check: definitions::check, mutations: 3_000 },
     Target { name: "schedule", check: schedule::check, mutations: 500 },
     Target { name: "participant", check: participant::check, mutations: 5_000 },
 ];

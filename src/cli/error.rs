@@ -101,6 +101,8 @@ pub enum CommandError {
     KeyFile(#[from] handfast_client::KeyFileError),
     #[error(transparent)]
     Unreadable(#[from] Box<super::protection::Unreadable>),
+    #[error("{0}")]
+    Definitions(String),
     #[error("cancelled; nothing was removed")]
     NotConfirmed,
     #[error("cannot read standard input: {0}")]

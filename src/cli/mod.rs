@@ -19,6 +19,7 @@ mod crash_points;
 mod crash_test;
 mod database;
 mod dead_letter;
+mod definitions;
 mod delivery_options;
 mod demo;
 mod environment;
@@ -128,6 +129,8 @@ enum Command {
     Keypair(keypair::Args),
     /// Print the audit log: who has changed what, and whose requests were refused
     Audit(audit::Args),
+    /// Export queues, users, permissions and other definitions as a file, or apply such a file
+    Definitions(definitions::Args),
     /// Process a queue's messages with the SQL statements of a trigger file
     Trigger(trigger::Args),
     /// Inspect transactions and resolve in-doubt transactions
@@ -176,6 +179,7 @@ impl Command {
             Command::User(args) => options.block_on(args.run(options)),
             Command::Keypair(args) => args.run(options),
             Command::Audit(args) => options.block_on(args.run(options)),
+            Command::Definitions(args) => options.block_on(args.run(options)),
             Command::Trigger(args) => args.run(options),
             Command::Transaction(args) => options.block_on(args.run(options)),
             Command::DeadLetter(args) => options.block_on(args.run(options)),

@@ -26,7 +26,8 @@ pub struct BodyReader {
 pub enum Content {
     Message,
     Messages,
-    /// Any body that is not a message, such as queue settings.
+    Definitions,
+    /// Any other body, such as queue settings.
     Json,
 }
 
@@ -52,6 +53,7 @@ impl BodyReader {
         match content {
             Content::Message => self.message_bytes_max,
             Content::Messages => BATCH_BYTES_MAX,
+            Content::Definitions => handfast_definitions::FILE_BYTES_MAX,
             Content::Json => SMALL_BODY_BYTES_MAX,
         }
     }
@@ -64,7 +66,7 @@ impl BodyReader {
                  --max-body SIZE"
             ),
             Content::Messages => format!("the messages exceed {limit} bytes in total; send fewer at a time"),
-            Content::Json => format!("the body exceeds this request's limit of {limit} bytes"),
+            Content::Definitions | Content::Json => format!("the body exceeds this request's limit of {limit} bytes"),
         })
     }
 

@@ -10,6 +10,7 @@ mod caller;
 mod connections;
 mod content_encoding;
 mod dead_letters;
+mod definitions;
 mod delivery_options;
 mod dependents;
 mod events;
@@ -175,6 +176,7 @@ fn described_routes() -> OpenApiRouter<Gateway> {
         .routes(routes!(rights::of_manager, rights::change_of_manager))
         .routes(routes!(rights::of_queue, rights::change_of_queue))
         .routes(routes!(audit::list))
+        .routes(routes!(definitions::export, definitions::apply))
         .routes(routes!(events::events))
         .routes(routes!(openapi::show))
 }

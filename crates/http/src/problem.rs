@@ -43,6 +43,11 @@ impl Problem {
         &self.detail
     }
 
+    #[must_use]
+    pub fn with_detail(self, detail: String) -> Problem {
+        Problem { detail, ..self }
+    }
+
     /// The request cannot be understood.
     pub fn malformed(detail: impl Into<String>) -> Problem {
         Problem::new(StatusCode::BAD_REQUEST, RefusalCode::Invalid, detail)

@@ -39,6 +39,7 @@ pub use lines::{Content, Lines, check_json};
 pub use members::{Members, find_member};
 pub use messages::Messages;
 pub use order_key::{KeyFrom, NotAKey};
+pub use text::Text;
 pub use values::Values;
 pub use web_form::{FormNotUtf8, SubmittedForm};
 

@@ -16,6 +16,7 @@
 //! - Transactions: [`TransactionRecord`], [`TransactionOutcome`], [`TransactionResolved`]
 //! - The server: [`StatusRecord`], [`BackupRecord`], [`ConsoleOpened`]
 //! - The audit log: [`AuditEntryRecord`]
+//! - Definitions: [`DefinitionsApplied`], [`ChangeRecord`]
 //! - Clusters: [`MemberRecord`], [`MemberChanged`], [`MembersCompared`], [`MemberRecovered`]
 //! - Users and permissions: [`UserRecord`], [`RightsRecord`], [`KeyRecord`], [`UserChanged`], [`RightsChanged`]
 //!
@@ -23,6 +24,7 @@
 
 mod audit;
 mod connection;
+mod definitions;
 mod encoded;
 mod key_pair;
 mod member;
@@ -39,6 +41,7 @@ mod user;
 
 pub use audit::AuditEntryRecord;
 pub use connection::{ConnectionClosed, ConnectionRecord, HeldMessageRecord};
+pub use definitions::{ChangeRecord, DefinitionsApplied};
 pub use key_pair::{KeyPairCreated, RecipientRecord, SigningKeyChanged, SigningKeyRecord};
 pub use member::{ChecksumRecord, MemberChanged, MemberRecord, MemberRecovered, MembersCompared};
 pub use message::{

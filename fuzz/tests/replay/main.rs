@@ -82,6 +82,11 @@ fn filter() {
 }
 
 #[test]
+fn definitions() {
+    replay("definitions");
+}
+
+#[test]
 fn schedule() {
     replay("schedule");
 }

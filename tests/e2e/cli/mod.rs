@@ -7,6 +7,7 @@ mod browser;
 mod compatibility;
 mod connections;
 mod dead_letter;
+mod definitions;
 mod grpc_tools;
 mod import;
 mod messages;

@@ -24,6 +24,7 @@ fn help_and_version_are_there_for_every_command() {
         "transaction",
         "user",
         "audit",
+        "definitions",
         "dead-letter",
         "status",
         "connection",

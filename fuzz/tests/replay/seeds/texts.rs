@@ -1,4 +1,4 @@
-//! Seeds for `names`: valid names, ids, keys and settings. Seeds for `filter`.
+//! Seeds for `names`: valid names, ids, keys and settings. Seeds for `filter` and `definitions`.
 
 use handfast_protocol::{MessageId, PreparedName, ResourceName};
 use handfast_state_machine::local_branch;
@@ -13,6 +13,10 @@ pub fn seeds() -> Vec<Seed> {
     vec![
         seed("filter", "matching", "region=emea\nlabel^=oil.\npriority>=0\n\noil.brent\nshop=a=b\nregion=emea"),
         seed("filter", "differing", "label=gas\npriority>=5\nempty=\n\ngas\nempty=not"),
+        seed("definitions", "users", "groups = ['till']\n[users.shop]\ngroups = ['till']\ncertificates = ['CN=a']\n"),
+        seed("definitions", "queue", "[queues.a]\nquota = '1GiB'\nlabel = 'x'\npermissions.shop = ['PeekMessage']\n"),
+        seed("definitions", "topic", "[[subscriptions]]\ntopic = 'a'\nqueue = 'b'\nfilters = [['c=d'], []]\n"),
+        seed("definitions", "others", "remotes.b.url = 'http://b:1'\n[resources.l]\nkind = 'service'\naddress = 'x'\n"),
         seed("names", "bytes", id().to_bytes()),
         seed("names", "global_id", id().to_string()),
         seed("names", "prepared", prepared.to_string()),

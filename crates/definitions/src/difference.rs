@@ -1,0 +1,316 @@
+//! Compares a file with a server: checks what the file refers to, and finds the steps that make the server match it.
+
+use std::collections::BTreeSet;
+use std::fmt::Display;
+
+use handfast_json::ChangeRecord;
+use handfast_protocol::settings::SETTINGS;
+use handfast_protocol::{AuditAction, Filter, QueueName, Rights, RightsOn, Settings, SettingsInForce, UserName};
+
+use crate::Invalid;
+use crate::model::{ADMINISTRATORS, Access, Definitions, EVERYONE, Permissions, Referred, Remote, Resource};
+use crate::plan::{Request, Step};
+use crate::render::readable;
+
+pub(crate) struct Comparison<'a> {
+    pub file: &'a Definitions,
+    pub server: &'a Definitions,
+}
+
+impl Comparison<'_> {
+    pub fn check(&self) -> Result<(), Invalid> {
+        let Comparison { file, server } = self;
+        let invalid = |line: usize, reason: String| Err(Invalid { line, reason });
+        let groups = file.groups.iter().filter(|(name, _)| server.users.contains_key(*name));
+        let users = file.users.iter().filter(|(name, _)| server.groups.contains_key(*name));
+        let clashes = groups.map(|(name, group)| (group.line, name, "user"));
+        if let Some((line, name, kind)) = clashes.chain(users.map(|(name, user)| (user.line, name, "group"))).next() {
+            return invalid(line, format!("the server has a {kind} named {name}"));
+        }
+        let mut subjects = BTreeSet::new();
+        for user in file.users.values() {
+            if let Some(subject) = user.certificates.iter().flatten().find(|subject| !subjects.insert(*subject)) {
+                return invalid(user.line, format!("another user has the certificate {subject} too"));
+            }
+        }
+        for (line, name, referred) in &file.references {
+            self.check_reference(name, *referred).or_else(|reason| invalid(*line, reason))?;
+        }
+        for (name, queue) in &file.queues {
+            let is_fixed = server.queues.contains_key(name) || self.is_outgoing(name);
+            if is_fixed && server.queues.get(name).is_some_and(|found| found.settings.topic) != queue.settings.topic {
+                return invalid(queue.line, format!("{name} exists, and cannot change between a queue and a topic"));
+            }
+            if let Some(to) =
+                queue.settings.dead_letter_queue().filter(|to| to == name || self.is_topic(to) != Some(false))
+            {
+                return invalid(
+                    queue.line,
+                    format!("the dead-letter queue {to} must be another queue of the file or the server"),
+                );
+            }
+        }
+        for ((topic, queue), subscription) in &file.subscriptions {
+            if !self.is_outgoing(topic) && self.is_topic(topic) != Some(true) {
+                return invalid(subscription.line, format!("neither the file nor the server has a topic {topic}"));
+            }
+            if !self.is_outgoing(queue) && self.is_topic(queue).is_none() {
+                return invalid(subscription.line, format!("neither the file nor the server has a queue {queue}"));
+            }
+        }
+        Ok(())
+    }
+
+    fn check_reference(&self, name: &UserName, referred: Referred) -> Result<(), String> {
+        let is_user = self.file.users.contains_key(name) || self.server.users.contains_key(name);
+        let is_group = self.file.groups.contains_key(name) || self.server.groups.contains_key(name);
+        let (is_known, kind) = match (referred, name.as_str()) {
+            (Referred::Grantee, ADMINISTRATORS) => return Err("administrators have all permissions already".to_owned()),
+            (Referred::Grantee, EVERYONE) | (Referred::Owner | Referred::Group, ADMINISTRATORS) => return Ok(()),
+            (_, EVERYONE) => return Err("everyone can only be given permissions".to_owned()),
+            (Referred::User, _) => (is_user, "user"),
+            (Referred::Group, _) => (is_group, "group"),
+            (Referred::Owner | Referred::Grantee, _) => (is_user || is_group, "user or group"),
+        };
+        if is_known { Ok(()) } else { Err(format!("neither the file nor the server has a {kind} named {name}")) }
+    }
+
+    /// `None` if there is no such queue.
+    fn is_topic(&self, name: &QueueName) -> Option<bool> {
+        self.file.queues.get(name).or(self.server.queues.get(name)).map(|queue| queue.settings.topic)
+    }
+
+    fn is_outgoing(&self, name: &QueueName) -> bool {
+        let is_remote = |remote| self.file.remotes.contains_key(&remote) || self.server.remotes.contains_key(&remote);
+        name.at_remote().is_some_and(|(_, remote)| is_remote(remote))
+    }
+
+    /// Each step follows those that it depends on. Resources come late, because a database may be down, and leaving a
+    /// group comes last, because the user who applies the file may lose permissions by it.
+    pub fn steps(&self) -> Vec<Step> {
+        let (mut steps, mut leaves) = (Vec::new(), Vec::new());
+        self.members(&mut steps, &mut leaves);
+        self.remotes(&mut steps);
+        self.queues(&mut steps);
+        self.subscriptions(&mut steps);
+        self.permissions(&mut steps);
+        self.resources(&mut steps);
+        steps.extend(leaves);
+        steps
+    }
+
+    fn members(&self, steps: &mut Vec<Step>, leaves: &mut Vec<Step>) {
+        let Comparison { file, server } = self;
+        for name in file.users.keys().filter(|name| !server.users.contains_key(*name)) {
+            steps.push(step(AuditAction::UserAdd, name, "without a key", Request::AddUser(name.clone())));
+        }
+        for name in file.groups.keys().filter(|name| !server.groups.contains_key(*name)) {
+            steps.push(step(AuditAction::UserAddGroup, name, "", Request::AddGroup(name.clone())));
+        }
+        let bound: BTreeSet<&String> =
+            file.users.values().flat_map(|user| user.certificates.iter().flatten()).collect();
+        for (name, user) in &file.users {
+            let before = server.users.get(name).cloned().unwrap_or_default();
+            for (group, is_new) in differing(before.groups, user.groups.as_ref()) {
+                let (action, list) =
+                    if is_new { (AuditAction::UserJoin, &mut *steps) } else { (AuditAction::UserLeave, &mut *leaves) };
+                let detail = format!("group: {group}");
+                list.push(step(action, name, detail, Request::Membership { user: name.clone(), group, joins: is_new }));
+            }
+            for (subject, is_new) in differing(before.certificates, user.certificates.as_ref()) {
+                // A subject that moves to another user needs no removal.
+                if is_new || !bound.contains(&subject) {
+                    let detail = if is_new { format!("user: {name}") } else { changed("user", name, "") };
+                    let request = Request::Certificate { subject: subject.clone(), user: is_new.then(|| name.clone()) };
+                    steps.push(step(AuditAction::UserCertificate, &subject, detail, request));
+                }
+            }
+        }
+    }
+
+    fn remotes(&self, steps: &mut Vec<Step>) {
+        for (name, remote) in &self.file.remotes {
+            let before = self.server.remotes.get(name);
+            if before != Some(remote) {
+                let text = |Remote { url, user }: &Remote| match user {
+                    Some(user) => format!("{url} --as {user}").trim_start().to_owned(),
+                    None => url.clone(),
+                };
+                let detail = changed("address", before.map(text).unwrap_or_default(), text(remote));
+                steps.push(step(AuditAction::RemoteAdd, name, detail, Request::Remote(name.clone(), remote.clone())));
+            }
+        }
+    }
+
+    fn resources(&self, steps: &mut Vec<Step>) {
+        for (name, resource) in &self.file.resources {
+            let before = self.server.resources.get(name);
+            // The server never turns foreign keys off at the same address.
+            let is_same = |before: &Resource| {
+                *before == Resource { foreign_keys: resource.foreign_keys || before.foreign_keys, ..resource.clone() }
+            };
+            if !before.is_some_and(is_same) {
+                let text = |Resource { kind, address, foreign_keys }: &Resource| {
+                    format!("{kind} {address}{}", if *foreign_keys { " --foreign-keys" } else { "" })
+                };
+                let detail = changed("resource", before.map(text).unwrap_or_default(), text(resource));
+                let request = Request::Resource(name.clone(), resource.clone());
+                steps.push(step(AuditAction::ResourceAdd, name, detail, request));
+            }
+        }
+    }
+
+    /// Two queues can be each other's dead-letter queue. So a new queue gets a dead-letter queue that is new too only
+    /// when all queues exist.
+    fn queues(&self, steps: &mut Vec<Step>) {
+        let mut sets = Vec::new();
+        for (name, queue) in &self.file.queues {
+            let mut before = self.server.queues.get(name).map(|found| found.settings.clone());
+            if before.is_none() && !self.is_outgoing(name) {
+                let mut first = queue.settings.clone();
+                if first.dead_letter_queue().is_some_and(|to| !self.server.queues.contains_key(&to)) {
+                    first.dead_letter = None;
+                }
+                let (settings, detail) = setting_changes(&SettingsInForce::default(), &first);
+                steps.push(step(AuditAction::QueueCreate, name, detail, Request::CreateQueue(name.clone(), settings)));
+                before = Some(first);
+            }
+            let (settings, detail) = setting_changes(&before.unwrap_or_default(), &queue.settings);
+            if !settings.is_empty() {
+                sets.push(step(AuditAction::QueueSet, name, detail, Request::SetQueue(name.clone(), settings)));
+            }
+        }
+        steps.extend(sets);
+    }
+
+    fn subscriptions(&self, steps: &mut Vec<Step>) {
+        for (ends @ (topic, queue), wanted) in &self.file.subscriptions {
+            let mut push = |action, filter: Option<&Filter>| {
+                let (topic, queue, filter) = (topic.clone(), queue.clone(), filter.cloned());
+                let (shown, subscribes) = (filter.as_ref().map(Filter::to_string), action == AuditAction::Subscribe);
+                let shown = shown.or(subscribes.then(|| "on demand".to_owned()));
+                let detail =
+                    format!("queue: {queue}{}", shown.map(|text| format!("; filter: {text}")).unwrap_or_default());
+                steps.push(step(action, &ends.0, detail, Request::Subscription { topic, queue, filter, subscribes }));
+            };
+            let mut before = self.server.subscriptions.get(ends).map(|found| &found.filters);
+            // Only the end of a subscription removes its filter for all messages, or changes whether it is on demand.
+            let all = Filter::default();
+            let must_end = |before: &mut &BTreeSet<Filter>| {
+                before.is_empty() != wanted.filters.is_empty()
+                    || before.contains(&all) && !wanted.filters.contains(&all)
+            };
+            if before.take_if(must_end).is_some() {
+                push(AuditAction::Unsubscribe, None);
+            }
+            if before.is_none() && wanted.filters.is_empty() {
+                push(AuditAction::Subscribe, None);
+            }
+            for (filter, is_new) in differing(before.cloned(), Some(&wanted.filters)) {
+                push(if is_new { AuditAction::Subscribe } else { AuditAction::Unsubscribe }, Some(&filter));
+            }
+        }
+    }
+
+    fn permissions(&self, steps: &mut Vec<Step>) {
+        let Comparison { file, server } = self;
+        for (name, queue) in file.queues.iter().filter(|(_, queue)| queue.access != Access::default()) {
+            let before = server.queues.get(name).map(|found| &found.access);
+            let changes = access_changes(Some(name), before.unwrap_or(&Access::default()), &queue.access);
+            // A new queue belongs to its creator, whose permissions the step may have to revoke.
+            if before.is_none() || !changes.is_empty() {
+                let changes = changes.into_iter().map(|(change, _)| change).collect();
+                steps.push(Step { changes, request: Request::Access(Some(name.clone()), queue.access.clone()) });
+            }
+        }
+        let mut before = server.manager.clone();
+        let has_members = |definitions: &Definitions| !definitions.users.is_empty() || !definitions.groups.is_empty();
+        let gets_first_member = has_members(file) && !has_members(server);
+        if let Some(permissions) = before.permissions.as_mut().filter(|_| gets_first_member) {
+            permissions.extend(UserName::new(EVERYONE).ok().map(|everyone| (everyone, Rights::CREATE_QUEUE)));
+        }
+        let changes: Vec<_> =
+            access_changes(None, &before, &file.manager).into_iter().map(|(change, _)| change).collect();
+        if !changes.is_empty() || gets_first_member && file.manager.permissions.is_some() {
+            steps.push(Step { changes, request: Request::Access(None, file.manager.clone()) });
+        }
+    }
+}
+
+/// One request about a queue's owner or permissions.
+pub(crate) enum AccessChange {
+    Owner(UserName),
+    Grant { to: UserName, give: Rights, take: Rights },
+}
+
+/// `queue` is `None` for the queue manager. Revocations come last, because they may concern the user who makes them.
+pub(crate) fn access_changes(
+    queue: Option<&QueueName>,
+    before: &Access,
+    wanted: &Access,
+) -> Vec<(ChangeRecord, AccessChange)> {
+    let (mut changes, mut granted) = (Vec::new(), before.granted());
+    if let Some((queue, owner)) = queue.zip(wanted.owner.as_ref())
+        && before.named_owner() != wanted.named_owner()
+    {
+        let detail = changed("owner", before.named_owner().map_or(ADMINISTRATORS, UserName::as_str), owner);
+        changes.push((change(AuditAction::QueueOwner, queue, detail), AccessChange::Owner(owner.clone())));
+        granted.extend(wanted.named_owner().map(|owner| (owner.clone(), Rights::FULL_CONTROL)));
+    }
+    if wanted.permissions.is_none() {
+        return changes;
+    }
+    let mut after: Permissions = wanted.granted();
+    // An owner whom the file does not mention keeps its permissions.
+    if let Some(owner) = before.named_owner().filter(|_| wanted.owner.is_none()) {
+        after.entry(owner.clone()).or_insert(granted[owner]);
+    }
+    let on = if queue.is_some() { RightsOn::Queue } else { RightsOn::QueueManager };
+    let mut revocations = Vec::new();
+    for to in granted.keys().chain(after.keys()).collect::<BTreeSet<_>>() {
+        let [had, gets] = [&granted, &after].map(|permissions| permissions.get(to).copied().unwrap_or_default());
+        let (give, take) = (gets & !had, had & !gets);
+        let detail = changed(to.as_str(), had.to_names(on).join(", "), gets.to_names(on).join(", "));
+        let shown = match (queue, give.is_empty()) {
+            _ if had == gets => continue,
+            (Some(queue), false) => change(AuditAction::QueueGrant, queue, detail),
+            (Some(queue), true) => change(AuditAction::QueueRevoke, queue, detail),
+            (None, false) => change(AuditAction::UserGrant, to, detail),
+            (None, true) => change(AuditAction::UserRevoke, to, detail),
+        };
+        let list = if take.is_empty() { &mut changes } else { &mut revocations };
+        list.push((shown, AccessChange::Grant { to: to.clone(), give, take }));
+    }
+    changes.extend(revocations);
+    changes
+}
+
+/// The settings that differ, and their description.
+fn setting_changes(before: &SettingsInForce, after: &SettingsInForce) -> (Settings, String) {
+    let rows: Vec<_> = SETTINGS.iter().filter(|row| row.text(before) != row.text(after)).collect();
+    let settings = Settings::of_pairs(rows.iter().map(|row| (row.tag, row.text(after))));
+    let detail = rows.iter().map(|row| changed(row.name, readable(row, before), readable(row, after)));
+    (settings.expect("the text of a setting reads back"), detail.collect::<Vec<_>>().join("; "))
+}
+
+/// The elements that are only in `wanted`, with `true`, and then those that are only in `before`.
+fn differing<T: Ord + Clone>(before: Option<BTreeSet<T>>, wanted: Option<&BTreeSet<T>>) -> Vec<(T, bool)> {
+    let (before, Some(wanted)) = (before.unwrap_or_default(), wanted) else { return Vec::new() };
+    let new = wanted.difference(&before).map(|element| (element.clone(), true));
+    new.chain(before.difference(wanted).map(|element| (element.clone(), false))).collect()
+}
+
+fn change(action: AuditAction, object: &impl Display, detail: impl Into<String>) -> ChangeRecord {
+    ChangeRecord { action: action.as_str().to_owned(), object: object.to_string(), detail: detail.into() }
+}
+
+fn step(action: AuditAction, object: &impl Display, detail: impl Into<String>, request: Request) -> Step {
+    Step { changes: vec![change(action, object, detail)], request }
+}
+
+/// In the words of the audit log.
+fn changed(name: &str, before: impl Display, after: impl Display) -> String {
+    let [before, after] =
+        [before.to_string(), after.to_string()].map(|text| if text.is_empty() { "none".into() } else { text });
+    format!("{name}: {before} -> {after}")
+}

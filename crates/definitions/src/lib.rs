@@ -1,0 +1,56 @@
+//! A server's definitions as a TOML file: users, permissions, queues, subscriptions, remotes and resources, without
+//! secrets.
+//!
+//! [`export`] writes the file. A [`Plan`] is the difference between a file and a server, and applies it. Both use the
+//! ordinary requests of a client, so the server authorizes and audits each change.
+
+mod difference;
+mod model;
+mod parse;
+mod plan;
+mod render;
+mod server;
+
+use handfast_client::{Handfast, RequestError};
+pub use handfast_json::ChangeRecord;
+
+pub use model::Definitions;
+pub use plan::Plan;
+
+/// The size of a file. It holds 100,000 queues with a few settings and permissions each.
+pub const FILE_BYTES_MAX: usize = 16 << 20;
+
+/// A file that cannot be applied.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("line {line}: {reason}")]
+pub struct Invalid {
+    pub line: usize,
+    pub reason: String,
+}
+
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum DefinitionsError {
+    #[error("{0}; nothing was changed")]
+    Invalid(#[from] Invalid),
+    /// The server's definitions could not be read.
+    #[error(transparent)]
+    Request(#[from] RequestError),
+    #[error("{change} has failed after {done} of {all} changes: {cause}. Applying the file again makes the rest")]
+    Stopped { change: String, done: usize, all: usize, cause: RequestError },
+}
+
+impl DefinitionsError {
+    /// The failed request, unless the file is at fault.
+    pub fn request(&self) -> Option<&RequestError> {
+        match self {
+            DefinitionsError::Invalid(_) => None,
+            DefinitionsError::Request(cause) | DefinitionsError::Stopped { cause, .. } => Some(cause),
+        }
+    }
+}
+
+/// Returns the file of the server's definitions. The same definitions give the same text.
+pub async fn export(client: &Handfast) -> Result<String, DefinitionsError> {
+    Ok(server::read_all(client).await?.to_string())
+}

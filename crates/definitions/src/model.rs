@@ -1,0 +1,97 @@
+//! Definitions in memory, whether they come from a file or from a server.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use handfast_protocol::{Filter, QueueName, RemoteName, ResourceKind, ResourceName, Rights, SettingsInForce, UserName};
+
+/// The groups that every server has.
+pub(crate) const ADMINISTRATORS: &str = "administrators";
+pub(crate) const EVERYONE: &str = "everyone";
+
+pub(crate) type Permissions = BTreeMap<UserName, Rights>;
+
+/// Where an `Option` is `None`, a file leaves the server's value as it is. Each `line` is that of the file, or 0.
+#[derive(Debug, Clone, Default)]
+pub struct Definitions {
+    pub(crate) groups: BTreeMap<UserName, Group>,
+    pub(crate) users: BTreeMap<UserName, User>,
+    /// The permissions on the queue manager, which has no owner.
+    pub(crate) manager: Access,
+    pub(crate) remotes: BTreeMap<RemoteName, Remote>,
+    pub(crate) queues: BTreeMap<QueueName, Queue>,
+    /// By topic and subscriber.
+    pub(crate) subscriptions: BTreeMap<(QueueName, QueueName), Subscription>,
+    pub(crate) resources: BTreeMap<ResourceName, Resource>,
+    /// Each name of a user or group that a file refers to, with its line.
+    pub(crate) references: Vec<(usize, UserName, Referred)>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Referred {
+    User,
+    /// A group that users can join.
+    Group,
+    Owner,
+    Grantee,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Group {
+    pub line: usize,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct User {
+    pub line: usize,
+    pub groups: Option<BTreeSet<UserName>>,
+    pub certificates: Option<BTreeSet<String>>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Access {
+    pub owner: Option<UserName>,
+    /// An owner who is not listed has FullControl.
+    pub permissions: Option<Permissions>,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Queue {
+    pub line: usize,
+    pub settings: SettingsInForce,
+    pub access: Access,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Subscription {
+    pub line: usize,
+    /// Empty for a subscription on demand.
+    pub filters: BTreeSet<Filter>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Remote {
+    /// Empty for a remote that fetches its messages.
+    pub url: String,
+    pub user: Option<UserName>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Resource {
+    pub kind: ResourceKind,
+    pub address: String,
+    /// Only SQLite has this setting.
+    pub foreign_keys: bool,
+}
+
+impl Access {
+    /// The owner, unless the queue belongs to the administrators.
+    pub fn named_owner(&self) -> Option<&UserName> {
+        self.owner.as_ref().filter(|owner| owner.as_str() != ADMINISTRATORS)
+    }
+
+    /// The permissions of everybody who has some, including the owner.
+    pub fn granted(&self) -> Permissions {
+        let owner = self.named_owner().map(|owner| (owner.clone(), Rights::FULL_CONTROL));
+        owner.into_iter().chain(self.permissions.clone().unwrap_or_default()).collect()
+    }
+}

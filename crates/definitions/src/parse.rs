@@ -1,0 +1,404 @@
+//! Reads a file. Everything that can be checked without a server is checked here, and an error has its line.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
+use std::io::Read;
+
+use handfast_import::Text;
+use handfast_protocol::settings::SETTINGS;
+use handfast_protocol::{
+    Filter, QueueName, RemoteName, ResourceKind, ResourceName, Rights, RightsOn, ServerList, Settings, SettingsInForce,
+    UserName,
+};
+use handfast_tls::canonical_subject;
+use toml::Spanned;
+use toml::de::{DeTable, DeValue};
+
+use crate::model::{
+    ADMINISTRATORS, Definitions, EVERYONE, Group, Permissions, Queue, Referred, Remote, Resource, Subscription, User,
+};
+use crate::{FILE_BYTES_MAX, Invalid};
+
+/// A key with its value, or an element of an array with the array's key.
+#[derive(Clone, Copy)]
+struct Item<'a> {
+    key: &'a str,
+    value: &'a DeValue<'a>,
+    line: usize,
+    /// The offset of each line feed in the file.
+    line_ends: &'a [usize],
+}
+
+impl<'a> Item<'a> {
+    fn invalid(self, reason: impl Display) -> Invalid {
+        Invalid { line: self.line, reason: reason.to_string() }
+    }
+
+    fn check<T>(self, result: Result<T, impl Display>) -> Result<T, Invalid> {
+        result.map_err(|reason| self.invalid(reason))
+    }
+
+    fn expected(self, what: &str) -> Invalid {
+        self.invalid(format_args!("{} must be {what}, and has the type {}", self.key, self.value.type_str()))
+    }
+
+    fn unknown(self, known: &str) -> Invalid {
+        self.invalid(format_args!("unknown key {:?}; the keys here are: {known}", self.key))
+    }
+
+    fn child(self, key: &'a str, offset: usize, value: &'a Spanned<DeValue<'a>>) -> Item<'a> {
+        Item { key, value: value.get_ref(), line: self.line_ends.partition_point(|end| *end < offset) + 1, ..self }
+    }
+
+    /// In the order of the file.
+    fn entries(self) -> Result<Vec<Item<'a>>, Invalid> {
+        let table = self.value.as_table().ok_or_else(|| self.expected("a table"))?;
+        let mut entries: Vec<Item<'a>> =
+            table.iter().map(|(key, value)| self.child(key.get_ref(), key.span().start, value)).collect();
+        entries.sort_by_key(|entry| entry.line);
+        Ok(entries)
+    }
+
+    fn elements(self) -> Result<Vec<Item<'a>>, Invalid> {
+        let array = self.value.as_array().ok_or_else(|| self.expected("an array in [ ]"))?;
+        Ok(array.iter().map(|value| self.child(self.key, value.span().start, value)).collect())
+    }
+
+    fn text(self) -> Result<&'a str, Invalid> {
+        self.value.as_str().ok_or_else(|| self.expected("a text in quotes"))
+    }
+
+    fn flag(self) -> Result<bool, Invalid> {
+        self.value.as_bool().ok_or_else(|| self.expected("true or false"))
+    }
+
+    /// The value of a setting, as the command line has it.
+    fn setting(self) -> Result<String, Invalid> {
+        match self.value {
+            DeValue::Integer(number) if number.radix() == 10 => Ok(number.as_str().to_owned()),
+            DeValue::Boolean(flag) => Ok(flag.to_string()),
+            _ => self.text().map(str::to_owned),
+        }
+    }
+
+    fn insert<K: Ord, V>(self, map: &mut BTreeMap<K, V>, key: K, value: V, what: &str) -> Result<(), Invalid> {
+        match map.insert(key, value) {
+            Some(_) => Err(self.invalid(format_args!("{what} is defined twice"))),
+            None => Ok(()),
+        }
+    }
+}
+
+/// Accepts UTF-8 and UTF-16, with or without a byte order mark.
+fn decode(bytes: &[u8]) -> Result<String, Invalid> {
+    if bytes.len() > FILE_BYTES_MAX {
+        return Err(Invalid { line: 1, reason: format!("the file is larger than {FILE_BYTES_MAX} bytes; split it") });
+    }
+    let mut decoded = Vec::new();
+    let is_whole = Text::of_characters(bytes).is_ok_and(|mut text| text.read_to_end(&mut decoded).is_ok());
+    let valid = match str::from_utf8(&decoded) {
+        Ok(text) if is_whole => return Ok(text.to_owned()),
+        Ok(text) => text.len(),
+        Err(error) => error.valid_up_to(),
+    };
+    let line = decoded[..valid].split(|byte| *byte == b'\n').count();
+    Err(Invalid { line, reason: "the text is neither UTF-8 nor UTF-16; save the file as UTF-8".to_owned() })
+}
+
+impl Definitions {
+    pub fn parse(bytes: &[u8]) -> Result<Definitions, Invalid> {
+        let text = decode(bytes)?;
+        let line_ends: Vec<usize> = text.match_indices('\n').map(|(offset, _)| offset).collect();
+        let table = DeTable::parse(&text).map_err(|error| {
+            let offset = error.span().map_or(0, |span| span.start);
+            let reason = format!("this is not TOML: {}", error.message());
+            Invalid { line: line_ends.partition_point(|end| *end < offset) + 1, reason }
+        })?;
+        let value = DeValue::Table(table.into_inner());
+        let mut file = Definitions::default();
+        for section in (Item { key: "the file", value: &value, line: 1, line_ends: &line_ends }).entries()? {
+            type Read = fn(&mut Definitions, Item<'_>) -> Result<(), Invalid>;
+            let (items, read): (_, Read) = match section.key {
+                "groups" => (section.elements()?, Definitions::read_group),
+                "users" => (section.entries()?, Definitions::read_user),
+                "permissions" => (vec![section], Definitions::read_manager),
+                "remotes" => (section.entries()?, Definitions::read_remote),
+                "queues" => (section.entries()?, Definitions::read_queue),
+                "subscriptions" => (section.elements()?, Definitions::read_subscription),
+                "resources" => (section.entries()?, Definitions::read_resource),
+                _ => {
+                    return Err(
+                        section.unknown("groups, users, permissions, remotes, queues, subscriptions, resources")
+                    );
+                }
+            };
+            items.into_iter().try_for_each(|item| read(&mut file, item))?;
+        }
+        Ok(file)
+    }
+
+    fn refer(&mut self, item: Item<'_>, name: &str, referred: Referred) -> Result<UserName, Invalid> {
+        let name = item.check(UserName::new(name))?;
+        self.references.push((item.line, name.clone(), referred));
+        Ok(name)
+    }
+
+    fn new_member(&self, item: Item<'_>, name: &str) -> Result<UserName, Invalid> {
+        let name = item.check(UserName::new(name))?;
+        if [ADMINISTRATORS, EVERYONE, "administrator"].contains(&name.as_str()) {
+            return Err(item.invalid(format_args!("{name} is built in, and needs no definition")));
+        }
+        if self.groups.contains_key(&name) || self.users.contains_key(&name) {
+            return Err(item.invalid(format_args!("{name} is defined twice")));
+        }
+        Ok(name)
+    }
+
+    fn read_group(&mut self, item: Item<'_>) -> Result<(), Invalid> {
+        self.groups.insert(self.new_member(item, item.text()?)?, Group { line: item.line });
+        Ok(())
+    }
+
+    fn read_user(&mut self, item: Item<'_>) -> Result<(), Invalid> {
+        let (name, mut user) = (self.new_member(item, item.key)?, User { line: item.line, ..User::default() });
+        for entry in item.entries()? {
+            match entry.key {
+                "groups" => {
+                    let group = |group: Item<'_>| self.refer(group, group.text()?, Referred::Group);
+                    user.groups = Some(entry.elements()?.into_iter().map(group).collect::<Result<_, _>>()?);
+                }
+                "certificates" => {
+                    let subject = |subject: Item<'_>| subject.check(canonical_subject(subject.text()?));
+                    user.certificates = Some(entry.elements()?.into_iter().map(subject).collect::<Result<_, _>>()?);
+                }
+                _ => return Err(entry.unknown("groups, certificates")),
+            }
+        }
+        self.users.insert(name, user);
+        Ok(())
+    }
+
+    fn read_manager(&mut self, item: Item<'_>) -> Result<(), Invalid> {
+        self.manager.permissions = Some(self.read_permissions(item, RightsOn::QueueManager)?);
+        Ok(())
+    }
+
+    fn read_permissions(&mut self, item: Item<'_>, on: RightsOn) -> Result<Permissions, Invalid> {
+        let mut permissions = Permissions::new();
+        for entry in item.entries()? {
+            let add = |all: Rights, one: Item<'_>| Ok(all | one.check(Rights::named(on, one.text()?))?);
+            let rights = entry.elements()?.into_iter().try_fold(Rights::NONE, add)?;
+            permissions.insert(self.refer(entry, entry.key, Referred::Grantee)?, rights);
+        }
+        Ok(permissions)
+    }
+
+    fn read_remote(&mut self, item: Item<'_>) -> Result<(), Invalid> {
+        let mut remote = Remote::default();
+        for entry in item.entries()? {
+            match entry.key {
+                "url" => {
+                    remote.url = without_secret(entry)?;
+                    entry.check(remote.url.parse::<ServerList>())?;
+                    if !remote.url.starts_with("http://") && !remote.url.starts_with("https://") {
+                        return Err(entry.invalid("url must begin with http:// or https://"));
+                    }
+                }
+                "as" => remote.user = Some(self.refer(entry, entry.text()?, Referred::User)?),
+                _ => return Err(entry.unknown("url, as")),
+            }
+        }
+        self.remotes.insert(item.check(RemoteName::new(item.key))?, remote);
+        Ok(())
+    }
+
+    fn read_queue(&mut self, item: Item<'_>) -> Result<(), Invalid> {
+        let name = item.check(QueueName::new(item.key))?;
+        let (mut queue, mut settings) = (Queue { line: item.line, ..Queue::default() }, Settings::new());
+        for entry in item.entries()? {
+            match entry.key {
+                "owner" => queue.access.owner = Some(self.refer(entry, entry.text()?, Referred::Owner)?),
+                "permissions" => queue.access.permissions = Some(self.read_permissions(entry, RightsOn::Queue)?),
+                key if SETTINGS.iter().any(|row| row.name == key) => {
+                    settings = entry.check(settings.set(key, &entry.setting()?))?;
+                }
+                _ => {
+                    let known = ["owner", "permissions"].into_iter().chain(SETTINGS.iter().map(|row| row.name));
+                    return Err(entry.unknown(&known.collect::<Vec<_>>().join(", ")));
+                }
+            }
+        }
+        let default = SettingsInForce::default();
+        queue.settings = item.check(default.changed(&settings.completed(&default)))?;
+        item.insert(&mut self.queues, name, queue, &format!("queue {}", item.key))
+    }
+
+    fn read_subscription(&mut self, item: Item<'_>) -> Result<(), Invalid> {
+        let (mut topic, mut queue, mut filters, mut on_demand) = (None, None, None, false);
+        for entry in item.entries()? {
+            match entry.key {
+                "topic" => topic = Some(entry.check(QueueName::new(entry.text()?))?),
+                "queue" => queue = Some(entry.check(QueueName::new(entry.text()?))?),
+                "on-demand" => on_demand = entry.flag()?,
+                "filters" => filters = Some(entry.elements()?.into_iter().map(filter).collect::<Result<_, _>>()?),
+                _ => return Err(entry.unknown("topic, queue, filters, on-demand")),
+            }
+        }
+        let ends = topic.zip(queue).ok_or_else(|| item.invalid("a subscription needs a topic and a queue"))?;
+        let filters: BTreeSet<Filter> = match (filters, on_demand) {
+            (None, true) => BTreeSet::new(),
+            (None, false) => [Filter::default()].into(),
+            (Some(_), true) => return Err(item.invalid("a subscription on demand has no filters of its own")),
+            (Some(filters), false) if BTreeSet::is_empty(&filters) => {
+                return Err(item.invalid("filters is empty; omit it to subscribe to all messages"));
+            }
+            (Some(filters), false) => filters,
+        };
+        item.insert(&mut self.subscriptions, ends, Subscription { line: item.line, filters }, "this subscription")
+    }
+
+    fn read_resource(&mut self, item: Item<'_>) -> Result<(), Invalid> {
+        let (mut kind, mut address, mut foreign_keys) = (None, None, false);
+        for entry in item.entries()? {
+            match entry.key {
+                "kind" => {
+                    let kinds = ResourceKind::ALL.map(ResourceKind::as_str).join(", ");
+                    let found = entry.text()?.parse::<ResourceKind>();
+                    kind = Some(entry.check(found.map_err(|error| format!("{error}; the kinds are: {kinds}")))?);
+                }
+                "address" => address = Some(without_secret(entry)?),
+                "foreign-keys" => foreign_keys = entry.flag()?,
+                _ => return Err(entry.unknown("kind, address, foreign-keys")),
+            }
+        }
+        let (kind, address) =
+            kind.zip(address).ok_or_else(|| item.invalid("a resource needs a kind and an address"))?;
+        match kind {
+            ResourceKind::SqliteMarker if !address.starts_with('/') => {
+                return Err(item.invalid("the address of a SQLite database is its absolute path on the server's host"));
+            }
+            ResourceKind::SqliteMarker => {}
+            _ if foreign_keys => return Err(item.invalid("only a SQLite database has the setting foreign-keys")),
+            _ => {}
+        }
+        self.resources.insert(item.check(ResourceName::new(item.key))?, Resource { kind, address, foreign_keys });
+        Ok(())
+    }
+}
+
+fn filter(item: Item<'_>) -> Result<Filter, Invalid> {
+    let conditions =
+        item.elements().map_err(|_| item.invalid(r#"each filter is an array, as in [["region=emea"]]"#))?;
+    item.check(Filter::new(&conditions.into_iter().map(Item::text).collect::<Result<Vec<_>, _>>()?))
+}
+
+/// An address is printed in the list of changes, before the server could refuse it.
+fn without_secret(item: Item<'_>) -> Result<String, Invalid> {
+    let address = item.text()?;
+    let credentials = address.split_once("://").and_then(|(_, rest)| rest.split('?').next()?.rsplit_once('@'));
+    let has_secret = credentials.is_some_and(|(user, _)| user.contains(':') || user.starts_with("hfk_"));
+    if has_secret || address.to_ascii_lowercase().contains("password=") {
+        return Err(item.invalid("the address contains a password or key; put it into a secret file"));
+    }
+    Ok(address.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FILE: &str = r#"groups = ["till"]
+
+[users.shop]
+groups = ["till"]
+certificates = ["CN=till,O=Shop"]
+
+[permissions]
+everyone = ["CreateQueue"]
+
+[remotes.berlin]
+url = "https://berlin:1801"
+as = "shop"
+
+[queues."Köln 0815"]
+max-attempts = 3
+quota = "1GiB"
+label = "0815 \"a\\b\""
+topic = true
+owner = "shop"
+permissions.shop = []
+permissions.till = ["ReceiveMessage", "WriteMessage"]
+
+[queues.orders]
+permissions = {}
+
+[[subscriptions]]
+topic = "Köln 0815"
+queue = "orders"
+filters = [["priority>=5", "region=emea"], ["region=apac"]]
+
+[[subscriptions]]
+topic = "prices@berlin"
+queue = "Köln 0815"
+on-demand = true
+
+[resources.ledger]
+kind = "sqlite-marker"
+address = "/srv/ledger.db"
+foreign-keys = true
+"#;
+
+    #[test]
+    fn a_file_reads_back_however_it_was_saved() {
+        let windows = format!("\u{feff}{}", FILE.replace('\n', "\r\n"));
+        let utf16 = |text: &str, unit: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(unit).collect::<Vec<u8>>();
+        let saved = [
+            FILE.as_bytes().to_vec(),
+            windows.clone().into_bytes(),
+            utf16(&windows, u16::to_le_bytes),
+            utf16(&windows, u16::to_be_bytes),
+            utf16(FILE, u16::to_le_bytes),
+        ];
+        for bytes in saved {
+            assert_eq!(Definitions::parse(&bytes).unwrap().to_string(), FILE);
+        }
+    }
+
+    #[test]
+    fn a_mistake_is_reported_with_its_line() {
+        let table = [
+            ("[queues.orders]", "[queues.orders", 23, "this is not TOML"),
+            ("[queues.orders]", "[queue.orders]", 23, "unknown key \"queue\"; the keys here are: groups, users"),
+            ("[queues.orders]", "[queues.\"KÖLN 0815\"]", 23, "is defined twice"),
+            ("[queues.orders]", "[queues.\"a;b\"]", 23, "contains ';'"),
+            (
+                "max-attempts",
+                "max_attempts",
+                15,
+                "unknown key \"max_attempts\"; the keys here are: owner, permissions, max-",
+            ),
+            ("max-attempts = 3", "max-attempts = 0", 15, "max-attempts: not a number from 1 on"),
+            ("\"1GiB\"", "1.5", 16, "quota must be a text in quotes, and has the type float"),
+            ("\"WriteMessage\"", "\n\"Write\"", 22, "Write is not a permission on a queue"),
+            ("[\"CreateQueue\"]", "\"CreateQueue\"", 8, "everyone must be an array"),
+            ("certificates =", "key =", 5, "unknown key \"key\""),
+            ("[users.shop]", "[users.till]", 3, "till is defined twice"),
+            ("[users.shop]", "[users.everyone]", 3, "built in"),
+            ("https://berlin", "https://:s3cret@berlin", 11, "contains a password or key"),
+            ("https://berlin", "berlin", 11, "must begin with http"),
+            ("/srv/ledger.db", "postgres://app@db/shop?password=s3cret", 38, "contains a password or key"),
+            ("/srv/ledger.db", "ledger.db", 36, "absolute path"),
+            ("sqlite-marker", "sqlite", 37, "the kinds are: postgres-marker"),
+            ("[\"region=apac\"]", "\"region=apac\"", 29, "each filter is an array"),
+            ("region=apac", "region", 29, "is not a condition"),
+            ("queue = \"orders\"", "", 26, "needs a topic and a queue"),
+        ];
+        for (right, wrong, line, words) in table {
+            let invalid = Definitions::parse(FILE.replace(right, wrong).as_bytes()).unwrap_err();
+            assert!(invalid.line == line && invalid.reason.contains(words), "{wrong}: {invalid}");
+            assert!(!invalid.reason.contains("s3cret"));
+        }
+        let latin1: Vec<u8> = FILE.chars().map(|character| character as u8).collect();
+        assert_eq!(Definitions::parse(&latin1).unwrap_err().line, 14);
+    }
+}

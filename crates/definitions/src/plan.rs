@@ -1,0 +1,141 @@
+//! The steps that make a server match a file, and their execution.
+
+use std::panic::resume_unwind;
+
+use handfast_client::{Handfast, NewResource, RemoteOptions, RequestError};
+use handfast_json::ChangeRecord;
+use handfast_protocol::{Filter, QueueName, RemoteName, ResourceName, Settings, UserName};
+use tokio::task::spawn_blocking;
+
+use crate::difference::{AccessChange, Comparison, access_changes};
+use crate::model::{Access, Definitions, Remote, Resource};
+use crate::{DefinitionsError, server};
+
+/// The difference between a file and a server at one moment.
+#[derive(Debug)]
+pub struct Plan {
+    steps: Vec<Step>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Step {
+    pub changes: Vec<ChangeRecord>,
+    pub request: Request,
+}
+
+#[derive(Debug)]
+pub(crate) enum Request {
+    AddUser(UserName),
+    AddGroup(UserName),
+    Membership {
+        user: UserName,
+        group: UserName,
+        joins: bool,
+    },
+    Certificate {
+        subject: String,
+        user: Option<UserName>,
+    },
+    Remote(RemoteName, Remote),
+    CreateQueue(QueueName, Settings),
+    SetQueue(QueueName, Settings),
+    /// Without a filter, it subscribes on demand or ends the whole subscription.
+    Subscription {
+        topic: QueueName,
+        queue: QueueName,
+        filter: Option<Filter>,
+        subscribes: bool,
+    },
+    /// The permissions are compared again at this step, because creating a queue or the first user grants some.
+    Access(Option<QueueName>, Access),
+    Resource(ResourceName, Resource),
+}
+
+impl Plan {
+    /// Checks the file, and compares it with the server. This changes nothing.
+    pub async fn new(client: &Handfast, file: &[u8]) -> Result<Plan, DefinitionsError> {
+        let bytes = file.to_vec();
+        let file = off_thread(move || Definitions::parse(&bytes)).await?;
+        let server = server::read_for(client, &file).await?;
+        off_thread(move || {
+            let comparison = Comparison { file: &file, server: &server };
+            comparison.check()?;
+            Ok(Plan { steps: comparison.steps() })
+        })
+        .await
+    }
+
+    /// What [`Plan::apply`] will do, in order. It is empty if the server matches the file.
+    pub fn changes(&self) -> Vec<ChangeRecord> {
+        self.steps.iter().flat_map(|step| step.changes.clone()).collect()
+    }
+
+    /// Makes the changes one by one, and stops at the first that fails.
+    pub async fn apply(&self, client: &Handfast) -> Result<(), DefinitionsError> {
+        let mut done = 0;
+        for Step { changes, request } in &self.steps {
+            if let Err(cause) = request.send(client).await {
+                let named = changes.first().map(|change| format!("{} {}", change.action, change.object));
+                let change = named.unwrap_or_else(|| "a change of permissions".to_owned());
+                return Err(DefinitionsError::Stopped { change, done, all: self.changes().len(), cause });
+            }
+            done += changes.len();
+        }
+        Ok(())
+    }
+}
+
+/// In a server, the caller may run on the thread of the state machine, which a large file would stall.
+async fn off_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    match spawn_blocking(work).await.map_err(|error| error.try_into_panic()) {
+        Ok(result) => result,
+        Err(Ok(panic)) => resume_unwind(panic),
+        // The runtime is shutting down, and drops this task too.
+        Err(Err(_)) => std::future::pending().await,
+    }
+}
+
+impl Request {
+    async fn send(&self, client: &Handfast) -> Result<(), RequestError> {
+        match self {
+            Request::AddUser(name) => client.add_user_without_key(name.as_str()).await,
+            Request::AddGroup(name) => client.add_group(name.as_str()).await,
+            Request::Membership { user, group, joins: true } => client.join_group(user.as_str(), group.as_str()).await,
+            Request::Membership { user, group, .. } => client.leave_group(user.as_str(), group.as_str()).await,
+            Request::Certificate { subject, user } => {
+                client.bind_certificate(subject, user.as_ref().map(UserName::as_str)).await
+            }
+            Request::Remote(name, Remote { url, user }) => {
+                let options = RemoteOptions::new().url(url).user(user.as_ref().map_or("", UserName::as_str));
+                client.add_remote_with(name.as_str(), options).await
+            }
+            Request::CreateQueue(name, settings) => client.create_queue_with(name.as_str(), settings.clone()).await,
+            Request::SetQueue(name, settings) => client.set_queue(name.as_str(), settings.clone()).await,
+            Request::Subscription { topic, queue, filter, subscribes } => {
+                let conditions: Vec<&str> = filter.iter().flat_map(Filter::conditions).collect();
+                match (filter, subscribes) {
+                    (None, true) => client.subscribe_on_demand(topic.as_str(), queue.as_str()).await,
+                    (Some(_), true) => client.subscribe(topic.as_str(), queue.as_str(), &conditions).await,
+                    (_, false) => client.unsubscribe(topic.as_str(), queue.as_str(), &conditions).await,
+                }
+            }
+            Request::Access(queue, wanted) => {
+                let (before, name) =
+                    (server::access_of(client, queue.as_ref()).await?, queue.as_ref().map(QueueName::as_str));
+                for (_, change) in access_changes(queue.as_ref(), &before, wanted) {
+                    match change {
+                        AccessChange::Owner(owner) => {
+                            client.set_queue_owner(name.unwrap_or_default(), owner.as_str()).await?
+                        }
+                        AccessChange::Grant { to, give, take } => client.grant(name, to.as_str(), give, take).await?,
+                    }
+                }
+                Ok(())
+            }
+            Request::Resource(name, Resource { kind, address, foreign_keys }) => {
+                let resource = NewResource::new(name.as_str(), *kind, address).foreign_keys(*foreign_keys);
+                client.add_resource_with(resource).await.map(drop)
+            }
+        }
+    }
+}

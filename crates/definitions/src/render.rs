@@ -1,0 +1,104 @@
+//! Writes definitions as a file. Everything is sorted, and a setting is written only if it differs from its default.
+
+use std::fmt::{self, Display, Formatter};
+
+use handfast_protocol::settings::{Figure, SettingRow};
+use handfast_protocol::{Filter, RightsOn, SettingsInForce};
+
+use crate::model::{Definitions, Permissions, Queue};
+
+impl Display for Definitions {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let mut tables: Vec<Vec<String>> = Vec::new();
+        if !self.groups.is_empty() {
+            tables.push(vec![format!("groups = {}", array(self.groups.keys()))]);
+        }
+        for (name, user) in &self.users {
+            let mut lines = vec![format!("[users.{}]", key(name))];
+            lines.extend(user.groups.iter().map(|groups| format!("groups = {}", array(groups))));
+            lines.extend(user.certificates.iter().map(|subjects| format!("certificates = {}", array(subjects))));
+            tables.push(lines);
+        }
+        if let Some(permissions) = &self.manager.permissions {
+            tables.push(
+                ["[permissions]".to_owned()].into_iter().chain(grants(permissions, RightsOn::QueueManager)).collect(),
+            );
+        }
+        for (name, remote) in &self.remotes {
+            let mut lines = vec![format!("[remotes.{name}]")];
+            lines.extend((!remote.url.is_empty()).then(|| format!("url = {}", quoted(&remote.url))));
+            lines.extend(remote.user.iter().map(|user| format!("as = {}", quoted(user))));
+            tables.push(lines);
+        }
+        tables.extend(self.queues.iter().map(|(name, queue)| of_queue(&key(name), queue)));
+        for ((topic, queue), subscription) in &self.subscriptions {
+            let ends = [format!("topic = {}", quoted(topic)), format!("queue = {}", quoted(queue))];
+            let filters: Vec<String> = subscription.filters.iter().map(|filter| array(filter.conditions())).collect();
+            let filters = match subscription.filters.first() {
+                None => Some("on-demand = true".to_owned()),
+                Some(only) if *only == Filter::default() && filters.len() == 1 => None,
+                Some(_) => Some(format!("filters = [{}]", filters.join(", "))),
+            };
+            tables.push(["[[subscriptions]]".to_owned()].into_iter().chain(ends).chain(filters).collect());
+        }
+        for (name, resource) in &self.resources {
+            let (kind, address) = (quoted(resource.kind), quoted(&resource.address));
+            let mut lines =
+                vec![format!("[resources.{name}]"), format!("kind = {kind}"), format!("address = {address}")];
+            lines.extend(resource.foreign_keys.then(|| "foreign-keys = true".to_owned()));
+            tables.push(lines);
+        }
+        f.write_str(&tables.iter().map(|lines| lines.join("\n") + "\n").collect::<Vec<_>>().join("\n"))
+    }
+}
+
+fn of_queue(name: &str, Queue { settings, access, .. }: &Queue) -> Vec<String> {
+    let mut lines = vec![format!("[queues.{name}]")];
+    for (row, text) in settings.differences().changes() {
+        let is_bare = match row.figure(settings) {
+            Figure::Number(_) | Figure::Rank(_) => readable(row, settings).parse::<i64>().is_ok(),
+            Figure::Flag(_) => true,
+            Figure::Null | Figure::Text(_) => false,
+        };
+        let value = if is_bare { text.to_owned() } else { quoted(readable(row, settings)) };
+        lines.push(format!("{} = {value}", row.name));
+    }
+    lines.extend(access.owner.iter().map(|owner| format!("owner = {}", quoted(owner))));
+    match &access.permissions {
+        Some(permissions) if permissions.is_empty() => lines.push("permissions = {}".to_owned()),
+        Some(permissions) => {
+            lines.extend(grants(permissions, RightsOn::Queue).map(|line| format!("permissions.{line}")))
+        }
+        None => {}
+    }
+    lines
+}
+
+/// The value as people write it, such as `1GiB`, if that means the same.
+pub(crate) fn readable(row: &SettingRow, settings: &SettingsInForce) -> String {
+    let (text, shown) = (row.text(settings), row.shown(settings).replace(' ', ""));
+    if row.canonical(&shown).as_ref() == Ok(&text) { shown } else { text }
+}
+
+fn grants(permissions: &Permissions, on: RightsOn) -> impl Iterator<Item = String> {
+    permissions.iter().map(move |(name, rights)| format!("{} = {}", key(name), array(rights.to_names(on))))
+}
+
+fn array(items: impl IntoIterator<Item: Display>) -> String {
+    format!("[{}]", items.into_iter().map(quoted).collect::<Vec<_>>().join(", "))
+}
+
+fn key(name: &impl Display) -> String {
+    let name = name.to_string();
+    if name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte)) { name } else { quoted(name) }
+}
+
+/// A basic string, which is also valid as a key.
+fn quoted(text: impl Display) -> String {
+    let escaped = |character: char| match character {
+        '"' | '\\' => format!("\\{character}"),
+        _ if character.is_control() => format!("\\u{:04X}", u32::from(character)),
+        _ => character.to_string(),
+    };
+    format!("\"{}\"", text.to_string().chars().map(escaped).collect::<String>())
+}

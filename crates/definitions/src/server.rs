@@ -1,0 +1,190 @@
+//! Reads the definitions of a server: all of them for an export, or those that a file concerns.
+
+use std::collections::BTreeSet;
+
+use futures_util::future::try_join_all;
+use handfast_client::{Handfast, RefusalCode, RequestError};
+use handfast_protocol::settings::FormValues;
+use handfast_protocol::{Filter, QueueName, RemoteName, ResourceKind, Rights, SettingsInForce, UserName};
+
+use crate::model::{Access, Definitions, Group, Permissions, Queue, Remote, Resource, Subscription, User};
+
+/// The number of requests for permissions that are in flight together.
+const PIPELINED: usize = 64;
+
+/// A standalone coordinator has neither queues nor remotes.
+fn or_none<T>(result: Result<Vec<T>, RequestError>) -> Result<Vec<T>, RequestError> {
+    result.or_else(|error| if error.code() == Some(RefusalCode::NotHere) { Ok(Vec::new()) } else { Err(error) })
+}
+
+pub(crate) async fn read_all(client: &Handfast) -> Result<Definitions, RequestError> {
+    let mut server = Definitions::default();
+    server.read_members(client).await?;
+    server.read_resources(client).await?;
+    server.read_queues(client).await?;
+    let outgoing = server.read_remotes(client).await?;
+    server.read_outgoing(client, &outgoing).await?;
+    let topics = server.queues.iter().filter(|(name, queue)| queue.settings.topic || outgoing.contains(name));
+    let topics: Vec<QueueName> = topics.map(|(name, _)| name.clone()).collect();
+    server.read_subscriptions(client, &topics).await?;
+    server.read_access(client, server.queues.keys().cloned().collect()).await?;
+
+    // The file of a server that has never had permissions must not revoke those of another server.
+    let has_members = !server.users.is_empty() || !server.groups.is_empty();
+    server.manager =
+        Some(access_of(client, None).await?).filter(|found| has_members || is_set(found)).unwrap_or_default();
+    server.queues.retain(|name, queue| {
+        let has_access = is_set(&queue.access);
+        if !has_members && !has_access {
+            queue.access = Access::default();
+        }
+        let exists_by_itself = outgoing.contains(name) || *name == QueueName::dead_letter();
+        !exists_by_itself || has_access || queue.settings != SettingsInForce::default()
+    });
+    Ok(server)
+}
+
+fn is_set(access: &Access) -> bool {
+    !access.granted().is_empty()
+}
+
+/// Reads no more than `file` needs, so that a user who may only create queues can apply a file of queues.
+pub(crate) async fn read_for(client: &Handfast, file: &Definitions) -> Result<Definitions, RequestError> {
+    let mut server = Definitions::default();
+    if !file.users.is_empty() || !file.groups.is_empty() || !file.references.is_empty() {
+        server.read_members(client).await?;
+    }
+    if file.manager.permissions.is_some() {
+        server.manager = access_of(client, None).await?;
+    }
+    if !file.resources.is_empty() {
+        server.read_resources(client).await?;
+    }
+    let ends = file.subscriptions.keys().flat_map(|(topic, queue)| [topic, queue]);
+    let named: BTreeSet<QueueName> = file.queues.keys().chain(ends).cloned().collect();
+    if !named.is_empty() {
+        server.read_queues(client).await?;
+    }
+    let may_be_outgoing = |name: &QueueName| name.at_remote().is_some();
+    let has_targets =
+        file.queues.values().filter_map(|queue| queue.settings.dead_letter_queue()).any(|to| may_be_outgoing(&to));
+    if !file.remotes.is_empty() || has_targets || named.iter().any(may_be_outgoing) {
+        let outgoing = server.read_remotes(client).await?;
+        server.read_outgoing(client, &outgoing).await?;
+    }
+    let topics: BTreeSet<&QueueName> = file.subscriptions.keys().map(|(topic, _)| topic).collect();
+    let topics: Vec<QueueName> = topics.into_iter().filter(|name| server.queues.contains_key(name)).cloned().collect();
+    server.read_subscriptions(client, &topics).await?;
+    let guarded = file
+        .queues
+        .iter()
+        .filter(|(name, queue)| queue.access != Access::default() && server.queues.contains_key(name));
+    let guarded = guarded.map(|(name, _)| name.clone()).collect();
+    server.read_access(client, guarded).await?;
+    Ok(server)
+}
+
+/// The owner and the permissions of a queue, or with `None` those of the queue manager.
+pub(crate) async fn access_of(client: &Handfast, queue: Option<&QueueName>) -> Result<Access, RequestError> {
+    let (mut owner, mut permissions) = (None, Permissions::new());
+    for line in client.rights(queue.map(QueueName::as_str)).await? {
+        let Ok(name) = UserName::new(&line.name) else { continue };
+        if line.is_owner {
+            owner = Some(name.clone());
+        }
+        if !line.is_owner || line.rights != Rights::FULL_CONTROL {
+            permissions.insert(name, line.rights);
+        }
+    }
+    Ok(Access { owner, permissions: Some(permissions) })
+}
+
+impl Definitions {
+    async fn read_members(&mut self, client: &Handfast) -> Result<(), RequestError> {
+        for view in client.users().await? {
+            let Ok(name) = UserName::new(&view.name) else { continue };
+            if view.is_group {
+                self.groups.insert(name, Group::default());
+            } else {
+                let groups = Some(view.groups.iter().filter_map(|group| UserName::new(group).ok()).collect());
+                let certificates = Some(view.certificates.into_iter().collect());
+                self.users.insert(name, User { groups, certificates, ..User::default() });
+            }
+        }
+        Ok(())
+    }
+
+    async fn read_resources(&mut self, client: &Handfast) -> Result<(), RequestError> {
+        for view in client.resources().await? {
+            let handfast_protocol::Resource { name, kind, address, foreign_keys, .. } = view.resource;
+            let foreign_keys = foreign_keys && kind == ResourceKind::SqliteMarker;
+            self.resources.insert(name, Resource { kind, address, foreign_keys });
+        }
+        Ok(())
+    }
+
+    /// Returns the outgoing queues, which the list of queues has only while they hold messages.
+    async fn read_remotes(&mut self, client: &Handfast) -> Result<BTreeSet<QueueName>, RequestError> {
+        let mut outgoing = BTreeSet::new();
+        for view in or_none(client.remotes().await)? {
+            let Ok(name) = RemoteName::new(view.name) else { continue };
+            outgoing
+                .extend(view.queues.iter().filter_map(|queue| QueueName::new(format!("{}@{name}", queue.name)).ok()));
+            self.remotes.insert(name, Remote { url: view.address, user: UserName::new(&view.user).ok() });
+        }
+        Ok(outgoing)
+    }
+
+    async fn read_queues(&mut self, client: &Handfast) -> Result<(), RequestError> {
+        for view in or_none(client.queues().await)? {
+            if let Some(name) = QueueName::new(view.name).ok().filter(|_| !view.is_temporary) {
+                self.add_queue(name, view.settings);
+            }
+        }
+        Ok(())
+    }
+
+    async fn read_outgoing(&mut self, client: &Handfast, names: &BTreeSet<QueueName>) -> Result<(), RequestError> {
+        for name in names {
+            match client.queue(name.as_str()).await {
+                Ok(view) => self.add_queue(name.clone(), view.settings),
+                // Like the list of queues, this omits a queue that the user may not see.
+                Err(error) if matches!(error.code(), Some(RefusalCode::QueueNotFound | RefusalCode::AccessDenied)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
+    fn add_queue(&mut self, name: QueueName, mut settings: SettingsInForce) {
+        // A form of an older version has text values, while one without this setting in a file has typed ones.
+        if settings.form.is_some() {
+            settings.form_values.get_or_insert(FormValues::Text);
+        }
+        self.queues.insert(name, Queue { settings, ..Queue::default() });
+    }
+
+    async fn read_subscriptions(&mut self, client: &Handfast, topics: &[QueueName]) -> Result<(), RequestError> {
+        for topic in topics {
+            for view in client.subscriptions(topic.as_str()).await? {
+                let (Ok(topic), Ok(queue)) = (QueueName::new(view.topic), QueueName::new(view.queue)) else { continue };
+                if self.queues.contains_key(&queue) || !queue.looks_temporary() {
+                    let filters = view.filters.iter().filter(|_| !view.on_demand);
+                    let filters = filters.filter_map(|conditions| Filter::new(conditions).ok()).collect();
+                    self.subscriptions.insert((topic, queue), Subscription { line: 0, filters });
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn read_access(&mut self, client: &Handfast, names: Vec<QueueName>) -> Result<(), RequestError> {
+        for names in names.chunks(PIPELINED) {
+            let requests: Vec<_> = names.iter().map(|name| access_of(client, Some(name))).collect();
+            for (name, access) in names.iter().zip(try_join_all(requests).await?) {
+                self.queues.entry(name.clone()).or_default().access = access;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,78 @@
+//! The routes that export and apply the server's definitions.
+
+use axum::Json;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{HeaderMap, header};
+use axum::response::{IntoResponse, Response};
+use handfast_definitions::{DefinitionsError, Plan};
+use handfast_json::DefinitionsApplied;
+use serde::Deserialize;
+use utoipa::IntoParams;
+
+use super::body::Content;
+use super::caller::Caller;
+use super::openapi::ErrorResponses;
+use super::parameters::{Parameters, flag};
+use super::{Gateway, Problem};
+
+/// Exports users, permissions, queues, subscriptions, remotes and resources, without secrets.
+#[utoipa::path(
+    get, path = "/definitions", tag = "operation", operation_id = "exportDefinitions",
+    responses(
+        (status = OK, description = "The file of definitions", body = String, content_type = "application/toml"),
+        ErrorResponses,
+    ),
+)]
+pub async fn export(caller: Caller) -> Result<Response, Problem> {
+    let text = handfast_definitions::export(&caller.client().await?).await?;
+    Ok(([(header::CONTENT_TYPE, "application/toml")], text).into_response())
+}
+
+/// The parameters of applying a file.
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub struct ApplyQuery {
+    /// Only list the changes.
+    #[param(value_type = Option<bool>)]
+    dry_run: Option<String>,
+}
+
+/// Makes the server match a file of definitions. Objects that the file does not name are left alone.
+#[utoipa::path(
+    post, path = "/definitions", tag = "operation", operation_id = "applyDefinitions",
+    params(ApplyQuery),
+    request_body(content = String, content_type = "application/toml"),
+    responses(
+        (status = OK, description = "The changes that were made, or would be", body = DefinitionsApplied),
+        ErrorResponses,
+    ),
+)]
+pub async fn apply(
+    State(gateway): State<Gateway>,
+    caller: Caller,
+    Parameters(wanted): Parameters<ApplyQuery>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Json<DefinitionsApplied>, Problem> {
+    let dry_run = flag("dry-run", wanted.dry_run.as_deref())?;
+    let file = gateway.bodies.take(caller.user(), Content::Definitions, &headers, body).await?;
+    let client = caller.client().await?;
+    let plan = Plan::new(&client, &file.bytes).await?;
+    if !dry_run {
+        plan.apply(&client).await?;
+    }
+    Ok(Json(DefinitionsApplied { dry_run, changes: plan.changes() }))
+}
+
+impl From<DefinitionsError> for Problem {
+    fn from(error: DefinitionsError) -> Problem {
+        let detail = error.to_string();
+        match error {
+            DefinitionsError::Request(cause) => cause.into(),
+            DefinitionsError::Stopped { cause, .. } => Problem::from(cause).with_detail(detail),
+            _ => Problem::malformed(detail),
+        }
+    }
+}

@@ -1,0 +1,165 @@
+//! `handfast definitions` and its HTTP routes.
+
+use serde_json::{Value, json};
+
+use crate::harness::{Run, Server, free_port};
+use crate::http::{request, request_with};
+
+fn run(server: &Server, commands: &[&str]) {
+    for command in commands {
+        server.run(&command.split(' ').collect::<Vec<_>>()).done();
+    }
+}
+
+fn export(server: &Server) -> String {
+    server.run(&["definitions", "export"]).ok().to_owned()
+}
+
+fn apply(server: &Server, file: &str, flags: &[&str]) -> Run {
+    server.run_with(&[&["definitions", "apply", "-", "--output", "json"], flags].concat(), file.as_bytes())
+}
+
+fn changes(applied: &Value) -> Vec<String> {
+    let text = |change: &Value| ["action", "object", "detail"].map(|field| change[field].as_str().unwrap()).join(" ");
+    applied["changes"].as_array().unwrap().iter().map(text).collect()
+}
+
+fn key(server: &Server, flags: &[&str]) -> String {
+    server.run(&[&["user", "add", "--output", "json"], flags].concat()).json()["key"].as_str().unwrap().to_owned()
+}
+
+#[test]
+fn an_export_rebuilds_the_server_and_can_be_applied_again() {
+    let (source, copy) = (Server::start(), Server::start());
+    let (ledger, berlin) = (source.path("ledger.db"), format!("http://127.0.0.1:{}", free_port()));
+    run(
+        &source,
+        &[
+            "user add-group till",
+            "user add shop --group till",
+            "user add ann --administrator",
+            "user certificate shop CN=till,O=Shop",
+            "user revoke everyone CreateQueue",
+            "user grant till GetProperties Resolve",
+            &format!("remote add berlin {berlin} --as shop"),
+            "remote add branch",
+            &format!("resource add ledger --sqlite {} --foreign-keys", ledger.display()),
+            "queue create rejected",
+            "queue create Orders --quota 1GiB --retry 1s,10s --order key --dead-letter rejected --audit refused",
+            "queue set rejected --dead-letter orders --label 0815",
+            "queue form rejected --origin https://shop.example --then https://shop.example/thanks",
+            "queue owner orders shop",
+            "queue revoke orders shop DeleteQueue",
+            "queue grant orders till ReceiveMessage",
+            "queue set dead-letter --ttbr 30d",
+            "queue set shipments@berlin --ttrq 1h",
+            "queue grant shipments@berlin shop WriteMessage",
+            "queue create prices --topic",
+            "subscribe prices orders --where region=emea --where priority>=5",
+            "subscribe prices orders --where region=apac",
+            "subscribe prices quotes@berlin",
+            "subscribe rates@berlin prices --on-demand",
+            "send rejected secret",
+        ],
+    );
+    let file = export(&source);
+    let orders = "[queues.Orders]\nquota = \"1GiB\"\nretry = \"1s,10s\"\ndead-letter = \"rejected\"\norder = \"key\"\n";
+    assert!(file.contains(orders) && !file.contains("hfk_") && !file.contains("secret"), "{file}");
+    assert_eq!(changes(&apply(&source, &file, &[]).json()), [""; 0]);
+
+    // Ann becomes the owner of each queue that she creates, which the file must undo.
+    let file = file.replace(ledger.to_str().unwrap(), copy.path("ledger.db").to_str().unwrap());
+    let authorization = format!("authorization: Bearer {}\r\n", key(&copy, &["ann", "--administrator"]));
+    let http = |line, body: &str| request_with(&copy, line, &authorization, body.as_bytes());
+    let (before, planned) = (export(&copy), http("POST /v1/definitions?dry-run=true", &file).json());
+    assert_eq!((export(&copy), &planned["dry_run"]), (before, &json!(true)));
+    assert_eq!(http("POST /v1/definitions", &file).json(), json!({"dry_run": false, "changes": planned["changes"]}));
+    assert_eq!(http("GET /v1/definitions", "").body, file);
+    assert_eq!(copy.run(&["user", "list", "--output", "json"]).json().to_string().matches("\"id\"").count(), 1);
+
+    let records = || copy.run(&["audit", "--output", "json"]).json();
+    let recorded = records();
+    let again = copy.run_with(&["definitions", "apply", "-"], file.as_bytes());
+    assert_eq!((again.ok(), records()), ("no changes: the server matches the file\n", recorded));
+}
+
+#[test]
+fn a_file_changes_what_it_names_and_nothing_else() {
+    let server = Server::start();
+    run(
+        &server,
+        &[
+            "user add shop --administrator",
+            "queue create other --label kept",
+            "queue create orders --max-attempts 3 --quota 1MiB",
+            "queue grant orders shop ReceiveMessage",
+            "queue grant orders everyone WriteMessage",
+            "queue create prices --topic",
+            "subscribe prices orders",
+            "subscribe prices other --where a=b",
+        ],
+    );
+    let file = r#"
+        users.shop.groups = []
+        queues.orders = { max-attempts = 4, permissions.shop = ["PeekMessage", "WriteMessage"] }
+        subscriptions = [
+            { topic = "prices", queue = "orders", filters = [["a=b"]] },
+            { topic = "prices", queue = "other", filters = [["c=d"]] },
+        ]
+    "#;
+    let expected = [
+        "queue.set orders max-attempts: 3 -> 4; quota: 1MiB -> none",
+        "unsubscribe prices queue: orders",
+        "subscribe prices queue: orders; filter: a=b",
+        "subscribe prices queue: other; filter: c=d",
+        "unsubscribe prices queue: other; filter: a=b",
+        "queue.revoke orders everyone: WriteMessage -> none",
+        "queue.grant orders shop: ReceiveMessage -> PeekMessage, WriteMessage",
+        "user.leave shop group: administrators",
+    ];
+    std::fs::write(server.path("handfast.toml"), file).unwrap();
+    let shown = server.run(&["definitions", "apply", "handfast.toml", "--dry-run"]);
+    assert!(
+        shown.ok().starts_with("ACTION  ") && shown.ok().ends_with("\n8 changes would be made\n"),
+        "{}",
+        shown.text()
+    );
+    assert_eq!(changes(&apply(&server, file, &[]).json()), expected);
+    assert_eq!(changes(&apply(&server, file, &[]).json()), [""; 0]);
+    assert_eq!(server.queue("other")["label"], "kept");
+
+    let shop = key(&server, &["plain"]);
+    std::fs::write(server.path("own.toml"), "[queues.own]\nttbr = '1h'\n").unwrap();
+    let as_user = |args: &[&str]| Run::of(server.command(args).env("HANDFAST_KEY", &shop));
+    assert!(as_user(&["definitions", "apply", "own.toml"]).ok().ends_with("1 change made\n"));
+    assert!(as_user(&["definitions", "export"]).refused(1).contains("GetPermissions is missing"));
+}
+
+#[test]
+fn a_bad_file_changes_nothing() {
+    let server = Server::start();
+    run(&server, &["queue create orders"]);
+    let before = export(&server);
+    assert_eq!(before, "[queues.orders]\n");
+    for (text, words) in [
+        ("colour = 'red'", "line 2: unknown key \"colour\""),
+        ("owner = 'ann'", "line 2: neither the file nor the server has a user or group named ann"),
+        ("dead-letter = 'missing'", "line 1: the dead-letter queue missing must be"),
+        ("[queues.orders]\ntopic = true", "line 2: orders exists, and cannot change"),
+        ("[[subscriptions]]\ntopic = 'orders'\nqueue = 'new'", "line 2: neither the file nor the server has a topic"),
+    ] {
+        let file = format!("[queues.new]\n{text}\n");
+        let refused = apply(&server, &file, &[]);
+        assert!(refused.refused(1).contains(words), "{}", refused.stderr);
+        assert!(request(&server, "POST /v1/definitions", &file).refused(400).1.contains(words));
+    }
+    assert!(server.run(&["definitions", "apply", "missing.toml"]).refused(1).contains("cannot read missing.toml"));
+    let locked_out = request(&server, "POST /v1/definitions", "groups = ['till']\n[users.shop]\n[queues.new]\n");
+    assert!(locked_out.refused(400).1.contains("would be locked out"), "{}", locked_out.body);
+    assert_eq!(export(&server), before);
+
+    let down =
+        format!("[queues.new]\n[resources.stock]\nkind = 'service'\naddress = 'http://127.0.0.1:{}'", free_port());
+    let stopped = apply(&server, &down, &[]);
+    assert!(stopped.refused(1).contains("resource.add stock has failed after 1 of 2 changes"), "{}", stopped.stderr);
+}
