@@ -1,11 +1,12 @@
 //! Derives the overview's alerts from the server's state. Alerts are ordered by urgency, and each one states the
 //! consequence of ignoring it.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use handfast_client::{
-    DeadLetterGroup, GaugeView, MembersView, RemoteQueueView, RemoteView, ResourceView, SubscriptionView,
-    TransactionView,
+    AuditRecord, ConnectionView, DeadLetterGroup, GaugeView, MembersView, RemoteQueueView, RemoteView, ResourceView,
+    SubscriptionView, TransactionView,
 };
 use handfast_protocol::{QueueName, Timestamp, show_byte_count};
 use handfast_queue::leader::limits::space_margin;
@@ -22,6 +23,12 @@ const DEAD_LETTERED_WITHIN: Duration = Duration::from_secs(24 * 3600);
 /// A queue without consumers raises an alert once its oldest message is this old.
 const UNREAD_FOR: Duration = Duration::from_secs(600);
 
+/// A consumer raises an alert once it has held a message for this long.
+pub const LOCKED_FOR: Duration = Duration::from_secs(30);
+
+/// A refused request raises an alert for this long.
+pub const REFUSED_WITHIN: Duration = Duration::from_secs(900);
+
 /// Messages held back by a pause or by a remote's backpressure raise an alert after this time.
 const HELD_FOR: Duration = Duration::from_secs(45);
 
@@ -33,7 +40,7 @@ const EXPIRES_WITHIN: Duration = Duration::from_secs(20 * 24 * 3600);
 const GROUPS_LISTED: usize = 3;
 
 /// Resources, remotes, full queues or queues without consumers that get an alert of their own.
-const LISTED_OF_KIND: usize = 5;
+pub const LISTED_OF_KIND: usize = 5;
 
 /// The part of the server's state that the user may see.
 #[derive(Debug, Default)]
@@ -47,6 +54,10 @@ pub struct Observed {
     /// Queues without consumers, each with its message count and the age of its oldest message.
     pub unread: Vec<(QueueName, u64, Duration)>,
     pub full: Vec<QueueName>,
+    /// The first connections that have held a message for [`LOCKED_FOR`], and the number of all.
+    pub slow_consumers: (Vec<ConnectionView>, u64),
+    /// The latest refused requests, the newest first.
+    pub refusals: Vec<AuditRecord>,
     pub gauges: Vec<GaugeView>,
     /// One of the suspended subscriptions, if any was found.
     pub suspended: Option<SubscriptionView>,
@@ -109,6 +120,8 @@ pub fn alerts(seen: &Observed) -> Vec<Alert> {
     });
     alerts.extend(first_of(full, "queues are full", "queues?sort=messages"));
     alerts.extend(suspended(seen));
+    alerts.extend(slow_consumers(seen));
+    alerts.extend(first_of(refusals(seen), "users were refused", "audit?action=access.refused"));
     alerts.extend(dead_letters(seen));
     let unread = seen.unread.iter().filter(|(_, _, age)| *age >= UNREAD_FOR).map(|(queue, messages, age)| Alert {
         urgency: Urgency::Soon,
@@ -160,6 +173,39 @@ fn suspended(seen: &Observed) -> Option<Alert> {
     };
     let text = format!("{cause} Messages that are published meanwhile do not reach it later.");
     Some(Alert { urgency: Urgency::Now, title, text, remedy })
+}
+
+fn slow_consumers(seen: &Observed) -> impl Iterator<Item = Alert> {
+    let (views, total) = &seen.slow_consumers;
+    let alert = |view: &ConnectionView| {
+        let queue = view.queues.iter().find(|queue| queue.held_messages > 0).map_or("a queue", |of| &of.queue);
+        let span = approximate(seen.now.since(view.held_since.unwrap_or(seen.now)));
+        let who = visible(&format!("{} at {} ({})", view.user, view.address, view.client));
+        Alert {
+            urgency: Urgency::Soon,
+            title: format!("A consumer of {queue} has held a message for {span}"),
+            text: format!("{who} may hang. Closing its connection returns the message to the queue."),
+            remedy: page("connection?id=", view.id.as_str(), "View consumer"),
+        }
+    };
+    let others = total.saturating_sub(views.len() as u64);
+    views.iter().map(alert).chain((others > 0).then(|| Alert {
+        urgency: Urgency::Soon,
+        title: format!("{} may hang", counted(others, "more consumer", "more consumers")),
+        text: String::new(),
+        remedy: page("connections?holding=on", "", "View all"),
+    }))
+}
+
+/// The latest refusal of each user.
+fn refusals(seen: &Observed) -> impl Iterator<Item = Alert> {
+    let mut users = BTreeSet::new();
+    seen.refusals.iter().filter(move |record| users.insert(record.user.clone())).map(|record| Alert {
+        urgency: Urgency::Soon,
+        title: visible(&format!("{} was refused access to {}", record.user, record.object)),
+        text: format!("{} That was {} ago.", sentence(&record.detail), approximate(seen.now.since(record.at))),
+        remedy: page("audit?action=access.refused&user=", record.user.as_str(), "View refusals"),
+    })
 }
 
 fn in_doubt(seen: &Observed) -> Option<Alert> {

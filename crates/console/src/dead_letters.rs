@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use askama::Template;
 use axum::extract::State;
 use axum::response::Response;
-use handfast_client::{CommitOutcome, DeadLetterGroup, DeadLetterReason, PeekedMessage, QueueMoved, QueuePosition};
-use handfast_protocol::{Blame, DeadLetter, MessageId, QueueName, Rights};
+use handfast_client::{DeadLetterGroup, DeadLetterReason, PeekedMessage, QueueMoved, QueuePosition, RefusalCode};
+use handfast_protocol::{DeadLetter, MessageId, QueueName, Rights};
 use handfast_queue::limits::TOPICS_PASSED_MAX;
 use handfast_queue::{GroupId, Grouping, QueueId};
 
@@ -238,13 +238,9 @@ fn line(letter: &PeekedMessage) -> Option<DeadLetterRow> {
     })
 }
 
-/// Returns the ID and position of each dead letter selected in the form.
-fn chosen(fields: &Fields) -> Result<Vec<(MessageId, QueuePosition)>, PageError> {
-    let read = |text: &str| {
-        let (id, place) = text.split_once(' ')?;
-        Some((id.parse().ok()?, place.parse().ok()?))
-    };
-    let chosen: Option<Vec<_>> = fields.all("letter").map(read).collect();
+/// Returns the ID of each dead letter selected in the form.
+fn chosen(fields: &Fields) -> Result<Vec<MessageId>, PageError> {
+    let chosen: Option<Vec<_>> = fields.all("letter").map(|id| id.parse().ok()).collect();
     match chosen {
         Some(chosen) if !chosen.is_empty() => Ok(chosen),
         _ => Err(PageError::malformed("no dead letters selected; go back and select at least one")),
@@ -270,34 +266,27 @@ async fn return_letters(user: ConsoleUser, fields: Fields) -> Result<Response, P
     if !group.is_empty() {
         return Ok(done("returned", user.client.return_dead_letter_group(group, to).await?));
     }
-    let ids: Vec<MessageId> = chosen(&fields)?.into_iter().map(|(id, _)| id).collect();
+    let ids = chosen(&fields)?;
     user.client.return_dead_letters(&ids, to).await?;
     Ok(redirect("dead-letters", &[("done", "returned"), ("number", &ids.len().to_string())]))
 }
 
-/// Discards a group, or the selected dead letters atomically.
+/// Discards a group, or those of the selected dead letters that still exist and are not locked.
 async fn discard(user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
     let group = fields.text("group");
     if !group.is_empty() {
         return Ok(done("dropped", user.client.discard_dead_letter_group(group).await?));
     }
-    let chosen = chosen(&fields)?;
-    let queue = if fields.text("in").is_empty() { QueueName::dead_letter() } else { fields.queue("in")? };
-    let mut transaction = user.client.begin().await?;
-    for (id, place) in &chosen {
-        let received = transaction.receive_at(queue.as_str(), *place).await;
-        if !matches!(&received, Ok(received) if received.id == *id) {
-            transaction.rollback(Blame::None).await?;
-            let text = "nothing was discarded: a selected dead letter no longer exists or is locked by a transaction";
-            return Err(PageError::not_found(text));
+    let (mut removed, mut held) = (0_u64, 0_u64);
+    for id in chosen(&fields)? {
+        match user.client.remove_dead_letter(id).await {
+            Ok(()) => removed += 1,
+            Err(error) if error.code() == Some(RefusalCode::SharingViolation) => held += 1,
+            Err(error) if error.code() == Some(RefusalCode::NotFound) => {}
+            Err(error) => return Err(error.into()),
         }
     }
-    match transaction.commit().await {
-        CommitOutcome::Committed => {
-            Ok(redirect("dead-letters", &[("done", "dropped"), ("number", &chosen.len().to_string())]))
-        }
-        other => Err(PageError::malformed(format!("the dead letters may not have been discarded: {other:?}"))),
-    }
+    Ok(redirect("dead-letters", &[("done", "dropped"), ("number", &removed.to_string()), ("held", &held.to_string())]))
 }
 
 fn done(what: &str, ended: QueueMoved) -> Response {

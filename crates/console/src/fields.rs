@@ -40,6 +40,12 @@ impl Fields {
         QueueName::to_read(self.text(name)).map_err(|error| PageError::malformed(error.to_string()))
     }
 
+    /// The address of the page that continues after a cursor, with the same `filters`.
+    pub fn next_page(&self, path: &str, filters: &[&str], after: &str) -> String {
+        let kept = filters.iter().map(|name| (*name, self.text(name)));
+        address(path, &kept.chain([("after", after)]).collect::<Vec<_>>())
+    }
+
     /// Checks that the user has confirmed a destructive action by typing the name of its object.
     pub fn confirm(&self, name: &str) -> Result<(), PageError> {
         match self.text("typed").trim().to_lowercase() == name.trim().to_lowercase() {

@@ -15,28 +15,36 @@ use handfast_server::{Principal, Role};
 pub enum At {
     Overview,
     Queues,
+    Search,
     DeadLetters,
     InDoubt,
+    Connections,
     Resources,
     Remotes,
     Topology,
     Users,
+    Audit,
+    Definitions,
 }
 
 /// The navigation: each page with its link, its name, and the permission on the queue manager that it needs.
 const PAGES: &[(At, &str, &str, Rights)] = &[
     (At::Overview, "./", "Overview", Rights::NONE),
     (At::Queues, "queues", "Queues", Rights::NONE),
+    (At::Search, "search", "Search", Rights::NONE),
     (At::DeadLetters, "dead-letters", "Dead letters", Rights::NONE),
     (At::InDoubt, "in-doubt", "In doubt", Rights::GET_PROPERTIES),
+    (At::Connections, "connections", "Connections", Rights::GET_PROPERTIES),
     (At::Resources, "resources", "Resources", Rights::GET_PROPERTIES),
     (At::Remotes, "remotes", "Remotes", Rights::GET_PROPERTIES),
     (At::Topology, "topology", "Topology", Rights::GET_PROPERTIES),
     (At::Users, "users", "Users", Rights::GET_PERMISSIONS),
+    (At::Audit, "audit", "Audit", Rights::GET_PERMISSIONS),
+    (At::Definitions, "definitions", "Definitions", Rights::GET_PERMISSIONS),
 ];
 
 /// The pages that a standalone coordinator lacks.
-const OF_QUEUE_MANAGER: &[At] = &[At::Queues, At::DeadLetters, At::Remotes];
+const OF_QUEUE_MANAGER: &[At] = &[At::Queues, At::Search, At::DeadLetters, At::Remotes];
 
 /// The maximum number of in-doubt transactions counted for the badge, which then shows "99+".
 const COUNTED_MAX: u32 = 100;
@@ -137,6 +145,9 @@ fn notice(fields: &Fields) -> String {
         "resumed" => "Delivery resumed.".to_owned(),
         "retried" => "The server is connecting now.".to_owned(),
         "remote-adopted" => "Remote adopted. Delivery restarts now.".to_owned(),
+        "closed" => "Connection closed. Its open transactions are rolled back.".to_owned(),
+        "removed" => "Message removed.".to_owned(),
+        "signing-keys-changed" => "Signing keys changed.".to_owned(),
         "sent" => "Message sent.".to_owned(),
         "copied" => "Copy sent. The original message is unchanged.".to_owned(),
         "purged" => format!("{} deleted.", counted(number, "message", "messages")),

@@ -8,21 +8,28 @@
 //! |---|---|
 //! | `overview`, `alerts` | the start page and the alerts on it |
 //! | `queues`, `queue`, `queue_actions`, `settings`, `subscriptions`, `blocked_keys` | queues and topics |
-//! | `message`, `body` | one message; browsing never removes a message |
+//! | `message`, `body`, `signature` | one message; browsing never removes a message |
 //! | `dead_letters` | dead letters grouped by cause |
 //! | `in_doubt`, `diagnosis` | in-doubt transactions and how to resolve them |
 //! | `resources`, `remotes`, `findings` | databases, services and other servers, and their tests |
 //! | `users`, `user_page`, `permissions` | users, groups, keys and permissions |
+//! | `connections` | clients, what they wait for and what they hold |
+//! | `search` | finding a message by its id, label or correlation id |
+//! | `audit` | the audit log |
+//! | `definitions` | exporting the server's configuration, and applying a file |
 //! | `topology` | the members of the cluster |
 //! | `login`, `user` | console sessions, and a client with the user's permissions |
 //! | `history`, `chart` | recent metrics and their charts |
 //! | `layout`, `pager`, `fields`, `format`, `error` | navigation, pagination, form fields, formatting and error pages |
 
 mod alerts;
+mod audit;
 mod blocked_keys;
 mod body;
 mod chart;
+mod connections;
 mod dead_letters;
+mod definitions;
 mod diagnosis;
 mod error;
 mod fields;
@@ -42,7 +49,9 @@ mod queue_actions;
 mod queues;
 mod remotes;
 mod resources;
+mod search;
 mod settings;
+mod signature;
 mod subscriptions;
 mod topology;
 mod user;
@@ -68,7 +77,11 @@ pub use self::error::rejection_response;
 /// The paths that need a login.
 const PAGE_PATHS: &[&str] = &[
     "/",
+    "/audit",
+    "/connection",
+    "/connections",
     "/dead-letters",
+    "/definitions",
     "/in-doubt",
     "/message",
     "/queue",
@@ -77,6 +90,7 @@ const PAGE_PATHS: &[&str] = &[
     "/remotes",
     "/resource",
     "/resources",
+    "/search",
     "/sign-out",
     "/topology",
     "/transaction",
@@ -122,6 +136,7 @@ pub fn routes(sessions: Sessions, role: Role) -> Router {
         .route("/queue", get(queue::show).post(queue_actions::act))
         .route("/message", get(message::show).post(message::act))
         .route("/dead-letters", get(dead_letters::show).post(dead_letters::act))
+        .route("/search", get(search::show))
         .route("/remotes", get(remotes::list))
         .route("/remote", get(remotes::show).post(remotes::act));
     let queues = if role == Role::QueueManager { queues } else { Router::new() };
@@ -134,6 +149,10 @@ pub fn routes(sessions: Sessions, role: Role) -> Router {
         .route("/resource", get(resources::show).post(resources::act))
         .route("/users", get(users::list).post(users::act))
         .route("/user", get(user_page::show).post(user_page::act))
+        .route("/connections", get(connections::list))
+        .route("/connection", get(connections::show).post(connections::close))
+        .route("/audit", get(audit::show))
+        .route("/definitions", get(definitions::show).post(definitions::act))
         .route("/topology", get(topology::show))
         .route("/sign-in", get(login::show).post(login::log_in))
         .route("/sign-out", post(login::log_out))

@@ -11,12 +11,24 @@ pub const MESSAGES_SHOWN: u32 = 50;
 /// Blocked keys on a queue's page.
 pub const KEYS_SHOWN: u32 = 50;
 
+/// Consumers on a queue's page.
+pub const CONSUMERS_SHOWN: u32 = 10;
+
+/// How long a page goes on searching before it offers to continue.
+pub const SEARCH_TIME: Duration = Duration::from_millis(100);
+
+/// Changes that the comparison of a definitions file lists.
+pub const CHANGES_SHOWN: usize = 1_000;
+
 /// Bytes of each body shown in a list.
 pub const PREVIEW_BYTES: u32 = 240;
 
 /// Bytes of a body shown on the message page. Pretty-printing makes JSON longer, so it has a higher limit.
 pub const BODY_SHOWN_BYTES: usize = 64 << 10;
 pub const JSON_SHOWN_BYTES: usize = 256 << 10;
+
+/// The largest body whose signature the message page verifies. That needs the whole body.
+pub const VERIFIED_BYTES_MAX: u64 = 4 << 20;
 
 /// Bytes of a binary body shown as a hex dump.
 pub const HEX_SHOWN_BYTES: usize = 4 << 10;

@@ -5,16 +5,18 @@ use axum::extract::State;
 use axum::response::Response;
 use handfast_client::{Handfast, Message, PeekOptions, PeekedMessage, QueuePosition, Received, SendOptions};
 use handfast_protocol::limits::CHUNK_BYTES_MAX;
-use handfast_protocol::{Priority, QueueName, SENDER_HEADER, duration_text};
+use handfast_protocol::{KeyId, MessageId, Priority, QueueName, SENDER_HEADER, duration_text};
 
 use super::alerts::sentence;
 use super::body::ShownBody;
+use super::connections::Holder;
 use super::dead_letters::describe_reason;
 use super::error::PageError;
 use super::fields::{Fields, redirect};
 use super::format::{RelativeTime, visible};
 use super::layout::{At, Layout};
 use super::limits::BODY_SHOWN_BYTES;
+use super::signature::Signature;
 use super::user::ConsoleUser;
 use super::{Console, page};
 
@@ -24,11 +26,13 @@ struct MessagePage {
     frame: Layout,
     /// The queue or subqueue that holds the message.
     queue: String,
-    /// The transaction that has locked the message.
-    held_by: Option<String>,
+    holder: Option<Holder>,
     place: String,
     facts: MessageDetails,
     body: ShownBody,
+    signature: Option<Signature>,
+    /// The key that can decrypt the body, if it is encrypted.
+    encrypted_for: Option<KeyId>,
     /// The body fits into the form for sending.
     is_editable: bool,
     dead_letter: Option<DeadLetterInfo>,
@@ -162,8 +166,13 @@ pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fie
         frame: Layout::new(&console, &user, &fields, at, title).await?,
         is_editable: std::str::from_utf8(&begin).is_ok() && peeked.body_length <= BODY_SHOWN_BYTES as u64,
         body: ShownBody::new(&begin, peeked.body_length),
+        signature: Signature::of(&user.client, &peeked).await?,
+        encrypted_for: peeked.message.encrypted_for(),
         queue: queue.to_string(),
-        held_by: peeked.held_by.clone(),
+        holder: match peeked.held_by {
+            Some(_) => user.client.holder(queue.as_str(), peeked.place).await?.as_ref().map(Holder::new),
+            None => None,
+        },
         place: place.to_owned(),
         facts,
     }))
@@ -172,8 +181,17 @@ pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fie
 pub async fn act(user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
     match fields.text("do") {
         "copy" => copy(&user.client, &fields).await,
+        "remove" => remove(&user.client, &fields).await,
         other => Err(PageError::unknown_action(other)),
     }
+}
+
+/// The form names the message's id too, so that it never removes another message at the same position.
+async fn remove(client: &Handfast, fields: &Fields) -> Result<Response, PageError> {
+    let queue = fields.queue_to_read("queue")?;
+    let id = fields.text("id").parse::<MessageId>().map_err(|error| PageError::malformed(error.to_string()))?;
+    client.remove_message(queue.as_str(), id, fields.text("place").parse().ok()).await?;
+    Ok(redirect("queue", &[("name", queue.as_str()), ("done", "removed")]))
 }
 
 /// Sends the same content, properties and order key as a new message. The old one stays.

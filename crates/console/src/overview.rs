@@ -5,15 +5,16 @@ use std::collections::BTreeSet;
 use askama::Template;
 use axum::extract::State;
 use axum::response::Response;
-use handfast_client::SubscriptionView;
-use handfast_protocol::{QueueName, Rights, Timestamp};
+use handfast_client::{AuditFilter, ConnectionFilter, Overview, SubscriptionView, Usage};
+use handfast_protocol::{QueueName, Rights, Timestamp, show_byte_count};
 use handfast_queue::leader::{QueueSearch, QueueView, Request as QueueRequest, Response as QueueResponse};
 use handfast_state_machine::{Request, Response as CoreResponse};
 
-use super::alerts::{Alert, Observed, Remedy, alerts, suspended_count};
+use super::alerts::{Alert, LISTED_OF_KIND, LOCKED_FOR, Observed, REFUSED_WITHIN, Remedy, alerts, suspended_count};
 use super::chart::Chart;
 use super::error::PageError;
 use super::fields::Fields;
+use super::format::{approximate, grouped, visible};
 use super::history::Past;
 use super::layout::{At, Layout};
 use super::limits::{BUSIEST_SHOWN, OLDEST_LOOKUPS_MAX, TOPIC_LOOKUPS_MAX};
@@ -27,6 +28,8 @@ use handfast_server::{Role, wall_clock};
 #[template(path = "overview.html")]
 struct OverviewPage {
     frame: Layout,
+    /// `None` if the user may not see the status.
+    server: Option<ServerFacts>,
     alerts: Vec<Alert>,
     charts: Vec<Chart>,
     shows_day: bool,
@@ -39,9 +42,47 @@ struct OverviewPage {
     has_doubt: bool,
 }
 
+#[derive(Debug)]
+struct ServerFacts {
+    name: String,
+    version: String,
+    uptime: String,
+    meters: [Meter; 3],
+}
+
+/// A use beside its limit.
+#[derive(Debug)]
+struct Meter {
+    name: &'static str,
+    used: String,
+    /// The limit, and the percentage of it that is used.
+    limit: Option<(String, u64)>,
+}
+
+impl ServerFacts {
+    fn new(overview: &Overview) -> ServerFacts {
+        let meter = |name, usage: &Usage, text: fn(u64) -> String| Meter {
+            name,
+            used: text(usage.used),
+            limit: usage.limit.map(|limit| (text(limit), usage.used.saturating_mul(100).div_ceil(limit.max(1)))),
+        };
+        ServerFacts {
+            name: visible(&overview.name),
+            version: overview.version.clone(),
+            uptime: approximate(overview.uptime),
+            meters: [
+                meter("Memory", &overview.memory, show_byte_count),
+                meter("Disk", &overview.disk, show_byte_count),
+                meter("Connections", &overview.connections, grouped),
+            ],
+        }
+    }
+}
+
 pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
     let queues = console.queues(&user).await?;
-    let gauges = if_may(user.may(&console, Rights::GET_PROPERTIES), user.client.status()).await?;
+    let overview = if_may(user.may(&console, Rights::GET_PROPERTIES), user.client.overview()).await?;
+    let (server, gauges) = overview.map(|overview| (ServerFacts::new(&overview), overview.gauges)).unzip();
     let past = if fields.text("past") == "day" { Past::Day } else { Past::Hour };
     let charts = if gauges.is_some() { console.history.charts(None, past) } else { Vec::new() };
     let is_new =
@@ -52,6 +93,7 @@ pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fie
     let (hidden, has_doubt) = (seen.hidden.join(", "), !seen.in_doubt.is_empty());
     Ok(page(&OverviewPage {
         frame,
+        server,
         alerts: alerts(&seen),
         charts,
         shows_day: past == Past::Day,
@@ -138,6 +180,11 @@ async fn observe(
     let (in_doubt, resources) = (if_may(may, in_doubt::all(client)).await?, if_may(may, client.resources()).await?);
     let is_member = stats.cluster.is_member();
     let cluster = if_may(may && is_member, client.members()).await?;
+    let slow = ConnectionFilter::new().held_for(LOCKED_FOR).limit(LISTED_OF_KIND as u32);
+    let slow_consumers = if_may(may, client.connections(slow)).await?.map(|found| (found.connections, found.total));
+    let since = Timestamp(wall_clock().0.saturating_sub(REFUSED_WITHIN.as_millis() as u64));
+    let refused = AuditFilter::new().action("access.refused").since(since).newest_first();
+    let refusals = if_may(user.may(console, Rights::GET_PERMISSIONS), client.audit(&refused)).await?;
     let has_suspended = gauges.as_deref().is_some_and(|gauges| suspended_count(gauges) > 0);
     let suspended = if has_suspended { find_suspended(user, &queues).await? } else { None };
     let parts = [
@@ -147,6 +194,8 @@ async fn observe(
         (cluster.is_some() || !is_member, "members"),
         (gauges.is_some(), "disk space"),
         (groups.is_some(), "dead letters"),
+        (slow_consumers.is_some(), "consumers"),
+        (refusals.is_some(), "refused requests"),
         (sees_all_queues, "queues that you have no permission for"),
     ];
     let remotes = remotes.unwrap_or_default();
@@ -170,6 +219,8 @@ async fn observe(
         hidden: parts.into_iter().filter(|(is_seen, _)| !is_seen).map(|(_, part)| part).collect(),
         groups: groups.unwrap_or_default(),
         full,
+        refusals: refusals.map(|found| found.records).unwrap_or_default(),
+        slow_consumers: slow_consumers.unwrap_or_default(),
         suspended,
         cluster,
         unread: unread(console, queues).await?,

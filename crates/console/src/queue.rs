@@ -10,6 +10,7 @@ use handfast_protocol::{Closed, Order, QueueName, QueuePart, RightsOn, show_byte
 use super::blocked_keys::BlockedKeys;
 use super::body::preview;
 use super::chart::Chart;
+use super::connections::{Connections, Holder};
 use super::error::PageError;
 use super::fields::{Fields, address};
 use super::format::{RelativeTime, counted, grouped, visible};
@@ -39,6 +40,8 @@ struct QueuePage {
     charts: Vec<Chart>,
     blocked: Option<BlockedKeys>,
     subscriptions: Option<Subscriptions>,
+    /// `None` if the user may not see connections.
+    consumers: Option<Connections>,
     /// `None` if the user may not peek at the messages.
     messages: Option<Vec<MessageRow>>,
     after: String,
@@ -82,8 +85,7 @@ pub struct MessageRow {
     pub due_or_received: Option<RelativeTime>,
     /// The class of an acknowledgment, or an empty string.
     pub acknowledgment: String,
-    /// The transaction that has locked the message.
-    pub held_by: Option<String>,
+    pub holder: Option<Holder>,
 }
 
 impl MessageRow {
@@ -95,12 +97,15 @@ impl MessageRow {
             id: message.id.to_string(),
             label: visible(&message.properties.label),
             key: visible(message.order_key.as_deref().unwrap_or_default()),
-            preview: preview(&message.body, peeked.body_length),
+            preview: match message.encrypted_for() {
+                Some(key) => format!("(encrypted for key {key})"),
+                None => preview(&message.body, peeked.body_length),
+            },
             arrived: RelativeTime(message.arrived_at),
             attempts: message.attempts + message.abandoned,
             due_or_received: journaled_at.or(message.deliver_at).map(RelativeTime),
             acknowledgment: message.acknowledgment_class.map(|class| class.to_string()).unwrap_or_default(),
-            held_by: peeked.held_by.clone(),
+            holder: peeked.held_by.as_deref().map(Holder::of_transaction),
         }
     }
 }
@@ -147,7 +152,11 @@ pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fie
         charts: console.history.charts(Some(&name), Past::Hour),
         blocked: BlockedKeys::of(client, &queue).await?,
         subscriptions: Subscriptions::of(client, &queue, &fields).await?,
-        messages: found.as_ref().map(|found| found.iter().map(MessageRow::new).collect()),
+        consumers: Connections::of_queue(&console, &user, name.as_str()).await?,
+        messages: match found {
+            Some(found) => Some(rows(&user, &listed, &found).await?),
+            None => None,
+        },
         after: next.unwrap_or_default(),
         is_later_page: fields.given("after").is_some(),
         settings: SettingField::all(&queue.settings),
@@ -157,6 +166,22 @@ pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fie
         is_ordered_by_key: queue.settings.order == Order::Key,
         queue,
     }))
+}
+
+/// Returns the rows of a page of messages, with the holders of the locked ones.
+async fn rows(user: &ConsoleUser, queue: &QueueName, found: &[PeekedMessage]) -> Result<Vec<MessageRow>, PageError> {
+    let held = match found.iter().find(|peeked| peeked.held_by.is_some()) {
+        Some(first) => user.client.held_messages(queue.as_str(), Some(first.place), MESSAGES_SHOWN).await?.messages,
+        None => Vec::new(),
+    };
+    let row = |peeked: &PeekedMessage| {
+        let row = MessageRow::new(peeked);
+        MessageRow {
+            holder: held.iter().find(|held| held.place == peeked.place).map(Holder::new).or(row.holder),
+            ..row
+        }
+    };
+    Ok(found.iter().map(row).collect())
 }
 
 fn tabs(queue: &QueueName, listed: Option<QueuePart>) -> Vec<Tab> {

@@ -6,6 +6,14 @@ const EVERY = 5000;
 // Submit a one-time login link automatically.
 document.querySelector("form[data-at-once]")?.requestSubmit();
 
+// Read a chosen file into a text field, so that the form needs no upload.
+for (const input of document.querySelectorAll("input[data-into]")) {
+  input.closest("label").hidden = false;
+  input.addEventListener("change", async () => {
+    if (input.files[0]) document.getElementById(input.dataset.into).value = await input.files[0].text();
+  });
+}
+
 // Show a form's result once, not again on reload.
 const here = new URL(location.href);
 if (here.searchParams.has("done")) {

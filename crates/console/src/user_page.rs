@@ -3,7 +3,7 @@
 use askama::Template;
 use axum::extract::State;
 use axum::response::Response;
-use handfast_client::{Rights, RightsOn, RightsView, UserKeyView, UserView};
+use handfast_client::{KeyId, PublicKey, Rights, RightsOn, RightsView, UserKeyView, UserView};
 use handfast_server::wall_clock;
 
 use super::error::PageError;
@@ -26,6 +26,8 @@ struct UserPage {
     is_locked_out: bool,
     keys: Vec<KeyRow>,
     certificates: Vec<String>,
+    /// Each signing key, with the time at which it was dropped.
+    signing_keys: Vec<(KeyId, Option<RelativeTime>)>,
     /// The members of a group.
     members: Vec<String>,
     pager: Pager,
@@ -57,6 +59,8 @@ pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fie
         Some(queue) => if_allowed(client.rights(Some(queue)).await)?,
         None => None,
     };
+    let signing_keys = client.signing_keys().await?.into_iter().filter(|signing| signing.user == name);
+    let signing_keys = signing_keys.map(|signing| (signing.key.id(), signing.ended_at.map(RelativeTime))).collect();
     let key = |key: &UserKeyView| KeyRow {
         id: key.id.clone(),
         label: visible(&key.label),
@@ -68,6 +72,7 @@ pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fie
         is_locked_out: is_locked_out(&view),
         keys: view.keys.iter().map(key).collect(),
         certificates: view.certificates.iter().map(|subject| visible(subject)).collect(),
+        signing_keys,
         members,
         pager,
         on_manager: effective(&view, RightsOn::QueueManager, &client.rights(None).await?),
@@ -95,6 +100,15 @@ pub async fn act(user: ConsoleUser, fields: Fields) -> Result<Response, PageErro
     let done = match fields.text("do") {
         "key" => return Ok(page(&KeyPage { user: name, made: client.add_key(name, new_key(&fields)?).await? })),
         "drop-key" => client.remove_key(name, fields.text("key")).await.map(|()| "key-dropped")?,
+        "signing-key" => {
+            let key =
+                PublicKey::from_pem(fields.text("pem")).map_err(|error| PageError::malformed(error.to_string()))?;
+            client.add_signing_key(name, &key).await.map(|()| "signing-keys-changed")?
+        }
+        "drop-signing-key" => {
+            let id = fields.text("key").parse::<KeyId>().map_err(|error| PageError::malformed(error.to_string()))?;
+            client.drop_signing_key(name, id).await.map(|()| "signing-keys-changed")?
+        }
         "join" => client.join_group(name, group).await.map(|()| "groups-changed")?,
         "leave" => client.leave_group(name, group).await.map(|()| "groups-changed")?,
         "remove" => {

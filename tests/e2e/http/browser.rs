@@ -1,4 +1,4 @@
-//! The web console in Debian's Chromium, with realistic shop data and a database that is down.
+//! The web console in Debian's Chromium, with realistic shop data and several outages.
 
 use std::process::Command;
 use std::time::Duration;
@@ -7,11 +7,9 @@ use handfast_temp_postgres::{Options, PostgresServer};
 
 use crate::harness::session::Session;
 use crate::harness::{Run, Server, until};
-use crate::http::console::{submit, values};
-use crate::http::{receive, request};
-
-/// Names a directory for pictures of all pages.
-const PICTURES: &str = "HANDFAST_PICTURES";
+use crate::http::console::values;
+use crate::http::visitor::{Visitor, run_all};
+use crate::http::{receive, request, request_with};
 
 /// Each queue with its number of messages, the first of which say this.
 const QUEUES: [(&str, u32, &str); 6] = [
@@ -56,9 +54,67 @@ fn fill(server: &Server) {
     }
 }
 
+/// Adds a remote that is down, a database that is gone, a consumer that hangs and a user who is refused. Returns the key
+/// of an administrator.
+fn break_things(server: &Server) -> String {
+    let berlin = Server::start().url();
+    run_all(server, &[&format!("remote add berlin {berlin}"), "send parcels@berlin one"]);
+    run_all(server, &["resource add stock --sqlite stock.db", "send orders later --after 3h --label reminder"]);
+    run_all(server, &["queue create prices --topic", "subscribe prices shipments --where region=emea"]);
+    run_all(server, &["queue create acks", "send shipments one --acknowledge all --acknowledge-to acks"]);
+    run_all(server, &["queue create payroll --audit refused", "keypair create shop", "keypair create payroll"]);
+    run_all(server, &["send payroll 100 --sign shop.key --encrypt-to payroll.pub"]);
+    let shop = Visitor::added(server, &["shop"]);
+    run_all(server, &["queue grant invoices shop ReceiveMessage", "user signing-key shop shop.pub"]);
+    assert_eq!(request_with(server, "POST /v1/queues/invoices/receive?timeout=10m", shop.headers(), b"").status, 200);
+    assert_eq!(request_with(server, "POST /v1/queues/payroll/messages", shop.headers(), b"1").status, 404);
+    std::fs::rename(server.path("stock.db"), server.path("moved.db")).unwrap();
+    server.run(&["user", "add", "ann", "--administrator", "--output", "json"]).json()["key"]
+        .as_str()
+        .unwrap()
+        .to_owned()
+}
+
+/// Runs a script of the directory `browser`. Nothing is built inside the checkout.
+fn in_chromium(server: &Server, key: &str, arguments: &[&str]) {
+    let (tools, source) = (server.path("browser"), concat!(env!("CARGO_MANIFEST_DIR"), "/tests/e2e/http/browser"));
+    let run = |command: &mut Command| {
+        let run = Run::of(command);
+        assert_eq!(run.code, Some(0), "{}\n{}", run.text(), run.stderr);
+    };
+    run(Command::new("cp").args(["-r", source]).arg(&tools));
+    run(Command::new("npm").args(["ci", "--no-audit", "--no-fund"]).current_dir(&tools));
+    run(Command::new("node")
+        .args(arguments)
+        .env("CONSOLE_URL", server.url())
+        .env("CONSOLE_KEY", key)
+        .current_dir(&tools));
+}
+
+#[test]
+#[ignore = "nightly: it starts Chromium"]
+fn nightly_the_buttons_work_in_a_browser() {
+    let server = Server::start();
+    fill(&server);
+    let key = break_things(&server);
+    until("the overview has the alerts", || {
+        let page = Visitor::with_key(&server, &key).page("");
+        ["View resource", "View remote", "View refusals"].iter().all(|link| page.contains(link))
+    });
+    in_chromium(&server, &key, &["press.mjs"]);
+    let count = |queue, field| server.queue(queue)[field].as_u64().unwrap();
+    assert_eq!([count("invoices", "locked"), count("orders", "scheduled"), count("newsletter", "messages")], [0; 3]);
+    assert_eq!(
+        [count("payments", "messages"), count("dead-letter", "messages"), count("circular", "messages")],
+        [3, 4, 0]
+    );
+    assert_eq!(server.bodies("without scripts"), ["by hand"]);
+    assert!(server.run(&["queue", "rights", "payroll"]).ok().contains("WriteMessage"));
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "nightly: it starts Chromium"]
-async fn nightly_people_can_use_the_console_in_a_browser() {
+async fn nightly_every_page_fits_and_is_accessible_in_a_browser() {
     let (server, mut postgres) = (Server::start(), PostgresServer::start(Options::default()).unwrap());
     fill(&server);
     server.run(&["resource", "add", "ledger", "--postgres", &postgres.url()]).done();
@@ -67,40 +123,28 @@ async fn nightly_people_can_use_the_console_in_a_browser() {
     let (session, doubt) = Session::at_commit_point(server.url()).await;
     postgres.kill();
     drop(session);
-    until("it is in doubt", || {
-        request(&server, &format!("GET /transaction?id={doubt}"), "").body.contains("is not responding")
-    });
+    let key = break_things(&server);
+    let (ann, transaction) = (Visitor::with_key(&server, &key), format!("transaction?id={doubt}"));
+    until("it is in doubt", || ann.page(&transaction).contains("is not responding"));
 
     // An in-doubt transaction raises an alert after a minute.
     tokio::time::sleep(Duration::from_secs(60)).await;
-    until("the first page tells it", || request(&server, "GET /", "").body.contains("A transaction has been in doubt"));
-    // Nothing is built inside the checkout.
-    let tools = server.path("browser");
-    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/e2e/http/browser");
-    let copied = Run::of(Command::new("cp").args(["-r", source]).arg(&tools));
-    assert_eq!(copied.code, Some(0), "{copied:?}");
-    let installed = Run::of(Command::new("npm").args(["ci", "--no-audit", "--no-fund"]).current_dir(&tools));
-    assert_eq!(installed.code, Some(0), "{installed:?}");
-    let first = |path: &str, before: &str| {
-        let page = request(&server, &format!("GET {path}"), "").body;
-        values(&page, before).next().unwrap_or_else(|| panic!("{page}")).to_owned()
+    until("the first page tells it", || ann.page("").contains("A transaction has been in doubt"));
+    ann.sees("", &["A consumer of invoices has held a message"]);
+    let link = |page: &str, start: &str| {
+        let (page, before) = (ann.page(page), format!("href=\"{start}"));
+        format!("{start}{}", values(&page, &before).next().unwrap_or_else(|| panic!("{page}"))).replace("&amp;", "&")
     };
-    let group = first("/dead-letters", "name=\"group\" value=\"");
-    let place = first("/queue?name=orders", "place=");
-    let mut check = Command::new("node");
-    check.current_dir(&tools).args(["check.mjs", &server.url(), "/", "/queues", "/queue?name=orders"]);
-    check.args(["/dead-letters", "/in-doubt", "/topology", "/queue?name=nobody", "/queue?name=transfers"]);
-    check.args([format!("/dead-letters?group={group}"), format!("/transaction?id={doubt}")]);
-    check.arg(format!("/message?queue=orders&place={place}"));
-    if let Some(pictures) = std::env::var_os(PICTURES) {
-        check.arg("--pictures").arg(pictures);
-    }
-    let checked = Run::of(&mut check);
-    assert_eq!(checked.code, Some(0), "{}\n{}", checked.text(), checked.stderr);
+    let queues = ["orders", "orders%2Blater", "invoices", "transfers", "prices", "acks", "payroll", "nobody"];
+    let mut links = Vec::from(queues.map(|queue| format!("queue?name={queue}")));
+    links.extend(["invoices", "acks", "payroll"].map(|queue| link(&format!("queue?name={queue}"), "message?")));
+    links.extend([link("dead-letters", "dead-letters?group="), link("", "connection?id="), transaction.clone()]);
+    let mut arguments = vec!["look.mjs", "", "queues", "search?text=orders", "dead-letters", "in-doubt", "connections"];
+    arguments.extend(["resources", "resource?name=ledger", "remotes", "remote?name=berlin", "topology", "users"]);
+    arguments.extend(["user?name=shop", "audit", "definitions"].into_iter().chain(links.iter().map(String::as_str)));
+    in_chromium(&server, &key, &arguments);
 
     postgres.restart().unwrap();
-    submit(&server, "/transaction", &format!("id={doubt}&do=ask"));
-    until("the button has ended it", || {
-        request(&server, "GET /in-doubt", "").body.contains("No transaction is in doubt")
-    });
+    ann.submit("transaction", &format!("id={doubt}&do=ask"));
+    until("the button has ended it", || ann.page("in-doubt").contains("No transaction is in doubt"));
 }

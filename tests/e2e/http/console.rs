@@ -98,8 +98,8 @@ fn forms_make_send_copy_and_return() {
     let group = values(&page, "name=\"group\" value=\"").next().unwrap();
     let letters = shown(&server, &format!("/dead-letters?group={group}"));
     let letter = values(&letters, "name=\"letter\" value=\"").next().unwrap();
-    let dropped = submit(&server, "/dead-letters", &format!("do=drop&letter={}", letter.replace(' ', "+")));
-    assert_eq!(redirect_target(&dropped), "dead-letters?done=dropped&number=1");
+    let dropped = submit(&server, "/dead-letters", &format!("do=drop&letter={letter}"));
+    assert_eq!(redirect_target(&dropped), "dead-letters?done=dropped&number=1&held=0");
     let returned = submit(&server, "/dead-letters", &format!("do=return&group={group}"));
     assert_eq!(redirect_target(&returned), "dead-letters?done=returned&number=1&held=0");
     assert_eq!(server.bodies("new orders"), ["one\ntwo"]);

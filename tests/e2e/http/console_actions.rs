@@ -4,8 +4,8 @@ use serde_json::json;
 
 use crate::harness::{Server, until};
 use crate::http::console::values;
-use crate::http::receive;
 use crate::http::visitor::{Visitor, run_all};
+use crate::http::{receive, request_with};
 
 const HOSTILE: &str = "<img src=x>\"'&";
 
@@ -147,4 +147,118 @@ fn a_cut_link_is_explained_and_its_remote_is_paused_and_adopted() {
     until("delivery stops", || visitor.page("remotes").contains(">stopped<"));
     visitor.press(page, "Adopt berlin", &[], "Remote adopted");
     until("it is delivered", || other.bodies("parcels") == ["two"]);
+}
+
+#[test]
+fn a_consumer_that_hangs_is_found_and_its_connection_closed() {
+    let server = Server::start();
+    run_all(&server, &["queue create orders", "send orders stuck"]);
+    let (ann, shop) = (Visitor::added(&server, &["ann", "--administrator"]), Visitor::added(&server, &["shop"]));
+    run_all(&server, &["queue grant orders shop GenericRead"]);
+    let headers = format!("{}user-agent: {HOSTILE}\r\n", shop.headers());
+    assert_eq!(request_with(&server, "POST /v1/queues/orders/receive", &headers, b"").status, 200);
+    let queue = ann.page("queue?name=orders");
+    let connection = format!("connection?id={}", values(&queue, "connection?id=").next().unwrap());
+    let message = format!("message?queue=orders&place={}", values(&queue, "place=").next().unwrap());
+    for link in ["queue?name=orders", "connections?holding=on", "connections?user=shop", &message, &connection] {
+        let page = ann.page(link);
+        assert!(page.contains("shop at 127.0.0.1") && page.contains("&#60;img src=x"), "{link}: {page}");
+    }
+    ann.sees("connections?user=nobody", &["0 connections"]);
+    ann.sees("", &["Version ", "Memory", "Disk", "<meter"]);
+    assert!(!shop.page("").contains("Memory") && shop.open("connections").status == 403);
+    run_all(&server, &["user grant shop GetProperties"]);
+    assert_eq!(shop.submit("connection", connection.split_once('?').unwrap().1).status, 403);
+    ann.press(&connection, "Close connection", &[], "Connection closed");
+    until("the message is free", || server.queue("orders")["locked"] == 0);
+    assert_eq!(server.bodies("orders"), ["stuck"]);
+}
+
+#[test]
+fn messages_are_found_and_removed_one_by_one() {
+    let server = Server::start();
+    run_all(
+        &server,
+        &["queue create orders", "send orders dead --label order-1", "queue purge orders --to-dead-letter"],
+    );
+    run_all(&server, &["send orders due --label order-2 --after 1h", "send orders now --label order-3"]);
+    run_all(&server, &["send orders kept --label invoice-1"]);
+    let (ann, shop) = (Visitor::added(&server, &["ann", "--administrator"]), Visitor::added(&server, &["shop"]));
+    shop.sees("search?text=order-", &["No message matches", "only the queues whose messages you may view"]);
+    assert!(!ann.page("search?text=%3Cimg+src%3Dx%3E").contains("<img src=x"));
+    let found = ann.page("search?text=order-");
+    let links: Vec<String> =
+        values(&found, "href=\"message").map(|rest| format!("message{rest}").replace("&amp;", "&")).collect();
+    assert_eq!(links.len(), 3, "{found}");
+    for link in links {
+        match link.contains("dead-letter") {
+            true => ann.press(&link, "Discard dead letter", &[], "1 dead letter discarded"),
+            false => ann.press(&link, "Remove message", &[], "Message removed"),
+        };
+    }
+    ann.sees("search?text=order-", &["No message matches"]);
+    assert_eq!(server.bodies("orders"), ["kept"]);
+}
+
+#[test]
+fn a_user_who_was_refused_is_explained() {
+    let server = Server::start();
+    run_all(&server, &["queue create payroll"]);
+    let (ann, shop) = (Visitor::added(&server, &["ann", "--administrator"]), Visitor::added(&server, &["shop"]));
+    ann.press("queue?name=payroll", "Save settings", &[("set-audit", "refused"), ("set-label", HOSTILE)], "2 settings");
+    assert_eq!(shop.open("audit").status, 403);
+    assert!(shop.page("").contains("refused requests") && !ann.page("").contains("was refused"));
+    assert_eq!(request_with(&server, "POST /v1/queues/payroll/messages", shop.headers(), b"x").status, 404);
+    until("the overview has the alert", || ann.page("").contains("shop was refused access to payroll"));
+    let refusals = ann.page("audit?action=access.refused&user=shop&queue=payroll&since=1h");
+    assert!(refusals.contains("WriteMessage") && !refusals.contains("user.add <"), "{refusals}");
+    ann.sees("audit?user=ann", &["queue.set <", "&#60;img src=x", "127.0.0.1"]);
+    ann.sees("audit?until=1d", &["No record matches"]);
+    assert_eq!(ann.open("audit?since=yesterday").status, 400);
+}
+
+#[test]
+fn a_signer_is_named_only_after_verification() {
+    let server = Server::start();
+    run_all(&server, &["queue create payroll", "keypair create ann", "keypair create payroll"]);
+    run_all(&server, &["send payroll confidential --sign ann.key --encrypt-to payroll.pub"]);
+    let (ann, user) = (Visitor::added(&server, &["ann", "--administrator"]), "user?name=ann");
+    let queue = ann.page("queue?name=payroll");
+    assert!(queue.contains("(encrypted for key "), "{queue}");
+    let message = format!("message?queue=payroll&place={}", values(&queue, "place=").next().unwrap());
+    ann.sees(&message, &[">not verified<", "is not registered", "Encrypted for key"]);
+    let file = |name: &str| std::fs::read_to_string(server.path(name)).unwrap().replace('\n', "\r\n");
+    ann.press(user, "Register key", &[("pem", &file("ann.key"))], "Request failed");
+    ann.press(user, "Register key", &[("pem", &file("ann.pub"))], "Signing keys changed");
+    ann.sees(&message, &[">verified<", "Signed by ann"]);
+
+    let mut forged = request_with(&server, "GET /v1/queues/payroll/messages", ann.headers(), b"").json();
+    forged[0]["label"] = "forged".into();
+    let headers = format!("{}content-type: application/vnd.handfast+json\r\n", ann.headers());
+    assert_eq!(
+        request_with(&server, "POST /v1/queues/payroll/messages", &headers, forged.to_string().as_bytes()).status,
+        201
+    );
+    let place = values(&ann.page("queue?name=payroll"), "place=").last().unwrap().to_owned();
+    let page = ann.page(&format!("message?queue=payroll&place={place}"));
+    assert!(page.contains("changed after it was signed") && !page.contains("Signed by"), "{page}");
+    ann.press(user, "Drop signing key", &[], "It still verifies");
+    ann.sees(&message, &["Signed by ann"]);
+}
+
+#[test]
+fn definitions_are_exported_compared_and_applied() {
+    let (old, new) = (Server::start(), Server::start());
+    run_all(
+        &old,
+        &["queue create orders --max-attempts 9", &format!("queue set orders --label {}", HOSTILE.replace(' ', "/"))],
+    );
+    let file = Visitor::new(&old).press("definitions", "Download definitions", &[], "orders");
+    let visitor = Visitor::new(&new);
+    visitor.press("definitions", "Show the difference", &[("file", "\n[[queue")], "line 2");
+    let compared = visitor.press("definitions", "Show the difference", &[("file", &file)], "would make 1 change");
+    assert!(!compared.contains("<img/src=x") && visitor.open("queue?name=orders").status == 404);
+    visitor.press_in(&compared, "Apply these changes", &[], "1 change applied");
+    assert_eq!(new.queue("orders")["label"], old.queue("orders")["label"]);
+    visitor.press("definitions", "Show the difference", &[("file", &file)], "already matches");
 }

@@ -24,6 +24,11 @@ impl<'s> Visitor<'s> {
         Visitor::with_key(server, made["key"].as_str().unwrap())
     }
 
+    /// The header lines that authenticate this visitor.
+    pub fn headers(&self) -> &str {
+        &self.headers
+    }
+
     /// Follows a link, which is relative as in a page.
     pub fn open(&self, link: &str) -> HttpResponse {
         request_with(self.server, &format!("GET /{link}"), &self.headers, b"")
@@ -48,7 +53,13 @@ impl<'s> Visitor<'s> {
     /// Presses the first button with this text, and asserts that the next page says `expected`. Returns that page.
     #[track_caller]
     pub fn press(&self, link: &str, button: &str, entered: &[(&str, &str)], expected: &str) -> String {
-        let (page, text) = (self.page(link), format!(">{button}</button>"));
+        self.press_in(&self.page(link), button, entered, expected)
+    }
+
+    /// Like [`Self::press`], in a page that a form has returned.
+    #[track_caller]
+    pub fn press_in(&self, page: &str, button: &str, entered: &[(&str, &str)], expected: &str) -> String {
+        let text = format!(">{button}</button>");
         let (before, after) = page.split_once(&text).unwrap_or_else(|| panic!("no button {button:?}: {page}"));
         let form = [before.rsplit_once("<form").unwrap().1, after.split_once("</form>").unwrap().0].concat();
         let tags = form.split('<').filter(|tag| tag.starts_with("input") || tag.starts_with("textarea"));

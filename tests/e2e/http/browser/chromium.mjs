@@ -1,0 +1,35 @@
+// Starts Debian's Chromium and logs in to the console at CONSOLE_URL with CONSOLE_KEY.
+
+import assert from "node:assert/strict";
+import { chromium } from "playwright-core";
+
+export const url = process.env.CONSOLE_URL;
+
+export const browser = await chromium.launch({
+  executablePath: "/usr/bin/chromium",
+  chromiumSandbox: process.getuid() !== 0,
+});
+
+// Returns a page at the overview. `close` fails if a script has failed, or if anything was loaded from another server.
+export const logIn = async (settings) => {
+  const context = await browser.newContext(settings);
+  // A busy machine needs long for a page.
+  context.setDefaultTimeout(120_000);
+  const page = await context.newPage();
+  const wrong = [];
+  page.on("request", (request) => request.url().startsWith(url) || wrong.push(`asks ${request.url()}`));
+  page.on("console", (message) => {
+    // One of the pages says that there is no such queue.
+    if (message.type() === "error" && !message.text().includes("status of 404")) wrong.push(message.text());
+  });
+  page.on("pageerror", (error) => wrong.push(String(error)));
+  await page.goto(url);
+  await page.getByLabel("Your key").fill(process.env.CONSOLE_KEY);
+  await page.getByRole("button", { name: "Log in" }).click();
+  await page.getByRole("button", { name: "Log out" }).waitFor();
+  const close = async () => {
+    assert.deepEqual(wrong, []);
+    await context.close();
+  };
+  return { page, close };
+};
