@@ -72,7 +72,7 @@ impl SignatureHeader {
         let key = fields.next()?.parse().ok()?;
         let time = fields.next()?;
         let signed_at = Timestamp(time.parse().ok().filter(|millis: &u64| millis.to_string() == time)?);
-        let nonce = Nonce(text::hexadecimal(fields.next()?)?);
+        let nonce = Nonce(text::hexadecimal_bytes(fields.next()?)?);
         let signature = STANDARD_NO_PAD.decode(fields.next()?).ok()?.try_into().ok()?;
         Some(SignatureHeader { key, signed_at, nonce, signature, queue: fields.next()?.to_owned() })
     }

@@ -94,6 +94,6 @@ impl FromStr for KeyId {
     type Err = KeyIdError;
 
     fn from_str(text: &str) -> Result<KeyId, KeyIdError> {
-        text::hexadecimal(text).map(KeyId).ok_or_else(|| KeyIdError(text.to_owned()))
+        text::hexadecimal_bytes(text).map(KeyId).ok_or_else(|| KeyIdError(text.to_owned()))
     }
 }

@@ -23,7 +23,7 @@ fn is_hexadecimal(text: &str) -> bool {
 }
 
 /// Parses exactly `N` bytes from hexadecimal digits in lower case.
-pub fn hexadecimal<const N: usize>(text: &str) -> Option<[u8; N]> {
+pub fn hexadecimal_bytes<const N: usize>(text: &str) -> Option<[u8; N]> {
     let digit =
         |digit: u8| b"0123456789abcdef".iter().zip(0..).find_map(|(known, value)| (*known == digit).then_some(value));
     let (pairs, []) = text.as_bytes().as_chunks() else { return None };

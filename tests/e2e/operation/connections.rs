@@ -50,6 +50,7 @@ async fn a_consumer_that_hangs_is_found_and_closing_it_releases_its_message() {
     );
     assert!(matches!(transaction.commit().await, CommitOutcome::RolledBack { .. }));
     assert!(server.run(&["connection", "close", connection]).refused(1).contains("there is no open connection"));
+    assert_eq!(each(&json(&server, &["audit", "--action", "connection.close"]), "object"), [connection]);
     assert!(server.run(&["connection", "show", "seven"]).refused(1).contains("is not the id of a connection"));
     assert_has(&http_get(server.address(), "/metrics"), &["handfast_locked_oldest_seconds 0"]);
 }

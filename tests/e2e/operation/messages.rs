@@ -99,6 +99,7 @@ async fn one_message_is_removed_and_no_other() {
     assert!(server.run(&["remove", "orders", &ids[1], "--place", "3.2"]).refused(1).contains("no longer there"));
     assert_eq!(json(&server, &["remove", "orders", &ids[1]]), json!({"queue": "orders", "id": ids[1], "removed": 1}));
     assert!(server.run(&["remove", "orders", &ids[1]]).refused(1).contains("has no message"));
+    assert_eq!(each(&json(&server, &["audit", "--action", "message.remove"]), "detail"), [format!("id: {}", ids[1])]);
     transaction.rollback(Blame::None).await.unwrap();
     let (_, batch) = handfast.begin_receive_with("orders", ReceiveOptions::new().max(9)).await.unwrap().unwrap();
     assert_eq!(Vec::from_iter(batch.iter().map(|it| it.text().unwrap())), ["held", "kept"]);

@@ -30,6 +30,9 @@ impl Manager {
         if let Some(xid) = self.holder(cx, &key) {
             return Err(RequestRefused::HeldBy { name: record.name.clone(), key, xid: xid.clone() }.into());
         }
+        if cx.state.is_in_flight(&key) {
+            return Err(RequestRefused::MessageInFlight { id }.into());
+        }
         if !self.is_free(cx, &key) {
             return Err(RequestRefused::MessageBusy { id }.into());
         }
