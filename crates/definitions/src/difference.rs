@@ -1,6 +1,6 @@
 //! Compares a file with a server: checks what the file refers to, and finds the steps that make the server match it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
 use handfast_json::ChangeRecord;
@@ -33,6 +33,7 @@ impl Comparison<'_> {
                 return invalid(user.line, format!("another user has the certificate {subject} too"));
             }
         }
+        self.check_signing_keys()?;
         for (line, name, referred) in &file.references {
             self.check_reference(name, *referred).or_else(|reason| invalid(*line, reason))?;
         }
@@ -56,6 +57,28 @@ impl Comparison<'_> {
             }
             if !self.is_outgoing(queue) && self.is_topic(queue).is_none() {
                 return invalid(subscription.line, format!("neither the file nor the server has a queue {queue}"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Dropping a signing key cannot be undone, so a file that lacks one is refused.
+    fn check_signing_keys(&self) -> Result<(), Invalid> {
+        let mut owners = BTreeMap::new();
+        for (name, user) in &self.server.users {
+            owners.extend(user.signing_keys.iter().flatten().map(|key| (*key, name)));
+        }
+        for (name, user) in &self.file.users {
+            let before = self.server.users.get(name).and_then(|found| found.signing_keys.clone());
+            for (key, is_new) in differing(before, user.signing_keys.as_ref()) {
+                let id = key.id();
+                let reason = match owners.insert(key, name) {
+                    _ if !is_new => format!("{name} also has the signing key {id}; list it here, or drop it first"),
+                    Some(owner) => format!("the signing key {id} belongs to {owner}"),
+                    None if self.server.dropped_keys.contains(&key) => format!("the signing key {id} was dropped"),
+                    None => continue,
+                };
+                return Err(Invalid { line: user.line, reason });
             }
         }
         Ok(())
@@ -116,6 +139,10 @@ impl Comparison<'_> {
                     if is_new { (AuditAction::UserJoin, &mut *steps) } else { (AuditAction::UserLeave, &mut *leaves) };
                 let detail = format!("group: {group}");
                 list.push(step(action, name, detail, Request::Membership { user: name.clone(), group, joins: is_new }));
+            }
+            for (key, _) in differing(before.signing_keys, user.signing_keys.as_ref()) {
+                let detail = format!("key: {}", key.id());
+                steps.push(step(AuditAction::UserSigningKey, name, detail, Request::SigningKey(name.clone(), key)));
             }
             for (subject, is_new) in differing(before.certificates, user.certificates.as_ref()) {
                 // A subject that moves to another user needs no removal.

@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use handfast_protocol::{Filter, QueueName, RemoteName, ResourceKind, ResourceName, Rights, SettingsInForce, UserName};
+use handfast_protocol::{
+    EncodedKey, Filter, QueueName, RemoteName, ResourceKind, ResourceName, Rights, SettingsInForce, UserName,
+};
 
 /// The groups that every server has.
 pub(crate) const ADMINISTRATORS: &str = "administrators";
@@ -15,6 +17,8 @@ pub(crate) type Permissions = BTreeMap<UserName, Rights>;
 pub struct Definitions {
     pub(crate) groups: BTreeMap<UserName, Group>,
     pub(crate) users: BTreeMap<UserName, User>,
+    /// The signing keys that a server has had, and cannot register again.
+    pub(crate) dropped_keys: BTreeSet<EncodedKey>,
     /// The permissions on the queue manager, which has no owner.
     pub(crate) manager: Access,
     pub(crate) remotes: BTreeMap<RemoteName, Remote>,
@@ -45,6 +49,8 @@ pub(crate) struct User {
     pub line: usize,
     pub groups: Option<BTreeSet<UserName>>,
     pub certificates: Option<BTreeSet<String>>,
+    /// The current ones.
+    pub signing_keys: Option<BTreeSet<EncodedKey>>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::io::Read;
 
+use handfast_client::PublicKey;
 use handfast_import::Text;
 use handfast_protocol::settings::SETTINGS;
 use handfast_protocol::{
-    Filter, QueueName, RemoteName, ResourceKind, ResourceName, Rights, RightsOn, ServerList, Settings, SettingsInForce,
-    UserName,
+    EncodedKey, Filter, QueueName, RemoteName, ResourceKind, ResourceName, Rights, RightsOn, ServerList, Settings,
+    SettingsInForce, UserName,
 };
 use handfast_tls::canonical_subject;
 use toml::Spanned;
@@ -171,7 +172,10 @@ impl Definitions {
                     let subject = |subject: Item<'_>| subject.check(canonical_subject(subject.text()?));
                     user.certificates = Some(entry.elements()?.into_iter().map(subject).collect::<Result<_, _>>()?);
                 }
-                _ => return Err(entry.unknown("groups, certificates")),
+                "signing-keys" => {
+                    user.signing_keys = Some(entry.elements()?.into_iter().map(public_key).collect::<Result<_, _>>()?);
+                }
+                _ => return Err(entry.unknown("groups, certificates, signing-keys")),
             }
         }
         self.users.insert(name, user);
@@ -286,6 +290,11 @@ impl Definitions {
     }
 }
 
+fn public_key(item: Item<'_>) -> Result<EncodedKey, Invalid> {
+    let key = EncodedKey::from_text(item.text()?).filter(|key| PublicKey::from_der(key.der()).is_ok());
+    key.ok_or_else(|| item.invalid("a signing key is the text between the BEGIN and END lines of a public key file"))
+}
+
 fn filter(item: Item<'_>) -> Result<Filter, Invalid> {
     let conditions =
         item.elements().map_err(|_| item.invalid(r#"each filter is an array, as in [["region=emea"]]"#))?;
@@ -381,6 +390,7 @@ foreign-keys = true
             ("\"1GiB\"", "1.5", 16, "quota must be a text in quotes, and has the type float"),
             ("\"WriteMessage\"", "\n\"Write\"", 22, "Write is not a permission on a queue"),
             ("[\"CreateQueue\"]", "\"CreateQueue\"", 8, "everyone must be an array"),
+            ("certificates =", "signing-keys =", 5, "a signing key is the text between"),
             ("certificates =", "key =", 5, "unknown key \"key\""),
             ("[users.shop]", "[users.till]", 3, "till is defined twice"),
             ("[users.shop]", "[users.everyone]", 3, "built in"),

@@ -2,9 +2,9 @@
 
 use std::panic::resume_unwind;
 
-use handfast_client::{Handfast, NewResource, RemoteOptions, RequestError};
+use handfast_client::{Handfast, NewResource, PublicKey, RemoteOptions, RequestError};
 use handfast_json::ChangeRecord;
-use handfast_protocol::{Filter, QueueName, RemoteName, ResourceName, Settings, UserName};
+use handfast_protocol::{EncodedKey, Filter, QueueName, RemoteName, ResourceName, Settings, UserName};
 use tokio::task::spawn_blocking;
 
 use crate::difference::{AccessChange, Comparison, access_changes};
@@ -36,6 +36,7 @@ pub(crate) enum Request {
         subject: String,
         user: Option<UserName>,
     },
+    SigningKey(UserName, EncodedKey),
     Remote(RemoteName, Remote),
     CreateQueue(QueueName, Settings),
     SetQueue(QueueName, Settings),
@@ -104,6 +105,10 @@ impl Request {
             Request::Membership { user, group, .. } => client.leave_group(user.as_str(), group.as_str()).await,
             Request::Certificate { subject, user } => {
                 client.bind_certificate(subject, user.as_ref().map(UserName::as_str)).await
+            }
+            Request::SigningKey(user, key) => {
+                let key = PublicKey::from_der(key.der()).expect("the key was checked when the file was read");
+                client.add_signing_key(user.as_str(), &key).await
             }
             Request::Remote(name, Remote { url, user }) => {
                 let options = RemoteOptions::new().url(url).user(user.as_ref().map_or("", UserName::as_str));

@@ -17,6 +17,7 @@ impl Display for Definitions {
             let mut lines = vec![format!("[users.{}]", key(name))];
             lines.extend(user.groups.iter().map(|groups| format!("groups = {}", array(groups))));
             lines.extend(user.certificates.iter().map(|subjects| format!("certificates = {}", array(subjects))));
+            lines.extend(user.signing_keys.iter().map(|keys| format!("signing-keys = {}", array(keys))));
             tables.push(lines);
         }
         if let Some(permissions) = &self.manager.permissions {

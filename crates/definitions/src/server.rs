@@ -20,6 +20,9 @@ fn or_none<T>(result: Result<Vec<T>, RequestError>) -> Result<Vec<T>, RequestErr
 pub(crate) async fn read_all(client: &Handfast) -> Result<Definitions, RequestError> {
     let mut server = Definitions::default();
     server.read_members(client).await?;
+    if !server.users.is_empty() {
+        server.read_signing_keys(client).await?;
+    }
     server.read_resources(client).await?;
     server.read_queues(client).await?;
     let outgoing = server.read_remotes(client).await?;
@@ -53,6 +56,9 @@ pub(crate) async fn read_for(client: &Handfast, file: &Definitions) -> Result<De
     let mut server = Definitions::default();
     if !file.users.is_empty() || !file.groups.is_empty() || !file.references.is_empty() {
         server.read_members(client).await?;
+    }
+    if file.users.values().any(|user| user.signing_keys.is_some()) {
+        server.read_signing_keys(client).await?;
     }
     if file.manager.permissions.is_some() {
         server.manager = access_of(client, None).await?;
@@ -110,6 +116,17 @@ impl Definitions {
                 let certificates = Some(view.certificates.into_iter().collect());
                 self.users.insert(name, User { groups, certificates, ..User::default() });
             }
+        }
+        Ok(())
+    }
+
+    async fn read_signing_keys(&mut self, client: &Handfast) -> Result<(), RequestError> {
+        for view in or_none(client.signing_keys().await)? {
+            let user = UserName::new(&view.user).ok().and_then(|name| self.users.get_mut(&name));
+            match user.filter(|_| view.ended_at.is_none()) {
+                Some(user) => user.signing_keys.get_or_insert_default().insert(view.key.encoded()),
+                None => self.dropped_keys.insert(view.key.encoded()),
+            };
         }
         Ok(())
     }

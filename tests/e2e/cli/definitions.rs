@@ -1,5 +1,6 @@
 //! `handfast definitions` and its HTTP routes.
 
+use handfast_client::{Handfast, PrivateKey, Settings};
 use serde_json::{Value, json};
 
 use crate::harness::{Run, Server, free_port};
@@ -162,4 +163,25 @@ fn a_bad_file_changes_nothing() {
         format!("[queues.new]\n[resources.stock]\nkind = 'service'\naddress = 'http://127.0.0.1:{}'", free_port());
     let stopped = apply(&server, &down, &[]);
     assert!(stopped.refused(1).contains("resource.add stock has failed after 1 of 2 changes"), "{}", stopped.stderr);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn signing_keys_are_carried_and_never_dropped() {
+    let (source, copy) = (Server::start(), Server::start());
+    let [first, second] = [(); 2].map(|()| PrivateKey::generate().public_key().clone());
+    let ann = Handfast::connect_with_key(&source.url(), &key(&source, &["ann", "--administrator"])).await.unwrap();
+    ann.add_signing_key("ann", &first).await.unwrap();
+    let recipient = Settings::new().set("recipient", &second.encoded().to_string()).unwrap();
+    ann.create_queue_with("payroll", recipient.set("require", "both").unwrap()).await.unwrap();
+    let file = export(&source);
+    assert!(file.contains(&format!("signing-keys = [\"{}\"]", first.encoded())), "{file}");
+    apply(&copy, &file, &[]).ok();
+    assert_eq!(export(&copy), file);
+
+    let refused = |file: &str, words| assert!(apply(&source, file, &[]).refused(1).contains(words), "{words}");
+    refused(&format!("users.bob.signing-keys = ['{}']", first.encoded()), "belongs to ann");
+    ann.add_signing_key("ann", &second).await.unwrap();
+    refused(&file, "line 1: ann also has the signing key");
+    ann.drop_signing_key("ann", first.id()).await.unwrap();
+    refused(&file, "was dropped");
 }
