@@ -1,7 +1,7 @@
 //! The audit log of a real server: its interfaces, a flood of refusals, and crashes between a change and its record.
 
 use futures_util::{StreamExt, stream};
-use handfast_client::{Handfast, Message, RefusalCode};
+use handfast_client::{Handfast, Message, PrivateKey, RefusalCode};
 use serde_json::{Value, json};
 
 use crate::harness::{Run, Server, plain, until};
@@ -87,6 +87,41 @@ async fn s21_refused_sends_are_counted_in_one_record_a_minute() {
     });
     assert!(refused().len() as u64 <= minutes + 2);
     assert_eq!(refused()[0]["detail"], "may not send to the queue: lacks WriteMessage");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn signing_keys_unsigned_sends_removals_and_closed_connections_are_recorded() {
+    let server = Server::start();
+    server.run(&["queue", "create", "payroll", "--audit", "refused", "--require", "signed"]).done();
+    server.run(&["queue", "create", "orders"]).done();
+    let ann = Handfast::connect_with_key(&server.url(), &add_user(&server, &["ann", "--administrator"])).await.unwrap();
+    let key = PrivateKey::generate();
+    ann.add_signing_key("ann", key.public_key()).await.unwrap();
+    ann.drop_signing_key("ann", key.id()).await.unwrap();
+    let id = ann.send("orders", Message::text("order")).await.unwrap();
+    ann.remove_message("orders", id, None).await.unwrap();
+    ann.remove_message("orders", id, None).await.unwrap_err();
+    for _ in 0..2 {
+        ann.send("payroll", Message::text("pay me")).await.unwrap_err();
+    }
+    until("both are counted", || audit(&server, &["--action", "access"]).first().is_some_and(|one| one["count"] == 2));
+    let listed = server.run(&["connection", "list", "--user", "ann", "--output", "json"]).json();
+    let connection = listed[0]["id"].as_str().unwrap();
+    server.run(&["connection", "close", connection]).done();
+
+    let text =
+        |record: &Value| ["user", "action", "object", "detail"].map(|key| record[key].as_str().unwrap()).join(" ");
+    let expected = [
+        format!("ann user.signing-key ann key: {}", key.id()),
+        format!("ann user.drop-signing-key ann key: {}", key.id()),
+        format!("ann message.remove orders id: {id}"),
+        "ann access.refused payroll the message is not signed for the queue".to_owned(),
+        format!(
+            "administrator connection.close {connection} user: ann; address: {}",
+            listed[0]["address"].as_str().unwrap()
+        ),
+    ];
+    assert_eq!(audit(&server, &["--after", "3"]).iter().map(text).collect::<Vec<_>>(), expected);
 }
 
 /// The points that an entry passes, each with whether the entry survives a crash there.
