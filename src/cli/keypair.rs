@@ -9,6 +9,14 @@ use super::output::print_done;
 use super::{CommandError, Ended, Options};
 
 #[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Use one pair for signing and another for encryption. P-256 keys from OpenSSL work too.
+
+Examples:
+  handfast keypair create shop
+  handfast user signing-key shop shop.pub
+  handfast keypair create payroll
+  handfast queue set payroll --recipient payroll.pub")]
 pub struct Args {
     #[command(subcommand)]
     action: Action,
@@ -16,15 +24,7 @@ pub struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Action {
-    /// Write a new private key to NAME.key and its public key to NAME.pub, and print the key ID
-    #[command(after_help = "\
-No file is ever overwritten. Use one pair for signing and another for encryption. P-256 keys from OpenSSL work too.
-
-Examples:
-  handfast keypair create shop
-  handfast user signing-key shop shop.pub
-  handfast keypair create payroll
-  handfast queue set payroll --recipient payroll.pub")]
+    /// Write a new private key to NAME.key and its public key to NAME.pub, and print the key ID; overwrites nothing
     Create {
         /// Name of the two files, without their extensions
         #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]

@@ -9,7 +9,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 /// The fields that every benchmark prints, in their order.
-const FIELDS: [&str; 18] = [
+const FIELDS: [&str; 20] = [
     "benchmark",
     "concurrency",
     "window",
@@ -17,6 +17,8 @@ const FIELDS: [&str; 18] = [
     "subscribers",
     "phase_one",
     "express",
+    "signed",
+    "encrypted",
     "size",
     "seconds",
     "count",
@@ -84,6 +86,13 @@ fn queues_are_measured_beside_the_disk_of_the_server() {
         assert!(found["memory_peak"].as_u64().unwrap() > 1 << 20, "{found}");
         assert_clean(&server);
     }
+}
+
+#[test]
+fn sends_can_be_signed_and_encrypted() {
+    let server = crate::protection::start_with_keys();
+    let found = bench(&server, &["send", "--sign", "shop.key", "--encrypt"]);
+    assert_eq!((&found["signed"], &found["encrypted"]), (&true.into(), &true.into()));
 }
 
 #[test]

@@ -17,6 +17,7 @@ mod http;
 mod in_process;
 mod operation;
 mod pressure;
+mod protection;
 mod reference;
 mod topics;
 mod trigger;

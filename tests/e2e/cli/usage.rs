@@ -25,6 +25,7 @@ fn help_and_version_are_there_for_every_command() {
         "user",
         "audit",
         "definitions",
+        "keypair",
         "dead-letter",
         "status",
         "connection",

@@ -11,6 +11,7 @@ mod keys;
 mod literals;
 mod mariadb;
 mod postgres;
+mod protection;
 mod replies;
 mod snapshot;
 mod sqlite;
