@@ -18,6 +18,7 @@ pub mod names;
 pub mod participant;
 pub mod raft;
 pub mod schedule;
+pub mod signature;
 pub mod trigger;
 pub mod wire;
 
@@ -38,6 +39,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "names", check: names::check, mutations: 100_000 },
     Target { name: "filter", check: filter::check, mutations: 50_000 },
     Target { name: "certificate", check: certificate::check, mutations: 5_000 },
+    Target { name: "signature", check: signature::check, mutations: 10_000 },
     Target { name: "import", check: import::check, mutations: 20_000 },
     Target { name: "trigger", check: trigger::check, mutations: 20_000 },
     Target { name: "definitions", check: definitions::check, mutations: 3_000 },

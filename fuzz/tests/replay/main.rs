@@ -67,6 +67,11 @@ fn certificate() {
 }
 
 #[test]
+fn signature() {
+    replay("signature");
+}
+
+#[test]
 fn import() {
     replay("import");
 }

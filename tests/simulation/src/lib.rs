@@ -11,6 +11,7 @@
 //! - [`parties`]: joined branches of external transaction managers, and transactions with dependents.
 //! - [`express`]: express sends, with power failures and clean stops.
 //! - [`replies`]: replies to queues that come and go.
+//! - [`signatures`]: the ways into a queue that requires signatures.
 //! - [`throughput`]: simulated crash recoveries per second.
 //! - [`fixture`]: the data directories that upgrade tests keep.
 //! - [`reduce`]: shrinks a failing plan.
@@ -40,6 +41,7 @@ pub mod reduce;
 mod replicated_log;
 pub mod replies;
 mod server;
+pub mod signatures;
 #[allow(clippy::disallowed_methods, reason = "runs are spread over the processors; each is on one thread")]
 pub mod swarm;
 pub mod throughput;

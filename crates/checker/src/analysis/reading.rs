@@ -144,6 +144,8 @@ impl<'h> Analysis<'h> {
             | Fact::Replied { .. }
             | Fact::ReplyRefused { .. }
             | Fact::ReplySeen { .. }
+            | Fact::Signed { .. }
+            | Fact::Admitted { .. }
             | Fact::Subscription { .. }
             | Fact::Drained { .. }
             | Fact::Corrupted

@@ -57,6 +57,11 @@ pub enum Fact {
     ReplyRefused { request: String },
     /// A reply to this request was seen for the first time, in `queue` or among the dead letters.
     ReplySeen { request: String, queue: Option<String> },
+    /// A message was sent with a signature for `queue`. Without a `sender`, an administrator has sent it. `signer` is
+    /// the user of whom the key was a current one then. `intact`: the message was not changed after it was signed.
+    Signed { message: String, sender: Option<String>, signer: Option<String>, queue: String, intact: bool },
+    /// The message was seen in a queue that has always required signatures.
+    Admitted { message: String, queue: String },
     /// A queue's subscription to those messages of a topic whose keys begin with `prefix` has reached this step.
     Subscription { topic: String, queue: String, prefix: String, step: SubscriptionStep },
     /// The topic had no message left to distribute.

@@ -35,6 +35,7 @@ mod a45_express;
 mod a46_topics;
 mod a50_permissions;
 mod a51_audit;
+mod a52_signatures;
 mod substance;
 
 use crate::analysis::Analysis;
@@ -52,7 +53,7 @@ const fn property(id: &'static str, name: &'static str, check: fn(&Analysis<'_>,
     Property { id, name, check }
 }
 
-const PROPERTIES: [Property; 35] = [
+const PROPERTIES: [Property; 36] = [
     property("S", "substance", substance::check),
     property("A1", "atomicity", a01_atomicity::check),
     property("A2", "votes", a02_votes::check),
@@ -88,6 +89,7 @@ const PROPERTIES: [Property; 35] = [
     property("A46", "topics", a46_topics::check),
     property("A50", "rights", a50_permissions::check),
     property("A51", "audit", a51_audit::check),
+    property("A52", "signatures", a52_signatures::check),
 ];
 
 /// Checks a history against all properties.

@@ -1,4 +1,4 @@
-//! Seeds for `names`: valid names, ids, keys and settings. Seeds for `filter` and `definitions`.
+//! Seeds for `names`: valid names, ids, keys and settings. Seeds for `filter`, `definitions` and `signature`.
 
 use handfast_protocol::{MessageId, PreparedName, ResourceName};
 use handfast_state_machine::local_branch;
@@ -10,6 +10,7 @@ pub fn seeds() -> Vec<Seed> {
     let prepared = PreparedName { id: id(), resource: ResourceName::new("ledger").unwrap() };
     let message = MessageId { manager: Uuid::from_u128(2), ordinal: 1 << 40 };
     let xid = local_branch(id());
+    let (key, nonce) = ("0a".repeat(8), "7f".repeat(16));
     vec![
         seed("filter", "matching", "region=emea\nlabel^=oil.\npriority>=0\n\noil.brent\nshop=a=b\nregion=emea"),
         seed("filter", "differing", "label=gas\npriority>=5\nempty=\n\ngas\nempty=not"),
@@ -17,6 +18,8 @@ pub fn seeds() -> Vec<Seed> {
         seed("definitions", "queue", "[queues.a]\nquota = '1GiB'\nlabel = 'x'\npermissions.shop = ['PeekMessage']\n"),
         seed("definitions", "topic", "[[subscriptions]]\ntopic = 'a'\nqueue = 'b'\nfilters = [['c=d'], []]\n"),
         seed("definitions", "others", "remotes.b.url = 'http://b:1'\n[resources.l]\nkind = 'service'\naddress = 'x'\n"),
+        seed("signature", "encryption", format!("1 {key}")),
+        seed("signature", "signature", format!("1 {key} 1798300800000 {nonce} {} große aufträge", "A".repeat(86))),
         seed("names", "bytes", id().to_bytes()),
         seed("names", "global_id", id().to_string()),
         seed("names", "prepared", prepared.to_string()),

@@ -16,6 +16,7 @@ mod parties;
 mod regressions;
 mod replies;
 mod rules;
+mod signatures;
 mod storm;
 mod swarm;
 mod times;

@@ -117,7 +117,7 @@ const IN_CLUSTERS: [(&str, &str); 6] = [
 ];
 
 /// These mutants are covered by `cluster.rs`, `delivery.rs`, `express.rs`, `parties.rs`, `replies.rs`, `times.rs`,
-/// `topics.rs` and `impostors.rs`.
+/// `signatures.rs`, `topics.rs` and `impostors.rs`.
 const OF_OTHERS: &[&str] = &[
     "forgives-prepared",
     "forgives-lost-association",
@@ -156,6 +156,9 @@ const OF_OTHERS: &[&str] = &[
     "fetches-anywhere",
     "delivers-cancelled",
     "remembers-refusals",
+    "admits-any-key",
+    "admits-other-queues",
+    "moves-into-signed",
 ];
 
 fn is_caught(mutant: Mutant) -> bool {
