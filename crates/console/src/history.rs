@@ -10,7 +10,10 @@ use handfast_queue::leader::{QueueView, Request as QueueRequest, Response as Que
 use handfast_state_machine::{Request, Response};
 
 use super::chart::{Chart, Unit};
-use super::limits::{MINUTES_MAX, QUEUES_DRAWN, RATES_MAX, SAMPLE_EVERY, SAMPLES_MAX, SAMPLES_PER_MINUTE};
+use super::limits::{
+    MINUTES_MAX, QUEUES_DRAWN, QUEUES_READ_MAX, RATES_MAX, SAMPLE_EVERY, SAMPLES_MAX, SAMPLES_PER_MINUTE,
+};
+use super::notable;
 use handfast_server::{Role, Sessions};
 
 /// Sampling takes at most 1/200 of the core thread's time, so a server with very many queues is sampled less often.
@@ -31,6 +34,7 @@ struct Rings {
     counted_at: Option<Instant>,
     /// The number of further intervals that the current sample stands for, because sampling was slowed down.
     skipped: u32,
+    notable: Option<BTreeMap<QueueName, u64>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -138,9 +142,9 @@ impl History {
         self.lock().rates.get(queue).map(|counted| counted.rates).unwrap_or_default()
     }
 
-    /// Returns the rates of all queues that are in use.
-    pub fn all_rates(&self) -> BTreeMap<QueueName, Rates> {
-        self.lock().rates.iter().map(|(queue, counted)| (queue.clone(), counted.rates)).collect()
+    /// Returns the notable queues of the latest sample, or `None` if there are so few queues that all can be read.
+    pub fn notable(&self) -> Option<BTreeMap<QueueName, u64>> {
+        self.lock().notable.clone()
     }
 
     fn lock(&self) -> MutexGuard<'_, Rings> {
@@ -190,6 +194,8 @@ impl Rings {
             (all.sent, all.received) = (all.sent + rates.sent, all.received + rates.received);
             self.rates.insert(queue.name.clone(), QueueCount { sent, received, rates });
         }
+        let rates = |queue: &QueueName| self.rates.get(queue).map(|counted| counted.rates).unwrap_or_default();
+        self.notable = (queues.len() > QUEUES_READ_MAX).then(|| notable::select(&queues, rates));
         let rates_of = |rates: Rates| [(Measure::Sent, rates.sent), (Measure::Received, rates.received)];
         self.put(None, &[(Measure::Messages, messages), (Measure::DeadLetters, letters)]);
         self.put(None, &rates_of(all));

@@ -6,7 +6,7 @@
 //!
 //! | Module | Purpose |
 //! |---|---|
-//! | `overview`, `alerts` | the start page and the alerts on it |
+//! | `overview`, `alerts`, `notable` | the start page and the alerts on it |
 //! | `queues`, `queue`, `queue_actions`, `settings`, `subscriptions`, `blocked_keys` | queues and topics |
 //! | `message`, `body`, `signature` | one message; browsing never removes a message |
 //! | `dead_letters` | dead letters grouped by cause |
@@ -41,6 +41,7 @@ mod layout;
 mod limits;
 mod login;
 mod message;
+mod notable;
 mod overview;
 mod pager;
 mod permissions;

@@ -42,6 +42,12 @@ pub const IN_DOUBT_MAX: u32 = 1_000;
 /// Queues for which the overview looks up the age of the oldest message.
 pub const OLDEST_LOOKUPS_MAX: usize = 20;
 
+/// Up to this number, the overview reads all queues. Above it, it reads the notable ones of the latest sample.
+pub const QUEUES_READ_MAX: usize = 2_000;
+
+/// Full queues among the notable ones.
+pub const FULL_QUEUES_MAX: usize = 1_000;
+
 /// Topics in which the overview looks for a suspended subscription.
 pub const TOPIC_LOOKUPS_MAX: usize = 20;
 

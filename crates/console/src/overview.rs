@@ -7,7 +7,7 @@ use axum::extract::State;
 use axum::response::Response;
 use handfast_client::{AuditFilter, ConnectionFilter, Overview, SubscriptionView, Usage};
 use handfast_protocol::{QueueName, Rights, Timestamp, show_byte_count};
-use handfast_queue::leader::{QueueSearch, QueueView, Request as QueueRequest, Response as QueueResponse};
+use handfast_queue::leader::{QueueOrder, QueueSearch, QueueView, Request as QueueRequest, Response as QueueResponse};
 use handfast_state_machine::{Request, Response as CoreResponse};
 
 use super::alerts::{Alert, LISTED_OF_KIND, LOCKED_FOR, Observed, REFUSED_WITHIN, Remedy, alerts, suspended_count};
@@ -17,7 +17,8 @@ use super::fields::Fields;
 use super::format::{approximate, grouped, visible};
 use super::history::Past;
 use super::layout::{At, Layout};
-use super::limits::{BUSIEST_SHOWN, OLDEST_LOOKUPS_MAX, TOPIC_LOOKUPS_MAX};
+use super::limits::{OLDEST_LOOKUPS_MAX, TOPIC_LOOKUPS_MAX};
+use super::notable::{busiest, is_unread};
 use super::queues::{QueueRow, row};
 use super::subscriptions::is_suspended;
 use super::user::{ConsoleUser, if_allowed, if_may};
@@ -87,7 +88,8 @@ pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fie
     let charts = if gauges.is_some() { console.history.charts(None, past) } else { Vec::new() };
     let is_new =
         console.role == Role::QueueManager && queues.iter().all(|queue| queue.name == QueueName::dead_letter());
-    let busiest = busiest(&console, &queues);
+    let busiest = busiest(&queues, |queue| console.history.rates(queue));
+    let busiest: Vec<QueueRow> = busiest.into_iter().map(|queue| row(&console, queue)).collect();
     let seen = observe(&console, &user, queues, gauges).await?;
     let frame = Layout::new(&console, &user, &fields, At::Overview, "Overview").await?;
     let (hidden, has_doubt) = (seen.hidden.join(", "), !seen.in_doubt.is_empty());
@@ -104,22 +106,6 @@ pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fie
     }))
 }
 
-/// Returns the queues with the highest rates, and after them those with the most messages.
-fn busiest(console: &Console, queues: &[QueueView]) -> Vec<QueueRow> {
-    let (rates, dead) = (console.history.all_rates(), QueueName::dead_letter());
-    let load = |queue: &QueueView| {
-        let rate = rates.get(&queue.name).map_or(0, |rates| (rates.sent + rates.received).ceil() as u64);
-        (rate, queue.messages)
-    };
-    let mut busiest: Vec<((u64, u64), &QueueView)> = Vec::new();
-    for queue in queues.iter().filter(|queue| queue.messages + queue.tally.sent > 0 && queue.name != dead) {
-        let load = load(queue);
-        busiest.insert(busiest.partition_point(|(other, _)| *other >= load), (load, queue));
-        busiest.truncate(BUSIEST_SHOWN);
-    }
-    busiest.into_iter().map(|(_, queue)| row(console, queue)).collect()
-}
-
 /// A search result: the total number of queues, the number of matches, and one page of matches.
 #[derive(Debug, Default)]
 pub struct Found {
@@ -129,10 +115,19 @@ pub struct Found {
 }
 
 impl Console {
-    /// Returns the queues that the user may inspect. A standalone coordinator has none.
-    pub async fn queues(&self, user: &ConsoleUser) -> Result<Vec<QueueView>, PageError> {
+    /// Returns the queues that the user may inspect, or only the notable ones of very many. A standalone coordinator has
+    /// none.
+    async fn queues(&self, user: &ConsoleUser) -> Result<Vec<QueueView>, PageError> {
         if self.role == Role::Coordinator {
             return Ok(Vec::new());
+        }
+        if let Some(notable) = self.history.notable() {
+            let search = QueueSearch {
+                limit: notable.len().max(1),
+                order: QueueOrder::Given(notable),
+                ..QueueSearch::default()
+            };
+            return Ok(self.find_queues(user, search).await?.page);
         }
         // Query the core directly: its response includes the counters, and with very many queues it is twice as fast as
         // the client.
@@ -247,11 +242,7 @@ async fn unread(
     console: &Console,
     mut queues: Vec<QueueView>,
 ) -> Result<Vec<(QueueName, u64, std::time::Duration)>, PageError> {
-    let dead = QueueName::dead_letter();
-    queues.retain(|queue| {
-        let is_read = queue.waiting_receives > 0 || queue.locked > 0 || queue.exclusive_reader;
-        queue.messages > 0 && !is_read && queue.name != dead && console.history.rates(&queue.name).received == 0.0
-    });
+    queues.retain(|queue| is_unread(queue, console.history.rates(&queue.name)));
     queues.sort_unstable_by_key(|queue| std::cmp::Reverse(queue.messages));
     let mut unread = Vec::new();
     for queue in queues.into_iter().take(OLDEST_LOOKUPS_MAX) {

@@ -21,7 +21,8 @@ pub fn check(analysis: &Analysis<'_>, verdict: &mut Verdict) {
                     continue;
                 };
                 verdict.check(intact, || format!("{message} in {queue} was changed after it was signed"));
-                verdict.check(is_of_sender, || format!("{message} in {queue} is signed by no current key of its sender"));
+                verdict
+                    .check(is_of_sender, || format!("{message} in {queue} is signed by no current key of its sender"));
                 verdict.check(signed_for == queue, || format!("{message} in {queue} was signed for {signed_for}"));
             }
             _ => {}
