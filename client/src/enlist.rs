@@ -175,7 +175,8 @@ impl EnlistError {
                 | ConnectError::List(_)
                 | ConnectError::Tls { .. }
                 | ConnectError::Protection { .. }
-                | ConnectError::Key => false,
+                | ConnectError::Key
+                | ConnectError::KeyFile { .. } => false,
             },
             EnlistError::Kind { .. }
             | EnlistError::Joined { .. }

@@ -54,7 +54,7 @@ impl LiveBranch {
 impl Manager {
     pub(super) fn send_reply(&mut self, cx: &mut StepContext<'_>, caller: &Caller, reply: NewReply) -> Reply {
         let NewReply { xid, request, mut message, needs_mark } = reply;
-        let request = self.request_of(cx, &xid, request);
+        let request = self.replied_message(cx, &xid, request);
         let queue = request.as_ref().ok().and_then(|request| request.properties.response_queue.clone());
         let Some(queue) = queue else {
             self.forget_bodies(cx, caller.connection, &staged_bodies(&[message]));
@@ -74,7 +74,7 @@ impl Manager {
         Ok(Some(self.send_in_branch(cx, caller, &xid, vec![message], SendKind::Reply { is_allowed })?))
     }
 
-    fn request_of(
+    fn replied_message(
         &mut self,
         cx: &StepContext<'_>,
         xid: &Xid,
