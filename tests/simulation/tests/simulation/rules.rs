@@ -7,7 +7,7 @@ use std::fs;
 use handfast_simulation::plan::Mutant;
 
 /// The rule, the fault that it prevents, and the mutants that cause this fault, or tests as `FILE::FUNCTION`.
-const RULES: [(&str, &str, &[&str]); 82] = [
+const RULES: [(&str, &str, &[&str]); 86] = [
     ("P1", "a delayed message about an old transaction ends a new transaction", &["reuses-transaction-ids"]),
     (
         "P2",
@@ -353,6 +353,14 @@ const RULES: [(&str, &str, &[&str]); 82] = [
         &["gives-outgoing-to-sender"],
     ),
     ("S15", "a crash keeps the change and loses the record", &["records-after-change"]),
+    ("S18", "a signed order is sent again to another queue", &["admits-other-queues"]),
+    ("S22", "a stolen access key is enough to forge orders", &["admits-any-key"]),
+    ("S22", "the thief sends to another queue, and moves the message", &["moves-into-signed"]),
+    (
+        "S24",
+        "a dead letter's error quotes the salary",
+        &["tests/e2e/trigger/protection.rs::s24_no_plaintext_reaches_the_server_when_a_statement_fails"],
+    ),
 ];
 
 /// The text after each `*Else:*`, with its rule.
