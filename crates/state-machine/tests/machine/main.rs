@@ -16,6 +16,7 @@ mod foreign;
 mod limits;
 mod marker;
 mod one_log;
+mod protection;
 mod remotes;
 mod rights;
 mod topics;

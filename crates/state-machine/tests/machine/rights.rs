@@ -326,6 +326,7 @@ fn of_access() -> Vec<Row> {
     let (users, orders) = (Given::Manager(Rights::SET_PERMISSIONS), || Some(queue("orders")));
     let grant = |on| A::Grant { on, to: name("eve"), give: Rights::WRITE_MESSAGE, take: Rights::NONE };
     let add = A::Add { name: name("new"), kind: Kind::User, groups: Vec::new(), key: None };
+    let key = handfast_protocol::EncodedKey::from_point(&[4; 65]).unwrap();
     let all = [
         ("add-user", users, add, GIVEN),
         ("remove-user", Given::Manager(Rights::SET_PERMISSIONS), A::Remove { name: name("eve"), heir: None }, GIVEN),
@@ -337,6 +338,8 @@ fn of_access() -> Vec<Row> {
             A::SetOwner { queue: queue("orders"), owner: name("bob") },
             Q_ONLY,
         ),
+        ("signing-key", Given::Manager(Rights::SET_PERMISSIONS), A::AddSigningKey { user: name("eve"), key }, GIVEN),
+        ("signing-keys", Given::Manager(Rights::GET_PERMISSIONS), A::ListSigningKeys { id: None }, GIVEN),
         ("list-users", Given::Manager(Rights::GET_PERMISSIONS), A::ListMembers, GIVEN),
         ("show-rights", Given::Queue(Rights::GET_QUEUE_PERMISSIONS), A::ShowRights { on: orders() }, Q_ONLY),
         (
