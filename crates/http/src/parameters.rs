@@ -84,18 +84,6 @@ impl<S: Send + Sync> FromRequestParts<S> for MessageInPath {
     }
 }
 
-/// The user that the path names.
-#[derive(Debug)]
-pub struct UserInPath(pub String);
-
-impl<S: Send + Sync> FromRequestParts<S> for UserInPath {
-    type Rejection = Problem;
-
-    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<UserInPath, Problem> {
-        text_in_path(parts, state, "user").await.map(UserInPath)
-    }
-}
-
 /// The signing key that the path names.
 #[derive(Debug)]
 pub struct KeyInPath(pub KeyId);
@@ -149,7 +137,6 @@ described! {
     TransactionInPath: "id", "The ID of the transaction, as in Handfast-Transaction";
     NameInPath: "id", "The ID of the transaction, or the xid of another coordinator's branch, as the list shows it";
     MessageInPath: "id", "The ID of the message";
-    UserInPath: "user", "The name of the user, percent-encoded";
     KeyInPath: "id", "The ID of the key: 16 hexadecimal digits";
 }
 
@@ -159,7 +146,7 @@ texts_in_path! {
     RemoteInPath: "remote", "The name of the remote";
     UserInPath: "user", "The name of the user";
     GroupInPath: "group", "The name of the group";
-    KeyInPath: "key", "The ID of the key, as the list of users shows it";
+    ApiKeyInPath: "key", "The ID of the key, as the list of users shows it";
 }
 
 /// The part of the path that its pattern calls `name`, decoded.

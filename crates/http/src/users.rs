@@ -15,7 +15,7 @@ use utoipa::{IntoParams, ToSchema};
 use super::caller::Caller;
 use super::openapi::ErrorResponses;
 use super::pages::{Pagination, page};
-use super::parameters::{GroupInPath, KeyInPath, Parameters, UserInPath, duration};
+use super::parameters::{ApiKeyInPath, GroupInPath, Parameters, UserInPath, duration};
 use super::{Gateway, Problem};
 
 /// A new user and its first key.
@@ -180,13 +180,13 @@ pub async fn add_key(
 /// Revokes one of a user's keys.
 #[utoipa::path(
     delete, path = "/users/{user}/keys/{key}", tag = "users", operation_id = "dropKey",
-    params(UserInPath, KeyInPath),
+    params(UserInPath, ApiKeyInPath),
     responses((status = OK, description = "The key was revoked", body = UserChanged), ErrorResponses),
 )]
 pub async fn drop_key(
     caller: Caller,
     UserInPath(user): UserInPath,
-    KeyInPath(key): KeyInPath,
+    ApiKeyInPath(key): ApiKeyInPath,
 ) -> Result<Response, Problem> {
     caller.client().await?.remove_key(&user, &key).await?;
     Ok(changed(&user, "key dropped"))

@@ -265,15 +265,17 @@ fn definitions_are_exported_compared_and_applied() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_overview_of_very_many_queues_has_their_alerts() {
-    let server = Server::start();
+    let mut server = Server::start();
     let client = handfast_client::Handfast::connect(&server.url()).await.unwrap();
     let create = async |number| client.create_queue(&format!("queue-{number}"), Default::default()).await.unwrap();
     for hundred in 0..21 {
         futures_util::future::join_all((0..100).map(|one| create(hundred * 100 + one))).await;
     }
     run_all(&server, &["queue create zebra --quota-messages 1", "send zebra one"]);
+    // The first sample comes soon after the start. Later ones are up to a minute apart.
+    server.kill();
+    server.start_again();
     let (ann, shop) = (Visitor::added(&server, &["ann", "--administrator"]), Visitor::added(&server, &["shop"]));
-    // The chart shows that a sample has seen all queues.
     until("a sample is taken", || ann.page("").contains("Messages in queues</span> <b>1<"));
     ann.sees("", &["zebra is full"]);
     assert!(!shop.page("").contains("zebra"));

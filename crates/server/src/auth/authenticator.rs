@@ -304,7 +304,7 @@ mod tests {
 
         fn apply(&mut self, command: Command) {
             let mut overlay = Overlay::new(&self.store);
-            self.state.apply(&mut overlay, command).unwrap();
+            self.state.apply(&mut overlay, Timestamp(0), command).unwrap();
             let batch = overlay.into_batch();
             self.store.write(batch).unwrap();
             self.published.send_replace(Arc::new(self.state.clone()));

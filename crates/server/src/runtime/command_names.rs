@@ -85,6 +85,8 @@ fn of_access(command: &access::Command) -> &'static str {
         Command::Leave { .. } => "leave-group",
         Command::AddKey { .. } => "add-key",
         Command::RemoveKey { .. } => "remove-key",
+        Command::AddSigningKey { .. } => "add-signing-key",
+        Command::DropSigningKey { .. } => "drop-signing-key",
         Command::BindCertificate { .. } => "bind-certificate",
         Command::Grant { .. } => "grant",
         Command::SetOwner { .. } => "set-owner",

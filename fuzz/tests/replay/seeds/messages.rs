@@ -149,7 +149,7 @@ fn asks() -> Vec<(&'static str, Ask)> {
                 limit: 10,
             }),
         ),
-        ("audit", Ask::ReadAudit(v1::ReadAudit { limit: 10, ..Default::default() })),
+        ("audit", Ask::ReadAudit(v1::ReadAudit { limit: Some(10), ..Default::default() })),
         ("exclusive", Ask::OpenExclusive(v1::OpenExclusive { queue: queue.clone(), wait_ms: 5_000 })),
         ("start", Ask::BranchStart(v1::BranchStart { xid: Some(xid()), timeout_ms: 60_000 })),
         ("join_branch", Ask::BranchJoin(v1::BranchJoin { xid: Some(xid()) })),
