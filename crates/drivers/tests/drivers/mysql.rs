@@ -76,6 +76,18 @@ async fn each_option_that_requires_protection_is_honoured() {
 }
 
 #[tokio::test]
+async fn a_secret_file_gives_the_password_for_its_address_only() {
+    let (server, dir) = (MariadbServer::start(&[]).unwrap(), tempfile::TempDir::new().unwrap());
+    server.sql("CREATE USER till IDENTIFIED BY 's@t'; GRANT ALL ON *.* TO till").unwrap();
+    let address = server.url().replace("app@", "till@");
+    std::fs::write(dir.path().join("ledger"), address.replace("till@", "till:s@t@") + "\r\n").unwrap();
+    let variables = [("HANDFAST_SECRETS", dir.path().to_str().unwrap()), ("MYSQL_PWD", "wrong")];
+    let findings = examined(MYSQL, &address, &variables).await;
+    assert!(!findings.contains("refused: "), "{findings}");
+    assert_connection(&examined(MYSQL, &server.url(), &variables).await, "it is for mysql://till@", "another user");
+}
+
+#[tokio::test]
 async fn a_server_without_tls_is_used_unless_an_option_requires_tls() {
     let files = Certificates::new();
     let without = if std::env::var_os("HANDFAST_MYSQL").is_some() { "--tls-version=" } else { "--skip-ssl" };
