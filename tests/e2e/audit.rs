@@ -80,7 +80,8 @@ async fn s21_refused_sends_are_counted_in_one_record_a_minute() {
     let send = |_| async { shop.send("payroll", Message::text("pay me")).await.unwrap_err() };
     let refusals: Vec<_> = stream::iter(0..sends).map(send).buffer_unordered(100).collect().await;
     let minutes = began.elapsed().as_secs() / 60;
-    assert!(refusals.iter().all(|error| error.code() == Some(RefusalCode::QueueNotFound)));
+    let is_hidden = |error: &_| matches!(error, handfast_client::SendError::Request(error) if error.code() == Some(RefusalCode::QueueNotFound));
+    assert!(refusals.iter().all(is_hidden));
     let refused = || audit(&server, &["--user", "shop", "--queue", "payroll", "--action", "access.refused"]);
     until("the counts add up", || {
         refused().iter().map(|record| record["count"].as_u64().unwrap()).sum::<u64>() == sends

@@ -250,6 +250,21 @@ fn s21_a_refusal_is_recorded_with_its_cause_also_if_the_answer_hides_the_queue()
 }
 
 #[test]
+fn s21_a_message_without_the_required_signature_is_recorded_however_it_is_sent() {
+    let (mut world, _) = watched();
+    world.get(set("payroll", Settings::new().set("require", "signed").unwrap())).unwrap();
+    let messages = || vec![message("payroll", "secret")];
+    let pipelined = Request::Queue(leader::Request::SendPipelined { line: 1, messages: messages() });
+    for request in [send("payroll"), pipelined, Request::Queue(leader::Request::SendExpress { messages: messages() })] {
+        world.get(request).unwrap_err();
+    }
+    pass(&mut world, 2_000);
+    let refused = records(&mut world, AuditFilter::new().action("access"));
+    let counts: Vec<_> = refused.iter().map(|record| (record.detail.as_str(), record.count)).collect();
+    assert_eq!(counts, [("the message is not signed for the queue", 3)]);
+}
+
+#[test]
 fn s21_a_flood_of_refusals_is_two_records_and_one_entry_a_second() {
     let (mut world, eve) = watched();
     let entries = world.log.len();
