@@ -220,8 +220,8 @@ pub enum RequestRefused {
     #[error("the connection has {TEMPORARY_QUEUES_MAX} temporary queues; delete one first")]
     TooManyTemporary,
     #[error(
-        "a temporary queue has a quota of at most {}, and no journal, dead-letter queue, form, requirement or \
-         recipient; create an ordinary queue for these settings",
+        "a temporary queue has a quota of at most {}, and no journal, dead-letter queue, form, requirement, \
+         recipient or audit; create an ordinary queue for these settings",
         exact_byte_count(TEMPORARY_QUOTA_MAX)
     )]
     NotForTemporary,

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use handfast_protocol::limits::{TEMPORARY_QUEUES_MAX, TEMPORARY_QUOTA_MAX};
+use handfast_protocol::settings::Audit;
 use handfast_protocol::{Caller, QueueName, RequestId, Require, Settings, SettingsInForce, UserId};
 
 use super::context::{Reply, StepContext};
@@ -84,7 +85,7 @@ pub(super) fn temporary_settings(
 ) -> Result<SettingsInForce, RequestRefused> {
     let is_allowed = |after: &SettingsInForce| {
         let is_bounded = after.quota.is_some_and(|quota| quota <= TEMPORARY_QUOTA_MAX);
-        let is_open = after.require == Require::None && after.recipient.is_none();
+        let is_open = after.require == Require::None && after.recipient.is_none() && after.audit == Audit::None;
         is_bounded && is_open && after.journal.is_none() && after.dead_letter.is_none() && after.form.is_none()
     };
     before.changed(changes).ok().filter(is_allowed).ok_or(RequestRefused::NotForTemporary)

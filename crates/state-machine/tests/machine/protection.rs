@@ -1,7 +1,7 @@
 //! Signing keys and the settings that use them, in a cluster that is being upgraded.
 
 use handfast_access as access;
-use handfast_protocol::{EncodedKey, Settings, UserName};
+use handfast_protocol::{EncodedKey, QueueName, Settings, UserName};
 use handfast_queue::leader;
 use handfast_queue::limits::PROTECTION_LEVEL;
 use handfast_state_machine::Request;
@@ -25,5 +25,17 @@ fn p64_protection_waits_until_every_member_can_enforce_it() {
             let needs_level = world.get(request).err().map(|refusal| refusal.to_string().contains("feature level"));
             assert_eq!(needs_level, (level < PROTECTION_LEVEL).then_some(true));
         }
+    }
+}
+
+/// Any user may create one, and an older member could not read these settings in its command.
+#[test]
+fn p64_a_temporary_queue_takes_none_of_the_newer_settings() {
+    let key = EncodedKey::from_point(&[4; 65]).unwrap().to_string();
+    let mut world = World::at_level(PROTECTION_LEVEL - 1);
+    for (setting, value) in [("audit", "refused"), ("require", "signed"), ("recipient", key.as_str())] {
+        let (name, changes) = (QueueName::temporary(1), Settings::new().set(setting, value).unwrap());
+        let refusal = world.queues(leader::Request::CreateTemporaryQueue { name, changes }).unwrap_err();
+        assert!(refusal.to_string().contains("create an ordinary queue"), "{setting}: {refusal}");
     }
 }
