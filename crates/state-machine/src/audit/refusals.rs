@@ -23,6 +23,8 @@ struct Count {
     since: Timestamp,
     /// The position of its record, once that is applied.
     position: Option<u64>,
+    /// Whether its record has been proposed. Until then, a command in flight belongs to the previous minute.
+    is_proposed: bool,
     unwritten: u64,
 }
 
@@ -50,7 +52,7 @@ impl Refusals {
         if self.counts.len() >= REFUSALS_COUNTED_MAX && !self.counts.contains_key(&refused) {
             refused = Refused { address: None, on: None, ..refused };
         }
-        let new = Count { since: now, position: None, unwritten: 0 };
+        let new = Count { since: now, position: None, is_proposed: false, unwritten: 0 };
         let count = self.counts.entry(refused.clone()).or_insert_with(|| new.clone());
         if count.has_ended(now) {
             *count = new;
@@ -74,6 +76,7 @@ impl Refusals {
         let command = |refused: Refused| {
             let counted = self.counts.get_mut(&refused).expect("a count stays until it is written");
             let count = std::mem::take(&mut counted.unwritten);
+            counted.is_proposed = true;
             let command = match counted.position {
                 Some(position) => AuditCommand::Repeat { position, count },
                 None => {
@@ -88,10 +91,10 @@ impl Refusals {
         commands
     }
 
-    /// `position` is that of the record, if the command has added one.
+    /// `position` is that of the record, if the command has written one.
     pub fn written(&mut self, refused: &Refused, position: Option<u64>) {
         self.in_flight -= 1;
-        if let Some(count) = self.counts.get_mut(refused) {
+        if let Some(count) = self.counts.get_mut(refused).filter(|count| count.is_proposed) {
             count.position = count.position.or(position);
         }
     }
@@ -103,5 +106,27 @@ impl Refused {
             Some((queue, cause)) => Change::of_queue(AuditAction::AccessRefused, queue, cause),
             None => Change::new(AuditAction::AccessRefused, &"", "too many different refusals to record each"),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Otherwise a flood that never pauses would keep its first record, which a filter by time soon omits.
+    #[test]
+    fn s21_a_refusal_after_its_minute_gets_a_record_although_a_repetition_is_in_flight() {
+        let refused = Refused { user: UserId::FIRST, address: None, on: None };
+        let (mut refusals, later) = (Refusals::default(), Timestamp(0).after(REFUSAL_WINDOW));
+        let take = |refusals: &mut Refusals, now| refusals.take(now, |_| String::new()).remove(0).1;
+        refusals.count(Timestamp(0), refused.clone());
+        take(&mut refusals, Timestamp(0));
+        refusals.written(&refused, Some(7));
+
+        refusals.count(Timestamp(1), refused.clone());
+        assert_eq!(take(&mut refusals, later), AuditCommand::Repeat { position: 7, count: 1 });
+        refusals.count(later, refused.clone());
+        refusals.written(&refused, Some(7));
+        assert!(matches!(take(&mut refusals, later), AuditCommand::Refusal { count: 1, .. }));
     }
 }
