@@ -75,6 +75,19 @@ async fn a_search_finds_messages_wherever_the_user_may_peek() {
 }
 
 #[tokio::test]
+async fn s12_the_journal_of_the_dead_letter_queue_needs_the_permission_for_all_dead_letters() {
+    let (server, handfast) = with_orders(&["salary"]).await;
+    server.run(&["queue", "set", "dead-letter", "--journal", "1d"]).done();
+    server.run(&["queue", "purge", "orders", "--to-dead-letter"]).done();
+    handfast.receive("dead-letter", LONG).await.unwrap().unwrap();
+    let ann = user(&server, &handfast, "ann").await;
+    assert_eq!(find(&ann, MessageSearch::label("salary")).await, (vec![], vec![0]));
+    assert_eq!(code(ann.peek("dead-letter+journal", None, 1, 9).await), Some(RefusalCode::AccessDenied));
+    handfast.grant(None, "ann", Rights::PEEK_DEAD_LETTER, Rights::NONE).await.unwrap();
+    assert_eq!(find(&ann, MessageSearch::label("salary")).await.0, ["dead-letter+journal: salary"]);
+}
+
+#[tokio::test]
 async fn one_request_examines_a_bounded_part_of_a_queue() {
     let (_server, handfast) = with_orders(&[]).await;
     for priority in [Priority::HIGHEST, Priority::default()] {

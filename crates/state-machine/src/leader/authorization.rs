@@ -427,7 +427,7 @@ pub(super) fn authorize_queue(
         };
     };
     if queue.id == QueueId::DEAD_LETTER {
-        return authorize_dead_letter_queue(context, user, rights, verb);
+        return authorize_dead_letter_queue(context, user, name.part(), rights, verb);
     }
     let has = context.state.access.rights(user, On(queue.id.0));
     let rights = rights_on_part(name.part(), rights);
@@ -459,15 +459,16 @@ pub(super) fn rights_on_part(part: Option<QueuePart>, rights: Rights) -> Rights 
 fn authorize_dead_letter_queue(
     context: StepContext<'_>,
     user: UserId,
+    part: Option<QueuePart>,
     rights: Rights,
     verb: &'static str,
 ) -> Result<(), Refusal> {
     match rights {
         // The queue leader refuses such a send for every user.
         Rights::WRITE_MESSAGE => Ok(()),
-        // Every user may peek, and the result is filtered.
-        Rights::PEEK_MESSAGE => Ok(()),
-        Rights::GET_QUEUE_PROPERTIES => {
+        // Every user may peek, and the result is filtered by source queue (S12). The journal does not keep the source.
+        Rights::PEEK_MESSAGE if part.is_none() => Ok(()),
+        Rights::PEEK_MESSAGE | Rights::GET_QUEUE_PROPERTIES => {
             authorize_manager(context, user, Rights::PEEK_DEAD_LETTER, "see all dead letters")
         }
         Rights::RECEIVE_MESSAGE => authorize_manager(context, user, OF_DEAD_LETTERS, "take dead letters"),
