@@ -1,5 +1,7 @@
 //! Handles requests about users and permissions: resolves names, proposes the change, and revokes waiting receives.
 
+use std::collections::BTreeMap;
+
 use handfast_access as access;
 use handfast_access::On;
 use handfast_protocol::{Caller, CoordinatorId, KeyId, QueueName, RequestId, Rights, UserId, UserName};
@@ -200,21 +202,20 @@ fn place(context: StepContext<'_>, on: Option<&QueueName>) -> Result<On, Refusal
 
 fn members(context: StepContext<'_>) -> Vec<access::MemberView> {
     let access = &context.state.access;
-    let view = |(id, member): (UserId, &access::Member)| {
-        let keys = access.keys().filter(|(_, key)| key.user == id);
-        let key = |(hash, key): (&access::KeyHash, &access::Key)| access::KeyView {
-            hash: *hash,
-            label: key.label.clone(),
-            ends: key.ends,
-        };
-        let certificates = access.certificates().filter(|(_, user)| *user == id);
-        access::MemberView {
-            name: member.name.clone(),
-            kind: member.kind,
-            groups: member.groups.iter().map(|group| access.name_of(*group)).collect(),
-            keys: keys.map(key).collect(),
-            certificates: certificates.map(|(name, _)| name.to_owned()).collect(),
-        }
+    let (mut keys, mut certificates) = (BTreeMap::<UserId, Vec<_>>::new(), BTreeMap::<UserId, Vec<_>>::new());
+    for (hash, key) in access.keys() {
+        let view = access::KeyView { hash: *hash, label: key.label.clone(), ends: key.ends };
+        keys.entry(key.user).or_default().push(view);
+    }
+    for (name, user) in access.certificates() {
+        certificates.entry(user).or_default().push(name.to_owned());
+    }
+    let view = |(id, member): (UserId, &access::Member)| access::MemberView {
+        name: member.name.clone(),
+        kind: member.kind,
+        groups: member.groups.iter().map(|group| access.name_of(*group)).collect(),
+        keys: keys.remove(&id).unwrap_or_default(),
+        certificates: certificates.remove(&id).unwrap_or_default(),
     };
     access.members().map(view).collect()
 }
