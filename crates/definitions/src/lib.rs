@@ -52,5 +52,6 @@ impl DefinitionsError {
 
 /// Returns the file of the server's definitions. The same definitions give the same text.
 pub async fn export(client: &Handfast) -> Result<String, DefinitionsError> {
-    Ok(server::read_all(client).await?.to_string())
+    let definitions = server::read_all(client).await?;
+    Ok(plan::off_thread(move || definitions.to_string()).await)
 }

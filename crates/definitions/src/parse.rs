@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::io::Read;
+use std::panic::resume_unwind;
+use std::thread;
 
 use handfast_client::PublicKey;
 use handfast_import::Text;
@@ -19,6 +21,9 @@ use crate::model::{
     ADMINISTRATORS, Definitions, EVERYONE, Group, Permissions, Queue, Referred, Remote, Resource, Subscription, User,
 };
 use crate::{FILE_BYTES_MAX, Invalid};
+
+/// The TOML parser allows 80 nested inline tables, each under a key of 80 parts, and drops the result recursively.
+const STACK_BYTES: usize = 32 << 20;
 
 /// A key with its value, or an element of an array with the array's key.
 #[derive(Clone, Copy)]
@@ -108,6 +113,15 @@ fn decode(bytes: &[u8]) -> Result<String, Invalid> {
 
 impl Definitions {
     pub fn parse(bytes: &[u8]) -> Result<Definitions, Invalid> {
+        thread::scope(|scope| {
+            let reader = thread::Builder::new().stack_size(STACK_BYTES).spawn_scoped(scope, || Self::read_file(bytes));
+            let reader =
+                reader.map_err(|cause| Invalid { line: 1, reason: format!("cannot start a thread: {cause}") })?;
+            reader.join().unwrap_or_else(|panic| resume_unwind(panic))
+        })
+    }
+
+    fn read_file(bytes: &[u8]) -> Result<Definitions, Invalid> {
         let text = decode(bytes)?;
         let line_ends: Vec<usize> = text.match_indices('\n').map(|(offset, _)| offset).collect();
         let table = DeTable::parse(&text).map_err(|error| {
@@ -371,6 +385,12 @@ foreign-keys = true
         for bytes in saved {
             assert_eq!(Definitions::parse(&bytes).unwrap().to_string(), FILE);
         }
+    }
+
+    #[test]
+    fn the_deepest_nesting_is_refused_without_a_stack_overflow() {
+        let file = format!("{} = {{ ", ["a"; 79].join(".")).repeat(79) + &"}".repeat(79);
+        assert_eq!(Definitions::parse(file.as_bytes()).unwrap_err().line, 1);
     }
 
     #[test]

@@ -5,11 +5,15 @@ use std::panic::resume_unwind;
 use handfast_client::{Handfast, NewResource, PublicKey, RemoteOptions, RequestError};
 use handfast_json::ChangeRecord;
 use handfast_protocol::{EncodedKey, Filter, QueueName, RemoteName, ResourceName, Settings, UserName};
+use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
 use crate::difference::{AccessChange, Comparison, access_changes};
 use crate::model::{Access, Definitions, Remote, Resource};
 use crate::{DefinitionsError, server};
+
+/// Parsing can take a hundred times a file's size in memory, so a server parses one file at a time.
+static PARSING: Semaphore = Semaphore::const_new(1);
 
 /// The difference between a file and a server at one moment.
 #[derive(Debug)]
@@ -55,8 +59,13 @@ pub(crate) enum Request {
 impl Plan {
     /// Checks the file, and compares it with the server. This changes nothing.
     pub async fn new(client: &Handfast, file: &[u8]) -> Result<Plan, DefinitionsError> {
-        let bytes = file.to_vec();
-        let file = off_thread(move || Definitions::parse(&bytes)).await?;
+        let (turn, bytes) = (PARSING.acquire().await, file.to_vec());
+        // The work goes on if the caller is cancelled, so it keeps the turn.
+        let file = off_thread(move || {
+            let _turn = turn;
+            Definitions::parse(&bytes)
+        })
+        .await?;
         let server = server::read_for(client, &file).await?;
         off_thread(move || {
             let comparison = Comparison { file: &file, server: &server };
@@ -87,7 +96,7 @@ impl Plan {
 }
 
 /// In a server, the caller may run on the thread of the state machine, which a large file would stall.
-async fn off_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+pub(crate) async fn off_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     match spawn_blocking(work).await.map_err(|error| error.try_into_panic()) {
         Ok(result) => result,
         Err(Ok(panic)) => resume_unwind(panic),

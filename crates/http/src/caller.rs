@@ -35,6 +35,10 @@ impl Caller {
         self.principal.user
     }
 
+    pub fn is_administrator(&self) -> bool {
+        self.sessions.core.users().borrow().is_administrator(self.user())
+    }
+
     /// Replaces `problem` with a 401 if the caller's key has since been revoked or has expired, which closes the
     /// caller's sessions.
     pub fn or_unauthenticated(&self, problem: Problem) -> Problem {

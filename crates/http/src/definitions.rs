@@ -57,7 +57,9 @@ pub async fn apply(
     body: Body,
 ) -> Result<Json<DefinitionsApplied>, Problem> {
     let dry_run = flag("dry-run", wanted.dry_run.as_deref())?;
-    let file = gateway.bodies.take(caller.user(), Content::Definitions, &headers, body).await?;
+    // Parsing takes much more memory than the file, and precedes any check of permissions.
+    let content = if caller.is_administrator() { Content::Definitions } else { Content::Json };
+    let file = gateway.bodies.take(caller.user(), content, &headers, body).await?;
     let client = caller.client().await?;
     let plan = Plan::new(&client, &file.bytes).await?;
     if !dry_run {
