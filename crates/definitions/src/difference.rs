@@ -55,6 +55,13 @@ impl Comparison<'_> {
             if !self.is_outgoing(topic) && self.is_topic(topic) != Some(true) {
                 return invalid(subscription.line, format!("neither the file nor the server has a topic {topic}"));
             }
+            // The server would refuse it only after the present subscription has been ended.
+            if !self.is_outgoing(topic) && subscription.filters.is_empty() {
+                return invalid(
+                    subscription.line,
+                    format!("on-demand needs the topic of a remote, and {topic} is local"),
+                );
+            }
             if !self.is_outgoing(queue) && self.is_topic(queue).is_none() {
                 return invalid(subscription.line, format!("neither the file nor the server has a queue {queue}"));
             }
@@ -109,7 +116,7 @@ impl Comparison<'_> {
     }
 
     /// Each step follows those that it depends on. Resources come late, because a database may be down, and leaving a
-    /// group comes last, because the user who applies the file may lose permissions by it.
+    /// group or losing a certificate comes last, because the user who applies the file may lose access by it.
     pub fn steps(&self) -> Vec<Step> {
         let (mut steps, mut leaves) = (Vec::new(), Vec::new());
         self.members(&mut steps, &mut leaves);
@@ -149,7 +156,8 @@ impl Comparison<'_> {
                 if is_new || !bound.contains(&subject) {
                     let detail = if is_new { format!("user: {name}") } else { changed("user", name, "") };
                     let request = Request::Certificate { subject: subject.clone(), user: is_new.then(|| name.clone()) };
-                    steps.push(step(AuditAction::UserCertificate, &subject, detail, request));
+                    let list = if is_new { &mut *steps } else { &mut *leaves };
+                    list.push(step(AuditAction::UserCertificate, &subject, detail, request));
                 }
             }
         }

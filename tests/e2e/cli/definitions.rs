@@ -147,6 +147,10 @@ fn a_bad_file_changes_nothing() {
         ("owner = 'ann'", "line 2: neither the file nor the server has a user or group named ann"),
         ("dead-letter = 'missing'", "line 1: the dead-letter queue missing must be"),
         ("[queues.orders]\ntopic = true", "line 2: orders exists, and cannot change"),
+        (
+            "topic = true\n[[subscriptions]]\ntopic = 'new'\nqueue = 'orders'\non-demand = true",
+            "line 3: on-demand needs",
+        ),
         ("[[subscriptions]]\ntopic = 'orders'\nqueue = 'new'", "line 2: neither the file nor the server has a topic"),
     ] {
         let file = format!("[queues.new]\n{text}\n");
