@@ -90,7 +90,9 @@ fn effective(view: &UserView, on: RightsOn, lines: &[RightsView]) -> String {
     }
     let applies =
         |line: &&RightsView| line.name == view.name || line.name == EVERYONE || view.groups.contains(&line.name);
-    let of = |line: &RightsView| if line.is_owner { on.all() } else { line.rights };
+    // An owner may have revoked its own permissions, and keeps only those with which it can get them back.
+    let of_owner = Rights::GET_QUEUE_PERMISSIONS | Rights::CHANGE_QUEUE_PERMISSIONS;
+    let of = |line: &RightsView| if line.is_owner { line.rights | of_owner } else { line.rights };
     let rights = lines.iter().filter(applies).fold(Rights::NONE, |all, line| all | of(line));
     if rights.is_empty() { "None".to_owned() } else { rights.to_names(on).join(", ") }
 }

@@ -201,6 +201,16 @@ fn messages_are_found_and_removed_one_by_one() {
 }
 
 #[test]
+fn an_owner_is_not_shown_with_a_revoked_permission() {
+    let server = Server::start();
+    let ann = Visitor::added(&server, &["ann", "--administrator"]);
+    run_all(&server, &["user add shop", "queue create orders", "queue owner orders shop"]);
+    run_all(&server, &["queue revoke orders shop FullControl"]);
+    let page = ann.page("user?name=shop&queue=orders");
+    assert!(page.contains("ChangeQueuePermissions") && !page.contains("FullControl"), "{page}");
+}
+
+#[test]
 fn a_user_who_was_refused_is_explained() {
     let server = Server::start();
     run_all(&server, &["queue create payroll"]);
