@@ -7,11 +7,13 @@ import pickle
 import subprocess
 import sys
 from base64 import b64decode
+from contextlib import closing
 from pathlib import Path
 from typing import Any, Callable
 
+import psycopg
 import pytest
-from conftest import new_queue
+from conftest import Databases, new_queue
 from cryptography.hazmat.bindings._rust import openssl
 from key_files import VECTORS, Keys
 
@@ -92,6 +94,33 @@ def test_a_message_is_sent_on_as_it_is_or_for_another_key(hf: handfast.Handfast,
     hf.send(bank, again, encrypt_to=hf.recipient(bank))
     message = hf.receive(bank)
     assert (message.decrypt(keys.bank.private), list(message.headers)) == (b"pay", ["handfast-encryption"])
+
+
+@pytest.mark.parametrize("failure", ["exception", "statement", "commit"])
+def test_s24_the_text_of_an_error_stays_in_the_program(
+    hf: handfast.Handfast, keys: Keys, databases: Databases, failure: str
+) -> None:
+    letters, database = new_queue(hf), databases("postgres")
+    queue = new_queue(hf, dead_letter=letters, max_attempts=1, max_abandoned=1)
+    hf.send(queue, "secret", encrypt_to=keys.payroll.public)
+
+    def work(db: Any) -> None:
+        with hf.transaction() as tx:
+            text = tx.receive(queue).decrypt(keys.payroll.private).decode()
+            if failure == "exception":
+                int(text)
+            tx.join(database.name, db)
+            if failure == "statement":
+                db.execute("select %s::integer", [text])
+            db.execute("create temporary table pay (what text unique deferrable initially deferred)")
+            db.execute("insert into pay values (%s), (%s)", [text, text])
+
+    with closing(database.connect()) as db, pytest.raises((ValueError, psycopg.DataError, handfast.RolledBack)):
+        work(db)
+    letter = hf.receive(letters, wait=30).dead_letter
+    assert letter
+    assert "the text is hidden" in letter.error
+    assert "secret" not in letter.error
 
 
 def test_an_older_server_takes_no_idempotent_send_with_keys(

@@ -18,12 +18,24 @@ from typing import TYPE_CHECKING
 
 from . import _wire as wire
 from ._recipe import recipe
-from .errors import HandfastError, JoinError, NoMessage, Refused, RequestError, Unknown, UnsafeSqliteWarning
+from .errors import (
+    BadEncryption,
+    BadSignature,
+    HandfastError,
+    JoinError,
+    NoMessage,
+    Refused,
+    RequestError,
+    Unknown,
+    UnsafeSqliteWarning,
+)
 
 if TYPE_CHECKING:
     from ._branch import Branch
 
 ERROR_BYTES_MAX = 2 << 10
+
+HIDDEN = "the text is hidden, because it may quote an encrypted message"
 
 POSTGRES_DRIVERS = ("psycopg", "psycopg2", "asyncpg")
 MYSQL_DRIVERS = ("pymysql", "MySQLdb", "mysql")
@@ -72,18 +84,24 @@ def of_batch(told: wire.Blame) -> wire.Blame:
 
 
 def blame_for(
-    error: BaseException | None, branches: Sequence[Branch], outer: BaseException | None, received_bytes: int
+    error: BaseException | None,
+    branches: Sequence[Branch],
+    outer: BaseException | None,
+    received_bytes: int,
+    *,
+    hides_text: bool,
 ) -> wire.Blame:
     """The blame for the exception that ended a transaction, whose `branches` have been rolled back.
 
     `outer`: the exception that was being handled when the transaction began. Python links it to every later one.
+    `hides_text`: a received message was encrypted, so the exception's text must not reach the server (S24).
     """
     if not isinstance(error, Exception) or isinstance(error, concurrent.futures.CancelledError):
         return wire.Blame()
     found = causes(error, outer)
     for cause in found:
         if any(branch.blames(cause) for branch in branches if not branch.is_lost):
-            return blame(cause)
+            return blame(_without_text(cause) if hides_text else cause)
     # SQLAlchemy closes a lost connection before its branch can notice.
     is_invalidated = any(getattr(cause, "connection_invalidated", False) for cause in found)
     lost = [branch for branch in branches if branch.is_lost or is_invalidated]
@@ -95,7 +113,16 @@ def blame_for(
     if not branches and any(map(_is_driver_cut_short, found)):
         # Without a reason, the server does not count the failure while a database is down.
         return blame("", wire.Blame.UNKNOWN)
-    return blame("".join(traceback.format_exception_only(type(error), error)).strip(), wire.Blame.UNKNOWN)
+    text = _without_text(error) if hides_text else "".join(traceback.format_exception_only(type(error), error))
+    return blame(text.strip(), wire.Blame.UNKNOWN)
+
+
+def _without_text(error: BaseException) -> str:
+    """The error's class, and its code if it comes from a database. These two errors quote only headers."""
+    if isinstance(error, (BadSignature, BadEncryption)):
+        return str(error)
+    code = sqlstate(error) or mysql_number(error)
+    return f"{type(error).__name__}{f' {code}' if code else ''}: {HIDDEN}"
 
 
 def causes(error: BaseException, outer: BaseException | None) -> list[BaseException]:

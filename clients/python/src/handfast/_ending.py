@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Callable, TypeVar
 
 from . import _wire as wire
 from ._arguments import as_text
-from ._blame import blame, is_outage, of_batch
+from ._blame import HIDDEN, blame, is_outage, of_batch
 from ._branch import Branch, Decision, Failure
 from ._io import run
 from ._session import Server, Session
@@ -66,6 +66,7 @@ class Ending:
     """Ends one transaction. Only a report on the original `session` decides it (P11). No ID means it never began.
 
     `cached`: the last resource, if it has joined without being enlisted.
+    `hides_errors`: the server must not get the text of a database's error (S24).
     """
 
     def __init__(
@@ -78,10 +79,12 @@ class Ending:
         cached: wire.Resource | None,
         *,
         has_batch: bool,
+        hides_errors: bool,
     ) -> None:
         self.outcome = UNDECIDED
         self.is_counted = False
         self._has_batch = has_batch
+        self._hides_errors = hides_errors
         self._server = server
         self._session = session
         self._id = id or ""
@@ -281,7 +284,8 @@ class Ending:
             return EndedByProgram(text, self._id)
         # An error does not count against the messages if the database is unhealthy (P22).
         kind = wire.Blame.NONE if failure.kind == wire.Blame.MESSAGE and branch.is_lost else failure.kind
-        await self._tell_rollback(blame(text, kind), text)
+        told = f"{branch.name} could not commit: {HIDDEN}" if self._hides_errors else text
+        await self._tell_rollback(blame(told, kind), text)
         is_retryable = failure.is_retryable and (kind != wire.Blame.MESSAGE or self._has_batch)
         return RolledBack(f"rolled back: {text}", self._id, is_retryable=is_retryable)
 

@@ -21,6 +21,7 @@ from ._branch import Branch, Joining, join
 from ._ending import EARLY_COMMIT_SINCE, Ending, tell_rollback
 from ._io import Owner, clean_up, run
 from ._orm import MarkedForRollback, Orm, orm_of
+from ._protection import ENCRYPTION
 from ._remote import RemoteBranch
 from ._sends import Outgoing
 from ._session import DELIVERY_SINCE, KEYS_SINCE, Server, Session, Withdrawn, log
@@ -114,6 +115,7 @@ class Work:
         # The server's refusal of a join, which no message has caused: the resource is not registered, for example.
         self._refused_join: Refused | None = None
         self._received_bytes = 0
+        self._has_ciphertext = False
         # The most messages that one receive has returned, by queue.
         self._batch_sizes: dict[str, int] = {}
         self._outer = sys.exc_info()[1]
@@ -176,6 +178,8 @@ class Work:
         batch = [answer] if isinstance(answer, wire.Received) else answer.messages
         for each in batch:
             self._held[remote, each.queue, each.id] = each.key
+            if each.properties and each.properties.extension:
+                self._has_ciphertext |= any(header.name == ENCRYPTION for header in each.properties.extension)
             if each.apart_body:
                 each.body = await whole_body(session, each)
         if self._is_ending:
@@ -436,7 +440,8 @@ class Work:
             return wire.Blame()
         if error is not None and self._refused_join in causes(error, self._outer):
             return wire.Blame()
-        return blame_for(error, list(self._branches.values()), self._outer, self._received_bytes)
+        branches = list(self._branches.values())
+        return blame_for(error, branches, self._outer, self._received_bytes, hides_text=self._has_ciphertext)
 
     def adjust_batches(self, outcome: Outcome, *, has_failed: bool) -> None:
         """`has_failed`: an error ended the transaction, as opposed to an interrupt or the program's own rollback."""
@@ -597,7 +602,14 @@ class Work:
             has_batch = any(size > 1 for size in self._batch_sizes.values())
             branches, remotes = list(self._branches.values()), list(self._remotes.values())
             ending = self._ending_kind(
-                self._server, self._session, self.id, branches, remotes, self._cached, has_batch=has_batch
+                self._server,
+                self._session,
+                self.id,
+                branches,
+                remotes,
+                self._cached,
+                has_batch=has_batch,
+                hides_errors=self._has_ciphertext,
             )
             try:
                 self._is_over = True

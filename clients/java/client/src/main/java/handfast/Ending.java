@@ -27,17 +27,20 @@ final class Ending {
     private final List<DatabaseBranch> databases;
     private final Collection<RemoteBranch> remotes;
     private final boolean hasBatch;
+    /** The server must not get the text of a database's error (S24). */
+    private final boolean hidesErrors;
     private Outcome outcome = Outcome.UNDECIDED;
     /** The commit request. Once it is made, the coordinator alone decides the other queue managers. */
     private Session.Call request;
 
     Ending(Session session, String id, List<DatabaseBranch> databases, Collection<RemoteBranch> remotes,
-            boolean hasBatch) {
+            boolean hasBatch, boolean hidesErrors) {
         this.session = session;
         this.id = id;
         this.databases = databases;
         this.remotes = remotes;
         this.hasBatch = hasBatch;
+        this.hidesErrors = hidesErrors;
     }
 
     boolean hasCommitted() {
@@ -190,7 +193,7 @@ final class Ending {
         String text = database.name() + " could not commit: " + failure.getMessage();
         // An error does not count against the messages if the database is unhealthy (P22).
         Blame blame = failure.blame() == Blame.MESSAGE && database.isLost() ? Blame.NONE : failure.blame();
-        tell(new Verdict(blame, text));
+        tell(new Verdict(blame, hidesErrors ? database.name() + " could not commit: " + Verdict.HIDDEN : text));
         boolean retryable = failure.isRetryable() && (blame != Blame.MESSAGE || hasBatch);
         return new RolledBackException("rolled back: " + text, id, retryable, failure.getCause());
     }

@@ -18,6 +18,7 @@ import java.util.Objects;
  */
 record Verdict(Blame blame, String reason) {
     static final Verdict NONE = new Verdict(Blame.NONE, "");
+    static final String HIDDEN = "the text is hidden, because it may quote an encrypted message";
 
     private static final int REASON_BYTES_MAX = 2 << 10;
 
@@ -32,13 +33,16 @@ record Verdict(Blame blame, String reason) {
         return text.flip().toString();
     }
 
-    /** Judges the exception that has ended a transaction, or null if none is known. */
-    static Verdict of(Throwable error, Collection<DatabaseBranch> databases, long receivedBytes) {
+    /**
+     * Judges the exception that has ended a transaction, or null if none is known. With {@code hidesText}, a received
+     * message was encrypted, so the exception's text must not reach the server (S24).
+     */
+    static Verdict of(Throwable error, Collection<DatabaseBranch> databases, long receivedBytes, boolean hidesText) {
         List<Throwable> causes = causes(error);
         for (Throwable cause : causes) {
             if (cause instanceof SQLException failure
                     && databases.stream().anyMatch(each -> !each.isLost() && each.blames(failure))) {
-                return new Verdict(Blame.MESSAGE, cause.getMessage());
+                return new Verdict(Blame.MESSAGE, hidesText ? withoutText(cause) : cause.getMessage());
             }
         }
         List<DatabaseBranch> lost = databases.stream().filter(DatabaseBranch::isLost).toList();
@@ -50,10 +54,19 @@ record Verdict(Blame blame, String reason) {
             return NONE;
         }
         if (error != null) {
-            return new Verdict(Blame.UNKNOWN, error.toString());
+            return new Verdict(Blame.UNKNOWN, hidesText ? withoutText(error) : error.toString());
         }
         // The application may have failed to connect. Without a reason, nothing counts while a database is down.
         return new Verdict(Blame.UNKNOWN, databases.isEmpty() ? "" : "the transaction was closed without a commit");
+    }
+
+    /** Returns the error's class and SQLSTATE. The errors of verifying and decrypting quote only headers. */
+    static String withoutText(Throwable error) {
+        if (error instanceof BadSignatureException || error instanceof BadEncryptionException) {
+            return error.getMessage();
+        }
+        String state = error instanceof SQLException failure ? failure.getSQLState() : null;
+        return error.getClass().getName() + (state == null ? "" : " " + state) + ": " + HIDDEN;
     }
 
     /** Returns the error and its causes, because a library may wrap the driver's exception. */

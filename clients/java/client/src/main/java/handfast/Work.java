@@ -51,6 +51,7 @@ final class Work {
     private final List<Encoder> lastSends = new ArrayList<>();
     private long lastSendsBytes;
     private long receivedBytes;
+    private boolean hasCiphertext;
     private volatile Session session;
     private volatile String id;
     private Encoder name;
@@ -139,6 +140,7 @@ final class Work {
         for (Fields each : many ? answer.messages(1) : List.of(answer)) {
             Received message = Received.read(from, each);
             receivedBytes += message.body().length;
+            hasCiphertext |= !Received.valuesOf(message.allHeaders(), Encryption.HEADER).isEmpty();
             batch.add(message);
         }
         batchSizes.merge(queue, batch.size(), Math::max);
@@ -365,7 +367,7 @@ final class Work {
         if (refusedResource != null && Verdict.causes(error).contains(refusedResource)) {
             return Verdict.NONE;
         }
-        return Verdict.of(error, databases.values(), receivedBytes);
+        return Verdict.of(error, databases.values(), receivedBytes, hasCiphertext);
     }
 
     private boolean end(boolean failedUnlessCommitted, Consumer<Ending> how) {
@@ -376,7 +378,8 @@ final class Work {
             }
             over = true;
             boolean batch = batchSizes.values().stream().anyMatch(size -> size > 1);
-            Ending steps = new Ending(session, id, List.copyOf(databases.values()), remotes.values(), batch);
+            Ending steps =
+                new Ending(session, id, List.copyOf(databases.values()), remotes.values(), batch, hasCiphertext);
             try {
                 how.accept(steps);
             } finally {

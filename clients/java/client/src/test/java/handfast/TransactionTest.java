@@ -18,6 +18,7 @@ import java.sql.Savepoint;
 import java.sql.Statement;
 import java.time.Duration;
 import java.util.List;
+import java.util.Map;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.Future;
 import java.util.concurrent.LinkedBlockingQueue;
@@ -107,6 +108,27 @@ class TransactionTest {
         }
         assertEquals(List.of(), server.texts(queue));
         assertEquals(queue, hf.receive("dead-letter", WAIT).deadLetter().queue());
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {false, true})
+    void theTextOfAnErrorAboutAnEncryptedMessageStaysInTheProgram(boolean inDatabase) throws Exception {
+        String salaries = server.queue();
+        String letters = server.queue();
+        hf.setQueue(salaries, Map.of("dead-letter", letters, "max-attempts", "1", "max-abandoned", "1"));
+        PrivateKey key = PrivateKey.generate();
+        hf.send(salaries, Message.text("secret").encryptTo(key.publicKey()));
+        try (Transaction tx = hf.begin()) {
+            String text = new String(tx.receive(salaries, WAIT).decrypt(key), StandardCharsets.UTF_8);
+            Connection db = tx.join("ledger", pool("postgres"));
+            Exception error = inDatabase
+                ? assertThrows(SQLException.class, () -> db.createStatement().execute("select '" + text + "'::integer"))
+                : assertThrows(NumberFormatException.class, () -> Integer.parseInt(text));
+            assertTrue(error.getMessage().contains("secret"));
+            tx.rollback(error);
+        }
+        String told = hf.receive(letters, WAIT).deadLetter().error();
+        assertTrue(told.endsWith(Verdict.HIDDEN) && !told.contains("secret"), told);
     }
 
     @Test
