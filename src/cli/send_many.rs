@@ -12,7 +12,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesOrdered;
 use handfast_client::{Handfast, Message, Producer, RefusalCode, RequestError, SendError, SendOptions, Sent, WhenFull};
 use handfast_import::{BATCH_MESSAGES_MAX, Batch, Batches, Digest, Edition, ImportError, Record, Resume};
-use handfast_protocol::QueueName;
+use handfast_protocol::{ENCRYPTION_HEADER, QueueName};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
@@ -133,6 +133,15 @@ enum Read {
 /// The records of an input.
 pub type Records = Box<dyn Iterator<Item = Result<Record, ImportError>> + Send>;
 
+/// Encrypting a ciphertext would replace its header, and the receiver would take the inner ciphertext for the text.
+fn refuse_ciphertexts(records: Records) -> Records {
+    Box::new(records.map(|record| {
+        let record = record?;
+        let is_encrypted = record.properties.as_ref().is_some_and(|given| given.has_header(ENCRYPTION_HEADER));
+        if is_encrypted { Err(ImportError::Encrypted { line: record.line }) } else { Ok(record) }
+    }))
+}
+
 impl Import<'_> {
     /// `open` begins to read the input, by the rules of the edition in which the import began.
     pub async fn run(
@@ -142,6 +151,8 @@ impl Import<'_> {
         open: impl FnOnce(Edition) -> Result<Records, ImportError>,
     ) -> Result<Totals, CommandError> {
         let progress = Progress::of_bytes(self.input_bytes);
+        let encrypts = self.protection.encrypt_to.is_some();
+        let open = |edition| open(edition).map(|records| if encrypts { refuse_ciphertexts(records) } else { records });
         match self.producer {
             None => {
                 let records = open(Edition::LATEST).map_err(ImportFailed::refused)?;

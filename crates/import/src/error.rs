@@ -44,6 +44,8 @@ pub enum ImportError {
     UnknownMember { line: u64, name: String },
     #[error("line {line}: {cause}")]
     Message { line: u64, cause: MessageInvalid },
+    #[error("line {line} is encrypted already; export it with --decrypt, or send it as it is")]
+    Encrypted { line: u64 },
     #[error(
         "the header in line {line} has no column {name:?}; pass one of these to --key-from: {columns}; or, if the \
          header is further down, skip the lines above it with --skip LINES"

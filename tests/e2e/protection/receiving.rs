@@ -98,6 +98,18 @@ fn a_key_of_the_wrong_kind_is_named() {
 }
 
 #[test]
+fn an_exported_ciphertext_is_not_encrypted_again() {
+    let server = Server::start();
+    for line in ["keypair create payroll", "queue create payroll", "send payroll 100 --encrypt-to payroll.pub"] {
+        run(&server, line).ok();
+    }
+    let exported = run(&server, "peek payroll --output json").stdout;
+    let again = server.run_with(&["send", "payroll", "--messages", "--encrypt-to", "payroll.pub"], &exported);
+    assert_refused(&again, "is encrypted already");
+    assert_eq!(server.queue("payroll")["messages"], 1);
+}
+
+#[test]
 fn an_encrypted_message_stays_until_its_key_is_given() {
     let server = start_with_keys();
     run(&server, "queue create payroll --recipient payroll.pub --require encrypted").ok();
