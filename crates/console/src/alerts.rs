@@ -203,7 +203,7 @@ fn refusals(seen: &Observed) -> impl Iterator<Item = Alert> {
     seen.refusals.iter().filter(move |record| users.insert(record.user.clone())).map(|record| Alert {
         urgency: Urgency::Soon,
         title: visible(&format!("{} was refused access to {}", record.user, record.object)),
-        text: format!("{} That was {} ago.", sentence(&record.detail), approximate(seen.now.since(record.at))),
+        text: format!("Cause: {} That was {} ago.", sentence(&record.detail), approximate(seen.now.since(record.at))),
         remedy: page("audit?action=access.refused&user=", record.user.as_str(), "View refusals"),
     })
 }

@@ -97,7 +97,7 @@ fn push(values: &mut VecDeque<f32>, value: f32, most: usize) {
 impl Measure {
     fn title(self) -> &'static str {
         match self {
-            Measure::Messages => "Messages in queues",
+            Measure::Messages => "Messages",
             Measure::Sent => "Sent per second",
             Measure::Received => "Received per second",
             Measure::DeadLetters => "Dead letters",

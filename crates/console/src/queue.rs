@@ -6,6 +6,7 @@ use axum::extract::State;
 use axum::response::Response;
 use handfast_client::{PeekOptions, PeekedMessage, QueuePosition, QueueView};
 use handfast_protocol::{Closed, Order, QueueName, QueuePart, RightsOn, show_byte_count};
+use handfast_server::wall_clock;
 
 use super::blocked_keys::BlockedKeys;
 use super::body::preview;
@@ -13,7 +14,7 @@ use super::chart::Chart;
 use super::connections::{Connections, Holder};
 use super::error::PageError;
 use super::fields::{Fields, address};
-use super::format::{RelativeTime, counted, grouped, visible};
+use super::format::{RelativeTime, approximate, counted, grouped, visible};
 use super::history::Past;
 use super::layout::{At, Layout};
 use super::limits::{BODY_SHOWN_BYTES, MESSAGES_SHOWN, PREVIEW_BYTES};
@@ -196,7 +197,7 @@ fn tabs(queue: &QueueName, listed: Option<QueuePart>) -> Vec<Tab> {
 }
 
 fn figures(queue: &QueueView) -> Vec<Figure> {
-    let oldest = queue.oldest_at.map_or_else(|| "–".to_owned(), |at| RelativeTime(at).text());
+    let oldest = queue.oldest_at.map_or_else(|| "–".to_owned(), |at| approximate(wall_clock().since(at)));
     let readers = queue.waiting_receives + u64::from(queue.has_exclusive_reader);
     let all = [
         ("Messages", grouped(queue.messages)),

@@ -37,6 +37,7 @@ const refresh = async () => {
   if (answer.type === "opaqueredirect") return location.reload();
   // The server is stopping, or its cluster has no leader.
   if (answer.status === 503) throw new Error("unavailable");
+  document.getElementById("gone").hidden = answer.status !== 404;
   if (!answer.ok) return;
   const fresh = new DOMParser().parseFromString(await answer.text(), "text/html");
   for (const part of parts) {

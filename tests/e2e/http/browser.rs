@@ -66,7 +66,10 @@ fn break_things(server: &Server) -> String {
     run_all(server, &["send payroll 100 --sign shop.key --encrypt-to payroll.pub"]);
     let shop = Visitor::added(server, &["shop"]);
     run_all(server, &["queue grant invoices shop ReceiveMessage", "user signing-key shop shop.pub"]);
-    assert_eq!(request_with(server, "POST /v1/queues/invoices/receive?timeout=10m", shop.headers(), b"").status, 200);
+    let begun = request_with(server, "POST /v1/transactions?timeout=10m", shop.headers(), b"");
+    let headers =
+        format!("{}handfast-transaction: {}\r\n", shop.headers(), begun.header("handfast-transaction").unwrap());
+    assert_eq!(request_with(server, "POST /v1/queues/invoices/receive", &headers, b"").status, 200);
     assert_eq!(request_with(server, "POST /v1/queues/payroll/messages", shop.headers(), b"1").status, 404);
     std::fs::rename(server.path("stock.db"), server.path("moved.db")).unwrap();
     server.run(&["user", "add", "ann", "--administrator", "--output", "json"]).json()["key"]

@@ -286,7 +286,7 @@ async fn the_overview_of_very_many_queues_has_their_alerts() {
     server.kill();
     server.start_again();
     let (ann, shop) = (Visitor::added(&server, &["ann", "--administrator"]), Visitor::added(&server, &["shop"]));
-    until("a sample is taken", || ann.page("").contains("Messages in queues</span> <b>1<"));
+    until("a sample is taken", || ann.page("").contains("Messages</span> <b>1<"));
     ann.sees("", &["zebra is full"]);
     assert!(!shop.page("").contains("zebra"));
     run_all(&server, &["receive zebra"]);

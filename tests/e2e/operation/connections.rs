@@ -24,7 +24,7 @@ async fn a_consumer_that_hangs_is_found_and_closing_it_releases_its_message() {
     let listed = json(&server, &["connection", "list", "--queue", "orders"]);
     let [holds, waits] = &listed.as_array().unwrap()[..] else { panic!("{listed:#}") };
     let counts = ["waiting_receives", "open_transactions", "held_messages"];
-    assert_eq!([holds, waits].map(|it| counts.map(|count| it[count].as_u64().unwrap())), [[0, 1, 1], [1, 0, 0]]);
+    assert_eq!([holds, waits].map(|it| counts.map(|count| it[count].as_u64().unwrap())), [[0, 1, 1], [1, 1, 0]]);
     let client = format!("handfast-client {} (handfast, pid {})", env!("CARGO_PKG_VERSION"), waiting.pid());
     assert_eq!((&waits["client"], &waits["protocol"]), (&json!(client), &json!("handfast")));
     let consumes = json!([{"queue": "orders", "waiting_receives": 0, "held_messages": 1, "exclusive": false}]);
@@ -53,6 +53,24 @@ async fn a_consumer_that_hangs_is_found_and_closing_it_releases_its_message() {
     assert_eq!(each(&json(&server, &["audit", "--action", "connection.close"]), "object"), [connection]);
     assert!(server.run(&["connection", "show", "seven"]).refused(1).contains("is not the id of a connection"));
     assert_has(&http_get(server.address(), "/metrics"), &["handfast_locked_oldest_seconds 0"]);
+}
+
+#[tokio::test]
+async fn a_transaction_that_waits_for_its_first_message_is_not_open() {
+    let (_server, handfast) = with_orders(&[]).await;
+    let listed = async {
+        loop {
+            let page = handfast.connections(ConnectionFilter::new().queue("orders")).await.unwrap();
+            if let Some(consumer) = page.connections.into_iter().next() {
+                return consumer;
+            }
+        }
+    };
+    let consumer = tokio::select! {
+        consumer = listed => consumer,
+        _ = handfast.begin_receive("orders", LONG) => panic!("the queue is empty"),
+    };
+    assert_eq!((consumer.waiting_receives, consumer.open_transactions), (1, 0));
 }
 
 #[tokio::test]

@@ -90,9 +90,10 @@ async fn s12_the_journal_of_the_dead_letter_queue_needs_the_permission_for_all_d
 #[tokio::test]
 async fn one_request_examines_a_bounded_part_of_a_queue() {
     let (_server, handfast) = with_orders(&[]).await;
-    for priority in [Priority::HIGHEST, Priority::default()] {
+    // The bodies of a larger batch would be stored separately, and a search does not read those.
+    for priority in [Priority::HIGHEST, Priority::default()].repeat(4) {
         let large = Message::bytes(vec![0; 60_000]).priority(priority);
-        handfast.send_batch("orders", vec![large; 40]).await.unwrap();
+        handfast.send_batch("orders", vec![large; 10]).await.unwrap();
     }
     let last = handfast.send("orders", Message::text("last")).await.unwrap();
     let (found, examined) = find(&handfast, MessageSearch::id(last)).await;

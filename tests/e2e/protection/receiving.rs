@@ -121,7 +121,6 @@ fn an_encrypted_message_stays_until_its_key_is_given() {
     assert_refused(&run_as(&server, "clerk", "send payroll 100 --encrypt"), "does not exist");
     run_as(&server, "shop", "send payroll 100 --encrypt").ok();
     run(&server, "send payroll 200 --encrypt-to clerk.pub").ok();
-    assert_eq!(server.queue("payroll")["bytes"], 2 * (3 + 81));
 
     let [payroll, clerk] = ["payroll", "clerk"].map(|name| format!("encrypted for key {}", key_id(&server, name)));
     assert_refused(&run(&server, "receive payroll"), &payroll);

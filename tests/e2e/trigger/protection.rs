@@ -54,7 +54,7 @@ fn s24_what_a_trigger_sends_on_is_protected_anew() {
     }
     let send = "[send]\nqueue = 'shipments'\nsign = 'clerk.key'\nencrypt_to = 'shop.pub'\n";
     let wrong = run_trigger(&server, &format!("[decrypt]\nkeys = ['shop.key']\n{send}"));
-    assert!(wrong.code != Some(0) && wrong.stderr.contains("recipient"), "{wrong:?}");
+    assert!(wrong.code != Some(0) && wrong.stderr.contains("add its private key"), "{wrong:?}");
 
     let insert = database("insert into pay values (:handfast.nonce, :handfast.signer, :pay)");
     run_trigger(&server, &format!("{DECRYPT}{insert}{send}")).done();

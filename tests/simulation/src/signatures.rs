@@ -106,7 +106,11 @@ impl World {
                 before: None,
             },
             33..=35 => leader::Request::Purge { name: name(self.pick(&[ORDERS, INBOX])), to_dead_letter: true },
-            36 | 37 => leader::Request::ReturnGroup { group: GroupId(self.random.below(4)), to },
+            36 | 37 => {
+                let groups = self.server.node.state().queue.groups().0.map(|(id, _)| id);
+                let groups: Vec<_> = groups.chain([GroupId::OTHERS]).collect();
+                leader::Request::ReturnGroup { group: self.pick(&groups), to }
+            }
             _ => {
                 let letters = self.server.messages(QueueName::dead_letter().as_str());
                 leader::Request::ReturnDeadLetters { ids: letters.last().map(|last| last.id).into_iter().collect(), to }
