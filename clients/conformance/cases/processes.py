@@ -1,7 +1,11 @@
 from __future__ import annotations
 
+import json
+import re
+
 import pytest
 from driver import Driver, Handle, message
+from private_servers import Handfast
 from stored import Queue
 
 
@@ -56,3 +60,11 @@ def test_a_forgotten_transaction_never_commits(hf: Handle, queue: Queue) -> None
     assert queue.texts() == ["order"]
     hf.send(queue, "next")
     assert queue.texts() == ["order", "next"]
+
+
+def test_an_operator_sees_which_process_holds_a_message(hf: Handle, server: Handfast, queue: Queue) -> None:
+    queue.put("order")
+    tx = hf.begin()
+    tx.receive(queue)
+    [connection] = json.loads(server.request("GET", f"/v1/connections?queue={queue}"))
+    assert re.fullmatch(r"handfast-\S+ \S+ \([^/]+, pid [0-9]+\)", connection["client"])
