@@ -101,7 +101,7 @@ def test_each_client_reads_what_each_other_one_has_signed_and_encrypted(
         *(["--signed-for", to] if signed_for else []),
     ]
     eventually(lambda: queue.show()["messages"])
-    read = json.loads(there.run("receive", queue.name, *flags, "--output", "json"))
+    [read] = json.loads(there.run("receive", queue.name, *flags, "--output", "json"))
     assert (read["body"], read["signer"]) == ("secret", "shop")
     server.run("send", to, "answer", "--sign", keys.shop.private, "--encrypt-to", keys.payroll.public, "--label", "pay")
     reader = driver.connect(there.url)
