@@ -91,7 +91,7 @@ final class Conversions {
 
     static void checkProperty(String name, Object value) throws MessageFormatException {
         checkName(name);
-        if (name.startsWith(MessageMapping.RESERVED)) {
+        if (MessageMapping.isReserved(name)) {
             throw new IllegalArgumentException("names that begin with " + MessageMapping.RESERVED + " are reserved");
         }
         ValueType type = ValueType.of(value);

@@ -25,11 +25,18 @@ final class MessageMapping {
     private static final String TYPES = RESERVED + "types";
     private static final String FIELDS = RESERVED + "jms";
     private static final String SENDER = RESERVED + "sender";
+    private static final String SIGNATURE = RESERVED + "signature";
+    private static final String ENCRYPTION = RESERVED + "encryption";
     private static final int LABEL_MAX = 249;
     private static final int[] NATIVE_PRIORITY = {0, 0, 1, 2, 3, 4, 5, 6, 7, 7};
     private static final int[] JMS_PRIORITY = {0, 2, 3, 4, 5, 6, 7, 9};
 
     private MessageMapping() {}
+
+    /** The headers of signatures and encryption are properties, so that a program can see them and send them on. */
+    static boolean isReserved(String name) {
+        return name.startsWith(RESERVED) && !name.equals(SIGNATURE) && !name.equals(ENCRYPTION);
+    }
 
     /** The message's JMSMessageID travels with it. If that is null, receivers see the id that the server assigns. */
     static handfast.Message encode(JmsMessage message, Envelope envelope) throws JMSException {
@@ -168,7 +175,7 @@ final class MessageMapping {
         Map<String, Object> properties = message.properties();
         Map<String, String> types = object(headers.get(TYPES));
         headers.forEach((name, text) -> {
-            if (!name.isEmpty() && !name.startsWith(RESERVED) && !name.equals(USER_ID)) {
+            if (!name.isEmpty() && !isReserved(name) && !name.equals(USER_ID)) {
                 properties.put(name, typed(text, types.get(name)));
             }
         });
