@@ -220,7 +220,7 @@ class Handfast:
 
     def run(self, *args: str) -> str:
         """Runs a command of the program. Returns its output."""
-        environment = {**os.environ, "HANDFAST_SERVER": self.url}
+        environment = {**os.environ, "HANDFAST_SERVER": self.url, "HANDFAST_KEY_FILE": ""}
         command = [self.program, *args]
         ended = subprocess.run(command, cwd=self.path, env=environment, capture_output=True)
         if ended.returncode != 0:

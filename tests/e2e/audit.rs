@@ -1,7 +1,7 @@
 //! The audit log of a real server: its interfaces, a flood of refusals, and crashes between a change and its record.
 
 use futures_util::{StreamExt, stream};
-use handfast_client::{Handfast, Message, PrivateKey, RefusalCode};
+use handfast_client::{Handfast, Message, PrivateKey, RefusalCode, SendError};
 use serde_json::{Value, json};
 
 use crate::harness::{Run, Server, plain, until};
@@ -80,7 +80,8 @@ async fn s21_refused_sends_are_counted_in_one_record_a_minute() {
     let send = |_| async { shop.send("payroll", Message::text("pay me")).await.unwrap_err() };
     let refusals: Vec<_> = stream::iter(0..sends).map(send).buffer_unordered(100).collect().await;
     let minutes = began.elapsed().as_secs() / 60;
-    let is_hidden = |error: &_| matches!(error, handfast_client::SendError::Request(error) if error.code() == Some(RefusalCode::QueueNotFound));
+    let hidden = Some(RefusalCode::QueueNotFound);
+    let is_hidden = |error: &_| matches!(error, SendError::Request(error) if error.code() == hidden);
     assert!(refusals.iter().all(is_hidden));
     let refused = || audit(&server, &["--user", "shop", "--queue", "payroll", "--action", "access.refused"]);
     until("the counts add up", || {
@@ -148,24 +149,23 @@ fn kill_at(server: &mut Server, at: &str, args: &[&str]) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a51_a_kill_leaves_a_change_with_its_record_or_neither() {
-    let (mut server, _) = with_orders(&["order"; POINTS.len()]).await;
-    for (number, (point, survives)) in POINTS.into_iter().enumerate() {
-        let (xid, group) = (format!("7:0{number}:"), format!("group{number}"));
-        let handfast = Handfast::connect(&server.url()).await.unwrap();
+    let (xid, group) = ("7:01:", "clerks");
+    for (point, survives) in POINTS {
+        // A server that had such an entry already would stop at it while it starts.
+        let (mut server, handfast) = with_orders(&["order"]).await;
         prepare(&handfast, &xid.parse().unwrap()).await;
-        handfast.add_group(&group).await.unwrap();
+        handfast.add_group(group).await.unwrap();
         drop(handfast);
         let is_recorded = |server: &Server, action, text: &str| {
             audit(server, &["--action", action]).iter().any(|record| record.to_string().contains(text))
         };
 
-        let shipped = server.bodies("shipments").len();
-        kill_at(&mut server, &format!("{point}/force-branch"), &["transaction", "resolve", &xid, "commit", "--force"]);
-        let is_changed = server.bodies("shipments").len() > shipped;
-        assert_eq!((is_changed, is_recorded(&server, "transaction.resolve", &xid)), (survives, survives), "{point}");
+        kill_at(&mut server, &format!("{point}/force-branch"), &["transaction", "resolve", xid, "commit", "--force"]);
+        let is_changed = !server.bodies("shipments").is_empty();
+        assert_eq!((is_changed, is_recorded(&server, "transaction.resolve", xid)), (survives, survives), "{point}");
 
-        kill_at(&mut server, &format!("{point}/grant"), &["queue", "grant", "orders", &group, "PeekMessage"]);
-        let is_changed = server.run(&["queue", "rights", "orders"]).ok().contains(&group);
-        assert_eq!((is_changed, is_recorded(&server, "queue.grant", &group)), (survives, survives), "{point}");
+        kill_at(&mut server, &format!("{point}/grant"), &["queue", "grant", "orders", group, "PeekMessage"]);
+        let is_changed = server.run(&["queue", "rights", "orders"]).ok().contains(group);
+        assert_eq!((is_changed, is_recorded(&server, "queue.grant", group)), (survives, survives), "{point}");
     }
 }

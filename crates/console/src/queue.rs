@@ -84,8 +84,8 @@ pub struct MessageRow {
     pub attempts: u32,
     /// When a scheduled message is due, or when a journaled one was received.
     pub due_or_received: Option<RelativeTime>,
-    /// The class of an acknowledgment, or an empty string.
-    pub acknowledgment: String,
+    /// The id of the message that this one acknowledges.
+    pub acknowledges: Option<String>,
     pub holder: Option<Holder>,
 }
 
@@ -105,7 +105,9 @@ impl MessageRow {
             arrived: RelativeTime(message.arrived_at),
             attempts: message.attempts + message.abandoned,
             due_or_received: journaled_at.or(message.deliver_at).map(RelativeTime),
-            acknowledgment: message.acknowledgment_class.map(|class| class.to_string()).unwrap_or_default(),
+            acknowledges: message
+                .acknowledgment_class
+                .map(|_| visible(&String::from_utf8_lossy(&message.properties.correlation_id))),
             holder: peeked.held_by.as_deref().map(Holder::of_transaction),
         }
     }

@@ -66,7 +66,7 @@ fn s18_s23_each_message_has_its_result() {
             let digits: Vec<_> = covered.iter().map(|byte| format!("{byte:02x}")).collect();
             assert_eq!(digits.concat(), expected, "{}", case["name"]);
         }
-        let queue = QueueName::new(case["signed_for"].as_str().unwrap_or(text(&case["queue"]))).unwrap();
+        let queue = QueueName::to_read(case["signed_for"].as_str().unwrap_or(text(&case["queue"]))).unwrap();
         let signer = trusted.verify(&signed, queue.whole().as_str()).map(|signer| {
             let (key, nonce) = (signer.key.to_string(), signer.nonce.to_string());
             json!({"signer": signer.name, "key_id": key, "nonce": nonce, "signed_at_ms": signer.signed_at.0})

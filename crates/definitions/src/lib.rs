@@ -53,5 +53,6 @@ impl DefinitionsError {
 /// Returns the file of the server's definitions. The same definitions give the same text.
 pub async fn export(client: &Handfast) -> Result<String, DefinitionsError> {
     let definitions = server::read_all(client).await?;
-    Ok(plan::off_thread(move || definitions.to_string()).await)
+    let text = plan::off_thread(move || definitions.to_string()).await;
+    Ok(if text.is_empty() { "# The server has no definitions.\n".to_owned() } else { text })
 }

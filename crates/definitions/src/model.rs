@@ -89,6 +89,14 @@ pub(crate) struct Resource {
     pub foreign_keys: bool,
 }
 
+/// The settings that a queue has unless the file says otherwise.
+pub(crate) fn defaults_of(name: &QueueName) -> SettingsInForce {
+    match *name == QueueName::dead_letter() {
+        true => SettingsInForce::allowing(u32::MAX, u32::MAX),
+        false => SettingsInForce::default(),
+    }
+}
+
 impl Access {
     /// The owner, unless the queue belongs to the administrators.
     pub fn named_owner(&self) -> Option<&UserName> {

@@ -11,7 +11,7 @@ use handfast_import::Text;
 use handfast_protocol::settings::SETTINGS;
 use handfast_protocol::{
     EncodedKey, Filter, QueueName, RemoteName, ResourceKind, ResourceName, Rights, RightsOn, ServerList, Settings,
-    SettingsInForce, UserName,
+    UserName,
 };
 use handfast_tls::canonical_subject;
 use toml::Spanned;
@@ -19,6 +19,7 @@ use toml::de::{DeTable, DeValue};
 
 use crate::model::{
     ADMINISTRATORS, Definitions, EVERYONE, Group, Permissions, Queue, Referred, Remote, Resource, Subscription, User,
+    defaults_of,
 };
 use crate::{FILE_BYTES_MAX, Invalid};
 
@@ -246,7 +247,7 @@ impl Definitions {
                 }
             }
         }
-        let default = SettingsInForce::default();
+        let default = defaults_of(&name);
         queue.settings = item.check(default.changed(&settings.completed(&default)))?;
         item.insert(&mut self.queues, name, queue, &format!("queue {}", item.key))
     }

@@ -10,7 +10,7 @@ use tokio::task::spawn_blocking;
 
 use crate::difference::{AccessChange, Comparison, access_changes};
 use crate::model::{Access, Definitions, Remote, Resource};
-use crate::{DefinitionsError, server};
+use crate::{DefinitionsError, Invalid, server};
 
 /// Parsing can take a hundred times a file's size in memory, so a server parses one file at a time.
 static PARSING: Semaphore = Semaphore::const_new(1);
@@ -59,6 +59,10 @@ pub(crate) enum Request {
 impl Plan {
     /// Checks the file, and compares it with the server. This changes nothing.
     pub async fn new(client: &Handfast, file: &[u8]) -> Result<Plan, DefinitionsError> {
+        // This is what a failed export leaves behind.
+        if file.trim_ascii().is_empty() {
+            return Err(Invalid { line: 1, reason: "the file is empty".to_owned() }.into());
+        }
         let (turn, bytes) = (PARSING.acquire().await, file.to_vec());
         // The work goes on if the caller is cancelled, so it keeps the turn.
         let file = off_thread(move || {

@@ -2,10 +2,10 @@
 
 use std::fmt::{self, Display, Formatter};
 
-use handfast_protocol::settings::{Figure, SettingRow};
-use handfast_protocol::{Filter, RightsOn, SettingsInForce};
+use handfast_protocol::settings::{Figure, SETTINGS, SettingRow};
+use handfast_protocol::{Filter, QueueName, RightsOn, SettingsInForce};
 
-use crate::model::{Definitions, Permissions, Queue};
+use crate::model::{Definitions, Permissions, Queue, defaults_of};
 
 impl Display for Definitions {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
@@ -31,7 +31,7 @@ impl Display for Definitions {
             lines.extend(remote.user.iter().map(|user| format!("as = {}", quoted(user))));
             tables.push(lines);
         }
-        tables.extend(self.queues.iter().map(|(name, queue)| of_queue(&key(name), queue)));
+        tables.extend(self.queues.iter().map(|(name, queue)| of_queue(name, queue)));
         for ((topic, queue), subscription) in &self.subscriptions {
             let ends = [format!("topic = {}", quoted(topic)), format!("queue = {}", quoted(queue))];
             let filters: Vec<String> = subscription.filters.iter().map(|filter| array(filter.conditions())).collect();
@@ -53,15 +53,15 @@ impl Display for Definitions {
     }
 }
 
-fn of_queue(name: &str, Queue { settings, access, .. }: &Queue) -> Vec<String> {
-    let mut lines = vec![format!("[queues.{name}]")];
-    for (row, text) in settings.differences().changes() {
+fn of_queue(name: &QueueName, Queue { settings, access, .. }: &Queue) -> Vec<String> {
+    let (mut lines, default) = (vec![format!("[queues.{}]", key(name))], defaults_of(name));
+    for row in SETTINGS.iter().filter(|row| row.text(settings) != row.text(&default)) {
         let is_bare = match row.figure(settings) {
             Figure::Number(_) | Figure::Rank(_) => readable(row, settings).parse::<i64>().is_ok(),
             Figure::Flag(_) => true,
             Figure::Null | Figure::Text(_) => false,
         };
-        let value = if is_bare { text.to_owned() } else { quoted(readable(row, settings)) };
+        let value = if is_bare { row.text(settings) } else { quoted(readable(row, settings)) };
         lines.push(format!("{} = {value}", row.name));
     }
     lines.extend(access.owner.iter().map(|owner| format!("owner = {}", quoted(owner))));

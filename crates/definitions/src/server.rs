@@ -7,7 +7,7 @@ use handfast_client::{Handfast, RefusalCode, RequestError};
 use handfast_protocol::settings::FormValues;
 use handfast_protocol::{Filter, QueueName, RemoteName, ResourceKind, Rights, SettingsInForce, UserName};
 
-use crate::model::{Access, Definitions, Group, Permissions, Queue, Remote, Resource, Subscription, User};
+use crate::model::{Access, Definitions, Group, Permissions, Queue, Remote, Resource, Subscription, User, defaults_of};
 
 /// The number of requests for permissions that are in flight together.
 const PIPELINED: usize = 64;
@@ -42,7 +42,7 @@ pub(crate) async fn read_all(client: &Handfast) -> Result<Definitions, RequestEr
             queue.access = Access::default();
         }
         let exists_by_itself = outgoing.contains(name) || *name == QueueName::dead_letter();
-        !exists_by_itself || has_access || queue.settings != SettingsInForce::default()
+        !exists_by_itself || has_access || queue.settings != defaults_of(name)
     });
     Ok(server)
 }

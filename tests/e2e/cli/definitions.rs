@@ -60,6 +60,9 @@ fn an_export_rebuilds_the_server_and_can_be_applied_again() {
             "subscribe prices orders --where region=apac",
             "subscribe prices quotes@berlin",
             "subscribe rates@berlin prices --on-demand",
+            // Ann gets these in the copy, because she subscribes there.
+            "queue grant quotes@berlin ann WriteMessage",
+            "queue grant rates@berlin ann WriteMessage",
             "send rejected secret",
         ],
     );
@@ -144,6 +147,8 @@ fn a_file_changes_what_it_names_and_nothing_else() {
 #[test]
 fn a_bad_file_changes_nothing() {
     let server = Server::start();
+    assert_eq!(changes(&apply(&server, &export(&server), &[]).json()), [""; 0]);
+    assert!(apply(&server, "\n", &[]).refused(1).contains("the file is empty"));
     run(&server, &["queue create orders"]);
     let before = export(&server);
     assert_eq!(before, "[queues.orders]\n");
@@ -184,7 +189,7 @@ async fn signing_keys_are_carried_and_never_dropped() {
     ann.create_queue_with("payroll", recipient.set("require", "both").unwrap()).await.unwrap();
     let file = export(&source);
     assert!(file.contains(&format!("signing-keys = [\"{}\"]", first.encoded())), "{file}");
-    apply(&copy, &file, &[]).ok();
+    assert!(apply(&copy, &file, &[]).stderr.starts_with("note: the new users have no keys yet"));
     assert_eq!(export(&copy), file);
 
     let refused = |file: &str, words| assert!(apply(&source, file, &[]).refused(1).contains(words), "{words}");

@@ -82,10 +82,13 @@ journal quota     1073741824
 base priority     0
 order             queue
 topic             no
+require           -
+recipient         -
 form              -
 form values       -
 ttrq ms           -
 when full         wait
+audit             none
 ";
     assert!(rest.ends_with(settings), "{rest}");
 }

@@ -69,7 +69,7 @@ fn subscriptions_are_changed_and_a_suspended_one_raises_an_alert() {
     );
     shop.press("queues", "Create", &[("name", "emea")], "Queue created");
     let entered = [("queue", "emea"), ("where", "region=emea\r\npriority>=5\r\n")];
-    shop.press(prices, "Subscribe", &entered, "region=emea and priority&#62;=5");
+    shop.press(prices, "Subscribe", &entered, "priority&#62;=5 and region=emea");
     ann.press(prices, "Revoke", &[("user", "shop"), ("right", "ReceiveMessage")], "suspended");
     until("the overview has the alert", || ann.page("").contains("1 subscription is suspended"));
     ann.sees("", &["emea gets no copies from prices, because shop lacks a permission"]);
@@ -134,11 +134,13 @@ fn a_cut_link_is_explained_and_its_remote_is_paused_and_adopted() {
     visitor.sees(page, &["parcels@berlin", "until you resume it"]);
     visitor.press(page, "Test", &[], ">passed<");
     visitor.press(page, "Resume", &[], "Delivery resumed");
-    until("it is delivered", || berlin.bodies("parcels") == ["one"] && visitor.page(page).contains("No messages are"));
+    until("it is delivered", || {
+        berlin.bodies("parcels") == ["one"] && visitor.page(page).contains("messages</dt><dd>0<")
+    });
 
     berlin.kill();
-    run_all(&server, &["send parcels@berlin two"]);
     until("the overview leads to it", || visitor.page("").contains(page));
+    run_all(&server, &["send parcels@berlin two"]);
     visitor.press(page, "Test", &[], "berlin does not answer");
     // Another server takes the address.
     let other = Server::start_at(berlin.address());
@@ -164,7 +166,7 @@ fn a_consumer_that_hangs_is_found_and_its_connection_closed() {
         let page = ann.page(link);
         assert!(page.contains("shop at 127.0.0.1") && page.contains("&#60;img src=x"), "{link}: {page}");
     }
-    ann.sees("connections?user=nobody", &["0 connections"]);
+    ann.sees("connections?user=ann&holding=on", &["0 connections"]);
     ann.sees("", &["Version ", "Memory", "Disk", "<meter"]);
     assert!(!shop.page("").contains("Memory") && shop.open("connections").status == 403);
     run_all(&server, &["user grant shop GetProperties"]);
