@@ -1,6 +1,7 @@
 //! The dead-letter pages: dead letters grouped by cause, with actions to return or discard a group or a selection.
 
 use std::collections::BTreeSet;
+use std::time::Instant;
 
 use askama::Template;
 use axum::extract::State;
@@ -15,7 +16,7 @@ use super::error::PageError;
 use super::fields::{Fields, address, redirect};
 use super::format::{RelativeTime, counted, grouped};
 use super::layout::{At, Layout};
-use super::limits::{DEAD_LETTERS_READ_MAX, MESSAGES_SHOWN, PREVIEW_BYTES};
+use super::limits::{MESSAGES_SHOWN, PREVIEW_BYTES, SEARCH_TIME};
 use super::pager::Pager;
 use super::queue::MessageRow;
 use super::user::{ConsoleUser, if_may};
@@ -208,13 +209,12 @@ async fn letters(
         "" => None,
         place => Some(place.parse::<QueuePosition>().map_err(|error| PageError::malformed(error.to_string()))?),
     };
-    let (mut found, mut read) = (Vec::new(), 0);
-    while read < DEAD_LETTERS_READ_MAX {
+    let (mut found, began) = (Vec::new(), Instant::now());
+    loop {
         let looked = user.client.peek(queue.as_str(), after, PEEK_LIMIT, PREVIEW_BYTES).await?;
         if looked.is_empty() {
             return Ok((found, None));
         }
-        read += looked.len();
         for letter in looked {
             after = Some(letter.place);
             if is_wanted(&letter) {
@@ -224,8 +224,10 @@ async fn letters(
                 return Ok((found, after.map(|place| place.to_string())));
             }
         }
+        if began.elapsed() >= SEARCH_TIME {
+            return Ok((found, after.map(|place| place.to_string())));
+        }
     }
-    Ok((found, after.map(|place| place.to_string())))
 }
 
 fn line(letter: &PeekedMessage) -> Option<DeadLetterRow> {

@@ -33,9 +33,6 @@ pub const VERIFIED_BYTES_MAX: u64 = 4 << 20;
 /// Bytes of a binary body shown as a hex dump.
 pub const HEX_SHOWN_BYTES: usize = 4 << 10;
 
-/// Dead letters that one request reads to find those of a group.
-pub const DEAD_LETTERS_READ_MAX: usize = 20_000;
-
 /// In-doubt transactions that a page examines: the most that the server returns in one response.
 pub const IN_DOUBT_MAX: u32 = 1_000;
 
