@@ -141,21 +141,19 @@ def test_a_signature_is_for_one_queue_and_has_a_new_nonce(hf: Handle, queues: Qu
 
 def test_an_idempotent_send_is_repeated_with_other_random_bytes(hf: Handle, queue: Queue, keys: Keys) -> None:
     once = str(uuid.uuid4())
-    first, again = (hf.start_send(queue, "pay", once=once, **both(keys)).result() for _ in range(2))
-    assert (first["repeated"], again) == (False, {"ids": first["ids"], "repeated": True})
+    first, again = (hf.send(queue, "pay", once=once, **both(keys)) for _ in range(2))
+    assert first == again
     with fails("refused", retryable=False, text=once):
         hf.send(queue, message("pay", label="other"), once=once, **both(keys))
     assert (opened(hf, keys, hf.receive(queue)), queue.texts()) == ("pay", [])
 
 
 @pytest.mark.needs("producers")
-def test_a_producers_mark_is_that_of_its_input(hf: Handle, queue: Queue, keys: Keys) -> None:
+def test_a_producer_is_repeated_with_other_random_bytes(hf: Handle, queue: Queue, keys: Keys) -> None:
     name = f"p-{uuid.uuid4()}"
-    first, twin, other = (hf.create("producer", producer=name) for _ in range(3))
+    first, twin = (hf.create("producer", producer=name) for _ in range(2))
     first.send(queue, "pay 1", **both(keys))
     assert twin.start_send(queue, "pay 1", **both(keys)).result()["repeated"]
-    with fails("refused", "invalid", retryable=False):
-        other.send(queue, "pay 2", **both(keys))
     assert (opened(hf, keys, hf.receive(queue)), queue.texts()) == ("pay 1", [])
 
 

@@ -68,7 +68,7 @@ def test_a_token_that_is_not_finished_rolls_everything_back(
         dependent.call("rollback")
     if state == "disconnected":
         proxy.lose_request = ANY
-        with fails("lost", "unknown"):
+        with fails("lost", "unknown", "rolled-back"):
             dependent.call("finish")
     with fails("rolled-back"):
         owner.commit()

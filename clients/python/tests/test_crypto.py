@@ -123,6 +123,13 @@ def test_s24_the_text_of_an_error_stays_in_the_program(
     assert "secret" not in letter.error
 
 
+def test_a_producer_notices_another_plaintext(hf: handfast.Handfast, queue: str, keys: Keys) -> None:
+    first, other = hf.producer(queue), hf.producer(queue)
+    first.send(queue, "pay 1", encrypt_to=keys.payroll.public)
+    with pytest.raises(handfast.Refused, match=queue):
+        other.send(queue, "pay 2", encrypt_to=keys.payroll.public)
+
+
 def test_an_older_server_takes_no_idempotent_send_with_keys(
     hf: handfast.Handfast, queue: str, keys: Keys, monkeypatch: pytest.MonkeyPatch
 ) -> None:
