@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use askama::Template;
 use axum::extract::State;
 use axum::response::Response;
-use handfast_client::{AuditFilter, ConnectionFilter, Overview, SubscriptionView, Usage};
+use handfast_client::{AuditFilter, AuditRecord, ConnectionFilter, Overview, SubscriptionView, Usage};
 use handfast_protocol::{QueueName, Rights, Timestamp, show_byte_count};
 use handfast_queue::leader::{QueueOrder, QueueSearch, QueueView, Request as QueueRequest, Response as QueueResponse};
+use handfast_queue::limits::AUDIT_LEVEL;
 use handfast_state_machine::{Request, Response as CoreResponse};
 
 use super::alerts::{Alert, LISTED_OF_KIND, LOCKED_FOR, Observed, REFUSED_WITHIN, Remedy, alerts, suspended_count};
@@ -177,9 +178,7 @@ async fn observe(
     let cluster = if_may(may && is_member, client.members()).await?;
     let slow = ConnectionFilter::new().held_for(LOCKED_FOR).limit(LISTED_OF_KIND as u32);
     let slow_consumers = if_may(may, client.connections(slow)).await?.map(|found| (found.connections, found.total));
-    let since = Timestamp(wall_clock().0.saturating_sub(REFUSED_WITHIN.as_millis() as u64));
-    let refused = AuditFilter::new().action("access.refused").since(since).newest_first();
-    let refusals = if_may(user.may(console, Rights::GET_PERMISSIONS), client.audit(&refused)).await?;
+    let refusals = refusals(console, user).await?;
     let has_suspended = gauges.as_deref().is_some_and(|gauges| suspended_count(gauges) > 0);
     let suspended = if has_suspended { find_suspended(user, &queues).await? } else { None };
     let parts = [
@@ -214,7 +213,7 @@ async fn observe(
         hidden: parts.into_iter().filter(|(is_seen, _)| !is_seen).map(|(_, part)| part).collect(),
         groups: groups.unwrap_or_default(),
         full,
-        refusals: refusals.map(|found| found.records).unwrap_or_default(),
+        refusals: refusals.unwrap_or_default(),
         slow_consumers: slow_consumers.unwrap_or_default(),
         suspended,
         cluster,
@@ -223,6 +222,18 @@ async fn observe(
         key_expiry: ends(stats.authenticator.earliest_key_expiry()),
         gauges: gauges.unwrap_or_default(),
     })
+}
+
+/// Returns the latest refused requests, or `None` if the user may not see them.
+async fn refusals(console: &Console, user: &ConsoleUser) -> Result<Option<Vec<AuditRecord>>, PageError> {
+    // A cluster with older members has no audit log yet (P64).
+    if console.sessions.core.level().await.map_err(|_| PageError::stopping())? < AUDIT_LEVEL {
+        return Ok(Some(Vec::new()));
+    }
+    let since = Timestamp(wall_clock().0.saturating_sub(REFUSED_WITHIN.as_millis() as u64));
+    let filter = AuditFilter::new().action("access.refused").since(since).newest_first();
+    let found = if_may(user.may(console, Rights::GET_PERMISSIONS), user.client.audit(&filter)).await?;
+    Ok(found.map(|found| found.records))
 }
 
 /// Looks for a suspended subscription in the first topics.

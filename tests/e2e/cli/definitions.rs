@@ -137,7 +137,7 @@ fn a_file_changes_what_it_names_and_nothing_else() {
     let as_user = |args: &[&str]| Run::of(server.command(args).env("HANDFAST_KEY", &shop));
     assert!(as_user(&["definitions", "apply", "own.toml"]).ok().ends_with("1 change made\n"));
     assert!(as_user(&["definitions", "export"]).refused(1).contains("GetPermissions is missing"));
-    let (large, administrator) = (vec![b'\n'; 300 << 10], key(&server, &["ann", "--administrator"]));
+    let (large, administrator) = (vec![b'#'; 300 << 10], key(&server, &["ann", "--administrator"]));
     let post = |key: &str| {
         request_with(&server, "POST /v1/definitions", &format!("authorization: Bearer {key}\r\n"), &large).status
     };

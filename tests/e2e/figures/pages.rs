@@ -2,12 +2,12 @@
 
 use std::time::{Duration, Instant};
 
-use handfast_client::{ConnectionFilter, Handfast, Message, QueueSettings};
+use handfast_client::{ConnectionFilter, Handfast, Message, NewKey, QueueSettings, Rights};
 
 use super::crowd::raise_file_limit;
 use super::in_parallel;
 use crate::harness::Server;
-use crate::http::request;
+use crate::http::request_with;
 
 /// A page must take less in 19 of 20 tries.
 const GOAL: Duration = Duration::from_millis(200);
@@ -16,7 +16,9 @@ const TRIES: usize = 20;
 const LONG: Duration = Duration::from_secs(3_600);
 
 /// Requested beside the pages of the console's navigation.
-const PATHS: [&str; 12] = [
+const PATHS: [&str; 14] = [
+    "/search?text=nowhere",
+    "/search?text=order",
     "/queue?name=crowd-0",
     "/queue?name=crowd-1",
     "/v1/status",
@@ -67,14 +69,28 @@ async fn nightly_pages_with_100_000_queues_and_10_000_connections() {
     }
     assert!(handfast.connections(ConnectionFilter::new()).await.unwrap().total >= 2 * holders as u64);
 
+    // This user's pages cost more, because its permission on each queue is checked.
+    let key = handfast.add_user("viewer", &[], NewKey::default()).await.unwrap().key;
+    handfast.grant(None, "viewer", Rights::GET_PROPERTIES, Rights::NONE).await.unwrap();
+    handfast.grant(Some("crowd-0"), "viewer", Rights::GENERIC_READ, Rights::NONE).await.unwrap();
+    let administrator = handfast.add_user("ann", &["administrators"], NewKey::default()).await.unwrap().key;
     // The clients' tasks must keep reading heartbeats meanwhile.
-    let slow = tokio::task::spawn_blocking(move || slow_paths(&server)).await.unwrap();
-    println!("above {GOAL:?}: {slow:?}");
+    let measure = move || {
+        for (who, key, statuses) in
+            [("an administrator", administrator, &[200][..]), ("a viewer", key, &[200, 403, 404])]
+        {
+            println!("as {who}");
+            println!("above {GOAL:?}: {:?}", slow_paths(&server, &key, statuses));
+        }
+    };
+    tokio::task::spawn_blocking(measure).await.unwrap();
 }
 
 /// Prints the times of each path, and returns those that miss the goal.
-fn slow_paths(server: &Server) -> Vec<String> {
-    let start = request(server, "GET /", "").body;
+fn slow_paths(server: &Server, key: &str, statuses: &[u16]) -> Vec<String> {
+    let get =
+        |path: &str| request_with(server, &format!("GET {path}"), &format!("authorization: Bearer {key}\r\n"), b"");
+    let start = get("/").body;
     let navigation = start.split_once("<nav").unwrap().1.split_once("</nav>").unwrap().0;
     let links = navigation.split("href=\"").skip(1).map(|rest| rest.split_once('"').unwrap().0);
     let pages = links.map(|link| format!("/{}", link.trim_start_matches(['.', '/'])));
@@ -82,8 +98,8 @@ fn slow_paths(server: &Server) -> Vec<String> {
     paths.retain(|path| {
         let mut times = [(); TRIES].map(|()| {
             let began = Instant::now();
-            let response = request(server, &format!("GET {path}"), "");
-            assert_eq!(response.status, 200, "{path}: {}", response.body);
+            let response = get(path);
+            assert!(statuses.contains(&response.status), "{path}: {}", response.body);
             began.elapsed()
         });
         times.sort_unstable();
