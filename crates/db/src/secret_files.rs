@@ -1,5 +1,5 @@
-//! Secret files, as systemd and container engines provide them. A file has the name of a resource or a remote, and holds
-//! its URL with the password or key. The URL binds the secret to an address (S13).
+//! Secret files, as systemd and container engines provide them. A file has the name of a resource or a remote, and
+//! holds its URL with the password or key. The URL binds the secret to an address (S13).
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -43,8 +43,9 @@ pub async fn read_secret_file(path: &Path) -> io::Result<String> {
 impl Secrets {
     /// Returns the password in the secret file of `name`, if there is such a file.
     ///
-    /// A login is a text that has the scheme, the user, the host and the port. `logins_of` returns those of a URL without
-    /// a password, or none if the URL is not one of this kind of resource. The file must have every login in `wanted`.
+    /// A login is a text that has the scheme, the user, the host and the port. `logins_of` returns those of a URL
+    /// without a password, or none if the URL is not one of this kind of resource. The file must have every login in
+    /// `wanted`.
     pub async fn filed_password(
         &self,
         name: &ResourceName,
@@ -87,7 +88,8 @@ impl Secrets {
     }
 }
 
-/// Takes the password out of a URL. Characters of the password that would need percent-encoding are accepted without it.
+/// Takes the password out of a URL. Characters of the password that would need percent-encoding are accepted without
+/// it.
 fn split(text: &str) -> Option<(String, Password)> {
     let (scheme, rest) = text.trim().split_once("://").filter(|_| !text.contains('\n'))?;
     let (credentials, place) = rest.rsplit_once('@')?;
@@ -96,7 +98,8 @@ fn split(text: &str) -> Option<(String, Password)> {
     Some((format!("{scheme}://{user}@{place}"), password))
 }
 
-#[cfg(all(test, unix))]
+#[cfg(test)]
+#[cfg(unix)]
 mod tests {
     use std::fs;
     use std::os::unix::fs::PermissionsExt;

@@ -1,9 +1,9 @@
 //! Looks up database passwords. Passwords never appear in an address or a log, and are looked up again for each
 //! connection.
 //!
-//! A secret file comes first. `HANDFAST_PASSWORD_<NAME>` holds the password of one resource (its name in upper case, with
-//! `_` for `-`). Each database also checks the sources that its standard client uses. Environment variables are not tied
-//! to an address, so their passwords are sent only to local databases (S13).
+//! A secret file comes first. `HANDFAST_PASSWORD_<NAME>` holds the password of one resource (its name in upper case,
+//! with `_` for `-`). Each database also checks the sources that its standard client uses. Environment variables are
+//! not tied to an address, so their passwords are sent only to local databases (S13).
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;

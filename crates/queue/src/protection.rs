@@ -87,7 +87,7 @@ impl QueueRecord {
         if self.settings.require.signed() && !self.has_admitted(message) && !is(Mutant::MovesIntoSigned) {
             return Err(Unprotected::Moved { queue: self.name.clone() });
         }
-        if message.class().is_some() && message.body.len() == 0 {
+        if message.class().is_some() && message.body.is_empty() {
             Ok(())
         } else {
             self.admit_encryption(&message.properties)

@@ -752,6 +752,7 @@ pub fn response_size(request: &Request) -> ResponseSize {
 /// Whether the request uses state that ends with its session: a transaction, a staged body, an exclusive reader, a
 /// temporary queue, the order of pipelined sends, a capacity reservation or the attachment of a remote. A unary call has
 /// no session.
+#[expect(clippy::too_many_lines, reason = "one flat match over all requests")]
 pub fn requires_session(request: &Request) -> bool {
     match request {
         Request::Queue(request) => match request {

@@ -167,7 +167,7 @@ impl TriggerFile {
             content.send.as_ref().map(|send| [send.sign.as_deref(), send.encrypt_to.as_deref()]),
             content.reply.as_ref().map(|reply| [reply.sign.as_deref(), reply.encrypt_to.as_deref()]),
         ];
-        let key_files = KeyFiles::new(path, content.verify, content.decrypt, sections);
+        let key_files = KeyFiles::new(path, content.verify, content.decrypt.as_ref(), sections);
         let key_files = key_files.map_err(|(offset, what)| wrong(offset, what))?;
         let has_statements = content.database.as_ref().is_some_and(|database| database.statements.is_some());
         let reply = content.reply.map(|reply| match reply.rows {

@@ -50,11 +50,11 @@ impl KeyFiles {
     pub(crate) fn new(
         file: &Path,
         verify: Option<VerifyContent>,
-        decrypt: Option<DecryptContent>,
+        decrypt: Option<&DecryptContent>,
         [send, reply]: [Section<'_>; 2],
     ) -> Result<KeyFiles, (usize, String)> {
         let resolve = |path: &str| file.parent().unwrap_or(Path::new("")).join(path);
-        let decrypts_at = decrypt.as_ref().map(|decrypt| decrypt.keys.span().start);
+        let decrypts_at = decrypt.map(|decrypt| decrypt.keys.span().start);
         let decrypt: Vec<_> =
             decrypt.iter().flat_map(|decrypt| decrypt.keys.get_ref()).map(|key| resolve(key)).collect();
         if let Some(offset) = decrypts_at.filter(|_| decrypt.is_empty()) {
