@@ -156,7 +156,7 @@ fn operators_see_what_was_delivered_and_why_the_rest_waits() {
     assert_series(&[("connected", 0), ("stopped", 0)]);
     let page = http_get(plant.address(), "/");
     assert!(
-        page.contains("The remote berlin is unreachable") && page.contains("handfast remote test berlin"),
+        page.contains("The remote berlin is unreachable") && page.contains("href=\"remote?name=berlin\""),
         "{page}"
     );
 

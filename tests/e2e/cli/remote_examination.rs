@@ -135,8 +135,8 @@ fn s7_keys_and_permissions_are_checked_as_in_a_delivery() {
     assert_fails(&plant, &[], &["the server's fingerprint is sha256:", "handfast remote add berlin URL"]);
     plant.run(&["remote", "add", "berlin", &format!("https://{address}")]).done();
     assert_fails(&plant, &[], &["requires a key", &format!("add the line {address}:handfast:handfast:KEY")]);
-    store("secret");
-    assert!(failure(&plant, &[]).contains("is not hfk_") && !failure(&plant, &[]).contains("secret"));
+    store("s3cret");
+    assert!(failure(&plant, &[]).contains("is not hfk_") && !failure(&plant, &[]).contains("s3cret"));
     store(&format!("hfk_{}", "0a".repeat(32)));
     assert_fails(&plant, &[], &["refuses this server's key", "handfast user add"]);
     store(&key);
