@@ -3,9 +3,10 @@
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
+use std::time::Instant;
 
 use futures_util::TryFutureExt;
-use handfast_client::{Handfast, Message, SendOptions, Settings};
+use handfast_client::{Handfast, Message, SendOptions, Settings, TransactionFilter};
 use handfast_protocol::{Order, ResourceKind};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{Child, Command};
@@ -64,6 +65,7 @@ impl TriggerProcess {
             display.show(|| "measuring the trigger".to_owned());
             let throughput = self.run(&trigger_file(&names, &resource, tables, &workload), &names, &workload).await?;
             display.show(|| "verifying the trigger's work".to_owned());
+            self.wait_for_phase_two(&resource).await?;
             let (rows, queues) = (Rows::read(connection.as_mut()).await?, self.queues(&names, &workload).await?);
             let verified = rows.verify(queues.sent.len() as u64).and_then(|()| queues.verify(&rows, &workload));
             verified.map(|()| throughput).map_err(|what| BenchError::Wrong { side: "handfast", what })
@@ -130,6 +132,20 @@ impl TriggerProcess {
             return Err(failed(format!("exited with {status}")));
         }
         Ok(Throughput { memory_peak, ..meter.throughput() })
+    }
+
+    /// The trigger can exit before its last commit has reached the database. If that never happens, the verification
+    /// reports the missing rows.
+    async fn wait_for_phase_two(&self, resource: &str) -> Result<(), BenchError> {
+        let begun = Instant::now();
+        while begun.elapsed() < ARRIVES_WITHIN {
+            let open = self.handfast.transactions(TransactionFilter::default()).await?;
+            if open.iter().flat_map(|view| &view.branches).all(|branch| branch.resource != resource) {
+                break;
+            }
+            tokio::time::sleep(TRIGGER_POLL_INTERVAL).await;
+        }
+        Ok(())
     }
 
     fn spawn(&self, file: &Path, log: &Path, workload: &Workload) -> std::io::Result<Child> {
