@@ -107,13 +107,15 @@ impl World {
         }
         member.set_refuses_entries(self.now < self.host(id).is_full_until);
         let shell = self.process(id).expect("it runs").shell.clone();
+        // A process needs a few ticks after a pause to notice how much time has passed.
+        let has_just_resumed = self.process(id).expect("it runs").is_paused_until + SUPERVISE_EVERY > self.now;
         let (has_tenure, is_changing) = {
             let state = shell.state();
             (state.tenure.is_some(), state.is_changing_membership)
         };
         let is_heard = |other| other == id || self.network.last_heard(other, id) + TIMEOUT + SUPERVISE_EVERY > self.now;
-        if has_tenure && !progress.membership.is_quorum(is_heard) && !progress.committed_membership.is_quorum(is_heard)
-        {
+        let has_quorum = progress.membership.is_quorum(is_heard) || progress.committed_membership.is_quorum(is_heard);
+        if has_tenure && !has_quorum && !has_just_resumed {
             return Err(Violation(format!("member {id} serves without a quorum (P60)")));
         }
         match (has_tenure && !is_changing).then(|| self.next_step(id, &progress)).flatten() {
