@@ -205,7 +205,7 @@ fn p11_a_message_does_not_overtake_one_that_is_in_doubt() {
 
 #[test]
 #[ignore = "nightly: 100 kills of the receiver and 10 of the server"]
-fn a_stream_survives_kills_at_any_moment() {
+fn nightly_a_stream_survives_kills_at_any_moment() {
     let (messages, rounds) = sized((300, 10), (10_000, 100));
     let mut site = Site::with_sqlite();
     let mut next = 1;

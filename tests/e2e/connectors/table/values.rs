@@ -25,7 +25,7 @@ const UUIDS: &str =
 
 #[test]
 #[ignore = "nightly: CI has no time for it"]
-fn values_of_postgres_arrive_unchanged() {
+fn nightly_values_of_postgres_arrive_unchanged() {
     let shop = Shop::start(Kind::Postgres, &[]);
     shop.sql("create domain bytes as bytea");
     let cases: [Case<'_>; _] = [
@@ -56,7 +56,7 @@ fn values_of_postgres_arrive_unchanged() {
 
 #[test]
 #[ignore = "nightly: CI has no time for it"]
-fn values_of_mariadb_arrive_unchanged() {
+fn nightly_values_of_mariadb_arrive_unchanged() {
     let shop = Shop::start(Kind::Mariadb, &[]);
     let latin = "text character set latin1";
     let cases: [Case<'_>; _] = [

@@ -28,6 +28,7 @@ pub fn all(repository: &Repository) -> Vec<String> {
         references::rules_in_user_docs,
         sources::impure,
         sources::bincode_outside_codecs,
+        sources::nightly_tests_that_never_run,
     ];
     checks.into_iter().flat_map(|check| check(repository)).collect()
 }

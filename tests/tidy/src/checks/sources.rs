@@ -33,6 +33,21 @@ pub fn bincode_outside_codecs(repository: &Repository) -> Vec<String> {
     outside.map(|(path, _)| format!("{path}: only a crate's codec may use bincode")).collect()
 }
 
+/// `.ci/nightly` selects the ignored tests by their names.
+pub fn nightly_tests_that_never_run(repository: &Repository) -> Vec<String> {
+    let mut violations = Vec::new();
+    for (path, text) in repository.entries().filter(|(path, _)| path.ends_with(".rs")) {
+        let mut lines = text.lines().map(str::trim_start);
+        while lines.any(|line| line.starts_with("#[ignore = \"nightly")) {
+            let name = lines.find_map(|line| line.split_once("fn ")?.1.split('(').next()).unwrap_or_default();
+            if !name.starts_with("nightly_") {
+                violations.push(format!("{path}: `{name}` never runs, because its name does not start with nightly_"));
+            }
+        }
+    }
+    violations
+}
+
 /// Yields each source file without its unit tests.
 fn shipped_code(repository: &Repository) -> impl Iterator<Item = (&str, &str)> {
     let is_shipped = |path: &str| path.ends_with(".rs") && !path.contains("tests/") && !path.contains("_test");
@@ -58,6 +73,15 @@ mod tests {
         assert_eq!(
             bincode_outside_codecs(&repository),
             ["crates/queue/src/lib.rs: only a crate's codec may use bincode"]
+        );
+    }
+
+    #[test]
+    fn a_nightly_test_without_the_prefix_is_found() {
+        let tests = "#[ignore = \"nightly: slow\"]\nfn nightly_a() {}\n#[ignore = \"nightly: slow\"]\nasync fn b() {}";
+        assert_eq!(
+            nightly_tests_that_never_run(&Repository::of(&[("tests/slow.rs", tests)])),
+            ["tests/slow.rs: `b` never runs, because its name does not start with nightly_"]
         );
     }
 }
