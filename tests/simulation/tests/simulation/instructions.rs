@@ -1,5 +1,5 @@
-//! Limits the CPU instructions per simulated crash recovery. When the timing test in `storm.rs` fails, this test shows
-//! whether the code or the host is slow.
+//! Limits the CPU instructions per simulated crash recovery, which decide how many recoveries the tests can cover.
+//! `handfast-simulation storm 0 5000` prints the recoveries per second.
 
 use handfast_test_instructions::instructions;
 

@@ -19,7 +19,6 @@ mod replies;
 mod routing;
 mod rules;
 mod signatures;
-mod storm;
 mod swarm;
 mod times;
 mod topics;
