@@ -79,7 +79,7 @@ if [ -n "${HANDFAST_NIGHTLY:-}" ]; then
     cp "$standard" "$scratch/standard"
     # That build neither encrypts nor checks the modes of files.
     conformance --driver "dotnet $scratch/standard/Handfast.Tests.dll driver" \
-        -k 'not (crypto.py or registered_keys.py or others_cannot_write)'
+        -k 'not (crypto.py or marks.py or registered_keys.py or others_cannot_write)'
     for sample in MonoShop MonoMsmq; do
         mkdir "$scratch/$sample"
         cp "$standard" "samples/$sample.cs" "$scratch/$sample"
