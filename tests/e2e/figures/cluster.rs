@@ -1,9 +1,8 @@
 //! Prints the cost of replication, of a join and of a planned restart. No figure is asserted.
 //!
-//! `HANDFAST_FIGURES_PERCENT` (default 100) scales durations and counts. `HANDFAST_RABBITMQ` names a conda environment
-//! with `rabbitmq-server`, whose quorum queue is then measured beside the cluster.
+//! `HANDFAST_FIGURES_PERCENT` (default 100) scales durations and counts.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -56,8 +55,8 @@ async fn nightly_three_members_beside_a_single_server() {
 #[tokio::test]
 #[ignore = "takes three minutes, and needs RabbitMQ"]
 async fn nightly_three_members_beside_a_quorum_queue() {
-    let prefix = std::env::var_os("HANDFAST_RABBITMQ").expect("HANDFAST_RABBITMQ names a conda environment");
-    let rabbitmq = Rabbitmq::start(&PathBuf::from(prefix)).await;
+    let Some(prefix) = crate::harness::rabbitmq::installation() else { return };
+    let rabbitmq = Rabbitmq::start(&prefix).await;
     let cluster = three_members();
     let duration = Duration::from_secs(scaled(5) as u64);
     let (mut ours, mut shared, mut apart) = (Vec::new(), Vec::new(), Vec::new());
