@@ -68,6 +68,7 @@ fn each_row_is_one_message_and_a_repeated_request_keeps_its_id() {
         insert_up_to(later);
         sql(&format!("select setval('gate', {later})"));
         HELD.store(0, Ordering::Relaxed);
+        assert_ne!(cluster.leader(), leader);
         cluster[leader].start_again();
         connectors.until("all rows are posted", || shop.bodies().contains(&later.to_string()));
         assert!(requests() > 1, "the failover has rolled the receive back");

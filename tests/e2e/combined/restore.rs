@@ -48,6 +48,7 @@ async fn a_restored_cluster_resumes_each_feature_and_reuses_no_id() {
     let hub = Server::launch((named_hub as Launcher).into(), restored, &free_address(), None);
     assert_ne!(hub.run_line("send shipments new").done(), lost);
     until("it is adopted", || hub.run_line("directory adopt").code == Some(0));
+    assert_eq!(count(&hub, "payments"), 1);
     hub.run_all(&[&pay]);
     assert_eq!(field_of_each(&hub, "peek payments --verify", "signer"), ["shop"]);
     hub.run_line("send payments unsigned").refused(1);

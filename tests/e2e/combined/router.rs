@@ -63,6 +63,7 @@ fn a_new_leader_delivers_the_envelopes_and_the_copies_of_the_old_one() {
         send(&a, "orders@c", round);
         send(&a, "news@hub", round);
         wait_until_empty(&a, "news@hub");
+        wait_until_empty(&hub[leader], "news");
         until("the router holds the envelope", || {
             let bytes = request(&hub[leader], "GET /v1/queues/+transit@c", "").json()["bytes"].as_u64();
             bytes.is_some_and(|bytes| bytes >= (PER_ROUND * BODY_BYTES) as u64)

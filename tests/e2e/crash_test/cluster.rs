@@ -33,7 +33,7 @@ fn postgres() -> PostgresServer {
 
 #[test]
 fn the_leader_is_killed() {
-    holds("kill", &["--postgres", &postgres().url()]);
+    holds("kill", &["--batch", "10", "--keys", "10", "--workers", "2", "--postgres", &postgres().url()]);
 }
 
 #[test]
