@@ -59,14 +59,12 @@ need() {
 build() {
     [ -z "${HANDFAST:-}" ] || return 0
     command -v cargo >/dev/null || missing cargo 'install Rust, or name a handfast binary in HANDFAST'
-    (
-        cd "$checkout"
-        scripts/setup.sh build
-        # shellcheck source=/dev/null
-        . scripts/env.sh
-        # The same features as in ./demo and .ci/run, so that all share one build.
-        CARGO_INCREMENTAL=0 cargo build --locked --profile ci --workspace --test repository "$@"
-    ) >&2
+    "$checkout/scripts/setup.sh" build >&2 || missing 'what the build needs' 'see above'
+    # The same features as in ./demo and .ci/run, so that all share one build.
+    # shellcheck source=/dev/null
+    (cd "$checkout" && . scripts/env.sh &&
+        CARGO_INCREMENTAL=0 cargo build --locked --profile ci --workspace --test repository "$@") >&2 ||
+        fail 'The build has failed.'
 }
 
 is_stale() {
@@ -225,7 +223,7 @@ clean_up() {
     if [ "$keep" = yes ] && [ "$ending" -le 2 ] && [ -n "$pids" ]; then
         printf '\nThe databases and logs are in %s, and the servers are still running:\n' "$work"
         for file in *.url; do echo "    ${file%.url}: $(cat "$file")"; done
-        printf 'To clean up: kill %s; rm -r %s\n\n' "$pids" "$work"
+        printf 'To clean up: kill %s; rm -r "%s"\n\n' "$pids" "$work"
     else
         for file in *.pid; do [ ! -e "$file" ] || crash "${file%.pid}" 2>/dev/null; done
         rm -rf "$work"
@@ -261,5 +259,7 @@ cd "$work"
 mkdir bin
 ln -s "$programs/$(basename -- "$binary")" bin/handfast
 export PATH="$work/bin:$PATH" LC_ALL=C.UTF-8
-# The user's own server and credentials stay out of the example.
-unset HANDFAST_SERVER HANDFAST_KEY HANDFAST_KEY_FILE HANDFAST_SECRETS
+# The user's own server, settings and credentials stay out of the example.
+for variable in $(env | sed -n 's/^\(HANDFAST_[A-Z0-9_]*\)=.*/\1/p'); do
+    [ "$variable" = HANDFAST_CACHE ] || unset "$variable"
+done

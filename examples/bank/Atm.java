@@ -15,13 +15,16 @@ import java.sql.SQLException;
 import java.sql.Statement;
 
 /**
- * An ATM: {@code java Atm NAME FILE} pays out the withdrawals in the file, one on each line. The cash leaves its
- * database in the same transaction in which the message leaves for the bank.
+ * An ATM: {@code java Atm NAME FILE} pays out the withdrawals in the file, one on each line and with rising ids.
+ * The cash leaves its database in the same transaction in which the message leaves for the bank.
  */
 public final class Atm {
     private record Withdrawal(long id, String account, long cents) {
         static Withdrawal parse(String line) {
             String[] fields = line.split(",");
+            if (!fields[1].matches("[\\w-]+")) {
+                throw new IllegalArgumentException("not an account number");
+            }
             return new Withdrawal(Long.parseLong(fields[0]), fields[1], Long.parseLong(fields[2]));
         }
 

@@ -10,12 +10,16 @@ enum { RESULT_PRIORITY = 6, REPORT_PRIORITY = 1 };
 
 /* The line's server stores the message, and forwards it when the office is reachable. */
 static int tell_office(hf_client *client, const char *kind, int priority, const hf_message *job) {
-    char body[512];
-    snprintf(body, sizeof body, "{\"kind\": \"%s\", \"job\": %s}", kind, (const char *)hf_message_body(job, NULL));
+    size_t size;
+    const char *text = hf_message_body(job, &size);
+    char *body = malloc(size + 64);
+    if (body == NULL) abort();
+    snprintf(body, size + 64, "{\"kind\": \"%s\", \"job\": %s}", kind, text);
     hf_properties *properties = hf_properties_new();
     int result = hf_properties_set_priority(properties, priority);
     if (result == HF_OK) result = hf_send(client, "results@office", body, strlen(body), properties);
     hf_properties_free(properties);
+    free(body);
     return result;
 }
 
@@ -59,10 +63,11 @@ int main(int argc, char **argv) {
     }
     for (;;) {
         int result = do_job(client, argv[1], atoi(argv[2]));
-        if (result == HF_OK) result = send_temperature(client, argv[1]);
+        if (result == HF_OK && send_temperature(client, argv[1]) != HF_OK) fprintf(stderr, "%s\n", hf_error());
         if (result >= 0) continue;
         fprintf(stderr, "%s\n", hf_error());
-        if (!hf_error_is_retryable()) break;
+        /* After an unknown outcome, the job is either done or comes again. */
+        if (result != HF_UNKNOWN && !hf_error_is_retryable()) break;
         sleep(1);
     }
     hf_close(client);

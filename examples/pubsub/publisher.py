@@ -10,6 +10,7 @@ CHANGE = """
     insert into stock (item, kind, pieces, recalled, version) values (?, ?, ?, ?, ?)
     on conflict (item) do update
     set pieces = pieces + excluded.pieces, recalled = recalled or excluded.recalled, version = excluded.version
+    where version < excluded.version
     returning *"""
 
 hf = handfast.connect()
@@ -19,7 +20,10 @@ db.row_factory = sqlite3.Row
 for number, kind, item, event, pieces in csv.reader(sys.stdin):
     with hf.transaction() as tx:
         tx.join("stock", db)
-        [row] = db.execute(CHANGE, [item, kind, pieces, event == "recall", number])
+        rows = db.execute(CHANGE, [item, kind, pieces, event == "recall", number]).fetchall()
+        if not rows:
+            continue  # an earlier run has applied and published this change
+        [row] = rows
         headers = {"kind": kind}  # subscribers filter by this
         priority = 7 if event == "recall" else 3
         tx.send("goods", handfast.Message.json(dict(row), label=event, headers=headers, priority=priority))

@@ -8,6 +8,8 @@ interface Order {
   seats: number;
 }
 
+const SEATS_PER_ORDER = [1, 2, 3, 4, 5, 6, 7, 8, 9];
+
 const hf = await connect();
 const venue = new Database("venue.db");
 
@@ -16,10 +18,12 @@ async function sell(tx: Transaction): Promise<void> {
   if (message === null) {
     return;
   }
-  const order = message.json() as Order;
+  // Anybody can post the form, with any fields. An order that makes no sense is declined.
+  const order = message.json() as Partial<Order>;
+  const wanted = typeof order.customer === "string" && SEATS_PER_ORDER.includes(order.seats ?? 0) ? order.seats : 0;
   const db = await tx.join("venue", venue);
-  const free = db.prepare("select number from seat where customer is null limit ?").pluck().all(order.seats);
-  const seats = free.length === order.seats ? free : [];
+  const free = db.prepare("select number from seat where customer is null limit ?").pluck().all(wanted);
+  const seats = free.length === wanted ? free : [];
   for (const seat of seats) {
     db.prepare("update seat set customer = ? where number = ?").run(order.customer, seat);
   }

@@ -82,7 +82,7 @@ impl TradeServer {
             tx.send("orders@exchange", Message::json(&order)?.response_queue(QueueName::new("fills")?)).await?;
             "ordered"
         };
-        // The nonce is unique in the table, which stops a replay.
+        // The nonce and the id are unique in the table, which stops a replay and a reused id.
         let insert = "insert into trade values (?, ?, ?, ?, ?, ?, ?)";
         let nonce = signer.nonce.to_string();
         tx.sqlite("books").await?.execute(insert, &[&nonce, id, account, symbol, shares, price, &state]).await?;
@@ -91,6 +91,6 @@ impl TradeServer {
 
     async fn ask(&self, service: &str, trade: &Trade) -> Result<bool> {
         let reply = self.handfast.request(service, Message::json(trade)?, WAIT).await?;
-        Ok(reply.json::<Answer>()?.allowed == 1)
+        Ok(reply.json::<Option<Answer>>()?.is_some_and(|answer| answer.allowed == 1))
     }
 }

@@ -8,7 +8,7 @@ await using var handfast = await HandfastClient.ConnectAsync();
 foreach (var line in File.ReadLines(args[1]))
 {
     var trade = JsonNode.Parse(line)!;
-    // The key keeps the trades of an account in order. Once makes it safe to send the file again.
+    // The key keeps an account's trades in order. Once drops a repeated id for 24 hours, so never reuse an id.
     var message = new OutgoingMessage(line) { Key = $"{trade["account"]}", SignWith = own, EncryptTo = broker };
     await handfast.SendAsync("trades", message, new SendOptions { Once = $"trade-{trade["id"]}" });
 }
