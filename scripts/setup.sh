@@ -40,6 +40,7 @@ found /usr/lib/postgresql/*/bin/initdb || have initdb ||
     need postgresql 'the tests and the demo start a private PostgreSQL from its binaries'
 if [ "$purpose" != build ]; then
     have dh || need debhelper 'makes the .deb'
+    [ -d /usr/share/build-essential ] || need build-essential 'dpkg-buildpackage refuses to run without it'
     python3 -m pip --version >/dev/null 2>&1 || need python3-pip 'makes the wheel'
 fi
 if [ "$purpose" = tests ] || [ "$purpose" = nightly ]; then
