@@ -33,6 +33,7 @@ default_internal_user = $user
 default_internal_group = $(id -gn "$user")
 default_login_user = $user
 first_valid_uid = 1
+mail_home = $work/imap/home
 mail_location = maildir:~/Maildir
 mail_fsync = never
 passdb {
@@ -41,7 +42,7 @@ passdb {
 }
 userdb {
     driver = static
-    args = uid=$user gid=$(id -g "$user") home=$work/imap/home
+    args = uid=$user gid=$(id -g "$user")
 }
 service anvil {
     chroot =

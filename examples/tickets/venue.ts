@@ -5,10 +5,8 @@ import { connect, type Transaction } from "handfast";
 
 interface Order {
   customer: string;
-  seats: number;
+  seats: string;
 }
-
-const SEATS_PER_ORDER = [1, 2, 3, 4, 5, 6, 7, 8, 9];
 
 const hf = await connect();
 const venue = new Database("venue.db");
@@ -18,9 +16,9 @@ async function sell(tx: Transaction): Promise<void> {
   if (message === null) {
     return;
   }
-  // Anybody can post the form, with any fields. An order that makes no sense is declined.
+  // The shop has checked the values, but it also accepts names such as `Customer`. Such an order is declined.
   const order = message.json() as Partial<Order>;
-  const wanted = typeof order.customer === "string" && SEATS_PER_ORDER.includes(order.seats ?? 0) ? order.seats : 0;
+  const wanted = typeof order.customer === "string" && /^[1-9]$/.test(order.seats ?? "") ? Number(order.seats) : 0;
   const db = await tx.join("venue", venue);
   const free = db.prepare("select number from seat where customer is null limit ?").pluck().all(wanted);
   const seats = free.length === wanted ? free : [];
