@@ -10,6 +10,13 @@ groups:
         annotations:
           summary: Prometheus cannot scrape {{ $labels.instance }}
           description: Check the service with `systemctl status handfast`. This rule expects the job name `handfast`.
+      - alert: HandfastMetricsHidden
+        expr: up{job="handfast"} == 1 unless on (job, instance) handfast_build_info
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The scraper may not read the metrics of {{ $labels.instance }}, so most alerts cannot fire
+          description: Grant its user the permission with `handfast user grant NAME GetProperties`.
       - alert: HandfastDiskLow
         expr: handfast_disk_free_bytes < 4 * handfast_disk_reserve_bytes
         for: 5m
