@@ -339,14 +339,25 @@ impl From<SettingsRecord> for SettingsInForce {
 }
 
 /// Arbitrary settings, as pairs of a setting's tag and its value in text form.
-pub(super) type SettingPairs = Vec<(u32, String)>;
+pub(super) type SettingPairs = Vec<(u32, Text)>;
+
+/// A string that is copied from the input. For a `String`, bincode would allocate any length that the input claims.
+#[derive(Debug, Serialize)]
+#[serde(transparent)]
+pub(super) struct Text(String);
+
+impl<'de> Deserialize<'de> for Text {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Text, D::Error> {
+        <&str>::deserialize(deserializer).map(|text| Text(text.to_owned()))
+    }
+}
 
 pub(super) fn setting_pairs(settings: &Settings) -> SettingPairs {
-    settings.pairs().map(|(tag, text)| (tag, text.to_owned())).collect()
+    settings.pairs().map(|(tag, text)| (tag, Text(text.to_owned()))).collect()
 }
 
 pub(super) fn settings_of(pairs: SettingPairs) -> Result<Settings, Unreadable> {
-    Settings::of_pairs(pairs).map_err(Unreadable::malformed)
+    Settings::of_pairs(pairs.into_iter().map(|(tag, Text(text))| (tag, text))).map_err(Unreadable::malformed)
 }
 
 /// Builds a queue's settings from `pairs`, which lists those that differ from the defaults.
