@@ -27,7 +27,7 @@ impl fmt::Display for Encoding {
 pub struct Text<R> {
     input: Chain<Cursor<Vec<u8>>, R>,
     encoding: Encoding,
-    /// Bytes of UTF-16 that are no whole character yet.
+    /// Bytes of UTF-16 that are no whole character yet, or that begin with a broken one.
     rest: Vec<u8>,
     /// Text decoded from UTF-16, and how much of it has been consumed.
     decoded: Vec<u8>,
@@ -87,9 +87,21 @@ impl<R: BufRead> Text<R> {
         self.encoding
     }
 
+    /// The text before a broken character comes before its error, so the result does not depend on the size of reads.
     fn decode(&mut self) -> io::Result<()> {
-        (self.taken, self.decoded) = (0, Vec::new());
-        while self.decoded.is_empty() {
+        let unit = if self.encoding == Encoding::Utf16Big { u16::from_be_bytes } else { u16::from_le_bytes };
+        loop {
+            let units = self.rest.chunks_exact(2).map(|pair| unit([pair[0], pair[1]]));
+            let text: String = char::decode_utf16(units).map_while(Result::ok).collect();
+            self.rest.drain(..2 * text.encode_utf16().count());
+            (self.taken, self.decoded) = (0, text.into_bytes());
+            if !self.decoded.is_empty() {
+                return Ok(());
+            }
+            // No character has more than four bytes.
+            if self.rest.len() >= 4 {
+                return Err(half_a_character());
+            }
             let bytes = self.input.fill_buf()?;
             if bytes.is_empty() {
                 return if self.rest.is_empty() { Ok(()) } else { Err(half_a_character()) };
@@ -97,20 +109,7 @@ impl<R: BufRead> Text<R> {
             let read = bytes.len();
             self.rest.extend_from_slice(bytes);
             self.input.consume(read);
-            let unit = |pair: &[u8]| match self.encoding {
-                Encoding::Utf16Big => u16::from_be_bytes([pair[0], pair[1]]),
-                Encoding::Utf8 | Encoding::Utf16Little => u16::from_le_bytes([pair[0], pair[1]]),
-            };
-            let mut units: Vec<u16> = self.rest.chunks_exact(2).map(unit).collect();
-            // The first half of a pair waits for the second.
-            if units.last().is_some_and(|unit| (0xD800..0xDC00).contains(unit)) {
-                units.pop();
-            }
-            self.rest.drain(..units.len() * 2);
-            let text: Result<String, _> = char::decode_utf16(units).collect();
-            self.decoded = text.map_err(|_| half_a_character())?.into_bytes();
         }
-        Ok(())
     }
 }
 
