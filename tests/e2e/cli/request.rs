@@ -233,6 +233,8 @@ fn q26_remote_callers_leave_no_queue_behind_and_share_one_outgoing_queue() {
 #[test]
 #[ignore = "nightly: it builds an older release"]
 fn nightly_an_older_client_lists_temporary_queues_and_their_outgoing_queue() {
+    // The build takes longer than the caller waits.
+    Run::of(&mut older(&["--version"])).done();
     let berlin = start_berlin();
     let plant = start_plant(&berlin);
     let _caller = Running::start(&mut plant.command(&["request", "shipments@berlin", "x", "--wait", "60s"]));
