@@ -118,6 +118,7 @@ impl TlsOptions {
                 "ssl-cipher" | "tls-ciphersuites" => {
                     "is not supported; remove it, and restrict the ciphers on the server"
                 }
+                "sslmode" => "is not supported; use ssl-mode, such as ssl-mode=VERIFY_IDENTITY",
                 _ => "is not supported; remove it, or give it an empty value in the address",
             };
             return Err(self.refused(name, reason));
