@@ -128,7 +128,8 @@ impl Server {
         reach(CrashPoint::Serving);
         runtime.listen(listening);
         let (address, data) = (site.listeners.address, site.profile.data.display());
-        tracing::info!(%address, %data, version = env!("CARGO_PKG_VERSION"), "{} started", site.options.role);
+        let (version, feature_level) = (env!("CARGO_PKG_VERSION"), handfast_state_machine::limits::FEATURE_LEVEL);
+        tracing::info!(%address, %data, version, feature_level, "{} started", site.options.role);
         Ok(Server { sessions: watch::Sender::new(Arc::downgrade(&runtime.sessions)), runtime, first_key, site })
     }
 

@@ -121,6 +121,7 @@ fn counters_count_events_since_startup() {
             "handfast_commit_seconds_count 1",
             "# TYPE handfast_forced_write_seconds histogram",
             &format!("handfast_build_info{{version=\"{}\"}} 1", env!("CARGO_PKG_VERSION")),
+            &format!("handfast_feature_level {}", handfast_state_machine::limits::FEATURE_LEVEL),
         ],
     );
     assert!(

@@ -10,6 +10,7 @@ use handfast_protocol::{DeadLetterReason, Gauge, Rights, UserId};
 use handfast_queue::Tally;
 use handfast_queue::leader::{QueueView, Request as QueueRequest, Response as QueueResponse};
 use handfast_state_machine::inspection::{Inspected, Inspection};
+use handfast_state_machine::limits::FEATURE_LEVEL;
 use handfast_state_machine::{ForeignBranch, ForeignState, RemoteView, Request, Response};
 
 use super::directory::write_directory;
@@ -125,6 +126,8 @@ async fn request_queues(core: &Core, user: UserId) -> Option<Vec<QueueView>> {
 fn write_server(page: &mut Page, stats: &ServerStats) {
     page.head(MetricKind::Gauge, "handfast_build_info", "The version of the server, with the value 1");
     page.line("handfast_build_info", &[("version", env!("CARGO_PKG_VERSION"))], 1);
+    let level = "The highest feature level that this server's version supports";
+    page.single(MetricKind::Gauge, "handfast_feature_level", level, FEATURE_LEVEL.into());
     let started = seconds(stats.started);
     page.single(
         MetricKind::Gauge,
