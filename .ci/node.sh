@@ -15,7 +15,8 @@ cd "$checkout/clients/node"
 compile_sqlite() (
     cd node_modules/better-sqlite3
     prefix=$(node --print 'path.resolve(process.execPath, "../..")')
-    CFLAGS='-O0 -w' CXXFLAGS='-O0 -w' npm exec --call "node-gyp rebuild --release --silent --nodedir='$prefix'" &&
+    # A nodedir in the user's .npmrc would override node-gyp's flag, but not this variable.
+    CFLAGS='-O0 -w' CXXFLAGS='-O0 -w' npm_config_nodedir=$prefix npm exec --call 'node-gyp rebuild --release --silent' &&
         cp build/Release/better_sqlite3.node "$1"
 )
 
