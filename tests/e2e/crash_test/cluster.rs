@@ -33,7 +33,9 @@ fn postgres() -> PostgresServer {
 
 #[test]
 fn the_leader_is_killed() {
-    holds("kill", &["--batch", "10", "--keys", "10", "--workers", "2", "--postgres", &postgres().url()]);
+    let postgres = postgres();
+    holds("kill", &["--postgres", &postgres.url()]);
+    holds("kill", &["--batch", "10", "--keys", "10", "--workers", "2", "--postgres", &postgres.url()]);
 }
 
 #[test]
