@@ -51,7 +51,7 @@ pub const READ_WINDOW: usize = 8;
 
 /// A received body of at least this size gets a memory mapping of its own, which is released with the body. An allocator
 /// may keep one freed body resident while it fills the next.
-pub const MAPPED_BODY_BYTES_MIN: usize = 8 << 20;
+pub const MAPPED_BODY_BYTES_MIN: usize = 2 << 20;
 
 /// Number of body chunks in flight if the server announces no staging window.
 pub const STAGING_WINDOW_MIN: usize = 1;

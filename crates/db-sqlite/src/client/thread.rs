@@ -30,7 +30,7 @@ pub enum Command {
     Begin { reply: Reply<rusqlite::Result<()>> },
     Execute { sql: String, params: Vec<Value>, reply: Reply<Result<usize, Refused>> },
     Query { sql: String, params: Vec<Value>, reply: Reply<Result<Rows, Refused>> },
-    Run { statements: Vec<(String, Vec<Value>)>, finished: Arc<AtomicUsize>, reply: Reply<Result<(), Refused>> },
+    Run { statements: Arc<[(String, Vec<Value>)]>, finished: Arc<AtomicUsize>, reply: Reply<Result<(), Refused>> },
     Collect { sql: String, params: Vec<Value>, rows: JsonRows, reply: Reply<Result<JsonRows, Refused>> },
     Select { sql: String, reply: Reply<Result<Vec<NamedFields>, Refused>> },
     DeclaredType { query: String, reply: Reply<Option<String>> },
@@ -220,12 +220,12 @@ impl Worker {
                 Command::Query { sql, params, reply } => drop(reply.send(self.query(&sql, params))),
                 Command::Run { statements, finished, reply } => {
                     // An interrupt between two statements has no effect, so a cancellation is checked here.
-                    let done =
-                        statements.into_iter().take_while(|_| !reply.is_closed()).try_for_each(|(sql, params)| {
-                            self.discard_rows(&sql, params).map_err(|cause| self.refused(&sql, cause))?;
-                            finished.fetch_add(1, Ordering::Relaxed);
-                            Ok(())
-                        });
+                    let done = statements.iter().take_while(|_| !reply.is_closed()).try_for_each(|(sql, params)| {
+                        self.discard_rows(sql, params).map_err(|cause| self.refused(sql, cause))?;
+                        finished.fetch_add(1, Ordering::Relaxed);
+                        Ok(())
+                    });
+                    drop(statements);
                     drop(reply.send(done));
                 }
                 Command::Collect { sql, params, rows, reply } => {
@@ -266,7 +266,7 @@ impl Worker {
         self.rows(sql, params).map_err(|cause| self.refused(sql, cause))
     }
 
-    fn discard_rows(&self, sql: &str, params: Vec<Value>) -> rusqlite::Result<()> {
+    fn discard_rows(&self, sql: &str, params: &[Value]) -> rusqlite::Result<()> {
         let mut statement = self.connection.prepare_cached(sql)?;
         let mut rows = statement.query(params_from_iter(params))?;
         while rows.next()?.is_some() {}

@@ -82,8 +82,10 @@ impl SqliteBranch {
             return Ok(());
         }
         self.is_running = true;
-        let finished = Arc::clone(&self.finished);
-        let result = self.connection.call(|reply| Command::Run { statements, finished, reply }).await;
+        // The values are freed here, because an allocator is late to reuse a large buffer that another thread has freed.
+        let (kept, finished) = (Arc::from(statements), Arc::clone(&self.finished));
+        let result =
+            self.connection.call(|reply| Command::Run { statements: Arc::clone(&kept), finished, reply }).await;
         self.conclude(result)
     }
 }
