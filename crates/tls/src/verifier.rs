@@ -56,7 +56,10 @@ impl Verifier {
         others: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<(), Error> {
-        let certificate = ParsedCertificate::try_from(server)?;
+        let certificate = ParsedCertificate::try_from(server).map_err(|error| match is_version_1(&error) {
+            true => Error::General(VERSION_1.to_owned()),
+            false => error,
+        })?;
         match verify_server_cert_signed_by_trust_anchor(&certificate, roots, others, now, self.algorithms.all) {
             Err(Error::InvalidCertificate(CertificateError::UnknownIssuer)) => Err(Error::General(UNKNOWN.to_owned())),
             Err(error) if is_authority(&error) && has_key_of(roots, &certificate) => Ok(()),
@@ -68,6 +71,14 @@ impl Verifier {
 
 const UNKNOWN: &str = "this machine does not know the authority that signed the server's certificate; SSL_CERT_FILE names a \
                        list that has it, and the address of a Handfast server can end with #FINGERPRINT";
+
+const VERSION_1: &str = "the server's certificate is of X.509 version 1; sign it again with its host name, which makes it \
+                         version 3: openssl x509 -req -extfile <(echo subjectAltName=DNS:HOST) ...";
+
+/// rustls has no dedicated variant for this error.
+fn is_version_1(error: &Error) -> bool {
+    error.to_string().contains("UnsupportedCertVersion")
+}
 
 /// Detects the error for a server certificate that is also a CA, as produced by `openssl req -x509`. Such a certificate
 /// has no other defect, because its validity period is checked first. rustls has no dedicated variant for this error.

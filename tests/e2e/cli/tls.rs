@@ -142,6 +142,18 @@ fn an_unusable_certificate_or_key_is_refused_with_its_cause() {
     }
 }
 
+#[test]
+fn a_client_explains_a_server_certificate_of_version_1() {
+    let mut fixture = TlsFixture::new();
+    fixture.issue("old", "/CN=127.0.0.1", "ca", "");
+    fixture.serve("--certificate old.pem --certificate-key old.key").unwrap();
+    let mut command = handfast(&["queue", "list", "--server", &format!("https://{}", fixture.address())]);
+    let listed = Run::of(command.env("SSL_CERT_FILE", fixture.directory.path().join("ca.pem")));
+    let is_old = fixture.shell("openssl x509 -in old.pem -noout -text").contains("Version: 1");
+    let cause = if is_old { "-extfile <(echo subjectAltName=" } else { "not valid for name" };
+    assert!(listed.code != Some(0) && listed.stderr.contains(cause), "{listed:?}");
+}
+
 fn fixture_with_clients() -> TlsFixture {
     let mut fixture = TlsFixture::new();
     fixture.issue("own", "/CN=localhost", "ca", "subjectAltName=DNS:localhost");

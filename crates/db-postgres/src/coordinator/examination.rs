@@ -9,7 +9,7 @@ use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
 use super::address::PostgresAddress;
-use super::failure::Failure;
+use super::failure::{Failure, is_handshake};
 use super::session::{Session, read_resource_id};
 use super::tables::Tables;
 use crate::connect::is_elsewhere;
@@ -27,6 +27,7 @@ pub async fn examine(target: Target<'_>, secrets: &Secrets) -> Vec<Finding> {
             Failure::Address(_) | Failure::Authentication { .. } | Failure::NotConnected(_) => {
                 format!("then run: {again}")
             }
+            Failure::Postgres(error) if is_handshake(error) => format!("then run: {again}"),
             _ if findings.is_empty() => {
                 "check that the server is running and listens on this host and port, and that the database exists"
                     .to_owned()

@@ -105,6 +105,11 @@ pub fn postgres_words(error: &tokio_postgres::Error) -> String {
     format!("{} (SQLSTATE {}){hint}", db_error.message(), db_error.code().code())
 }
 
+/// The driver marks a failed TLS handshake by its text alone.
+pub fn is_handshake(error: &tokio_postgres::Error) -> bool {
+    error.to_string().starts_with("error performing TLS handshake")
+}
+
 /// Whether the network failed, and not the login.
 pub fn is_network(error: &tokio_postgres::Error) -> bool {
     let mut next = error.source();

@@ -9,7 +9,7 @@ use tokio_postgres::Client;
 use uuid::Uuid;
 
 use super::address::PostgresAddress;
-use super::failure::{Failure, is_network};
+use super::failure::{Failure, is_handshake, is_network};
 use super::tables::Tables;
 use crate::connect::{ConnectError, Connected, Target, connect, is_elsewhere};
 
@@ -150,7 +150,6 @@ pub fn expect_resource(resource: &Resource, found: Option<Uuid>) -> Result<(), F
 fn is_refused_login(error: &tokio_postgres::Error) -> bool {
     match error.code() {
         Some(code) => code.code().starts_with("28"),
-        // The driver marks a failed handshake by its text alone.
-        None => !is_network(error) && !error.to_string().starts_with("error performing TLS handshake"),
+        None => !is_network(error) && !is_handshake(error),
     }
 }

@@ -78,7 +78,9 @@ impl<'a> Search<'a> {
                 }
             }
         }
-        Err(failure.unwrap_or_else(|| self.no_issuer(last)))
+        // If the server has sent its own root, the error names the certificate that this root has signed.
+        let unverified = chain.iter().rfind(|certificate| !certificate.is_self_issued()).unwrap_or(&last);
+        Err(failure.unwrap_or_else(|| self.no_issuer(unverified)))
     }
 
     /// A root file may also contain intermediate CAs. The chain then continues to their root, so that the root's
