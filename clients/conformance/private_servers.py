@@ -110,7 +110,10 @@ def _mysql_or_mariadb(install: list[str], server: list[str]) -> Iterator[int]:
         data = f"--datadir={path / 'data'}"
         subprocess.run([*install, data], cwd=path, check=True, stdout=subprocess.DEVNULL, extra_groups=[], **account())
         (path / "init.sql").write_text(
-            "CREATE DATABASE shop;\nCREATE USER app@'%';\nGRANT ALL ON *.* TO app@'%';\n", "utf-8"
+            # MySQL 8.0.30 runs this file with utf8mb3, whatever the server's character set is.
+            "SET collation_server = @@global.collation_server;\n"
+            "CREATE DATABASE shop;\nCREATE USER app@'%';\nGRANT ALL ON *.* TO app@'%';\n",
+            "utf-8",
         )
         port = free_port()
         places = [f"--socket={path / 'socket'}", f"--pid-file={path / 'pid'}", f"--init-file={path / 'init.sql'}"]

@@ -42,8 +42,10 @@ static BINARIES: LazyLock<Binaries> = LazyLock::new(|| match std::env::var_os("H
 const READY_WITHIN: Duration = Duration::from_secs(60);
 const READY: &str = "ready for connections";
 
-/// Run at each start. The user `app` may do everything, and has no password.
+/// Run at each start. The user `app` may do everything, and has no password. MySQL 8.0.30 runs this file
+/// with utf8mb3, whatever the server's character set is.
 const INIT: &str = "\
+SET collation_server = @@global.collation_server;
 CREATE DATABASE IF NOT EXISTS shop;
 CREATE USER IF NOT EXISTS app@'%';
 GRANT ALL ON *.* TO app@'%' WITH GRANT OPTION;
