@@ -46,7 +46,8 @@ pub fn pairs(
     SearchResult::of(scenario, |search, plan, fault_free| {
         let firsts = faults(scenario, fault_free, None, fault_free.steps, FaultOrder::BeforeOthers).enumerate();
         let mut worlds = [Tracing::Exposure, Tracing::Nothing].map(|tracing| World::begin(plan, tracing));
-        for (at, (step, first)) in firsts.filter(|(at, (_, first))| pairs.have(*at, first)) {
+        let firsts = firsts.filter(|(at, (_, first))| pairs.have(*at, first));
+        for (offset, (_, (step, first))) in firsts.enumerate() {
             worlds.iter_mut().for_each(|world| world.go_on_to(step).expect("it has come right without a strike"));
             let [exposed, world] = &worlds;
             let Some(ran) = search.take(try_with_fault(exposed, first)) else { return };
@@ -55,9 +56,8 @@ pub fn pairs(
                 continue;
             };
             let last = with_fault.saturating_add(window).min(ran.steps);
-            // The number of the first fault is the offset, so that each first fault is followed by different second
-            // ones.
-            let seconds = (at..).zip(faults(scenario, &ran, Some(*with_fault), last, FaultOrder::Last));
+            // With the offset, a sample follows each first fault with different second ones.
+            let seconds = (offset..).zip(faults(scenario, &ran, Some(*with_fault), last, FaultOrder::Last));
             let seconds = seconds.filter(|(at, (_, second))| pairs.have(*at, second));
             if !search.take_all(world.with_fault(first), seconds.map(|(_, second)| second)) {
                 return;
