@@ -36,6 +36,10 @@ pub async fn examine(target: Target<'_>, secrets: &Secrets) -> Vec<Finding> {
 /// Older versions get no more fixes, and nothing here was tried with them.
 const VERSIONS_MIN: [(&str, (u16, u16, u16)); 2] = [("MariaDB", (10, 6, 0)), ("MySQL", (8, 0, 30))];
 
+/// The crash recovery of an older MySQL compares xids only up to their first zero byte. It takes two prepared branches
+/// for one, and refuses to start.
+const TWO_PHASE_MIN: (u16, u16, u16) = (8, 0, 33);
+
 async fn look(target: Target<'_>, secrets: &Secrets, findings: &mut Vec<Finding>) -> Result<(), Failure> {
     let address: MysqlAddress = target.address().parse()?;
     let mut session = Session::connect(&address, target.name(), secrets).await?;
@@ -43,8 +47,7 @@ async fn look(target: Target<'_>, secrets: &Secrets, findings: &mut Vec<Finding>
     let version: String = session.conn.query_first("SELECT VERSION()").await?.unwrap_or_default();
     let (product, oldest) = VERSIONS_MIN[usize::from(!version.contains("MariaDB"))];
     findings.push(Finding::good(format!("connected to {host}/{database} as user {user}, {product} {version}")));
-    let is_too_old = session.conn.server_version() < oldest;
-    if is_too_old {
+    if session.conn.server_version() < oldest {
         let (major, minor, patch) = oldest;
         let what = format!("this {product} is older than {major}.{minor}.{patch}");
         findings.push(Finding::bad(what, "upgrade the database server"));
@@ -65,13 +68,16 @@ async fn look(target: Target<'_>, secrets: &Secrets, findings: &mut Vec<Finding>
         lock_waits(&mut session, findings).await?;
     }
     if !target.kind().is_last_resource() {
-        if product == "MySQL" && !is_too_old {
+        if product == "MySQL" && session.conn.server_version() >= TWO_PHASE_MIN {
             two_phase(&mut session, findings).await?;
         } else {
+            let risk = match product {
+                "MySQL" => "may not recover its prepared branches after a crash",
+                _ => "can lose the commit of a prepared branch",
+            };
+            let (major, minor, patch) = TWO_PHASE_MIN;
             findings.push(Finding::bad(
-                format!(
-                    "this {product} can lose the commit of a prepared branch; two phases need MySQL 8.0.30 or later"
-                ),
+                format!("this {product} {risk}; two phases need MySQL {major}.{minor}.{patch} or later"),
                 "add it without --two-phase; one such database can join a transaction",
             ));
         }

@@ -77,6 +77,10 @@ async fn mariadb_is_refused_and_mysql_needs_a_privilege_and_a_setting() {
         let found = refusals(&server.url()).await;
         return assert!(found.contains("this MariaDB") && found.contains("add it without --two-phase"), "{found}");
     }
+    if ["8.0.30", "8.0.31", "8.0.32"].iter().any(|old| server.sql("SELECT VERSION()").unwrap().starts_with(old)) {
+        let found = refusals(&server.url()).await;
+        return assert!(found.contains("after a crash; two phases need MySQL 8.0.33 or later"), "{found}");
+    }
     server.sql("CREATE USER clerk; GRANT ALL ON shop.* TO clerk; SET GLOBAL xa_detach_on_prepare = OFF").unwrap();
     let clerk = server.url().replace("app@", "clerk@");
     let found = refusals(&clerk).await;
