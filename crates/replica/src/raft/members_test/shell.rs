@@ -92,6 +92,7 @@ pub(super) struct ShellState {
     pub now: Timestamp,
     pub committed_anywhere: u64,
     pub snapshot_time: Duration,
+    pub apply_time: Duration,
     // Not yet taken by the world.
     pub reports: Vec<Report>,
     pub responses: Vec<(RequestId, Result<Response, Refusal>)>,
@@ -141,6 +142,7 @@ impl Shell {
             now: Timestamp(0),
             committed_anywhere: 0,
             snapshot_time: Duration::ZERO,
+            apply_time: start.apply_time,
             reports: Vec::new(),
             responses: Vec::new(),
             opened: Vec::new(),
@@ -175,7 +177,7 @@ impl Shell {
     }
 
     async fn start_replica(&self, start: Start, log: LogWriter) -> Result<(Replica, Option<Member>), StartError> {
-        let machine = NodeStateMachine { shell: self.clone(), apply_time: start.apply_time };
+        let machine = NodeStateMachine { shell: self.clone() };
         if !start.is_member {
             return Ok((Replica::start(ReplicaConfig::default(), log, machine).await?, None));
         }
@@ -332,7 +334,6 @@ impl ShellState {
 
 struct NodeStateMachine {
     shell: Shell,
-    apply_time: Duration,
 }
 
 impl StateMachine for NodeStateMachine {
@@ -341,8 +342,9 @@ impl StateMachine for NodeStateMachine {
     }
 
     async fn apply(&mut self, entries: Vec<Committed>) -> Result<(), StateMachineError> {
-        if !self.apply_time.is_zero() {
-            sleep(self.apply_time).await;
+        let takes = self.shell.state().apply_time;
+        if !takes.is_zero() {
+            sleep(takes).await;
         }
         self.shell.state().committed(entries).map_err(StateMachineError::new)
     }

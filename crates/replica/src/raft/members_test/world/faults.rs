@@ -123,6 +123,7 @@ impl World {
             (host.starts_at, host.is_full_until) = (host.starts_at.and(Some(0)), 0);
             if let Some(process) = &mut host.process {
                 (process.next_commit_at, process.is_paused_until) = (0, 0);
+                process.shell.state().apply_time = time_of(0);
             }
         }
     }
