@@ -8,14 +8,12 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use handfast_temp_postgres::PostgresServer;
-use tempfile::TempDir;
 
 pub struct DatabaseCrasher {
     url: String,
     command: String,
     ended: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
-    _dir: TempDir,
 }
 
 impl DatabaseCrasher {
@@ -27,11 +25,16 @@ impl DatabaseCrasher {
     pub fn at<S: Send + 'static>(url: String, server: S, crash: impl Fn(&mut S) + Send + 'static) -> DatabaseCrasher {
         let dir = tempfile::tempdir().unwrap();
         let asked: PathBuf = dir.path().join("asked");
-        let command = format!("touch '{0}'; while [ -e '{0}' ]; do sleep 0.01; done", asked.display());
+        let command = format!(
+            "touch '{0}'; while [ -e '{0}' ]; do sleep 0.01; done; test -d '{1}'",
+            asked.display(),
+            dir.path().display()
+        );
         let ended = Arc::new(AtomicBool::new(false));
         let has_ended = Arc::clone(&ended);
         let thread = thread::spawn(move || {
-            let mut server = server;
+            // If the database does not start again, the panic removes the directory, and the command fails.
+            let (mut server, _dir) = (server, dir);
             while !has_ended.load(Ordering::Relaxed) {
                 if asked.exists() {
                     crash(&mut server);
@@ -40,7 +43,7 @@ impl DatabaseCrasher {
                 thread::sleep(Duration::from_millis(5));
             }
         });
-        DatabaseCrasher { url, command, ended, thread: Some(thread), _dir: dir }
+        DatabaseCrasher { url, command, ended, thread: Some(thread) }
     }
 
     pub fn url(&self) -> &str {

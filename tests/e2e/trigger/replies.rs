@@ -59,8 +59,10 @@ fn mariadb_replies_with_json_values() {
         r#"{"id":1,"price":9.90,"large":18446744073709551615,"ratio":0.1,"name":"a\"b","tags":{"a": [1.50]},"#,
         r#""raw":"AP8=","day":"2027-01-02","at":"2027-01-02 03:04:05.5","note":null}"#
     );
+    // MySQL stores a JSON document in parsed form.
+    let number = if std::env::var_os("HANDFAST_MYSQL").is_some() { "[1.5]" } else { "[1.50]" };
     let (server, _database) = with_mariadb(schema);
-    assert_rows(&server, first);
+    assert_rows(&server, &first.replace("[1.50]", number));
 }
 
 #[test]
