@@ -36,8 +36,8 @@ pub struct Header {
     /// The priority level in transit queues.
     pub lane: u8,
     pub hops: u8,
-    /// The machines at which the envelope has been, and the site of the destination that it was routed to. When
-    /// the destination has moved or the way is gone (R10), only the source counts as passed.
+    /// The machines at which the envelope has been, and the site of the destination that it was routed to. The
+    /// list is empty only at the source. It starts anew when the destination has moved or the way is gone (R10).
     pub passed: Vec<MachineName>,
     pub site: Option<SiteName>,
     /// The time for which routers have kept the envelope (P44).

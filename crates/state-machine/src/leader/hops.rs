@@ -169,7 +169,8 @@ impl Leader {
         out: &mut Vec<Action>,
     ) -> Result<Result<(), String>, StoreError> {
         let Arrival { receipt, header, .. } = &arrival;
-        if context.state.directory.get().is_some_and(|directory| header.destination == *directory.here()) {
+        let here = context.state.directory.get().map(Directory::here);
+        if here == Some(&header.destination) {
             let (ticket, source) = (self.envelopes.next_number(), header.source.clone());
             out.push(Action::Envelope(Box::new(EnvelopeTask::Open { ticket, source, sealed })));
             self.envelopes.opening.insert(ticket, arrival);
@@ -180,7 +181,7 @@ impl Leader {
                 return Ok(Err(refusal));
             }
             self.report(context, header, None, out)?;
-        } else if header.lane != ANSWER_LANE {
+        } else if header.lane != ANSWER_LANE && here != Some(&header.source) {
             let dropped = Purpose::Dropped { destination: header.destination.clone() };
             self.post(context, &header.source, dropped, Trace::default(), out)?;
         }
@@ -300,8 +301,9 @@ impl Leader {
     ) -> Result<(), StoreError> {
         let (here, bytes) = (directory.here(), message.size());
         let mut next_hop = self.next_hop(context, routing, trip_of(&header, here));
-        if next_hop == NextHop::None && header.passed.len() > 1 && !routing.has_way(trip_of(&header, here)) {
-            header.passed.truncate(1);
+        if next_hop == NextHop::None && !header.passed.is_empty() && !routing.has_way(trip_of(&header, here)) {
+            // The source is forgotten too, because it may be a router on the new way (R10).
+            header.passed = vec![here.clone()];
             next_hop = self.next_hop(context, routing, trip_of(&header, here));
         }
         let (transit, destination) = (&mut self.envelopes.transit, &header.destination);

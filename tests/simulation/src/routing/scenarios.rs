@@ -4,13 +4,16 @@ use std::time::Duration;
 
 use handfast_directory::limits::HAND_OVER_AFTER;
 use handfast_protocol::{DeadLetterReason, DeliveryOptions};
+use handfast_queue::leader;
 use handfast_queue::limits::LEADERSHIPS_MAX;
+use handfast_state_machine::Request;
 
 use super::Machines;
 use super::maps::{Map, link};
-use super::servers::Server::{self, Berlin, Hub, Plant, Relay, Spare};
+use super::servers::Server::{self, Berlin, Hub, Plant, Relay, Shop, Spare};
 use crate::delivery::Violation;
 use crate::delivery::checks::hold;
+use crate::delivery::ends::message;
 
 /// Too short for a repetition by time.
 const AT_ONCE: Duration = Duration::from_secs(10);
@@ -115,8 +118,25 @@ pub fn the_way_is_removed() -> Result<(), Violation> {
     world.administer(Hub, link('e', 'c', 0));
     world.restart(Berlin);
     world.expect_arrived(1, "R10")?;
-    world.expect_way(&[Plant, Spare, Relay], "R10")?;
+    world.expect_way(&[Spare, Spare, Relay], "R10")?;
     world.finish()
+}
+
+/// R10: the only way that is left for an envelope leads back over its source, which is a router.
+pub fn the_way_leads_over_the_source() -> Result<(), Violation> {
+    let mut world = Machines::on(Map::Triangle)?;
+    world.administer(Hub, link('a', 'c', 1));
+    world.stop(Shop);
+    let messages = vec![message("reports@shop", 0)];
+    world.ask(Hub, Request::Queue(leader::Request::Send { xid: None, producer: None, messages }));
+    world.run_for(AT_ONCE)?;
+    let waiting = world.member(Spare).messages("+transit@shop").len();
+    hold(waiting == 1, "R10", || format!("{waiting} envelopes wait at spare"))?;
+    world.administer(Hub, link('a', 'c', 0));
+    world.restart(Shop);
+    world.finish()?;
+    let arrived = world.numbers(Shop, "reports");
+    hold(arrived == [0], "R10", || format!("shop has {arrived:?}"))
 }
 
 /// P93: a gap behind the confirmed place makes the source repeat at once. One below it stops the stream.

@@ -37,6 +37,11 @@ fn r10_an_envelope_leaves_a_router_whose_way_is_gone() {
 }
 
 #[test]
+fn r10_an_envelope_may_return_to_a_source_that_is_a_router() {
+    assert_eq!(scenarios::the_way_leads_over_the_source(), Ok(()));
+}
+
+#[test]
 fn p93_a_gap_is_a_loss_only_below_the_confirmed_place() {
     assert_eq!(scenarios::a_gap_is_no_loss(), Ok(()));
 }
