@@ -1,7 +1,7 @@
 //! The connections from `plant` to `berlin`. They carry `plant`'s deliveries, and the fetches with which it asks for
 //! `berlin`'s.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use handfast_protocol::{ConnectionId, RemoteName, RequestId};
 use handfast_queue::Body;
@@ -27,6 +27,8 @@ pub(super) struct Wire {
     pub is_misled: bool,
     pub to_berlin: VecDeque<RemoteRequest>,
     to_plant: VecDeque<Word>,
+    /// Responses that wait for earlier ones, because the server reports them in the order of its requests.
+    early: BTreeMap<RequestId, LinkEvent>,
     /// The fetched requests that `plant` is handling, each with `berlin`'s link.
     fetched: VecDeque<(RequestId, u64)>,
 }
@@ -186,12 +188,18 @@ impl TwoServers {
             let Some(wire) = self.open.remove(&request).and_then(|(link, _)| self.wires.get_mut(&link)) else {
                 continue;
             };
-            wire.to_plant.push_back(match response {
-                Ok(Response::Remote(RemoteResponse::Fetched { link, request })) => Word::Fetched(link, request),
-                response => Word::Answer(result(response)),
-            });
+            match response {
+                Ok(Response::Remote(RemoteResponse::Fetched { link, request })) => {
+                    wire.to_plant.push_back(Word::Fetched(link, request));
+                }
+                response => drop(wire.early.insert(request, result(response))),
+            }
         }
-        for wire in self.wires.values_mut().filter(|wire| wire.is_open) {
+        for (link, wire) in self.wires.iter_mut().filter(|(_, wire)| wire.is_open) {
+            let is_next = |request| self.open.range(..request).all(|(_, open)| *open != (*link, false));
+            while let Some(response) = wire.early.first_entry().filter(|response| is_next(*response.key())) {
+                wire.to_plant.push_back(Word::Answer(response.remove()));
+            }
             while let Some((request, link)) = wire.fetched.front().copied()
                 && let Some(response) = self.ends.plant.answer(request)
             {

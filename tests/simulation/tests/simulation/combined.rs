@@ -24,6 +24,12 @@ fn each_event_passes_each_queue_once_over_a_remote() {
     holds(60, 20_000, delivery::play_combined);
 }
 
+/// The destination refuses a delivery to a closed queue while an earlier one to another queue still awaits its commit.
+#[test]
+fn responses_count_in_the_order_of_their_deliveries() {
+    delivery::play_combined(1_798_373_053_000_166).unwrap();
+}
+
 #[test]
 fn each_event_passes_each_queue_once_over_routers() {
     let print: Trace = |line| println!("{line}");
