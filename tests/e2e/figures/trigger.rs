@@ -31,7 +31,16 @@ async fn a_batch_of_large_bodies_takes_a_bounded_memory() {
 #[tokio::test]
 #[ignore = "takes minutes and 5 GB"]
 async fn nightly_a_trigger_takes_a_bounded_memory() {
-    run(&[(1_000_000, 100), (100_000, 3 << 10), (500, 1 << 20), (20, 16 << 20), (5, 64 << 20)], 1).await;
+    run(&[(1_000_000, 100), (100_000, 3 << 10), (500, 1 << 20), (20, 16 << 20)], 1).await;
+}
+
+/// The executable of the test build is so large that it leaves too little of [`MEMORY_MAX`] for such a body.
+#[tokio::test]
+#[ignore = "takes 1 GB"]
+async fn nightly_the_largest_body_is_in_memory_once() {
+    let (small, large) = (peak_memory(5, 100, 1).await, peak_memory(5, 64 << 20, 1).await);
+    println!("bodies of 64 MiB: the trigger took {} MiB instead of {} MiB", large / MIB, small / MIB);
+    assert!(large < small + 70 * MIB);
 }
 
 #[tokio::test]
