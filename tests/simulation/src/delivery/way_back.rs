@@ -235,13 +235,18 @@ impl Ends {
             let waited: Vec<Duration> =
                 late.map(|(message, letter)| letter.dead_at.since(message.arrived_at)).collect();
             let left_in_time = way.limited.get(&sent.first).copied();
+            // A purge may remove some messages of a bundle before the others expire.
+            let ended = waited.len() + own.iter().filter(|(_, classes)| *classes == [Class::Purged]).count();
             let is_right = match waited.iter().min() {
-                Some(least) => left_in_time.is_some() && *least >= TIME_TO_REACH_QUEUE && waited.len() == own.len(),
+                Some(least) => left_in_time.is_some() && *least >= TIME_TO_REACH_QUEUE && ended == own.len(),
                 None => {
                     left_in_time != Some(false) || own.iter().all(|(_, classes)| !classes.contains(&Class::ReachQueue))
                 }
             };
-            hold(is_right, "A35", || format!("of {sent:?}, these were late: {waited:?}; in time: {left_in_time:?}"))?;
+            hold(is_right, "A35", || {
+                let ends = Vec::from_iter(own.iter().map(|(_, classes)| classes));
+                format!("{sent:?} has ended as {ends:?}; late: {waited:?}; in time: {left_in_time:?}")
+            })?;
         }
         Ok(())
     }

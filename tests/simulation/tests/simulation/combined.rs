@@ -9,11 +9,15 @@ use handfast_simulation::routing::{self, Trace};
 const EVENTS_MIN: usize = 5;
 
 fn holds(sample: u64, nightly: u64, play: impl Fn(u64) -> Result<usize, Violation> + std::panic::RefUnwindSafe) {
-    let events = |seed| match std::panic::catch_unwind(|| play(seed)) {
-        Ok(played) => played.unwrap_or_else(|violation| panic!("seed {seed}: {violation}")),
-        Err(_) => panic!("seed {seed} has panicked"),
-    };
-    let runs: Vec<usize> = crate::seeds("HANDFAST_COMBINED_SEEDS", sample, nightly).map(events).collect();
+    let (mut runs, mut failed) = (Vec::new(), Vec::new());
+    for seed in crate::seeds("HANDFAST_COMBINED_SEEDS", sample, nightly) {
+        match std::panic::catch_unwind(|| play(seed)) {
+            Ok(Ok(events)) => runs.push(events),
+            Ok(Err(violation)) => failed.push(format!("seed {seed}: {violation}")),
+            Err(_) => failed.push(format!("seed {seed} has panicked")),
+        }
+    }
+    assert!(failed.is_empty(), "{}", failed.join("\n"));
     let events: usize = runs.iter().sum();
     println!("{events} events in {} runs", runs.len());
     assert!(runs.len() == 1 || events >= EVENTS_MIN * runs.len(), "the runs have done little");
