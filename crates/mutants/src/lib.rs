@@ -238,6 +238,8 @@ mutants! {
     TrustsSourceName = "trusts-source-name",
     /// A fetched message may enter any queue (P87).
     FetchesAnywhere = "fetches-anywhere",
+    /// A delivery does not wait for a queue of its name that is being created (P38).
+    EntersUncheckedQueue = "enters-unchecked-queue",
 
     // The directory.
     /// A document replaces the stored one although its version is lower (P47).

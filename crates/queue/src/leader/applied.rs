@@ -28,7 +28,7 @@ impl Manager {
         result: Result<Done, Refused>,
     ) -> Result<(), StoreError> {
         match self.in_flight.take(proposal) {
-            Continuation::Create { request } => {
+            Continuation::Create { request, .. } | Continuation::Subscription { request } => {
                 cx.respond(request, result.map(|_| Response::Done).map_err(RequestRefused::Refused));
             }
             Continuation::CreateTemporary { request, name } => self.temporary_created(cx, request, name, result),

@@ -16,8 +16,11 @@ use crate::{BodyId, Command, Loads, MessageKey, QueueId};
 /// What the leader does once a command is applied.
 #[derive(Debug, Clone)]
 pub(super) enum Continuation {
-    /// A queue is created, or a subscription changes.
     Create {
+        request: RequestId,
+        name: QueueName,
+    },
+    Subscription {
         request: RequestId,
     },
     CreateTemporary {
@@ -143,7 +146,8 @@ impl Continuation {
     /// The caller that waits for this command.
     pub fn request(&self) -> Option<RequestId> {
         match self {
-            Continuation::Create { request }
+            Continuation::Create { request, .. }
+            | Continuation::Subscription { request }
             | Continuation::CreateTemporary { request, .. }
             | Continuation::SetQueue { request, .. }
             | Continuation::Send { reply: SendReply::Pending(request), .. }
@@ -247,6 +251,15 @@ impl InFlight {
                 (sent, name) => sent == name,
             },
             _ => false,
+        })
+    }
+
+    /// Whether the commands in flight may give `name` to a new queue. `current` is the queue that has it now.
+    pub fn gives_name(&self, name: &QueueName, current: Option<QueueId>) -> bool {
+        let mut is_free = current.is_none();
+        self.queue.iter().any(|(_, continuation)| {
+            is_free |= matches!(continuation, Continuation::DeleteQueue { queue } if Some(*queue) == current);
+            is_free && matches!(continuation, Continuation::Create { name: created, .. } if created == name)
         })
     }
 

@@ -51,8 +51,8 @@ impl Manager {
         validate_dead_letter_queue(cx, &name, settings.dead_letter_queue())?;
         require_level_of(cx, &settings.differences(), false)?;
         let principal = if caller.user == UserId::ADMINISTRATOR { String::new() } else { caller.user.0.to_string() };
-        let command = Command::CreateQueue { name, settings, principal };
-        self.in_flight.propose(cx.out, command, Continuation::Create { request: caller.request });
+        let command = Command::CreateQueue { name: name.clone(), settings, principal };
+        self.in_flight.propose(cx.out, command, Continuation::Create { request: caller.request, name });
         Ok(None)
     }
 

@@ -268,6 +268,8 @@ pub enum RequestRefused {
     BehindOthers { others: usize },
     #[error("an earlier message from the same client was refused, so this one is refused to preserve the order")]
     BehindRefused,
+    #[error("queue {name} is being created")]
+    BeingCreated { name: QueueName },
     #[error("too many purges or deletes of queue {name} are in progress (limit {limit}); wait for some to finish")]
     TooManyRemovals { name: QueueName, limit: usize },
     #[error("body {body:?} is not staged on this connection")]

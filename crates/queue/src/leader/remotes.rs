@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
+use handfast_mutants::{Mutant, is};
 use handfast_protocol::limits::ERROR_TEXT_BYTES_MAX;
 use handfast_protocol::{
     AcknowledgmentClass, Caller, ConnectionId, DeadLetterReason, DeliveryOptions, DeliveryPlace, FullQueue, MessageId,
@@ -287,6 +288,8 @@ impl Manager {
         let queue = cx.state.queue_named(&delivery.queue);
         let refuses_when_full =
             source.knows_full_refusal && queue.is_some_and(|record| record.settings.when_full == FullQueue::Refuse);
+        let is_being_created = self.in_flight.gives_name(&delivery.queue, queue.map(|record| record.id))
+            && !is(Mutant::EntersUncheckedQueue);
         for IncomingBundle { first, last, messages, denied: own } in incoming {
             let is_temporary = Manager::is_for_temporary(cx, &delivery.queue, &messages);
             // A bundle that has arrived before keeps its first response when the command is applied (P85).
@@ -319,6 +322,8 @@ impl Manager {
                 None if is_crowded => Err(RequestRefused::BehindRefused),
                 // Do not reveal a queue's state or limits to a source that may not send to it (S7).
                 None if bundle.refused.is_some() => Ok(()),
+                // Applying the command would find a queue whose permissions and settings were not checked (P38).
+                None if is_being_created => Err(RequestRefused::BeingCreated { name: delivery.queue.clone() }),
                 None => self
                     .validate_bundle(cx, connection, &delivery.queue, &messages, &validated.capacity, &mut capacity)
                     .and_then(|()| self.validate_return_paths(cx, source.name, &messages))
@@ -344,7 +349,6 @@ impl Manager {
                     continue;
                 }
             }
-            // A queue that is missing now may exist when the command is applied.
             let is_accepted = !is_known && bundle.refused.is_none();
             let name = source.name.and_then(|name| name.as_ref().ok()).filter(|_| is_accepted);
             let target = |message| match (is_temporary, is_accepted) {

@@ -54,7 +54,7 @@ impl Manager {
             }
             SubscriptionChange::End => TopicCommand::Unsubscribe { id: existing_ends(cx, names)?, filter: None },
         };
-        self.in_flight.propose(cx.out, Command::Topic(command), Continuation::Create { request: caller.request });
+        self.in_flight.propose(cx.out, Command::Topic(command), Continuation::Subscription { request: caller.request });
         Ok(None)
     }
 

@@ -71,6 +71,8 @@ struct Machines {
     /// The number of envelopes that routers may still lose, and how often they do.
     losses: u64,
     loses_one_in: u64,
+    /// A server that commits nothing for now.
+    slow_disk: Option<Server>,
     snapshot: Option<(Server, Member)>,
     plant: PlantSnapshot,
     /// The directory of each machine at the last check.
@@ -146,6 +148,7 @@ impl Machines {
             kept: Vec::new(),
             losses: 0,
             loses_one_in: 1,
+            slow_disk: None,
             snapshot: None,
             plant: PlantSnapshot::Never,
             seen: BTreeMap::new(),

@@ -1,9 +1,9 @@
-//! Scripted runs for single rules. Each ends with all checks of a random run.
+//! Scripted runs for single rules. Most end with all checks of a random run.
 
 use std::time::Duration;
 
 use handfast_directory::limits::HAND_OVER_AFTER;
-use handfast_protocol::{DeadLetterReason, DeliveryOptions};
+use handfast_protocol::{DeadLetterReason, DeliveryOptions, SettingsInForce};
 use handfast_queue::leader;
 use handfast_queue::limits::LEADERSHIPS_MAX;
 use handfast_state_machine::Request;
@@ -13,7 +13,7 @@ use super::maps::{Map, link};
 use super::servers::Server::{self, Berlin, Hub, Plant, Relay, Shop, Spare};
 use crate::delivery::Violation;
 use crate::delivery::checks::hold;
-use crate::delivery::ends::message;
+use crate::delivery::ends::{message, queue};
 
 /// Too short for a repetition by time.
 const AT_ONCE: Duration = Duration::from_secs(10);
@@ -137,6 +137,27 @@ pub fn the_way_leads_over_the_source() -> Result<(), Violation> {
     world.finish()?;
     let arrived = world.numbers(Shop, "reports");
     hold(arrived == [0], "R10", || format!("shop has {arrived:?}"))
+}
+
+/// P38: a delivery arrives while the delete of its queue and the creation of another one await their commit.
+pub fn a_queue_is_replaced() -> Result<(), Violation> {
+    let mut world = Machines::on(Map::Line)?;
+    world.protect_berlin();
+    world.deliver("P38")?;
+    let (name, settings) = (queue("shipments"), SettingsInForce::default().into());
+    let delete = leader::Request::DeleteQueue { name: name.clone(), discard: false, journal: true };
+    world.ask(Berlin, Request::Queue(delete));
+    world.ask(Berlin, Request::Queue(leader::Request::CreateQueue { name, settings }));
+    world.slow_disk = Some(Berlin);
+    world.ends.send_with(DeliveryOptions::default());
+    world.run_for(Duration::from_secs(1))?;
+    world.slow_disk = None;
+    let forwarded = world.wait_for(super::ARRIVE_WITHIN, Machines::check_forwarded);
+    let entered = world.numbers(Berlin, "shipments");
+    hold(entered.is_empty(), "A50", || format!("{entered:?} have entered the new queue"))?;
+    forwarded?;
+    let refused = world.numbers(Plant, "dead-letter");
+    hold(refused == [1], "P38", || format!("{refused:?} were refused"))
 }
 
 /// P93: a gap behind the confirmed place makes the source repeat at once. One below it stops the stream.

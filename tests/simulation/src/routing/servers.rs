@@ -103,7 +103,7 @@ impl Machines {
     /// Commits the next entry; `false` if there is none. A deposed leader has no quorum.
     pub(super) fn commit(&mut self, server: Server) -> bool {
         let now = self.ends.now;
-        server != Server::Deposed && self.member_mut(server).commit(now)
+        server != Server::Deposed && self.slow_disk != Some(server) && self.member_mut(server).commit(now)
     }
 
     /// Ticks if that is due, and carries out the actions of the state machine. Returns whether it did either.

@@ -161,6 +161,7 @@ const OF_OTHERS: &[&str] = &[
     "trusts-unsigned-answers",
     "judges-last-hop",
     "takes-old-envelopes",
+    "enters-unchecked-queue",
     "delivers-cancelled",
     "remembers-refusals",
     "admits-any-key",

@@ -7,7 +7,7 @@ use std::fs;
 use handfast_simulation::plan::Mutant;
 
 /// The rule, the fault that it prevents, and the mutants that cause this fault, or tests as `FILE::FUNCTION`.
-const RULES: [(&str, &str, &[&str]); 101] = [
+const RULES: [(&str, &str, &[&str]); 102] = [
     ("P1", "a delayed message about an old transaction ends a new transaction", &["reuses-transaction-ids"]),
     (
         "P2",
@@ -219,6 +219,7 @@ const RULES: [(&str, &str, &[&str]); 101] = [
          the source removes a message that was never delivered",
         &["forgets-refusals"],
     ),
+    ("P38", "a delivery that was authorized for a deleted queue enters its successor", &["enters-unchecked-queue"]),
     (
         "P39",
         "the destination queue has capacity for half of an order, and a consumer processes that half",

@@ -82,7 +82,7 @@ fn queue_refusal_code(refused: &leader::RequestRefused) -> Code {
         | RequestRefused::BundleTooLarge { .. }
         | RequestRefused::TooManyMessages { .. } => Code::TooLarge,
         RequestRefused::QueueFull { .. } | RequestRefused::ServerFull { .. } => Code::QueueFull,
-        RequestRefused::QueueClosed { .. } => Code::Closed,
+        RequestRefused::QueueClosed { .. } | RequestRefused::BeingCreated { .. } => Code::Closed,
         RequestRefused::BehindRefused | RequestRefused::BehindOthers { .. } => Code::AccessDenied,
         RequestRefused::Unprotected(unprotected) => match **unprotected {
             queue::Unprotected::Plaintext { .. } => Code::BadEncryption,
