@@ -124,6 +124,12 @@ impl<'a> Routing<'a> {
         gates.filter(|gate| self.directory.site_of(gate) == Some(site)).collect()
     }
 
+    /// R6: the routers at which envelopes may enter a site.
+    fn entries_of(&self, site: &SiteName) -> Machines<'a> {
+        let gates = self.gates_of(site);
+        if gates.is_empty() { self.routers_of(site) } else { gates }
+    }
+
     fn link_cost(&self, one: &MachineName, other: &MachineName) -> Option<u32> {
         let site = self.directory.topology().sites.get(self.directory.site_of(one)?)?;
         site.links.get(self.directory.site_of(other)?).copied()
@@ -182,6 +188,9 @@ impl<'a> Search<'_, 'a> {
                 && !hopeful.between_sites((site, target_site), &goals).is_empty();
             return Some(if hands_over { self.within_site(&self.routing.routers_of(site)) } else { hops });
         }
+        if !self.routing.routers.contains_key(site) && !self.is_near(here, destination) {
+            return Some(self.over_linked_site(site));
+        }
         let hops = self.within_site(&goals);
         // R8
         if hops.is_empty() && is_direct && !own.is_router && (self.states)(destination) == HopState::LongDown {
@@ -235,9 +244,20 @@ impl<'a> Search<'_, 'a> {
 
     /// Whether a way can lead through a site: it needs a router, or a gate, at which the envelope has not been.
     fn passes_on(&self, site: &SiteName) -> bool {
-        let gates = self.routing.gates_of(site);
-        let entries = if gates.is_empty() { self.routing.routers_of(site) } else { gates };
-        entries.into_iter().any(|entry| !self.trip.passed.contains(entry))
+        self.routing.entries_of(site).into_iter().any(|entry| !self.trip.passed.contains(entry))
+    }
+
+    /// R4: the routers of a linked site that are neighbours of this machine and of the destination. The link with the
+    /// lowest cost comes first.
+    fn over_linked_site(&self, site: &SiteName) -> Machines<'a> {
+        let links = self.routing.directory.topology().sites.get(site).into_iter().flat_map(|site| &site.links);
+        let ways = links.map(|(next, cost)| {
+            let mut routers = self.neighbours(self.routing.entries_of(next));
+            routers.retain(|router| self.is_near(router, self.trip.destination));
+            (cost, routers)
+        });
+        let cheapest = ways.filter(|(_, routers)| !routers.is_empty()).min_by_key(|(cost, _)| *cost);
+        cheapest.map(|(_, routers)| routers).unwrap_or_default()
     }
 
     /// R4: the first hops of the shortest ways to one of the goals over this site's routers.

@@ -163,6 +163,22 @@ fn r3_an_in_router_that_is_away_does_not_count() {
 }
 
 #[test]
+fn r4_a_site_without_routers_uses_those_of_its_links() {
+    let branch = "l@A,calls m@A r*@B s*@C A-B=2 A-C=1";
+    check(&[
+        (branch, "m", "l", "", "s l"),
+        (branch, "m", "l", "s", "r l"),
+        (branch, "m", "l", "l!", "s waits"),
+        (branch, "l", "m", "", "m"),
+        (branch, "l", "m", "m!", "waits"),
+        (&branch.replace("m@A", "m@A,calls"), "m", "l", "", "s l"),
+        (&format!("{branch} t!@C"), "m", "l", "", "t l"),
+        ("a@A x@A,net:ipx r*@B,net:ip+ipx s*@C A-B=2 A-C=1", "a", "x", "", "r x"),
+        (&format!("{branch} q*@A"), "m", "l", "q", "waits"),
+    ]);
+}
+
+#[test]
 fn r5_of_equal_costs_fewer_sites_win_and_then_the_first_name() {
     let square = "a*@A b*@B c*@C d*@D A-B=1 B-D=1 A-C=1 C-D=1";
     check(&[

@@ -59,7 +59,7 @@ impl Map {
         }
     }
 
-    fn home(self, machine: Server) -> SiteName {
+    pub(super) fn home(self, machine: Server) -> SiteName {
         site(self.sites().as_bytes()[machine as usize].into())
     }
 }
@@ -82,7 +82,7 @@ fn own_routers(machine: Server, routers: &[Server]) -> DirectoryChange {
     DirectoryChange::SetMachine(machine.name(), change)
 }
 
-fn routes(machine: Server, is_router: bool) -> DirectoryChange {
+pub(super) fn routes(machine: Server, is_router: bool) -> DirectoryChange {
     DirectoryChange::SetMachine(machine.name(), MachineChange { router: Some(is_router), ..MachineChange::default() })
 }
 
@@ -132,10 +132,6 @@ impl Machines {
         }
     }
 
-    fn has_address(&self, machine: Server) -> bool {
-        self.directory(machine).is_some_and(|directory| directory.has_address(directory.here()))
-    }
-
     /// Asks for a change that may give messages another way. It may be refused.
     pub(super) fn change_routes(&mut self) {
         let (map, is_on) = (self.map, self.ends.draw(2) == 0);
@@ -145,10 +141,7 @@ impl Machines {
             0 => (Hub, link('a', 'c', u32::from(is_on || map == Map::Gates))),
             1 => (Hub, gates(map.home(router), &routers)),
             2 if map.home(router) == map.home(end) => (Hub, own_routers(end, &routers)),
-            // Two ends without addresses need a router if they meet in one site.
-            3 if router != Hub && [Plant, Berlin].into_iter().any(|end| self.has_address(end)) => {
-                (Hub, routes(router, is_on))
-            }
+            3 if router != Hub => (Hub, routes(router, is_on)),
             _ => (end, DirectoryChange::MoveToSite(map.home(if is_on { router } else { end }))),
         };
         if !self.stopped.contains(&server) {

@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use handfast_directory::limits::HAND_OVER_AFTER;
+use handfast_protocol::directory::DirectoryChange;
 use handfast_protocol::{DeadLetterReason, DeliveryOptions, SettingsInForce};
 use handfast_queue::leader;
 use handfast_queue::limits::LEADERSHIPS_MAX;
 use handfast_state_machine::Request;
 
 use super::Machines;
-use super::maps::{Map, link};
+use super::maps::{Map, link, routes};
 use super::servers::Server::{self, Berlin, Hub, Plant, Relay, Shop, Spare};
 use crate::delivery::Violation;
 use crate::delivery::checks::hold;
@@ -64,6 +65,17 @@ impl Machines {
         self.ends.send_with(DeliveryOptions::default());
         self.wait_for(AT_ONCE, |world| hold(world.losses == 0, "A34", || "no router has the envelope".to_owned()))
     }
+}
+
+/// R4: the source and a destination without an address are in a site that has no router.
+pub fn a_site_has_no_router() -> Result<(), Violation> {
+    let mut world = Machines::on(Map::Triangle)?;
+    world.hide(Berlin);
+    world.administer(Hub, routes(Spare, false));
+    world.administer(Plant, DirectoryChange::MoveToSite(Map::Triangle.home(Berlin)));
+    world.run_for(AT_ONCE)?;
+    world.deliver("R4")?;
+    world.finish()
 }
 
 /// R7: messages take a detour while a site link is down, wait while no way is left, and return to the cheapest way.

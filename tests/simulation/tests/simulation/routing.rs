@@ -22,6 +22,11 @@ fn each_message_arrives_once_and_in_order_over_routers() {
 }
 
 #[test]
+fn r4_a_site_needs_no_router_of_its_own() {
+    assert_eq!(scenarios::a_site_has_no_router(), Ok(()));
+}
+
+#[test]
 fn r7_messages_go_around_a_hop_that_is_down() {
     assert_eq!(scenarios::a_hop_is_down(), Ok(()));
 }
