@@ -55,6 +55,10 @@ pub const METADATA_BLOCK: usize = 4 * KIB;
 /// such as outcomes of unknown transactions and new producers.
 pub const STATE_FILTER_BITS: f64 = 10.0;
 
+/// The share of `State`'s memtable that its own Bloom filter takes: about 10 bits for each record of 60 bytes. Without
+/// it, each query for a missing key, such as a new order key, searches the memtable.
+pub const STATE_MEMTABLE_FILTER_SHARE: f64 = 0.02;
+
 /// The target size of an SST file. It is small enough that dropping a consumed range of a queue rewrites little else.
 pub const FILE: u64 = 32 * MIB as u64;
 

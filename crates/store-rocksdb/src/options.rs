@@ -83,11 +83,13 @@ fn family(family: Family, cache: &Cache) -> Options {
     table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
     table.set_partition_filters(true);
     table.set_metadata_block_size(limits::METADATA_BLOCK);
+    let mut options = Options::default();
     if family == Family::State {
         // Messages and bodies have no Bloom filter: only existing keys are looked up, so a filter would always match.
         table.set_bloom_filter(limits::STATE_FILTER_BITS, false);
+        options.set_memtable_whole_key_filtering(true);
+        options.set_memtable_prefix_bloom_ratio(limits::STATE_MEMTABLE_FILTER_SHARE);
     }
-    let mut options = Options::default();
     options.set_block_based_table_factory(&table);
     options.set_write_buffer_size(memtable);
     options.set_max_write_buffer_number(limits::MEMTABLES_PER_FAMILY);
