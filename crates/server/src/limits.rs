@@ -186,6 +186,9 @@ pub const FLUSH_AT_BYTES: u64 = 32 << 20;
 /// The same threshold in commands. A receive takes little space in the log, but as long to replay as a send.
 pub const FLUSH_AT_COMMANDS: u64 = 64 << 10;
 
+/// The same threshold in records of the store, because one command can send or receive a thousand small messages.
+pub const FLUSH_AT_RECORDS: u64 = 128 << 10;
+
 /// Interval at which the server checks whether a flush is due, and how much disk space is free.
 pub const HOUSEKEEPING: Duration = Duration::from_millis(200);
 

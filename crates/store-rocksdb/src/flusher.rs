@@ -39,23 +39,29 @@ impl Flusher {
 
     /// The store's memory use and estimated key count. Omits values that RocksDB does not report.
     pub fn gauges(&self) -> impl Iterator<Item = Gauge> {
-        let sum = |property: &PropName| {
-            let each = Family::ALL.map(|family| {
-                self.database.property_int_value_cf(handle(&self.database, family), property).ok().flatten()
-            });
-            each.into_iter().sum::<Option<u64>>()
-        };
         let cache =
             self.database.property_int_value_cf(handle(&self.database, Family::State), properties::BLOCK_CACHE_USAGE);
-        let memtables = sum(properties::SIZE_ALL_MEM_TABLES).map(|bytes| {
+        let memtables = self.sum(properties::SIZE_ALL_MEM_TABLES).map(|bytes| {
             Gauge::new("store_memtable_bytes", "Memory used by the store's memtables", bytes).of(limits::MEMTABLES_MAX)
         });
         let cache = cache.ok().flatten().map(|bytes| {
             Gauge::new("store_cache_bytes", "Memory used by the store's block cache", bytes).of(limits::BLOCK_CACHE)
         });
-        let keys = sum(properties::ESTIMATE_NUM_KEYS)
+        let keys = self
+            .sum(properties::ESTIMATE_NUM_KEYS)
             .map(|keys| Gauge::new("store_keys", "Estimated number of keys in the store", keys));
         [memtables, cache, keys].into_iter().flatten()
+    }
+
+    /// The number of records that were put or deleted since the last flush began.
+    pub fn unflushed_records(&self) -> u64 {
+        self.sum(properties::NUM_ENTRIES_ACTIVE_MEM_TABLE).unwrap_or_default()
+    }
+
+    /// A property of all families together, or `None` if RocksDB does not report it.
+    fn sum(&self, property: &PropName) -> Option<u64> {
+        let of = |family| self.database.property_int_value_cf(handle(&self.database, family), property).ok().flatten();
+        Family::ALL.into_iter().map(of).sum()
     }
 
     /// Makes every write that completed before this call durable, in all column families. Concurrent writes may or may

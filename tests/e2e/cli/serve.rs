@@ -121,16 +121,32 @@ fn health_and_metrics_are_on_the_same_port() {
     assert!(nothing.starts_with("HTTP/1.1 404") && nothing.contains("the console is at /"), "{nothing}");
 }
 
+/// The value and the limit of a gauge in the status.
+fn figure(server: &Server, name: &str) -> (u64, Option<u64>) {
+    let status = server.run(&["--output", "json", "status"]).json();
+    let found = status["gauges"].as_array().unwrap().iter().find(|gauge| gauge["name"] == name);
+    let found = found.unwrap_or_else(|| panic!("no {name} in {status:#}"));
+    (found["value"].as_u64().unwrap(), found["limit"].as_u64())
+}
+
+/// Batches of small messages are few commands and little log, but take long to replay.
+#[test]
+fn the_store_is_flushed_after_many_small_messages() {
+    let server = Server::start().with_queues(&["orders"]);
+    let send = |lines: usize| {
+        server.run_with(&["send", "orders", "--lines"], "x\n".repeat(lines).as_bytes()).ok();
+    };
+    let unflushed = || figure(&server, "log_unflushed_bytes").0;
+    send(10_000);
+    let of_ten_thousand = unflushed();
+    send(130_000);
+    until("the store is flushed", || unflushed() < 10 * of_ten_thousand);
+}
+
 /// The status shows how much of each limit is in use, and what the last start recovered. The command and the page share one list.
 #[test]
 fn g7_status_reports_usage_and_limits() {
     let mut server = Server::start();
-    let figure = |server: &Server, name: &str| {
-        let status = server.run(&["--output", "json", "status"]).json();
-        let found = status["gauges"].as_array().unwrap().iter().find(|gauge| gauge["name"] == name);
-        let found = found.unwrap_or_else(|| panic!("no {name} in {status:#}"));
-        (found["value"].as_u64().unwrap(), found["limit"].as_u64())
-    };
     server.run(&["queue", "create", "orders"]).ok();
     assert_eq!(figure(&server, "waiting_receives"), (0, Some(65_536)));
     assert_eq!(figure(&server, "recovered_log_entries"), (0, None));

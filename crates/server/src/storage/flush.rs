@@ -5,7 +5,7 @@ use handfast_crash_points::{CrashPoint, reach};
 use handfast_replica::Replica;
 use tokio::sync::Notify;
 
-use crate::limits::{FLUSH_AT_BYTES, FLUSH_AT_COMMANDS, HOUSEKEEPING};
+use crate::limits::{FLUSH_AT_BYTES, FLUSH_AT_COMMANDS, FLUSH_AT_RECORDS, HOUSEKEEPING};
 use crate::runtime::core_thread::Core;
 use crate::runtime::proposer::Applied;
 use handfast_store_rocksdb::Flusher;
@@ -34,8 +34,8 @@ pub async fn flush(core: &Core, replica: &Replica, flusher: &Flusher) -> Result<
     Ok(())
 }
 
-/// Flushes whenever the store is [`FLUSH_AT_BYTES`] or [`FLUSH_AT_COMMANDS`] behind the log, or `wanted` is notified.
-/// Returns only if a flush fails.
+/// Flushes whenever the store is [`FLUSH_AT_BYTES`], [`FLUSH_AT_COMMANDS`] or [`FLUSH_AT_RECORDS`] behind the log, or
+/// `wanted` is notified. Returns only if a flush fails.
 pub async fn flush_when_due(
     core: Core,
     replica: Replica,
@@ -52,7 +52,10 @@ pub async fn flush_when_due(
             () = tokio::time::sleep(HOUSEKEEPING) => false,
         };
         let now = applied.count();
-        if asked || replica.unflushed_bytes() >= FLUSH_AT_BYTES || now - in_files >= FLUSH_AT_COMMANDS {
+        let is_behind = replica.unflushed_bytes() >= FLUSH_AT_BYTES
+            || now - in_files >= FLUSH_AT_COMMANDS
+            || flusher.unflushed_records() >= FLUSH_AT_RECORDS;
+        if asked || is_behind {
             if let Err(failed) = flush(&core, &replica, &flusher).await {
                 return failed;
             }
