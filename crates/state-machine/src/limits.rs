@@ -5,7 +5,7 @@ use std::time::Duration;
 /// The highest feature level whose commands this binary can apply (P31). A new command, or a new meaning of an existing
 /// one, takes the next level. The cluster's level is part of the state, and no command above it is proposed. A binary
 /// with a lower level stops rather than misinterpret the data.
-pub const FEATURE_LEVEL: u16 = 13;
+pub const FEATURE_LEVEL: u16 = 14;
 
 /// The first wire versions in which a destination knows the key of a message, and the other properties that P88 guards.
 /// The second is also the first with fetches.
