@@ -107,8 +107,9 @@ def mysql() -> contextlib.AbstractContextManager[int]:
 @contextlib.contextmanager
 def _mysql_or_mariadb(install: list[str], server: list[str]) -> Iterator[int]:
     with directory() as path:
-        data = f"--datadir={path / 'data'}"
-        subprocess.run([*install, data], cwd=path, check=True, stdout=subprocess.DEVNULL, extra_groups=[], **account())
+        # A starting server deletes the temporary tables in its tmpdir, including those of other servers.
+        own = [f"--datadir={path / 'data'}", f"--tmpdir={path}"]
+        subprocess.run([*install, *own], cwd=path, check=True, stdout=subprocess.DEVNULL, extra_groups=[], **account())
         (path / "init.sql").write_text(
             # MySQL 8.0.30 runs this file with utf8mb3, whatever the server's character set is.
             "SET collation_server = @@global.collation_server;\n"
@@ -118,7 +119,7 @@ def _mysql_or_mariadb(install: list[str], server: list[str]) -> Iterator[int]:
         port = free_port()
         places = [f"--socket={path / 'socket'}", f"--pid-file={path / 'pid'}", f"--init-file={path / 'init.sql'}"]
         network = ["--bind-address=127.0.0.1", "--skip-name-resolve", f"--port={port}"]
-        with serving([*server, data, *places, *network, "--innodb-buffer-pool-size=16M"], path):
+        with serving([*server, *own, *places, *network, "--innodb-buffer-pool-size=16M"], path):
             yield port
 
 

@@ -193,6 +193,7 @@ fn template(account: Account) -> Result<PathBuf, MariadbError> {
     let data = dir.path().join("data");
     let mut install = account.command(&BINARIES.install, dir.path());
     install.arg("--no-defaults").args(BINARIES.install_args).arg(format!("--datadir={}", data.display()));
+    install.arg(format!("--tmpdir={}", dir.path().display()));
     run(&BINARIES.install, install)?;
     *template = Some(Template { data: data.clone(), _dir: dir, _guard: guard });
     Ok(data)

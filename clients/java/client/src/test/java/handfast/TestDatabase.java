@@ -49,11 +49,14 @@ public final class TestDatabase implements AutoCloseable {
         TestDatabase database = new TestDatabase(false);
         String mysqld = System.getenv("HANDFAST_MYSQL") + "/mysqld";
         Path path = database.directory;
-        Child.run(database.command(mysqld, "--no-defaults", "--initialize-insecure", "--datadir=" + path + "/data"));
+        // A starting server deletes the temporary tables in its tmpdir, including those of other servers.
+        String tmpdir = "--tmpdir=" + path;
+        String data = "--datadir=" + path + "/data";
+        Child.run(database.command(mysqld, "--no-defaults", "--initialize-insecure", data, tmpdir));
         Files.writeString(path.resolve("init.sql"),
             "CREATE DATABASE IF NOT EXISTS shop;\nCREATE USER IF NOT EXISTS app@'%';\nGRANT ALL ON *.* TO app@'%';\n");
         return database.serve("ready for connections", mysqld, "--no-defaults", "--mysqlx=0",
-            "--datadir=" + path + "/data", "--socket=" + path + "/socket", "--init-file=" + path + "/init.sql",
+            data, tmpdir, "--socket=" + path + "/socket", "--init-file=" + path + "/init.sql",
             "--bind-address=127.0.0.1", "--skip-name-resolve", "--port=" + database.port);
     }
 
