@@ -122,9 +122,9 @@ impl Ending {
         let deadline = Instant::now() + OUTCOME_ASKED_FOR;
         let (id, in_doubt, has_last) = (self.id, self.in_doubt(), last.is_some());
         let (answer, last) = match (asked, last) {
-            (Ok(Ok(Answer::Go(_))), Some(last)) => {
+            (Ok(Ok(Answer::Go(go))), Some(last)) => {
                 reach(CrashPoint::ClientGo);
-                return self.decide(last).await;
+                return self.decide(last, go).await;
             }
             (asked, last) => (asked, last),
         };
@@ -260,10 +260,13 @@ impl Ending {
     }
 
     /// Commits at the last resource after `go`.
-    async fn decide(mut self, last: Box<dyn LastResource>) -> CommitOutcome {
+    async fn decide(mut self, last: Box<dyn LastResource>, go: v1::Go) -> CommitOutcome {
         self.joining = None;
         let resource = last.resource().name.clone();
-        let decision = last.commit().await;
+        let decision = match last.commit().await {
+            Decision::Committed if go.verifies => Decision::Uncertain { error: None },
+            decision => decision,
+        };
         if let Decision::RolledBack(failure) = decision {
             return self.fail(failure).await;
         }

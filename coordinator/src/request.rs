@@ -115,6 +115,8 @@ pub struct Votes {
 pub enum Report {
     /// The database answered COMMIT with COMMIT.
     Committed,
+    /// The same from a client that has gone on. It is never verified, because later transactions would overtake it.
+    CommittedAhead,
     /// The commit failed or its result is unknown. Only the marker row can determine the outcome (P11).
     Uncertain,
 }
@@ -135,7 +137,10 @@ pub enum Response {
         remaining: Duration,
     },
     /// The delegation is durable: insert the marker row and commit.
-    Go,
+    Go {
+        /// The coordinator queries the database whatever the client reports (P124).
+        verifies: bool,
+    },
     Outcome(KnownOutcome),
     /// The operator's decision was recorded, but these branches have not been notified yet.
     Unnotified {

@@ -38,8 +38,8 @@ pub enum ResourceRequest {
     /// Lists the prepared branches with this coordinator id, from any incarnation and epoch. The response is
     /// [`ResourceResponse::Scanned`].
     Scan { coordinator: CoordinatorId },
-    /// Prepares a branch at a service. Database branches are prepared by the client instead. The response is
-    /// [`ResourceResponse::Voted`].
+    /// Prepares a branch at a service. Database branches are prepared by the client instead, and PostgreSQL only
+    /// verifies that its synchronous standbys have the branch. The response is [`ResourceResponse::Voted`].
     Prepare { xid: Xid },
     /// Commits a prepared branch. The response is [`ResourceResponse::Done`], or [`ResourceResponse::Heuristic`] if the
     /// branch no longer exists and no marker row records its outcome.

@@ -73,7 +73,7 @@ async fn commit_returns_the_outcome_from_the_coordinator() {
         // This is no answer to a commit, which may have taken effect.
         (Answer::Done(v1::Done::default()), "Unknown"),
         // `go` without a last resource.
-        (Answer::Go(v1::Go {}), "Unknown"),
+        (Answer::Go(v1::Go::default()), "Unknown"),
     ];
     for (answer, expected) in table {
         let script = async {

@@ -57,6 +57,12 @@ impl Coordinator {
         attachment.outage = failure;
     }
 
+    pub(super) fn set_standbys(&mut self, resource: &Resource, has_standbys: bool) {
+        if let Some(attachment) = self.attachments.get_mut(&resource.name).filter(|found| found.resource == *resource) {
+            attachment.has_standbys = has_standbys;
+        }
+    }
+
     pub(super) fn attach_again(&mut self, cx: &mut Context<'_>, name: &ResourceName) {
         if self.attachments.get(name).is_some_and(|attachment| attachment.attach_state == AttachState::Attaching) {
             self.call(cx.out, name, ResourceCall::Attach { adopt: None });

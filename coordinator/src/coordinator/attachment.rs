@@ -16,6 +16,8 @@ pub(super) struct Attachment {
     pub attach_state: AttachState,
     /// The number of prepared branches that the resource can hold, as reported when it was attached (P9).
     pub slots: Option<u32>,
+    /// Whether the database's commits wait for synchronous standbys (P124).
+    pub has_standbys: bool,
     /// The failure of the last call, if it failed.
     pub problem: Option<CallFailed>,
     /// The failure of the last health check, if it failed.
@@ -96,6 +98,7 @@ impl Attachment {
             resource,
             attach_state: AttachState::Attaching,
             slots: None,
+            has_standbys: false,
             problem: None,
             outage: None,
             last_up: None,

@@ -53,16 +53,18 @@ impl Coordinator {
         transaction.phase = Phase::Preparing;
         transaction.reached.commit_requested = Some(cx.now);
         transaction.committers.push(caller.request);
-        let mut services = Vec::new();
+        let mut voters = Vec::new();
         for (name, branch) in &mut transaction.branches {
-            branch.phase = if branch.kind.is_database() {
+            // The client's word is enough, unless its wait for a standby may have been cancelled (P124).
+            let has_standbys = self.attachments.get(name).is_some_and(|attachment| attachment.has_standbys);
+            branch.phase = if branch.kind.is_database() && !has_standbys {
                 BranchPhase::Prepared
             } else {
-                services.push(name.clone());
+                voters.push(name.clone());
                 BranchPhase::Preparing
             };
         }
-        for name in services {
+        for name in voters {
             self.enqueue(cx, &name, ResourceCall::Prepare { id });
         }
         self.decide_if_prepared(cx, id);
@@ -188,7 +190,7 @@ impl Coordinator {
                 transaction.phase = Phase::Delegating;
                 if is(Mutant::GoesBeforeDelegated) {
                     let committers = std::mem::take(&mut transaction.committers);
-                    self.respond_all(cx, committers, &Ok(Response::Go));
+                    self.respond_all(cx, committers, &Ok(Response::Go { verifies: false }));
                 }
                 Command::Delegate { id, resource, branches }
             }

@@ -28,7 +28,14 @@ impl Coordinator {
         let committers = std::mem::take(&mut transaction.committers);
         transaction.deadline = cx.now.after(SILENCE_MAX);
         self.timers.set(transaction.deadline, Timer::Silence(id));
-        self.respond_all(cx, committers, &Ok(Response::Go));
+        let verifies = self.must_verify(id);
+        self.respond_all(cx, committers, &Ok(Response::Go { verifies }));
+    }
+
+    /// Whether the last resource may confirm a commit that its synchronous standbys lack (P124).
+    fn must_verify(&self, id: GlobalId) -> bool {
+        let last = self.transactions.get(&id).and_then(|transaction| transaction.last.as_ref());
+        last.and_then(|name| self.attachments.get(name)).is_some_and(|attachment| attachment.has_standbys)
     }
 
     /// Handles the client's report of its commit. Only a report from the session that started the transaction can
@@ -41,6 +48,8 @@ impl Coordinator {
         id: GlobalId,
         report: Report,
     ) -> Result<(), StoreError> {
+        let verifies = self.must_verify(id);
+        let report = if verifies && report == Report::Committed { Report::Uncertain } else { report };
         let Some(transaction) = self.transactions.get_mut(&id) else {
             return self.report_after_the_end(cx, caller.request, id);
         };
@@ -53,11 +62,15 @@ impl Coordinator {
             Phase::Delegated | Phase::InDoubt if leads => {
                 transaction.committers.push(caller.request);
                 match report {
-                    Report::Committed => self.conclude(cx, id, Outcome::Committed, false),
+                    Report::Committed | Report::CommittedAhead => self.conclude(cx, id, Outcome::Committed, false),
                     Report::Uncertain if is(Mutant::TakesDoubtForRollback) => {
                         self.conclude(cx, id, Outcome::RolledBack, false);
                     }
                     Report::Uncertain => {
+                        if verifies {
+                            // This query is routine, so `doubt` must not log it.
+                            transaction.phase = Phase::InDoubt;
+                        }
                         // The client has reported, so a later disconnect does not count as abandoning the transaction.
                         if let Some(connection) = transaction.connection.take() {
                             self.unlead(connection, id);
@@ -74,7 +87,7 @@ impl Coordinator {
             Phase::Delegated | Phase::InDoubt => transaction.committers.push(caller.request),
             Phase::Concluding { outcome } | Phase::Ending { outcome } => match (&transaction.last, report) {
                 (None, _) => self.respond(cx, caller.request, Err(RequestRefused::NotDelegated { id })),
-                (Some(last), Report::Committed) if outcome == Outcome::RolledBack && leads => {
+                (Some(last), Report::Committed | Report::CommittedAhead) if outcome == Outcome::RolledBack && leads => {
                     let last = last.clone();
                     self.contradict(cx, id, last, Some(caller.request));
                 }

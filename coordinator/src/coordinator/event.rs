@@ -33,6 +33,11 @@ pub enum Event {
         resource: Box<Resource>,
         failure: Option<CallFailed>,
     },
+    /// Whether a database's commits wait for synchronous standbys (P124). It precedes the result of an attach call.
+    Replication {
+        resource: Box<Resource>,
+        has_standbys: bool,
+    },
     Disconnected {
         connection: ConnectionId,
     },

@@ -166,6 +166,10 @@ impl Coordinator {
             Event::Request { caller, request: req } => self.request(&mut cx, &caller, req),
             Event::Applied { proposal, result } => self.applied(&mut cx, proposal, result),
             Event::Called { call, result } => self.called(&mut cx, call, result),
+            Event::Replication { resource, has_standbys } => {
+                self.set_standbys(&resource, has_standbys);
+                Ok(())
+            }
             Event::Probed { resource, failure } => {
                 self.probed(now, &resource, failure);
                 Ok(())

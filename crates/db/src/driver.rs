@@ -16,6 +16,11 @@ pub trait Driver: Send + Sync {
     /// dropped, the request may or may not have taken effect, and is safe to repeat.
     async fn call(&self, request: ResourceRequest) -> Result<ResourceResponse, CallFailed>;
 
+    /// Whether commits waited for synchronous standbys at the last attach or scan (P124).
+    fn has_standbys(&self) -> bool {
+        false
+    }
+
     /// Checks that a member which does not lead could use the database, and takes its lock there if the database has
     /// such locks (P81). It writes nothing. The response is the one that an attach would get.
     async fn stand_by(&self, identity: Identity) -> Result<ResourceResponse, CallFailed> {

@@ -95,6 +95,11 @@ impl Drivers {
         Some(called.unwrap_or_else(|panic| Err(panic.at(resource))).map(drop))
     }
 
+    /// See [`Driver::has_standbys`].
+    pub fn has_standbys(&self, resource: &Resource) -> bool {
+        self.lock().get(&resource.name).is_some_and(|ready| ready.driver.has_standbys())
+    }
+
     /// Checks at a member that does not lead whether it could use a resource, and holds its lock in a database (P81).
     /// This attaches nothing.
     ///

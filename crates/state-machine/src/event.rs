@@ -48,6 +48,11 @@ pub enum Event {
         resource: Box<coordinator::Resource>,
         failure: Option<coordinator::CallFailed>,
     },
+    /// Whether a database's commits wait for synchronous standbys (P124). It precedes the result of an attach call.
+    Replication {
+        resource: Box<coordinator::Resource>,
+        has_standbys: bool,
+    },
     BarrierPassed {
         barrier: u64,
     },

@@ -206,7 +206,7 @@ impl Leader {
             }
             Request::ReportAhead { id } => {
                 self.lingers = true;
-                let req = coordinator::Request::Report { id, report: coordinator::Report::Committed };
+                let req = coordinator::Request::Report { id, report: coordinator::Report::CommittedAhead };
                 let result = self.handle_coordinator(context, caller, req, out);
                 self.lingers = false;
                 result

@@ -26,7 +26,7 @@ pub(crate) fn complete(response: &mut Response, context: StepContext<'_>, manage
         | Response::Enlisted(_)
         | Response::Exported(_)
         | Response::Joined { .. }
-        | Response::Go
+        | Response::Go { .. }
         | Response::Outcome(_)
         | Response::Unnotified { .. }
         | Response::Resources(_) => Ok(()),

@@ -252,6 +252,9 @@ impl<S: Store> Node<S> {
             Event::Called { call, result } => {
                 leader.step_coordinator(context, coordinator::Event::Called { call, result }, out)?;
             }
+            Event::Replication { resource, has_standbys } => {
+                leader.step_coordinator(context, coordinator::Event::Replication { resource, has_standbys }, out)?;
+            }
             Event::Probed { resource, failure } => {
                 leader.step_coordinator(context, coordinator::Event::Probed { resource, failure }, out)?;
             }

@@ -15,6 +15,7 @@ mod protection;
 mod replies;
 mod snapshot;
 mod sqlite;
+mod standby;
 mod statement_errors;
 mod too_large;
 mod values;

@@ -19,7 +19,7 @@ async fn marker_the_row_and_the_work_commit_together_after_go() {
     let script = async {
         let commit = peer.expect_commit(gtrid(1), &[]).await;
         assert_eq!(postgres.psql("select count(*) from orders").unwrap(), "0", "nothing is decided before go");
-        peer.answer(commit, Answer::Go(v1::Go {})).await;
+        peer.answer(commit, Answer::Go(v1::Go::default())).await;
         let report = peer.expect_report(gtrid(1), true).await;
         assert_eq!(postgres.psql("select count(*) from orders").unwrap(), "1");
         peer.answer(report, outcome(Kind::Committed, "")).await;
@@ -46,7 +46,7 @@ async fn p12_p21_a_fence_that_came_first_makes_the_commit_rolled_back() {
     let script = async {
         let commit = peer.expect_commit(gtrid(1), &[]).await;
         postgres.psql(&fence).unwrap();
-        peer.answer(commit, Answer::Go(v1::Go {})).await;
+        peer.answer(commit, Answer::Go(v1::Go::default())).await;
         peer.expect_report(gtrid(1), false).await;
     };
     let (_, end) = tokio::join!(script, tx.commit());
@@ -63,7 +63,7 @@ async fn p11_p21_a_server_killed_in_commit_is_reported_as_uncertain_and_the_row_
     let tx = world.order(gtrid(1)).await;
     let commit = tokio::spawn(tx.commit());
     let id = world.peer.expect_commit(gtrid(1), &[]).await;
-    world.peer.answer(id, Answer::Go(v1::Go {})).await;
+    world.peer.answer(id, Answer::Go(v1::Go::default())).await;
     world.wait_until("select count(*) = 1 from pg_stat_activity where wait_event = 'SyncRep'").await;
     world.postgres.kill();
     let report = world.peer.expect_report(gtrid(1), false).await;
@@ -89,7 +89,7 @@ async fn p12_a_commit_that_waits_for_a_fence_in_flight_is_uncertain_when_the_ser
     other.batch_execute(&format!("begin; {}", world.fence(gtrid(1)))).await.unwrap();
     let commit = tokio::spawn(tx.commit());
     let id = world.peer.expect_commit(gtrid(1), &[]).await;
-    world.peer.answer(id, Answer::Go(v1::Go {})).await;
+    world.peer.answer(id, Answer::Go(v1::Go::default())).await;
     world.wait_until("select count(*) > 0 from pg_locks where not granted").await;
     world.postgres.kill();
     let report = world.peer.expect_report(gtrid(1), false).await;
@@ -134,7 +134,7 @@ async fn p11_a_session_lost_after_the_decision_is_reported_on_the_next() {
     let World { peer, server, .. } = &mut world;
     let script = async {
         let commit = peer.expect_commit(gtrid(1), &[]).await;
-        peer.answer(commit, Answer::Go(v1::Go {})).await;
+        peer.answer(commit, Answer::Go(v1::Go::default())).await;
         peer.expect_report(gtrid(1), true).await;
         let lost = std::mem::replace(peer, dummy_peer().await);
         lost.lose();
@@ -288,7 +288,7 @@ async fn the_work_is_as_isolated_as_the_database_says() {
     world.postgres.psql(&world.fence(gtrid(2))).unwrap();
     let script = async {
         let commit = world.peer.expect_commit(gtrid(2), &[]).await;
-        world.peer.answer(commit, Answer::Go(v1::Go {})).await;
+        world.peer.answer(commit, Answer::Go(v1::Go::default())).await;
         world.peer.expect_report(gtrid(2), false).await;
     };
     let ((), end) = tokio::join!(script, tx.commit());
@@ -325,7 +325,7 @@ async fn p11_an_error_at_the_commit_itself_is_reported_as_uncertain() {
     tx.postgres("ledger").await.unwrap().execute("insert into lines values (1)", &[]).await.unwrap();
     let script = async {
         let commit = world.peer.expect_commit(gtrid(1), &[]).await;
-        world.peer.answer(commit, Answer::Go(v1::Go {})).await;
+        world.peer.answer(commit, Answer::Go(v1::Go::default())).await;
         let report = world.peer.expect_report(gtrid(1), false).await;
         world.peer.answer(report, outcome(Kind::RolledBack, "it ended")).await;
     };

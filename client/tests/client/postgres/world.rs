@@ -121,6 +121,6 @@ impl World {
 /// Lets the last resource decide, and hears that it has not committed. Returns the blame for that.
 pub async fn given_back(peer: &mut Peer, id: GlobalId) -> v1::Blame {
     let commit = peer.expect_commit(id, &[]).await;
-    peer.answer(commit, Answer::Go(v1::Go {})).await;
+    peer.answer(commit, Answer::Go(v1::Go::default())).await;
     peer.expect_rollback(id).await
 }

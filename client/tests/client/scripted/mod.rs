@@ -293,7 +293,7 @@ pub fn received(queue: &str, ordinal: u64, body: &'static str) -> v1::Received {
 /// Lets the last resource decide, and hears that it has committed.
 pub async fn decided(peer: &mut Peer, id: GlobalId) {
     let commit = peer.expect_commit(id, &[]).await;
-    peer.answer(commit, Answer::Go(v1::Go {})).await;
+    peer.answer(commit, Answer::Go(v1::Go::default())).await;
     let report = peer.expect_report(id, true).await;
     peer.answer(report, outcome(v1::transaction_outcome::Kind::Committed, "")).await;
 }

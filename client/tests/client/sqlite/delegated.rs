@@ -48,7 +48,7 @@ async fn the_coordinator_is_called_before_the_work_is_done() {
     let mut tx = delegated.unwrap();
     order(&mut tx, 2).await;
     assert_eq!(world.rows(), "1tea", "it commits when it is told to");
-    world.peer.answer(commit, Answer::Go(v1::Go {})).await;
+    world.peer.answer(commit, Answer::Go(v1::Go::default())).await;
     let script = async {
         let report = world.peer.expect_report(gtrid(2), true).await;
         world.peer.answer(report, outcome(Kind::Committed, "")).await;
@@ -64,7 +64,7 @@ async fn delegated_while_locked(world: &mut World) -> (Connection, Delegated) {
     other.execute_batch("begin immediate").unwrap();
     let tx = shipment(world, gtrid(2)).await;
     let (delegated, commit) = tokio::join!(tx.delegate("ledger"), expect_commit(&mut world.peer, gtrid(2)));
-    world.peer.answer(commit, Answer::Go(v1::Go {})).await;
+    world.peer.answer(commit, Answer::Go(v1::Go::default())).await;
     (other, delegated.unwrap())
 }
 
@@ -107,7 +107,7 @@ async fn p11_p22_work_that_fails_after_that_is_given_back_with_its_blame() {
         // The client sends nothing before its request is answered.
         tokio::time::sleep(Duration::from_millis(50)).await;
         assert!(world.peer.is_quiet());
-        world.peer.answer(commit, Answer::Go(v1::Go {})).await;
+        world.peer.answer(commit, Answer::Go(v1::Go::default())).await;
         world.peer.expect_rollback(gtrid(2)).await
     };
     let (end, blame) = tokio::join!(tx.commit(), script);
@@ -123,7 +123,7 @@ async fn p21_one_that_is_dropped_is_given_back() {
     let mut tx = delegated.unwrap();
     order(&mut tx, 2).await;
     drop(tx);
-    world.peer.answer(commit, Answer::Go(v1::Go {})).await;
+    world.peer.answer(commit, Answer::Go(v1::Go::default())).await;
     world.peer.expect_rollback(gtrid(2)).await;
     assert_eq!(world.rows(), "1tea");
 }
@@ -155,7 +155,7 @@ async fn a_database_that_is_not_known_is_delegated_to_with_the_commit() {
     let script = async {
         let (commit, ask) = world.peer.next().await;
         assert!(matches!(ask, Ask::Commit(_)), "{ask:?}");
-        world.peer.answer(commit, Answer::Go(v1::Go {})).await;
+        world.peer.answer(commit, Answer::Go(v1::Go::default())).await;
         let report = world.peer.expect_report(gtrid(1), true).await;
         world.peer.answer(report, outcome(Kind::Committed, "")).await;
     };

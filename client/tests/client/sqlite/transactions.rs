@@ -23,7 +23,7 @@ async fn fenced<T>(world: &mut World, commit: impl AsyncFnOnce(Transaction) -> T
     let tx = world.order(gtrid(1)).await;
     let script = async {
         let commit = world.peer.expect_commit(gtrid(1), &[]).await;
-        world.peer.answer(commit, Answer::Go(v1::Go {})).await;
+        world.peer.answer(commit, Answer::Go(v1::Go::default())).await;
         world.peer.expect_report(gtrid(1), false).await;
     };
     tokio::join!(script, commit(tx)).1
@@ -40,7 +40,7 @@ async fn marker_the_row_and_the_work_commit_together_after_go() {
             let connection = Connection::open(&world.file).unwrap();
             let count: u64 = connection.query_row("select count(*) from orders", [], |row| row.get(0)).unwrap();
             assert_eq!(count, sequence - 1, "nothing is decided before go");
-            world.peer.answer(commit, Answer::Go(v1::Go {})).await;
+            world.peer.answer(commit, Answer::Go(v1::Go::default())).await;
             let report = world.peer.expect_report(gtrid(sequence), true).await;
             world.peer.answer(report, outcome(Kind::Committed, "")).await;
         };
@@ -76,7 +76,7 @@ async fn phase_one_comes_back_when_the_file_has_committed_and_the_queues_follow(
     let tx = world.order(gtrid(1)).await;
     let script = async {
         let commit = world.peer.expect_commit(gtrid(1), &[]).await;
-        world.peer.answer(commit, Answer::Go(v1::Go {})).await;
+        world.peer.answer(commit, Answer::Go(v1::Go::default())).await;
     };
     let ((), phase_one) = tokio::join!(script, tx.commit_phase_one());
     assert_eq!((world.rows().as_str(), world.markers().as_str()), ("1tea", "01committed"));
@@ -124,7 +124,7 @@ async fn phase_one_beside_an_exclusive_reader_is_all_of_it() {
             match ask {
                 Ask::KeepAlive(_) => {}
                 Ask::OpenExclusive(_) => world.peer.answer(id, Answer::Done(v1::Done::default())).await,
-                Ask::Commit(_) => world.peer.answer(id, Answer::Go(v1::Go {})).await,
+                Ask::Commit(_) => world.peer.answer(id, Answer::Go(v1::Go::default())).await,
                 Ask::ReportOutcome(report) => {
                     world.peer.answer(id, outcome(Kind::Committed, "")).await;
                     return report.ahead;
@@ -168,7 +168,7 @@ async fn p22_a_message_is_blamed_for_what_its_commit_refuses() {
     ledger.execute("insert into lines values (99)", &[]).await.unwrap();
     let script = async {
         let commit = world.peer.expect_commit(gtrid(1), &[]).await;
-        world.peer.answer(commit, Answer::Go(v1::Go {})).await;
+        world.peer.answer(commit, Answer::Go(v1::Go::default())).await;
         world.peer.expect_rollback(gtrid(1)).await
     };
     let (blame, end) = tokio::join!(script, tx.commit());
@@ -187,7 +187,7 @@ async fn p11_a_commit_whose_end_is_not_known_is_reported_as_uncertain() {
     let tx = world.order(gtrid(1)).await;
     let script = async {
         let commit = world.peer.expect_commit(gtrid(1), &[]).await;
-        world.peer.answer(commit, Answer::Go(v1::Go {})).await;
+        world.peer.answer(commit, Answer::Go(v1::Go::default())).await;
         let report = world.peer.expect_report(gtrid(1), false).await;
         world.peer.answer(report, outcome(Kind::RolledBack, "it ended")).await;
     };

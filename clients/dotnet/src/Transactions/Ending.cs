@@ -128,7 +128,7 @@ internal sealed class Ending(
             var answer = await Session.AnswerAsync(request, Session.AnsweredWithin).ConfigureAwait(false);
             if (answer.Is(Answer.Go) && last is not null)
             {
-                return await CommitAtAsync(last).ConfigureAwait(false);
+                return await CommitAtAsync(last, serverVerifies: answer.Flag(1)).ConfigureAwait(false);
             }
             told = answer.Is(Answer.Go) ? told : Outcome.Of(answer);
         }
@@ -147,12 +147,13 @@ internal sealed class Ending(
             : told;
     }
 
-    private async Task<Outcome> CommitAtAsync(DatabaseBranch last)
+    private async Task<Outcome> CommitAtAsync(DatabaseBranch last, bool serverVerifies)
     {
         string? doubt;
         try
         {
             doubt = await last.CommitAsync().ConfigureAwait(false);
+            doubt ??= serverVerifies ? "its standby did not get the commit" : null;
         }
         catch (BranchException failure)
         {

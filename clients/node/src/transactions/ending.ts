@@ -114,7 +114,7 @@ export class Ending {
       return {};
     });
     if (reply.go && last) {
-      return this.#decide(last);
+      return this.#decide(last, reply.go.verifies);
     }
     // No `go` came, and a late one is ignored: the last resource rolls back (P21).
     await this.#rollBackDatabases();
@@ -140,9 +140,10 @@ export class Ending {
   }
 
   /** Commits at the last resource after `go`, and reports the result. */
-  async #decide(last: Branch): Promise<Outcome> {
+  async #decide(last: Branch, isVerified: boolean): Promise<Outcome> {
     const { session, id: gtrid } = this.parts;
-    const { committed, error } = await last.commit().catch((failure: unknown) => this.#fail(last, failure));
+    const decision = await last.commit().catch((failure: unknown) => this.#fail(last, failure));
+    const [committed, error] = [decision.committed && !isVerified, decision.error];
     const until = now() + PATIENCE;
     const report = session.ask({ reportOutcome: { gtrid, committed } }, "outcome", PATIENCE);
     const outcome = await this.#decided(await report.catch(ignoreRequestError), until);

@@ -132,7 +132,7 @@ class Ending:
             if isinstance(answer, wire.Go):
                 if last is None:
                     raise self._unknown()
-                await self._decide(last, is_ahead=is_ahead)
+                await self._decide(last, answer, is_ahead=is_ahead)
                 return
             await self._roll_back_databases()
             outcome = known(answer)
@@ -178,7 +178,7 @@ class Ending:
                 await self._tell_rollback(wire.Blame(), text)
                 raise RolledBack(f"rolled back: {text}", self._id) from error
 
-    async def _decide(self, last: Branch, *, is_ahead: bool) -> None:
+    async def _decide(self, last: Branch, go: wire.Go, *, is_ahead: bool) -> None:
         """Commits at the last resource after `go`."""
         try:
             self._deciding = last
@@ -186,6 +186,8 @@ class Ending:
         except Failure as failure:
             self._deciding = None
             raise await self._fail(last, failure) from failure
+        if go.verifies:
+            decision = self._decision = decision._replace(is_committed=False)
         if is_ahead and decision.is_committed:
             assert self._session
             # Without the report, the coordinator finds the marker row (P12).

@@ -977,6 +977,7 @@ class Enlisted(Answer):
 @dataclasses.dataclass
 class Go(Answer):
     ANSWERS = 52
+    verifies: bool = _flag(1)
 
 
 @dataclasses.dataclass

@@ -68,7 +68,7 @@ pub fn answer(answer: &Result<Response, RequestRefused>) -> String {
         Ok(Response::Enlisted(enlisted)) => format!("enlisted {}", xid_text(&enlisted.xid)),
         Ok(Response::Exported(_)) => "exported".to_owned(),
         Ok(Response::Joined { dependent, remaining, .. }) => format!("dependent {dependent}, {remaining:?} left"),
-        Ok(Response::Go) => "go".to_owned(),
+        Ok(Response::Go { .. }) => "go".to_owned(),
         Ok(Response::Outcome(known)) => known_text(known),
         Ok(Response::Unnotified { outcome, branches }) => {
             let branch =

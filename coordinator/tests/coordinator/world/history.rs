@@ -279,7 +279,7 @@ impl World {
         let next = match (response, step.id()) {
             (Ok(Response::Begun { id, .. }), _) => Step::Enlist(*id),
             (Ok(Response::Enlisted(_)), _) => step,
-            (Ok(Response::Go), Some(id)) => Step::Go(id),
+            (Ok(Response::Go { .. }), Some(id)) => Step::Go(id),
             (Ok(Response::Outcome(known)), Some(id)) => match known {
                 KnownOutcome::Committed => self.record_outcome(id, true),
                 KnownOutcome::RolledBack(_) => self.record_outcome(id, false),

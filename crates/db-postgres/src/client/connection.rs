@@ -18,7 +18,7 @@ use tokio::time::{Instant, timeout};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, Error, NoTls, SimpleQueryMessage, SimpleQueryRow, Statement};
 
-use crate::connect::{ConnectError, Connected, Target, config_of, connect, connector};
+use crate::connect::{ConnectError, Connected, Notices, Target, config_of, connect, connector};
 use crate::limits::IDLE_CONNECTION_AGE_MAX;
 use crate::recipe::RECIPE;
 
@@ -39,6 +39,8 @@ pub struct PostgresConnection {
     /// The connection's I/O task. Aborting it closes the socket immediately, even during a request.
     driver: Option<AbortHandle>,
     tls: Option<Arc<ClientConfig>>,
+    /// Empty for a lent connection, whose notices go to the application.
+    pub notices: Notices,
     /// Returns a lent connection to the application. `None` for other connections.
     lent: Option<oneshot::Sender<Client>>,
     statements: BTreeMap<String, Statement>,
@@ -61,9 +63,9 @@ impl PostgresConnection {
         let connected = connect(target, &Secrets::from_environment(), DATABASE_CONNECT_WITHIN).await;
         // The task ends when the client is dropped or the connection breaks. Every later call reports a broken
         // connection.
-        let Connected { client, io, tls, .. } = connected.map_err(|error| not_connected(name, error))?;
+        let Connected { client, io, tls, notices, .. } = connected.map_err(|error| not_connected(name, error))?;
         let mut connection = PostgresConnection::new(resource, client, Some(io.abort_handle()), None);
-        connection.tls = tls;
+        (connection.tls, connection.notices) = (tls, notices);
         connection.check().await?;
         let set = format!("{}; {}", RECIPE.session.set, RECIPE.prepare_mark(&resource.table(marker::OUTCOME_TABLE)));
         let set = connection.client.batch_execute(&set).await;
@@ -96,6 +98,7 @@ impl PostgresConnection {
             client,
             driver,
             tls: None,
+            notices: Notices::default(),
             lent,
             statements: BTreeMap::new(),
             own_user: RECIPE.transaction.own_user.clone(),

@@ -95,7 +95,7 @@ impl DoneBranch {
                 // Without an error from the database, all that is known is that the connection was lost.
                 Decision::Uncertain { error: error.as_db_error().map(|_| postgres_text(&error)) }
             }
-            Ok(Err(EndFailure::Odd)) | Err(_) => {
+            Ok(Err(EndFailure::Odd | EndFailure::NotReplicated)) | Err(_) => {
                 connection.abort();
                 Decision::Uncertain { error: None }
             }
@@ -119,6 +119,9 @@ impl DoneBranch {
             Ok(Err(EndFailure::Failed(error))) => {
                 BranchFailure::of_commit(&resource, postgres_text(&error), fault_of(&error))
             }
+            Ok(Err(EndFailure::NotReplicated)) => {
+                not_to_commit(&resource.name, "the wait for a synchronous standby was cancelled".to_owned())
+            }
             Ok(Err(EndFailure::Odd)) => {
                 not_to_commit(&resource.name, "unexpected response to PREPARE TRANSACTION".to_owned())
             }
@@ -137,6 +140,7 @@ impl DoneBranch {
         let (deferred, own_user) = (&RECIPE.transaction.deferred, self.connection.own_user());
         let run = self.connection.run(&format!("{deferred}; {own_user}; {mark}; {end}")).await;
         match (run.result, run.rows.as_slice()) {
+            (Ok(()), _) if self.connection.notices.was_wait_cancelled() => Err(EndFailure::NotReplicated),
             (Ok(()), [_, _, _, 1, _]) => Ok(()),
             (Ok(()), _) => Err(EndFailure::Odd),
             (Err(error), [] | [_] | [_, _] | [_, _, _]) if is_of_statement(&error) => {
@@ -179,6 +183,8 @@ enum EndFailure {
     Failed(Error),
     /// The responses do not match the statements.
     Odd,
+    /// The wait for standbys was cancelled. The coordinator may not know yet that the database has any (P124).
+    NotReplicated,
 }
 
 /// Checks for conditions that would fail the final batch: violated constraints, a replaced transaction or a missing

@@ -3,6 +3,7 @@
 
 mod cleartext;
 mod handshake;
+mod notices;
 mod password;
 mod protection;
 mod server;
@@ -38,6 +39,7 @@ use settings::Settings;
 
 use crate::coordinator::postgres_words;
 
+pub use notices::Notices;
 pub use protection::{Unprotected, check_address};
 pub use server::is_elsewhere;
 pub use settings::config_of;
@@ -59,6 +61,7 @@ pub struct Target<'a> {
 pub struct Connected {
     pub client: Client,
     pub io: JoinHandle<()>,
+    pub notices: Notices,
     /// `HOST:PORT` of the server that it is a connection to.
     pub server: String,
     /// The settings of a protected connection. A cancellation needs another one.
@@ -282,13 +285,15 @@ impl ServerLogin<'_> {
     {
         let server = self.name();
         let name = server.clone();
+        let notices = Notices::default();
+        let connection = notices.clone().watch(connection);
         let io = tokio::spawn(async move {
             // A pending call gets the error from the client half. The loss of an idle connection may go unnoticed.
             if let Err(error) = connection.await {
                 debug!(server = %name, %error, "connection lost");
             }
         });
-        Connected { client, io, server, tls: None, tls_failure: self.tls_failure.clone() }
+        Connected { client, io, notices, server, tls: None, tls_failure: self.tls_failure.clone() }
     }
 }
 

@@ -40,6 +40,10 @@ pub enum Failure {
     Postgres(#[from] tokio_postgres::Error),
     #[error("the server is a standby or the database is read-only; use the address of the primary")]
     ReadOnly,
+    #[error("the wait for a synchronous standby was cancelled, so a failover may lose the commit; check the standbys")]
+    NotReplicated,
+    #[error("the branch is not prepared; a failover may have lost it")]
+    NotPrepared,
     #[error("cannot set {name} to {wanted}: its value is {found}")]
     Setting { name: &'static str, wanted: &'static str, found: String },
     #[error(

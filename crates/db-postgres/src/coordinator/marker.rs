@@ -12,6 +12,7 @@ use super::failure::Failure;
 use super::instance_lock::InstanceLock;
 use super::session::{Session, expect_flushed, expect_resource, expect_setting, read_resource_id};
 use super::shared::clear_markers;
+use super::standbys::Standbys;
 use super::tables::Tables;
 
 #[derive(Debug)]
@@ -19,13 +20,14 @@ pub struct PostgresMarker {
     resource: Resource,
     sessions: Sessions<Session>,
     instance_lock: InstanceLock,
+    standbys: Standbys,
 }
 
 impl PostgresMarker {
     pub fn new(resource: &Resource, secrets: &Secrets, member: u64) -> PostgresMarker {
         let sessions = Sessions::new(resource, secrets);
         let instance_lock = InstanceLock::new(resource, secrets, member);
-        PostgresMarker { resource: resource.clone(), sessions, instance_lock }
+        PostgresMarker { resource: resource.clone(), sessions, instance_lock, standbys: Standbys::default() }
     }
 
     async fn respond(&self, request: ResourceRequest) -> Result<ResourceResponse, Failure> {
@@ -34,6 +36,7 @@ impl PostgresMarker {
             ResourceRequest::Attach { identity, adopt } => {
                 let lease = self.sessions.take().await?;
                 let verdict = self.instance_lock.attach(&lease.session, identity, adopt).await?;
+                self.standbys.refresh(&lease.session).await?;
                 lease.give_back();
                 Ok(verdict.response(None))
             }
@@ -53,6 +56,7 @@ impl PostgresMarker {
             ResourceRequest::Scan { .. } => {
                 let lease = self.sessions.take().await?;
                 lease.session.check_resource(&self.resource).await?;
+                self.standbys.refresh(&lease.session).await?;
                 lease.give_back();
                 self.sessions.check_login().await?;
                 Ok(ResourceResponse::Scanned(Vec::new()))
@@ -71,6 +75,10 @@ impl Driver for PostgresMarker {
         self.sessions.within_time(self.respond(request)).await
     }
 
+    fn has_standbys(&self) -> bool {
+        self.standbys.are_awaited()
+    }
+
     async fn stand_by(&self, identity: Identity) -> Result<ResourceResponse, CallFailed> {
         self.sessions.within_time(self.instance_lock.stand_by(&self.sessions, identity)).await
     }
@@ -82,6 +90,7 @@ async fn fence(session: &Session, resource: &Resource, id: GlobalId) -> Result<O
     let gtrid = id.to_bytes();
     let fence = Tables::of(resource).fence();
     let row = session.client.query_typed_one(&fence, &[(&gtrid.as_slice(), Type::BYTEA)]).await?;
+    session.check_replicated()?;
     expect_flushed(row.try_get(1)?)?;
     expect_setting("transaction_isolation", "read committed", row.try_get(2)?)?;
     expect_resource(resource, row.try_get::<_, Option<&str>>(3)?.and_then(read_resource_id))?;

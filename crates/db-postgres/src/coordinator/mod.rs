@@ -12,6 +12,7 @@ mod instance_lock;
 mod marker;
 mod session;
 mod shared;
+mod standbys;
 mod tables;
 mod two_phase;
 

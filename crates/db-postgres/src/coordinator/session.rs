@@ -11,7 +11,7 @@ use uuid::Uuid;
 use super::address::PostgresAddress;
 use super::failure::{Failure, is_handshake, is_network};
 use super::tables::Tables;
-use crate::connect::{ConnectError, Connected, Target, connect, is_elsewhere};
+use crate::connect::{ConnectError, Connected, Notices, Target, connect, is_elsewhere};
 
 /// An open connection. Dropping it closes the socket immediately, even during a request.
 #[derive(Debug)]
@@ -23,6 +23,7 @@ pub struct Session {
     /// The reason why `sslmode=prefer` went on without TLS, unless the server has none.
     pub tls_failure: Option<String>,
     io: JoinHandle<()>,
+    notices: Notices,
 }
 
 impl Session {
@@ -36,8 +37,8 @@ impl Session {
     ) -> Result<Session, Failure> {
         let target = Target { resource: name, address: address.text(), config: address.config(), passwords_bound };
         match connect(target, secrets, CONNECT_TIMEOUT).await {
-            Ok(Connected { client, io, server, tls, tls_failure }) => {
-                Ok(Session { client, server, is_encrypted: tls.is_some(), tls_failure, io })
+            Ok(Connected { client, io, notices, server, tls, tls_failure }) => {
+                Ok(Session { client, server, is_encrypted: tls.is_some(), tls_failure, io, notices })
             }
             Err(ConnectError::Postgres { cause, ignored }) if is_refused_login(&cause) => {
                 let is_local = is_elsewhere(address.config()).await.is_none();
@@ -70,6 +71,11 @@ impl Session {
         }
     }
 
+    /// Fails if a commit of this session has not waited for the synchronous standbys (P124).
+    pub fn check_replicated(&self) -> Result<(), Failure> {
+        if self.notices.was_wait_cancelled() { Err(Failure::NotReplicated) } else { Ok(()) }
+    }
+
     pub async fn check_resource(&self, resource: &Resource) -> Result<(), Failure> {
         let row = self.client.query_typed_opt(&Tables::of(resource).select_resource_id(), &[]).await?;
         let found = match row {
@@ -98,7 +104,7 @@ impl handfast_db::Session for Session {
     }
 
     fn is_open(&self) -> bool {
-        !self.client.is_closed()
+        !self.client.is_closed() && !self.notices.was_wait_cancelled()
     }
 }
 

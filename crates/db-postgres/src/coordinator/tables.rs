@@ -119,6 +119,15 @@ impl Tables {
         )
     }
 
+    /// SQL that returns rows if the branch `$1` is prepared. Its row lock blocks nobody but is written to the log, so
+    /// the statement's commit waits until the synchronous standbys have everything before it.
+    pub fn await_prepared(&self) -> String {
+        format!(
+            "SELECT FROM {} WHERE EXISTS (SELECT FROM pg_catalog.pg_prepared_xacts WHERE gid = $1) FOR KEY SHARE",
+            self.coordinator
+        )
+    }
+
     /// SQL that reads an outcome and updates its row, so that the statement's commit makes the row as durable as the
     /// administrator has configured commits to be. `$1` is the gtrid.
     pub fn read_outcome(&self) -> String {

@@ -10,8 +10,8 @@ use handfast_db::limits::SCAN_BRANCHES;
 use handfast_db::{AttachVerdict, Driver, Secrets, Sessions};
 use handfast_protocol::marker::{COMMITTED, OUTCOME_TABLE, ROLLED_BACK};
 use handfast_protocol::{
-    CallFailed, CoordinatorId, GlobalId, Heuristic, Identity, Incarnation, Outcome, PreparedName, Resource,
-    ResourceRequest, ResourceResponse, Xid,
+    CallFailed, CoordinatorId, GlobalId, Heuristic, Identity, Incarnation, Outcome, PrepareVote, PreparedName,
+    Resource, ResourceRequest, ResourceResponse, Xid,
 };
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
@@ -20,6 +20,7 @@ use super::failure::Failure;
 use super::instance_lock::InstanceLock;
 use super::session::Session;
 use super::shared::clear_markers;
+use super::standbys::Standbys;
 use super::tables::Tables;
 
 #[derive(Debug)]
@@ -27,13 +28,14 @@ pub struct PostgresTwoPhase {
     resource: Resource,
     sessions: Sessions<Session>,
     instance_lock: InstanceLock,
+    standbys: Standbys,
 }
 
 impl PostgresTwoPhase {
     pub fn new(resource: &Resource, secrets: &Secrets, member: u64) -> PostgresTwoPhase {
         let sessions = Sessions::new(resource, secrets);
         let instance_lock = InstanceLock::new(resource, secrets, member);
-        PostgresTwoPhase { resource: resource.clone(), sessions, instance_lock }
+        PostgresTwoPhase { resource: resource.clone(), sessions, instance_lock, standbys: Standbys::default() }
     }
 
     async fn respond(&self, request: ResourceRequest) -> Result<ResourceResponse, Failure> {
@@ -42,12 +44,14 @@ impl PostgresTwoPhase {
                 let lease = self.sessions.take().await?;
                 let slots = slots(&lease.session).await?;
                 let verdict: AttachVerdict = self.instance_lock.attach(&lease.session, identity, adopt).await?;
+                self.standbys.refresh(&lease.session).await?;
                 lease.give_back();
                 Ok(verdict.response(Some(slots)))
             }
             ResourceRequest::Scan { coordinator } => {
                 let lease = self.sessions.take().await?;
                 let xids = scan(&lease.session, &self.resource, coordinator).await?;
+                self.standbys.refresh(&lease.session).await?;
                 lease.give_back();
                 Ok(ResourceResponse::Scanned(xids))
             }
@@ -59,18 +63,28 @@ impl PostgresTwoPhase {
                 lease.give_back();
                 Ok(ResourceResponse::Done)
             }
-            ResourceRequest::Prepare { .. } => {
-                Err(Failure::Unsupported { kind: self.resource.kind, request: "prepare" })
-            }
+            ResourceRequest::Prepare { xid } => self.verify_prepared(xid).await,
             ResourceRequest::Fence { .. } => Err(Failure::Unsupported { kind: self.resource.kind, request: "fence" }),
             ResourceRequest::Forget { .. } => Err(Failure::Unsupported { kind: self.resource.kind, request: "forget" }),
         }
+    }
+
+    /// Votes for a branch that its client has prepared, once the synchronous standbys have it (P124).
+    async fn verify_prepared(&self, xid: Xid) -> Result<ResourceResponse, Failure> {
+        let name = PreparedName::of(&xid).ok_or(Failure::ForeignBranch { xid })?.to_string();
+        let lease = self.sessions.take().await?;
+        let query = Tables::of(&self.resource).await_prepared();
+        let rows = lease.session.client.execute_typed(&query, &[(&name, Type::TEXT)]).await?;
+        lease.session.check_replicated()?;
+        lease.give_back();
+        if rows == 0 { Err(Failure::NotPrepared) } else { Ok(ResourceResponse::Voted(PrepareVote::Commit)) }
     }
 
     async fn finish(&self, xid: Xid, outcome: Outcome) -> Result<ResourceResponse, Failure> {
         let name = PreparedName::of(&xid).ok_or(Failure::ForeignBranch { xid })?;
         let lease = self.sessions.take().await?;
         let response = finish(&lease.session, &self.resource, &name, outcome).await?;
+        lease.session.check_replicated()?;
         lease.give_back();
         Ok(response)
     }
@@ -80,6 +94,10 @@ impl PostgresTwoPhase {
 impl Driver for PostgresTwoPhase {
     async fn call(&self, request: ResourceRequest) -> Result<ResourceResponse, CallFailed> {
         self.sessions.within_time(self.respond(request)).await
+    }
+
+    fn has_standbys(&self) -> bool {
+        self.standbys.are_awaited()
     }
 
     async fn stand_by(&self, identity: Identity) -> Result<ResourceResponse, CallFailed> {

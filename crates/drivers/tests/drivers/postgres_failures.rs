@@ -196,6 +196,29 @@ fn without_its_standby() -> Options {
     Options { extra: vec![("synchronous_standby_names".to_owned(), "nobody".to_owned())], ..Options::default() }
 }
 
+#[tokio::test]
+async fn p124_a_call_whose_wait_for_the_standby_is_cancelled_fails() {
+    let mut server = postgres(&[]);
+    let drivers = drivers();
+    let resource = add(&drivers, ResourceKind::PostgresTwoPhase, &server.url()).await;
+    PostgresClient::of(&resource).await.prepare(&xid(1)).await;
+    server.set_options(without_its_standby());
+    server.restart().unwrap();
+    let operator = connect(&server.url()).await;
+    let commit = ResourceRequest::Commit { xid: xid(1) };
+    // The second commit finds only the marker row.
+    for request in [ResourceRequest::Prepare { xid: xid(1) }, commit.clone(), commit] {
+        let cancel = async {
+            let waiting = "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'";
+            while operator.client.execute(waiting, &[]).await.unwrap() == 0 {}
+            std::future::pending().await
+        };
+        let response =
+            tokio::select! { response = drivers.call(&resource, request) => response, never = cancel => never };
+        assert!(response.unwrap_err().to_string().contains("standby was cancelled"));
+    }
+}
+
 /// When the branch is done, the messages that its transaction sent are released. So it must not be called done too early (P7,
 /// P10).
 #[tokio::test]

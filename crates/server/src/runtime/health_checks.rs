@@ -14,6 +14,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep};
 
 use super::core_thread::{Core, Stopped};
+use super::resource_calls::report_replication;
 use super::standby::Standby;
 use crate::cluster::Cluster;
 use crate::limits::{HEALTH_CHECK_EVERY, OUTAGE_LOGGED_EVERY};
@@ -87,6 +88,7 @@ async fn probe(core: Core, drivers: Arc<Drivers>, resource: Resource, identity: 
         Some(Err(_)) => drivers.probe(&resource, identity).await.and_then(Result::err),
         None => return,
     };
+    report_replication(&core, &drivers, &resource).await;
     core.event(Event::Probed { resource: Box::new(resource), failure }).await.ok();
 }
 

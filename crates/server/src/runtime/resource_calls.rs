@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use handfast_coordinator::{CallId, Resource, ResourceRequest};
+use handfast_coordinator::{CallId, Resource, ResourceRequest, ResourceResponse};
 use handfast_crash_points::{CrashPoint, reach_about};
 use handfast_drivers::Drivers;
 use handfast_state_machine::Event;
@@ -27,12 +27,15 @@ pub async fn carry_calls(core: Core, drivers: Arc<Drivers>, mut calls: mpsc::Rec
         tokio::select! {
             call = calls.recv(), if open.len() < CALLS_IN_FLIGHT_MAX => {
                 let Some(Call { call, resource, request }) = call else { return };
-                let drivers = Arc::clone(&drivers);
+                let (core, drivers) = (core.clone(), Arc::clone(&drivers));
                 open.spawn(async move {
                     let question = name_of(&request);
                     reach_about(CrashPoint::Asking, || [question]);
                     let result = drivers.call(&resource, request).await;
                     reach_about(CrashPoint::Asked, || [question]);
+                    if let Ok(ResourceResponse::Attached { .. }) = result {
+                        report_replication(&core, &drivers, &resource).await;
+                    }
                     (call, result)
                 });
             }
@@ -46,6 +49,12 @@ pub async fn carry_calls(core: Core, drivers: Arc<Drivers>, mut calls: mpsc::Rec
             },
         }
     }
+}
+
+/// Tells the coordinator whether it must verify the commits of this database's clients (P124).
+pub async fn report_replication(core: &Core, drivers: &Drivers, resource: &Resource) {
+    let has_standbys = drivers.has_standbys(resource);
+    core.event(Event::Replication { resource: Box::new(resource.clone()), has_standbys }).await.ok();
 }
 
 fn name_of(request: &ResourceRequest) -> &'static str {

@@ -132,7 +132,7 @@ fn g6_branches_of_other_coordinators_are_listed() {
     world.send(Some(own), "orders", "own");
     world.enlist(own, "ledger");
     let commit = handfast_coordinator::Request::Commit { id: own, votes: handfast_coordinator::Votes::default() };
-    assert!(matches!(world.coordinator(commit), Ok(handfast_coordinator::Response::Go)));
+    assert!(matches!(world.coordinator(commit), Ok(handfast_coordinator::Response::Go { .. })));
     assert!(world.node.state().queue.is_prepared(&local_branch(own)));
 
     prepare(&mut world, &branch(3, 1));

@@ -26,7 +26,10 @@ pub fn delegated() -> (World, GlobalId) {
     world.enlist(id, "ledger");
     world.send(Some(id), "shipments", "one");
     let before = world.log.len();
-    assert_eq!(world.coordinator(Request::Commit { id, votes: Votes::default() }), Ok(Response::Go));
+    assert_eq!(
+        world.coordinator(Request::Commit { id, votes: Votes::default() }),
+        Ok(Response::Go { verifies: false })
+    );
     assert_eq!(world.log.len(), before + 1, "prepare and delegation are one fsync");
     (world, id)
 }
@@ -62,7 +65,10 @@ fn p23_an_exclusive_reader_goes_on_once_its_commit_is_reported() {
     let Some(Ok(Reply::BegunMany { id, received, .. })) = world.response(next) else { panic!("no batch") };
     assert_eq!((&received[0].message.body[..], received.len(), world.log.len()), (&b"two"[..], 1, before));
     world.enlist(id, "ledger");
-    assert_eq!(world.coordinator(Request::Commit { id, votes: Votes::default() }), Ok(Response::Go));
+    assert_eq!(
+        world.coordinator(Request::Commit { id, votes: Votes::default() }),
+        Ok(Response::Go { verifies: false })
+    );
     assert_eq!((world.log.len(), world.count("shipments")), (before + 1, 1));
     world.check();
 }
@@ -80,7 +86,10 @@ fn a_report_does_not_linger_while_a_receive_waits_for_its_key() {
     let id = world.begin();
     assert_eq!(world.receive(Some(id), "orders").as_deref(), Some("one"));
     world.enlist(id, "ledger");
-    assert_eq!(world.coordinator(Request::Commit { id, votes: Votes::default() }), Ok(Response::Go));
+    assert_eq!(
+        world.coordinator(Request::Commit { id, votes: Votes::default() }),
+        Ok(Response::Go { verifies: false })
+    );
     world.send_request(handfast_state_machine::Request::ReportAhead { id });
     let next = world.queues(leader::Request::Receive { xid: None, queue: queue("orders"), wait: LINGER });
     assert!(matches!(&next, Ok(leader::Response::Received(next)) if next.message.body == "two"), "{next:?}");
@@ -98,7 +107,10 @@ fn q30_the_failure_of_a_delegated_batch_costs_no_attempt() {
     let begin = Combined::BeginReceiveMany { timeout: wait, queue: queue("orders"), wait, batch };
     let Ok(Reply::BegunMany { id, .. }) = world.get(begin) else { panic!("no batch") };
     world.enlist(id, "ledger");
-    assert_eq!(world.coordinator(Request::Commit { id, votes: Votes::default() }), Ok(Response::Go));
+    assert_eq!(
+        world.coordinator(Request::Commit { id, votes: Votes::default() }),
+        Ok(Response::Go { verifies: false })
+    );
     let blame = Some(handfast_queue::Blame::Message { error: "no such customer".to_owned() });
     world.get(Combined::Rollback { id, blame }).unwrap();
     let again = world.queues(leader::Request::Receive { xid: None, queue: queue("orders"), wait: Duration::ZERO });
@@ -308,7 +320,10 @@ fn p2_a_response_to_an_ended_leadership_decides_nothing() {
         let id = world.begin();
         world.enlist(id, "ledger");
         world.send(Some(id), "orders", body);
-        assert_eq!(world.coordinator(Request::Commit { id, votes: Votes::default() }), Ok(Response::Go));
+        assert_eq!(
+            world.coordinator(Request::Commit { id, votes: Votes::default() }),
+            Ok(Response::Go { verifies: false })
+        );
         id
     };
     let (first, second) = (go("first"), go("second"));

@@ -157,8 +157,7 @@ impl Database {
         self.seen[Probe::NoSlot] += u64::from(!has_slot);
         match self.blocks.remove(&connection) {
             Some(Block { rows, .. }) if has_slot && !is_taken => {
-                let waiting = Completion::Client { connection, reply: Reply::Done };
-                self.write(Change::Prepare { xid, rows }, Some(waiting));
+                self.end_with(connection, Change::Prepare { xid, rows }, self.has_standby);
             }
             Some(_) | None => self.reply(connection, Reply::NoTransaction),
         }
@@ -228,9 +227,14 @@ impl Database {
             self.seen[Probe::Unflushed] += 1;
             return self.reply(connection, Reply::Refused);
         }
+        let is_early = self.has_standby || !self.flushes || self.mutant == Mutant::DecidesWithoutFlush;
+        self.end_with(connection, Change::Decide { id, rows }, is_early);
+    }
+
+    /// Writes a client's commit or prepare. If `is_early`, it is visible and confirmed before it is durable.
+    fn end_with(&mut self, connection: Connection, change: Change, is_early: bool) {
         let waiting = Completion::Client { connection, reply: Reply::Done };
-        let change = Change::Decide { id, rows };
-        if !self.flushes || self.mutant == Mutant::DecidesWithoutFlush {
+        if is_early {
             self.live.apply(&change);
             self.written.push(Written { change, is_visible: true, waiting: None });
             self.flush_is_due |= self.flushes;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use handfast_coordinator::{CallFailed, Identity, ResourceRequest, ResourceResponse};
-use handfast_protocol::{CoordinatorId, GlobalId, Heuristic, Outcome, ResourceKind, Xid};
+use handfast_protocol::{CoordinatorId, GlobalId, Heuristic, Outcome, PrepareVote, ResourceKind, Xid};
 
 use super::{Blocked, Change, Completion, Database};
 use crate::plan::Mutant;
@@ -48,6 +48,11 @@ impl Database {
                     Change::Clear { ids },
                     Some(Completion::Caller { caller, result: Ok(ResourceResponse::Done) }),
                 );
+            }
+            // The response follows a write that changes nothing, and so all earlier ones (P124).
+            ResourceRequest::Prepare { xid } if self.live.has_prepared(xid) => {
+                let nothing = Change::Clear { ids: BTreeSet::new() };
+                self.write_and_respond(caller, nothing, ResourceResponse::Voted(PrepareVote::Commit));
             }
             ResourceRequest::Prepare { .. } | ResourceRequest::Forget { .. } => {
                 self.refuse(caller, "a database is prepared by its client");

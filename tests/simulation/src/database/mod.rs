@@ -90,6 +90,8 @@ pub struct Database {
     blocks: BTreeMap<Connection, Block>,
     /// Each commit is flushed before it is answered. An administrator of MariaDB can turn that off (P49).
     pub flushes: bool,
+    /// See [`crate::plan::Scenario::standby`].
+    pub has_standby: bool,
     /// The write-ahead log has to be flushed.
     pub flush_is_due: bool,
     answered: Vec<Completion>,
@@ -115,6 +117,7 @@ impl Database {
             blocked: Vec::new(),
             blocks: BTreeMap::new(),
             flushes: true,
+            has_standby: false,
             flush_is_due: false,
             answered: Vec::new(),
             steps: Vec::new(),

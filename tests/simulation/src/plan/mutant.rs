@@ -23,6 +23,8 @@ pub enum Mutant {
     TrustsVisibleRow,
     /// The deciding commit is answered before it is flushed (P13).
     DecidesWithoutFlush,
+    /// The coordinator believes a client whose wait for a synchronous standby was cancelled (P124).
+    IgnoresStandbys,
     /// A client that gets no answer to its commit assumes a rollback (P21).
     TakesUnknownForRolledBack,
     /// A client that gets no answer to its deciding commit reports that it committed.
@@ -101,6 +103,7 @@ impl Keyword for Mutant {
         ("looks-without-fence", Mutant::LooksWithoutFence),
         ("trusts-visible-row", Mutant::TrustsVisibleRow),
         ("decides-without-flush", Mutant::DecidesWithoutFlush),
+        ("ignores-standbys", Mutant::IgnoresStandbys),
         ("takes-unknown-for-rolled-back", Mutant::TakesUnknownForRolledBack),
         ("reports-what-it-hopes", Mutant::ReportsWhatItHopes),
         ("goes-on-undecided", Mutant::GoesOnUndecided),

@@ -55,6 +55,9 @@ pub struct Scenario {
     pub correlated: u32,
     /// With 1, every third receive from a keyed queue names a key.
     pub by_key: u32,
+    /// With 1, PostgreSQL has a synchronous standby, and every client's wait for it is cancelled (P124). A flush then
+    /// stands for replication, and a power failure for a failover.
+    pub standby: u32,
     /// The most messages that a client asks for in one receive. With 0 it uses the request for a single message.
     pub receives: u32,
     /// With 1, an exclusive reader too goes on once the last resource has committed. It needs level 3 of `combined`.
@@ -112,6 +115,7 @@ impl Default for Scenario {
             keys: 0,
             correlated: 0,
             by_key: 0,
+            standby: 0,
             receives: 0,
             ahead: 0,
             cluster: 0,
@@ -164,6 +168,7 @@ impl Scenario {
             "keys" => value.parse().map(|keys| self.keys = keys).is_ok(),
             "correlated" => value.parse().map(|correlated| self.correlated = correlated).is_ok(),
             "by-key" => value.parse().map(|by_key| self.by_key = by_key).is_ok(),
+            "standby" => value.parse().map(|standby| self.standby = standby).is_ok(),
             "receives" => value.parse().map(|receives| self.receives = receives).is_ok(),
             "ahead" => value.parse().map(|ahead| self.ahead = ahead).is_ok(),
             "cluster" => value.parse().map(|cluster| self.cluster = cluster).is_ok(),
@@ -213,6 +218,7 @@ impl std::fmt::Display for Scenario {
             keys,
             correlated,
             by_key,
+            standby,
             receives,
             ahead,
             cluster,
@@ -238,6 +244,7 @@ impl std::fmt::Display for Scenario {
             ("keys", keys),
             ("correlated", correlated),
             ("by-key", by_key),
+            ("standby", standby),
             ("receives", receives),
             ("ahead", ahead),
             ("cluster", cluster),

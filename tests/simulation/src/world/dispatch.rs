@@ -90,6 +90,13 @@ impl World {
         // The copy may have been switched off meanwhile.
         let id = self.place_of(caller);
         if self.servers.get(&id).is_some_and(|server| server.generation == caller.generation) {
+            if let (Ok(ResourceResponse::Attached { .. }), Some(database)) = (&result, &self.database)
+                && database.has_standby
+                && self.plan.scenario.mutant != Mutant::IgnoresStandbys
+            {
+                let resource = Box::new(database.resource.clone());
+                self.step_server(id, Event::Replication { resource, has_standbys: true })?;
+            }
             let prepared = self.prepared_by(caller, &result);
             self.step_server(id, Event::Called { call: caller.call, result })?;
             self.notice_late_vote(prepared);

@@ -186,9 +186,10 @@ impl World {
             self.probes[Probe::NoSpace] += 1;
         }
         let what = match (op, heard) {
-            (Op::Commit { .. }, RequestResult::Response(Ok(Response::Coordinator(coordinator::Response::Go))))
-                if self.joins(id) =>
-            {
+            (
+                Op::Commit { .. },
+                RequestResult::Response(Ok(Response::Coordinator(coordinator::Response::Go { .. }))),
+            ) if self.joins(id) => {
                 self.probes[Probe::JoinedWithCommit] += 1;
                 return;
             }

@@ -221,6 +221,7 @@ impl World {
             let resource = resource(names::ledger(), kind);
             let identity = self.identity(coordinator);
             self.database = Some(Database::new(resource.clone(), identity, self.plan.scenario.mutant));
+            self.database_mut().has_standby = self.plan.scenario.standby > 0;
             self.add(coordinator, resource);
         }
     }

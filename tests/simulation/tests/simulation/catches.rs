@@ -44,6 +44,14 @@ fn catches_looks_without_fence() {
 }
 
 #[test]
+fn catches_ignores_standbys() {
+    for commit_mode in [CommitMode::MarkerPostgres, CommitMode::TwoPhase] {
+        let mutant = Mutant::IgnoresStandbys;
+        caught_in(&Scenario { commit_mode, mutant, standby: 1, ..Scenario::default() }, "durability");
+    }
+}
+
+#[test]
 fn catches_decides_without_flush() {
     caught(Mutant::DecidesWithoutFlush, CommitMode::MarkerPostgres, "atomicity");
 }

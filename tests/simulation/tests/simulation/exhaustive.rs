@@ -78,6 +78,13 @@ fn together_marker_sqlite() {
     all(CommitMode::MarkerSqlite, &[InDoubtRecovered, FencedCommitted, FencedRolledBack, VisibleEarly]);
 }
 
+#[test]
+fn p124_cancelled_waits_for_a_standby() {
+    let modes = [CommitMode::MarkerPostgres, CommitMode::TwoPhase];
+    let scenario = |commit_mode| Scenario { commit_mode, standby: 1, combined: 3, ..Scenario::default() };
+    search_all(modes.into_iter().map(scenario), &[FencedCommitted, FencedRolledBack]);
+}
+
 /// The same steps at MariaDB.
 #[test]
 fn together_marker_mysql() {

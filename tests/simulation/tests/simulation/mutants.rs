@@ -118,7 +118,7 @@ const IN_CLUSTERS: [(&str, &str); 6] = [
 ];
 
 /// These mutants are covered by `cluster.rs`, `delivery.rs`, `express.rs`, `parties.rs`, `replies.rs`, `times.rs`,
-/// `routing.rs`, `signatures.rs`, `topics.rs` and `impostors.rs`.
+/// `routing.rs`, `signatures.rs`, `topics.rs`, `catches.rs` and `impostors.rs`.
 const OF_OTHERS: &[&str] = &[
     "forgives-prepared",
     "forgives-lost-association",
@@ -138,6 +138,7 @@ const OF_OTHERS: &[&str] = &[
     "copies-older-messages",
     "reports-unapplied",
     "sessions-end-first",
+    "ignores-standbys",
     "ends-for-anybody",
     "gives-outgoing-to-sender",
     "ignores-unknown-causes",

@@ -7,7 +7,7 @@ use std::fs;
 use handfast_simulation::plan::Mutant;
 
 /// The rule, the fault that it prevents, and the mutants that cause this fault, or tests as `FILE::FUNCTION`.
-const RULES: [(&str, &str, &[&str]); 102] = [
+const RULES: [(&str, &str, &[&str]); 103] = [
     ("P1", "a delayed message about an old transaction ends a new transaction", &["reuses-transaction-ids"]),
     (
         "P2",
@@ -60,6 +60,7 @@ const RULES: [(&str, &str, &[&str]); 102] = [
          is lost in a power failure",
         &["decides-without-flush"],
     ),
+    ("P124", "a message is consumed, and a failover loses its row", &["ignores-standbys"]),
     (
         "P48",
         "a deadlock rolls back the transaction, the next statement autocommits, and the marker row reports half of \

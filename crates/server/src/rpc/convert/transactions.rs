@@ -116,7 +116,7 @@ pub fn encode_response(response: coordinator::Response) -> Wire {
             dependent,
             remaining_ms: milliseconds(remaining),
         }),
-        Response::Go => Wire::Go(v1::Go {}),
+        Response::Go { verifies } => Wire::Go(v1::Go { verifies }),
         Response::Outcome(outcome) => Wire::Outcome(encode_outcome(outcome)),
         Response::Unnotified { outcome, branches } => Wire::Outcome(encode_unnotified(outcome, branches)),
         Response::Resources(resources) => Wire::Resources(v1::Resources {

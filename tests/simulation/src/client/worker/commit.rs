@@ -53,7 +53,8 @@ impl Worker {
 
     fn on_commit_response(&mut self, heard: RequestResult) {
         match heard {
-            RequestResult::Response(Ok(Response::Coordinator(coordinator::Response::Go))) => {
+            RequestResult::Response(Ok(Response::Coordinator(coordinator::Response::Go { verifies }))) => {
+                self.attempt_mut().is_verified = verifies;
                 if self.attempt().is_delegated { self.insert() } else { self.decide() }
             }
             RequestResult::Response(Ok(Response::Coordinator(coordinator::Response::Outcome(known)))) => match known {
@@ -99,6 +100,7 @@ impl Worker {
     pub(super) fn decided(&mut self, reply: Reply) {
         self.has_rows = false;
         match reply {
+            Reply::Done if self.attempt().is_verified => self.report(false),
             Reply::Done if self.job.goes_on => self.go_on(),
             _ if self.job.goes_on && self.mutant == Mutant::GoesOnUndecided => self.go_on(),
             Reply::Done => self.report(true),

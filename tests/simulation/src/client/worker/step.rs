@@ -74,6 +74,8 @@ pub struct Attempt {
     /// The branch has begun at a separate queue manager. If the transaction does not commit, the client also rolls back the
     /// branch there.
     pub has_branch: bool,
+    /// The coordinator verifies the deciding commit (P124).
+    pub is_verified: bool,
     /// The received orders.
     pub batch: Batch,
     /// The transaction has received twice.
@@ -100,6 +102,7 @@ impl Attempt {
             inserted: 0,
             sent: 0,
             has_branch: false,
+            is_verified: false,
             is_delegated: false,
             found_nothing: false,
             blame: None,

@@ -79,7 +79,7 @@ final class Ending {
             }
             Fields answer = session.answer(request, Session.ANSWERED_WITHIN);
             if (answer.tag() == Ask.Answer.GO && last != null) {
-                return commitAt(last);
+                return commitAt(last, answer.flag(1));
             }
             told = answer.tag() == Ask.Answer.GO ? Outcome.UNDECIDED : Outcome.of(answer);
         } catch (RequestException error) {
@@ -95,12 +95,15 @@ final class Ending {
             ? new Outcome(Outcome.State.HEURISTIC, last.name() + " has not committed") : told;
     }
 
-    private Outcome commitAt(DatabaseBranch last) {
+    private Outcome commitAt(DatabaseBranch last, boolean serverVerifies) {
         DatabaseBranch.Decision decision;
         try {
             decision = last.commit();
         } catch (DatabaseBranch.Failure failure) {
             throw failed(last, failure);
+        }
+        if (serverVerifies && decision.committed()) {
+            decision = new DatabaseBranch.Decision(false, "its standby did not get the commit");
         }
         long until = Clock.now() + Session.PATIENCE;
         Outcome told = Outcome.UNDECIDED;
