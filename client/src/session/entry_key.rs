@@ -1,7 +1,7 @@
 //! The API key with which the client authenticates.
 
 use std::fmt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use handfast_db::read_secret_file;
@@ -16,7 +16,11 @@ const FILE_VARIABLE: &str = "HANDFAST_KEY_FILE";
 
 /// An API key as an `Authorization` header value. It is never printed.
 #[derive(Clone)]
-pub struct EntryKey(Arc<HeaderValue>);
+pub struct EntryKey {
+    header: Arc<HeaderValue>,
+    /// The file that had the key.
+    file: Option<Arc<Path>>,
+}
 
 impl EntryKey {
     /// Returns `None` for a malformed key, without echoing the text, which may be a password. Surrounding whitespace is
@@ -28,7 +32,7 @@ impl EntryKey {
         }
         let mut header = HeaderValue::from_str(&format!("Bearer {text}")).ok()?;
         header.set_sensitive(true);
-        Some(EntryKey(Arc::new(header)))
+        Some(EntryKey { header: Arc::new(header), file: None })
     }
 
     /// The key of the environment. An empty variable counts as not set.
@@ -47,11 +51,17 @@ impl EntryKey {
         let malformed = || "it does not hold a key, which is hfk_ followed by 64 hexadecimal digits".to_owned();
         let text = read_secret_file(&path).await.map_err(|error| error.to_string());
         let key = text.and_then(|text| EntryKey::new(&text).ok_or_else(malformed));
-        key.map(Some).map_err(|reason| failed(format!("{}: {reason}", path.display())))
+        let key = key.map_err(|reason| failed(format!("{}: {reason}", path.display())))?;
+        Ok(Some(EntryKey { file: Some(path.into()), ..key }))
+    }
+
+    /// The key that its file has now. `None` without a file, and while the file is missing or half written.
+    pub async fn read_again(&self) -> Option<EntryKey> {
+        EntryKey::new(&read_secret_file(self.file.as_ref()?).await.ok()?)
     }
 
     pub fn header(&self) -> &HeaderValue {
-        &self.0
+        &self.header
     }
 }
 

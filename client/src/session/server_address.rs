@@ -65,7 +65,7 @@ impl ServerAddress {
     /// Opens a session whose first message is `hello`.
     pub async fn open(&self, hello: &v1::ClientFrames) -> Result<Transport, NotOpened> {
         match self {
-            ServerAddress::Url(remote) => remote.open(hello).await,
+            ServerAddress::Url(remote) => remote.with_current_key().await.open(hello).await,
             ServerAddress::InProcess(server) => {
                 let (outbound, frames) = channel_with(hello);
                 Ok((outbound, server.open(frames)))
@@ -129,6 +129,16 @@ impl Remote {
     pub fn is_at(&self, url: &str) -> bool {
         let own = self.endpoint.uri();
         url.parse::<Uri>().is_ok_and(|url| url.scheme() == own.scheme() && url.authority() == own.authority())
+    }
+
+    async fn with_current_key(&self) -> Remote {
+        let mut remote = self.clone();
+        if let Some(key) = &mut remote.key
+            && let Some(current) = key.read_again().await
+        {
+            *key = current;
+        }
+        remote
     }
 
     async fn open(&self, hello: &v1::ClientFrames) -> Result<Transport, NotOpened> {

@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use crate::harness::{Program, Run, Server, handfast, until};
+use crate::harness::{Program, Run, Running, Server, handfast, until};
 
 fn save(path: &Path, text: &str, mode: u32) {
     let new = path.with_extension("new");
@@ -66,4 +66,22 @@ fn a_replaced_secret_file_is_used_by_the_next_connection() {
     berlin.run(&["user", "drop-key", "plant", &id]).done();
     arrives("two");
     assert!(!plant.log().contains(&first));
+}
+
+#[test]
+fn a_running_trigger_follows_the_rotation_of_its_key() {
+    let server = Server::start().with_queues(&["orders", "shipments"]);
+    let file = server.path("shop.key");
+    save(&file, &key(&server, &["user", "add", "shop", "--administrator"]), 0o600);
+    fs::write(server.path("move.toml"), "queue = 'orders'\n[send]\nqueue = 'shipments'\n").unwrap();
+    let trigger = Running::start(server.command(&["trigger", "run", "move.toml"]).env("HANDFAST_KEY_FILE", &file));
+    server.run_all(&["send orders 1"]);
+    server.arrived("shipments", 1);
+
+    let users = server.run_line("user list --output json").json();
+    let old = &users.as_array().unwrap().iter().find(|user| user["name"] == "shop").unwrap()["keys"][0]["id"];
+    save(&file, &key(&server, &["user", "key", "shop"]), 0o600);
+    server.run_all(&[&format!("user drop-key shop {}", old.as_str().unwrap()), "send orders 2"]);
+    server.arrived("shipments", 2);
+    trigger.kill();
 }
