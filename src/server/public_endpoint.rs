@@ -48,8 +48,9 @@ impl PublicEndpoint {
             || BuiltInCa::exists(data);
         let usual = usual_host(address, settings);
         let tls = if speaks_tls { Some(protect(data, &usual, address.ip(), &names, settings)?) } else { None };
-        let in_certificate = tls.as_ref().map(|tls| tls.certificates.names()).unwrap_or_default();
-        names.add(in_certificate.iter().map(String::as_str));
+        if let Some(tls) = &tls {
+            names.follow(Arc::clone(&tls.certificates));
+        }
         let pin = tls.as_ref().and_then(|tls| tls.pin).filter(|_| listener_kind == ListenerKind::Network);
         let url = public_url(address, listener_kind, settings)? + &pin.map(|pin| format!("#{pin}")).unwrap_or_default();
         Ok(PublicEndpoint { names, url, tls })

@@ -233,9 +233,12 @@ mod tests {
         };
         put("one.example.org");
         let source = Source::Files { certificate: certificate.clone(), key: key.clone() };
-        let certificates = Certificates::new(source).unwrap();
+        let certificates = Arc::new(Certificates::new(source).unwrap());
         assert_eq!(certificates.names(), ["one.example.org"]);
+        let mut hosts = crate::net::host_names::HostNames::default();
+        hosts.follow(Arc::clone(&certificates));
         put("two.example.org");
+        assert!(hosts.include("two.example.org") && !hosts.include("three.example.org"));
         assert_eq!(certificates.names(), ["two.example.org"]);
         // The update is incomplete, so the old pair stays in use.
         fs::write(&key, "x").unwrap();

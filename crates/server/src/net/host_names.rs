@@ -3,9 +3,12 @@
 
 use std::net::IpAddr;
 use std::str::FromStr;
+use std::sync::Arc;
 
 use axum::http::uri::Authority;
 use nix::unistd::gethostname;
+
+use super::certificates::Certificates;
 
 /// Loopback names that are always accepted, in addition to names that end with `.localhost`.
 const LOOPBACK: [&str; 3] = ["localhost", "ip6-localhost", "ip6-loopback"];
@@ -80,13 +83,14 @@ pub struct HostNames {
     names: Vec<HostName>,
     /// The domains of wildcards: `shop.example` for `*.shop.example`.
     domains: Vec<HostName>,
+    certificates: Option<Arc<Certificates>>,
 }
 
 impl HostNames {
     /// Returns the name of this host together with `others`.
     pub fn of_machine(others: Vec<HostName>) -> HostNames {
         let own = gethostname().ok().and_then(|name| name.to_str()?.parse().ok());
-        HostNames { names: own.into_iter().chain(others).collect(), domains: Vec::new() }
+        HostNames { names: own.into_iter().chain(others).collect(), ..HostNames::default() }
     }
 
     /// Adds the entries that are host names or wildcards. IP addresses are always accepted.
@@ -97,6 +101,12 @@ impl HostNames {
                 None => self.names.extend(name.parse().ok()),
             }
         }
+    }
+
+    /// Adds the names in the server's certificate, and in those that replace it.
+    pub fn follow(&mut self, certificates: Arc<Certificates>) {
+        self.add(certificates.names().iter().map(String::as_str));
+        self.certificates = Some(certificates);
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &str> {
@@ -123,6 +133,11 @@ impl HostNames {
             || host.0.ends_with(".localhost")
             || self.names.contains(&host)
             || is_covered
+            || self.certificates.as_ref().is_some_and(|certificates| {
+                let mut renewed = HostNames::default();
+                renewed.add(certificates.names().iter().map(String::as_str));
+                renewed.include(&host.0)
+            })
     }
 }
 
