@@ -1,6 +1,8 @@
 //! The layout shared by all pages: the navigation with its badges, the current user, and the result of the last form.
 
-use handfast_client::TransactionFilter;
+use std::time::Duration;
+
+use handfast_client::{BranchView, TransactionFilter, TransactionView};
 use handfast_protocol::{QueueName, Rights};
 
 use super::Console;
@@ -46,6 +48,8 @@ const PAGES: &[(At, &str, &str, Rights)] = &[
 /// The pages that a standalone coordinator lacks.
 const OF_QUEUE_MANAGER: &[At] = &[At::Queues, At::Search, At::DeadLetters, At::Remotes];
 
+const HEALTHY_COMMIT_MAX: Duration = Duration::from_secs(5);
+
 /// The maximum number of in-doubt transactions counted for the badge, which then shows "99+".
 const COUNTED_MAX: u32 = 100;
 
@@ -83,8 +87,9 @@ impl Layout {
         let dead_letters = if_may(sees_letters, client.queue(QueueName::dead_letter().as_str())).await?;
         let filter = TransactionFilter { in_doubt: true, after: None, limit: COUNTED_MAX };
         let may = user.may(console, Rights::GET_PROPERTIES);
-        let own = if_may(may, client.transactions(filter)).await?.map_or(0, |found| found.len());
-        let foreign = if_may(may, client.foreign_transactions(None, COUNTED_MAX)).await?.map_or(0, |found| found.len());
+        let own = if_may(may, client.transactions(filter)).await?.map_or(0, |found| count_stuck(&found));
+        let foreign =
+            if_may(may, client.foreign_transactions(None, COUNTED_MAX)).await?.map_or(0, |found| count_stuck(&found));
         let dead_letters = dead_letters.map_or(0, |queue| queue.messages);
         let dead_letters = if dead_letters > 0 { grouped(dead_letters) } else { String::new() };
         let in_doubt = match own + foreign {
@@ -120,6 +125,13 @@ impl Layout {
             notice: String::new(),
         }
     }
+}
+
+/// Every commit is in doubt for a moment, so a young transaction counts only if it has a problem.
+fn count_stuck(in_doubt: &[TransactionView]) -> usize {
+    let has_problem = |branch: &BranchView| branch.heuristic.is_some() || !branch.error.is_empty();
+    let is_old = |view: &TransactionView| view.age.is_none_or(|age| age >= HEALTHY_COMMIT_MAX);
+    in_doubt.iter().filter(|view| is_old(view) || view.branches.iter().any(has_problem)).count()
 }
 
 /// Describes the result of a form. The URL carries only a keyword and numbers, so a crafted link cannot inject text.

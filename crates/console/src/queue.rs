@@ -225,7 +225,7 @@ fn tabs(queue: &QueueName, listed: Option<QueuePart>) -> Vec<Tab> {
 
 fn figures(queue: &QueueView) -> Vec<Figure> {
     let oldest = queue.oldest_at.map_or_else(|| "–".to_owned(), |at| approximate(wall_clock().since(at)));
-    let readers = queue.waiting_receives + u64::from(queue.has_exclusive_reader);
+    let readers = queue.waiting_receives.max(queue.has_exclusive_reader.into());
     let all = [
         ("Messages", grouped(queue.messages)),
         ("Oldest", oldest),

@@ -113,7 +113,7 @@ pub fn row(console: &Console, queue: &QueueView) -> QueueRow {
         oldest: queue.oldest.map_or_else(String::new, |arrived| approximate(wall_clock().since(arrived))),
         sent: rate(rates.sent),
         received: rate(rates.received),
-        readers: grouped(queue.waiting_receives + u64::from(queue.exclusive_reader)),
+        readers: grouped(queue.waiting_receives.max(queue.exclusive_reader.into())),
         in_doubt: grouped(queue.in_doubt),
     }
 }
