@@ -57,8 +57,8 @@ impl Handfast {
             (Some(_), _) | (_, Some(_)) => Ask::MoveSpan(moves),
         };
         let answer = self.session.send_request(ask).await.map_err(|error| or_older(error, OLDER_THAN_MOVES))?;
-        let v1::Moved { moved, held } = expect_response!(self.session, answer, Moved, "move queue")?;
-        Ok(QueueMoved { moved, held })
+        let v1::Moved { moved, held, scheduled } = expect_response!(self.session, answer, Moved, "move queue")?;
+        Ok(QueueMoved { moved, held, scheduled })
     }
 
     /// Like [`Self::move_queue_with`], for all messages or for the first `count`.

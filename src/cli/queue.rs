@@ -196,7 +196,7 @@ impl Args {
             Action::Purge { queue, to_dead_letter } => {
                 let fate = if to_dead_letter { Fate::DeadLetter } else { Fate::Discard };
                 if fate == Fate::Discard {
-                    confirm_purge(&handfast, &existing(&handfast, &queue).await?).await?;
+                    confirm_purge(&handfast, &queue).await?;
                 }
                 let QueuePurge { removed, on_their_way, .. } =
                     with_progress(&handfast, &queue, handfast.purge(queue.as_str(), fate)).await?;
@@ -214,15 +214,19 @@ impl Args {
                 let options = before.map_or(options, |before| options.before(before));
                 let moving = handfast.move_queue_with(queue.as_str(), to.as_str(), options);
                 let moved = with_progress(&handfast, &queue, moving).await?;
-                let (moved, held) = (moved.moved, moved.held);
-                let record = QueueMovedRecord { queue: queue.as_str(), to: to.as_str(), moved, held };
+                let (moved, held, scheduled) = (moved.moved, moved.held, moved.scheduled);
+                let record = QueueMovedRecord { queue: queue.as_str(), to: to.as_str(), moved, held, scheduled };
                 let stayed = match held {
                     0 => String::new(),
                     1 => "; 1 was not moved because it is locked by a transaction".to_owned(),
                     held => format!("; {held} were not moved because a transaction has locked them or their key"),
                 };
+                let later = match scheduled {
+                    0 => String::new(),
+                    count => format!("; {} stayed in {queue}+later", counted(count, "scheduled message")),
+                };
                 let moved = counted(moved, "message");
-                print_done(output, &record, &format!("{moved} moved from queue {queue} to {to}{stayed}"))?;
+                print_done(output, &record, &format!("{moved} moved from queue {queue} to {to}{stayed}{later}"))?;
             }
             Action::Public(action) => action.run(&handfast, output).await?,
             Action::Rights(action) => action.run(&handfast, output).await?,
@@ -242,15 +246,23 @@ async fn existing(handfast: &Handfast, queue: &QueueName) -> Result<QueueView, C
 
 /// Asks for confirmation if there is a terminal and messages would be lost. A purge skips locked messages (P17) and
 /// includes scheduled ones.
-async fn confirm_purge(handfast: &Handfast, queue: &QueueView) -> Result<(), CommandError> {
-    let of = |view: &QueueView| view.messages.saturating_sub(view.locked + view.in_doubt);
-    let later = match terminal::is_interactive() {
-        true => handfast.queue(&format!("{}+later", queue.name)).await.map_or(0, |later| of(&later)),
-        false => 0,
+async fn confirm_purge(handfast: &Handfast, queue: &QueueName) -> Result<(), CommandError> {
+    let free = |view: QueueView| view.messages.saturating_sub(view.locked + view.in_doubt) + view.scheduled;
+    let messages = match if_permitted(handfast, queue).await?.map(free) {
+        Some(0) => return Ok(()),
+        Some(free) => counted(free, "message"),
+        None => "all messages".to_owned(),
     };
-    let free = of(queue) + later;
-    let question = format!("Permanently delete {} from queue {}?", counted(free, "message"), queue.name);
-    if free == 0 || terminal::confirm(&question)? { Ok(()) } else { Err(CommandError::NotConfirmed) }
+    let question = format!("Permanently delete {messages} from queue {queue}?");
+    if terminal::confirm(&question)? { Ok(()) } else { Err(CommandError::NotConfirmed) }
+}
+
+/// Like [`existing`], for a command that does not need `GetQueueProperties`. `None` if the user lacks it.
+async fn if_permitted(handfast: &Handfast, queue: &QueueName) -> Result<Option<QueueView>, CommandError> {
+    match existing(handfast, queue).await {
+        Err(CommandError::Request(error)) if error.code() == Some(RefusalCode::AccessDenied) => Ok(None),
+        found => found.map(Some),
+    }
 }
 
 /// Shows a progress bar while `removal` empties the queue.
@@ -259,7 +271,9 @@ async fn with_progress<T>(
     queue: &QueueName,
     removal: impl Future<Output = Result<T, RequestError>>,
 ) -> Result<T, CommandError> {
-    let total = existing(handfast, queue).await?.messages;
+    let Some(QueueView { messages: total, .. }) = if_permitted(handfast, queue).await? else {
+        return Ok(removal.await?);
+    };
     let progress = Progress::of_messages(total);
     if progress.is_hidden() {
         return Ok(removal.await?);

@@ -62,7 +62,8 @@ impl Handfast {
     async fn end_group(&self, end: v1::EndDeadLetterGroup) -> Result<QueueMoved, RequestError> {
         let answer = self.session.send_request(Ask::EndDeadLetterGroup(end)).await;
         let answer = answer.map_err(|error| or_older(error, OLDER_THAN_GROUPS))?;
-        let v1::Moved { moved, held } = expect_response!(self.session, answer, Moved, "end dead letter group")?;
-        Ok(QueueMoved { moved, held })
+        let v1::Moved { moved, held, scheduled } =
+            expect_response!(self.session, answer, Moved, "end dead letter group")?;
+        Ok(QueueMoved { moved, held, scheduled })
     }
 }

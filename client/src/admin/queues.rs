@@ -34,6 +34,8 @@ pub struct QueueMoved {
     pub moved: u64,
     /// The number of messages that were not moved, usually because a transaction has locked them.
     pub held: u64,
+    /// The number of messages that stay in `QUEUE+later`, because they are scheduled or wait for a retry.
+    pub scheduled: u64,
 }
 
 pub(crate) const OLDER_THAN_MOVES: &str = "this server is too old to move messages; upgrade the server";

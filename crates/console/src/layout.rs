@@ -141,11 +141,15 @@ fn notice(fields: &Fields) -> String {
         0 => String::new(),
         held => format!(" {} skipped (locked by a transaction or just arrived).", grouped(held)),
     };
+    let later = match fields.number("later") {
+        0 => String::new(),
+        later => format!(" {} stayed here.", counted(later, "scheduled message", "scheduled messages")),
+    };
     match fields.text("done") {
         "created" => "Queue created.".to_owned(),
         "deleted" => "Queue deleted.".to_owned(),
         "set" => format!("{} changed.", counted(number, "setting", "settings")),
-        "moved" => format!("{} moved.{held}", counted(number, "message", "messages")),
+        "moved" => format!("{} moved.{held}{later}", counted(number, "message", "messages")),
         "subscribed" => "Subscription saved.".to_owned(),
         "unsubscribed" => "Subscription removed.".to_owned(),
         "permitted" => "Permissions changed.".to_owned(),

@@ -52,6 +52,9 @@ async fn move_messages(client: &Handfast, queue: &QueueName, fields: &Fields) ->
         Some(_) => return Err(PageError::malformed("nothing was moved: enter a number from 1, or none to move all")),
     };
     let moved = client.move_queue(queue.as_str(), fields.queue("to")?.as_str(), count).await?;
-    let (number, held) = (moved.moved.to_string(), moved.held.to_string());
-    Ok(redirect("queue", &[("name", queue.as_str()), ("done", "moved"), ("number", &number), ("held", &held)]))
+    let [number, held, later] = [moved.moved, moved.held, moved.scheduled].map(|count| count.to_string());
+    Ok(redirect(
+        "queue",
+        &[("name", queue.as_str()), ("done", "moved"), ("number", &number), ("held", &held), ("later", &later)],
+    ))
 }

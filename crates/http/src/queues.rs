@@ -175,8 +175,9 @@ pub async fn move_messages(
     let options = count.into_iter().fold(MoveOptions::new(), MoveOptions::count);
     let options = parsed("since", since.as_deref())?.into_iter().fold(options, MoveOptions::since);
     let options = parsed("before", before.as_deref())?.into_iter().fold(options, MoveOptions::before);
-    let QueueMoved { moved, held, .. } = caller.client().await?.move_queue_with(queue.as_str(), &to, options).await?;
-    Ok(Json(QueueMovedRecord { queue: queue.as_str(), to: &to, moved, held }).into_response())
+    let QueueMoved { moved, held, scheduled, .. } =
+        caller.client().await?.move_queue_with(queue.as_str(), &to, options).await?;
+    Ok(Json(QueueMovedRecord { queue: queue.as_str(), to: &to, moved, held, scheduled }).into_response())
 }
 
 /// What happens to the messages of a deleted queue.

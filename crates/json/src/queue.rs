@@ -147,6 +147,8 @@ pub struct QueueMovedRecord<'a> {
     pub moved: u64,
     /// The number of messages that were not moved because a transaction has locked them.
     pub held: u64,
+    /// The number of messages that stay in `QUEUE+later`, because they are scheduled or wait for a retry.
+    pub scheduled: u64,
 }
 
 #[cfg(test)]

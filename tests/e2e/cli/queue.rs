@@ -147,7 +147,7 @@ fn messages_move_to_the_end_of_another_queue() {
     let first = server.run(&["queue", "move", "old", "orders", "--count", "1"]);
     assert_eq!(first.ok(), "1 message moved from queue old to orders\n");
     let rest = server.run(&["queue", "move", "old", "orders", "--output", "json"]).json();
-    assert_eq!(rest, json!({"queue": "old", "to": "orders", "moved": 2, "held": 0}));
+    assert_eq!(rest, json!({"queue": "old", "to": "orders", "moved": 2, "held": 0, "scheduled": 0}));
     assert_eq!(server.bodies("orders"), ["orders 1", "orders 2", "old 1", "old 2", &large]);
     assert_eq!(server.queue("old")["messages"], 0);
     assert_eq!(

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant, SystemTime};
 use handfast_protocol::Timestamp;
 use serde_json::json;
 
-use crate::harness::{Running, Server};
+use crate::harness::{Run, Running, Server};
 
 fn with_queue() -> Server {
     Server::start().with_queues(&["r"])
@@ -103,4 +103,17 @@ fn scheduled_and_journaled_messages_are_counted_beside_the_others() {
     for queue in [&server.queue("r"), &listed[1]] {
         assert_eq!([&queue["messages"], &queue["scheduled"], &queue["journaled"]], [1, 3, 2]);
     }
+}
+
+#[test]
+fn a_move_reports_the_scheduled_messages_that_stay_and_a_purge_needs_one_permission() {
+    let server = with_queue().with_queues(&["new"]);
+    server.run_all(&["send r now", "send r later --after 1h"]);
+    let moved = server.run_line("queue move r new");
+    assert!(moved.done().contains("1 scheduled message stayed in r+later"), "{}", moved.text());
+
+    let key = server.add_user(&["cleaner"]);
+    server.run_all(&["queue grant r cleaner DeleteMessage"]);
+    Run::of(server.command(&["queue", "purge", "r"]).env("HANDFAST_KEY", key)).done();
+    assert_eq!(server.queue("r")["scheduled"], 0);
 }

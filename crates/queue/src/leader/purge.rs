@@ -172,7 +172,9 @@ impl Manager {
                         }
                         _ => first.behind_locks.max(self.locks.count(queue) as u64 + cx.state.in_doubt_on(queue)),
                     };
-                    Ok(Response::Moved { moved: first.removed, held })
+                    let later = queue.part().is_none().then(|| queue.with(QueuePart::Later));
+                    let scheduled = later.and_then(|later| cx.state.queue(later)).map_or(0, |later| later.messages);
+                    Ok(Response::Moved { moved: first.removed, held, scheduled })
                 }
                 (Kind::Purge, _) => {
                     Ok(Response::Purged { removed: first.removed, on_their_way: cx.state.in_flight_count(queue) })

@@ -378,6 +378,8 @@ pub enum Response {
     Moved {
         moved: u64,
         held: u64,
+        /// The messages that stay in `+later`.
+        scheduled: u64,
     },
     Sent {
         ids: Vec<MessageId>,

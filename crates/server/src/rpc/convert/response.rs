@@ -54,7 +54,7 @@ fn encode_queue_response(response: leader::Response) -> Wire {
             Wire::Recipient(v1::Recipient { public_key: key.map(|key| key.der().to_vec()).unwrap_or_default().into() })
         }
         Response::Purged { removed, on_their_way } => Wire::Purged(v1::Purged { removed, on_their_way }),
-        Response::Moved { moved, held } => Wire::Moved(v1::Moved { moved, held }),
+        Response::Moved { moved, held, scheduled } => Wire::Moved(v1::Moved { moved, held, scheduled }),
         Response::Sent { ids, repeated } => Wire::Sent(v1::Sent::of(&ids, repeated)),
         Response::Reached(outcome) => Wire::Reached(sending::encode_reached(outcome)),
         Response::Staged { body } => Wire::Staged(v1::Staged { body: body.0 }),
