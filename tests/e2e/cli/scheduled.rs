@@ -113,7 +113,15 @@ fn a_move_reports_the_scheduled_messages_that_stay_and_a_purge_needs_one_permiss
     assert!(moved.done().contains("1 scheduled message stayed in r+later"), "{}", moved.text());
 
     let key = server.add_user(&["cleaner"]);
-    server.run_all(&["queue grant r cleaner DeleteMessage"]);
+    server.run_all(&["queue grant r cleaner ReceiveMessage"]);
     Run::of(server.command(&["queue", "purge", "r"]).env("HANDFAST_KEY", key)).done();
     assert_eq!(server.queue("r")["scheduled"], 0);
+}
+
+#[test]
+fn a_send_for_now_is_no_retry_of_a_scheduled_one() {
+    let server = with_queue();
+    server.run_all(&["send r x --once a --after 1h", "send r x --once a --after 1h"]);
+    server.run_line("send r x --once a").refused(1);
+    assert_eq!((&server.queue("r")["messages"], &server.queue("r")["scheduled"]), (&json!(0), &json!(1)));
 }

@@ -232,6 +232,12 @@ impl Manager {
             None => false,
             Some(name) => is_known(cx, name)?,
         };
+        if let Some(SendName::Idempotent(id)) = &name
+            && is_repeated
+            && messages.first().is_some_and(|message| message.deliver.is_none())
+        {
+            cx.state.check_not_scheduled(cx.store, id, cx.now)??;
+        }
         let origin = Origin {
             connection: caller.connection,
             user: caller.user,

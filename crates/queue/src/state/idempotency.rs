@@ -98,6 +98,23 @@ impl State {
         Ok(first.and_then(|first| first.deliver_at()) == send.more.as_ref().and_then(|more| more.deliver_at))
     }
 
+    /// Refuses a send for now whose idempotency key belongs to a message that is still scheduled. The digest cannot
+    /// tell, because it leaves out relative delays.
+    pub fn check_not_scheduled(
+        &self,
+        store: &dyn Store,
+        id: &ProducerName,
+        now: Timestamp,
+    ) -> Result<Result<(), Refused>, StoreError> {
+        let Some(first) = first_send(&Overlay::new(store), id, now)? else { return Ok(Ok(())) };
+        let place = ids_of(&first.ids).next().map(|id| self.place_of(store, id)).transpose()?.flatten();
+        let message = place.map(|key| self.message(store, &key)).transpose()?.flatten();
+        Ok(match message.and_then(|message| message.deliver_at()) {
+            Some(due) if due > now => Err(Refused::IdUsed { id: id.to_string(), at: first.sent_at }),
+            _ => Ok(()),
+        })
+    }
+
     pub(super) fn check_idempotent_send(
         &self,
         overlay: &Overlay<'_>,
