@@ -89,6 +89,20 @@ fn pattern(error: &str, grouping: Grouping) -> String {
     pattern
 }
 
+/// The first feature level at which a group's text keeps a SQLSTATE. It is no part of the group's id.
+const SQLSTATE_LEVEL: u16 = 14;
+
+/// Puts the code of `ERROR 22P02: ...` back into the error's pattern.
+fn with_sqlstate(error: &str, masked: &str) -> Option<String> {
+    const SEVERITY: &str = "ERROR ";
+    let after = error.split_once(SEVERITY)?.1;
+    let code = after.split([':', ' ']).next()?;
+    let is_code = code.len() == 5 && code.bytes().all(|byte| byte.is_ascii_alphanumeric());
+    let (start, rest) = masked.split_once(SEVERITY)?;
+    let text = format!("{start}{SEVERITY}{code}{}", rest.strip_prefix(&pattern(code, Grouping::Numbers))?);
+    (is_code && text.len() <= GROUP_ERROR_BYTES_MAX).then_some(text)
+}
+
 impl Groups {
     pub(super) fn open(overlay: &Overlay<'_>) -> Result<Groups, StoreError> {
         let mut groups = Groups::default();
@@ -115,6 +129,7 @@ impl Groups {
         key: &MessageKey,
         dead_letter: &DeadLetter,
         grouping: Grouping,
+        level: u16,
     ) {
         let own = GroupId::of(dead_letter, grouping, key.queue);
         let id = match self.0.contains_key(&own) || self.0.len() < GROUPS_MAX {
@@ -122,16 +137,23 @@ impl Groups {
             false if key.queue == QueueId::DEAD_LETTER => GroupId::OTHERS,
             false => return,
         };
+        let masked = pattern(&dead_letter.error, grouping);
+        let with_code = with_sqlstate(&dead_letter.error, &masked).filter(|_| level >= SQLSTATE_LEVEL);
+        let error = with_code.as_ref().unwrap_or(&masked);
         let group = self.0.entry(id).or_insert_with(|| DeadLetterGroup {
             queue: dead_letter.queue.clone(),
             reason: dead_letter.reason,
-            error: pattern(&dead_letter.error, grouping),
+            error: error.clone(),
             letters: 0,
             first_at: dead_letter.dead_at,
             last_at: dead_letter.dead_at,
             rests_in: key.queue,
             since: key.sequence,
         });
+        if level >= SQLSTATE_LEVEL && id == own && group.error != *error {
+            // The group's dead letters have different codes.
+            group.error = masked;
+        }
         (group.letters, group.last_at) = (group.letters + 1, dead_letter.dead_at);
         records::put(overlay, &Key::Group(id), codec::encode_group(group));
     }
@@ -203,6 +225,13 @@ mod tests {
         let of = |queue| GroupId::of(&dead_letter, Grouping::Numbers, queue);
         assert_ne!(of(QueueId(1)), of(QueueId(2)));
         of(QueueId::DEAD_LETTER)
+    }
+
+    #[test]
+    fn the_text_of_a_group_keeps_a_sqlstate() {
+        let text = |error| with_sqlstate(error, &pattern(error, Grouping::Values));
+        assert_eq!(text("statement 1: ERROR 22P02: no row 7").unwrap(), "statement #: ERROR 22P02: no row #");
+        assert_eq!(text("ERROR 17: no row"), None);
     }
 
     /// Group ids are persisted, so they must never change.

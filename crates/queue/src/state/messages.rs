@@ -160,7 +160,7 @@ impl State {
             self.index_place(overlay, message.id, key);
         }
         if let Some(dead_letter) = &message.dead_letter {
-            self.groups.add(overlay, &key, dead_letter, message.grouping());
+            self.groups.add(overlay, &key, dead_letter, message.grouping(), self.level);
         }
         if order.is_keyed() {
             self.join_key(overlay, key, message.key_hash(order))?;
