@@ -9,6 +9,7 @@ mod model;
 mod parse;
 mod plan;
 mod render;
+mod screen;
 mod server;
 
 use handfast_client::{Handfast, RequestError};

@@ -21,6 +21,7 @@ use crate::model::{
     ADMINISTRATORS, Definitions, EVERYONE, Group, Permissions, Queue, Referred, Remote, Resource, Subscription, User,
     defaults_of,
 };
+use crate::screen::{SECTIONS, screen};
 use crate::{FILE_BYTES_MAX, Invalid};
 
 /// The TOML parser allows 80 nested inline tables, each under a key of 80 parts, and drops the result recursively.
@@ -124,8 +125,13 @@ impl Definitions {
 
     fn read_file(bytes: &[u8]) -> Result<Definitions, Invalid> {
         let text = decode(bytes)?;
+        screen(&text, Self::read_text)?;
+        Self::read_text(&text)
+    }
+
+    fn read_text(text: &str) -> Result<Definitions, Invalid> {
         let line_ends: Vec<usize> = text.match_indices('\n').map(|(offset, _)| offset).collect();
-        let table = DeTable::parse(&text).map_err(|error| {
+        let table = DeTable::parse(text).map_err(|error| {
             let offset = error.span().map_or(0, |span| span.start);
             let reason = format!("this is not TOML: {}", error.message());
             Invalid { line: line_ends.partition_point(|end| *end < offset) + 1, reason }
@@ -142,11 +148,7 @@ impl Definitions {
                 "queues" => (section.entries()?, Definitions::read_queue),
                 "subscriptions" => (section.elements()?, Definitions::read_subscription),
                 "resources" => (section.entries()?, Definitions::read_resource),
-                _ => {
-                    return Err(
-                        section.unknown("groups, users, permissions, remotes, queues, subscriptions, resources")
-                    );
-                }
+                _ => return Err(section.unknown(&SECTIONS.join(", "))),
             };
             items.into_iter().try_for_each(|item| read(&mut file, item))?;
         }
