@@ -66,6 +66,8 @@ cases='not (mariadb or failover.py or servers.py)'
 [ -z "${HANDFAST_NIGHTLY:-}" ] || cases=
 start_conformance --driver "$tests driver" -k "$cases"
 $tests test
+"$checkout/tests/compatibility/e60f778f/check" dotnet \
+    dotnet "$PWD/artifacts/bin/e60f778f/release/e60f778f.dll" "$tools/lib/libsqlite3.so.0"
 finish_conformance
 crash_test "$tests messaging-crash-worker" artifacts/messaging-crash-worker
 

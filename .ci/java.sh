@@ -31,6 +31,9 @@ guide() (
 start_conformance --driver "$java handfast.conformance.Driver"
 mvn --batch-mode --quiet surefire:test
 guide
+frozen=$checkout/tests/compatibility/e60f778f
+jars=$PWD/jms/target/handfast-jms.jar:$(cat jms/target/classpath):$(cat client/target/classpath)
+"$frozen/check" java java -cp "$jars" "$frozen/Application.java"
 finish_conformance
 
 if [ -n "${HANDFAST_NIGHTLY:-}" ]; then

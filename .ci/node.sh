@@ -54,5 +54,6 @@ start_conformance --driver "node '$PWD/build/conformance/driver.js'"
 cached "linted-$(digest ./*.js ./*.json examples/* $(find conformance scripts src test -type f | sort))" lint >/dev/null
 finish_conformance
 npm test
+"$checkout/tests/compatibility/e60f778f/check" node node "$PWD/build/test/e60f778f.js"
 [ -z "${HANDFAST_NIGHTLY:-}" ] || guide
 crash_test "node '$PWD/build/test/crash-worker.js'" build/crash-test

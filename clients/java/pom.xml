@@ -133,12 +133,12 @@
       </plugins>
     </pluginManagement>
     <plugins>
-      <!-- This module has no sources of its own, and checks those of the example. -->
+      <!-- This module has no sources of its own, and checks those of the example and of the compatibility tests. -->
       <plugin>
         <artifactId>maven-checkstyle-plugin</artifactId>
         <inherited>false</inherited>
         <configuration>
-          <sourceDirectories>../../examples/bank</sourceDirectories>
+          <sourceDirectories>../../examples/bank,../../tests/compatibility</sourceDirectories>
         </configuration>
       </plugin>
     </plugins>

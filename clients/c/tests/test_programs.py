@@ -83,6 +83,11 @@ def test_the_program_of_the_guide(shop: Handfast, tmp_path: Path) -> None:
     assert (bodies(shop, "orders"), bodies(shop, "shipments")) == ([], ["7"])
 
 
+def test_a_program_that_was_written_against_e60f778f_works(tmp_path: Path) -> None:
+    frozen = HERE.parents[2] / "tests/compatibility/e60f778f"
+    subprocess.run([frozen / "check", "c", build(frozen / "application.c", tmp_path)], check=True)
+
+
 @pytest.mark.usefixtures("shop")
 def test_calls(tmp_path: Path) -> None:
     subprocess.run([*VALGRIND, build(HERE / "calls.c", tmp_path)], check=True, timeout=600)

@@ -22,3 +22,8 @@ def test_a_program_that_was_written_against_61d1deb_works(tmp_path: Path, postgr
         assert (ended.returncode, ended.stdout) == (0, "everything works\n"), ended.stderr
     finally:
         server.kill()
+
+
+def test_a_program_that_was_written_against_e60f778f_works() -> None:
+    frozen = PROGRAM.parents[1] / "e60f778f"
+    subprocess.run([frozen / "check", "python", sys.executable, frozen / "application.py"], check=True)

@@ -1,5 +1,6 @@
 //! Programs of earlier versions run, and do what they did. `tests/cli` runs the script and the trigger file of `61d1deb/`, and the
-//! tests of the Python client run its Python program.
+//! tests of the Python client run its Python program. The other programs of `e60f778f/` run through its `check`, in the
+//! CI step of their language and in `.ci/http.sh`.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
@@ -21,4 +22,9 @@ fn a_program_that_was_written_against_609fac4_works() {
 #[test]
 fn a_program_that_was_written_against_61d1deb_works() {
     assert_prints(env!("CARGO_BIN_EXE_application-61d1deb"), include_str!("../61d1deb/application.out"));
+}
+
+#[test]
+fn a_program_that_was_written_against_e60f778f_works() {
+    assert_prints(env!("CARGO_BIN_EXE_application-e60f778f"), include_str!("../e60f778f/rust.out"));
 }

@@ -1,0 +1,1 @@
+../../../tests/compatibility/e60f778f/application.ts
