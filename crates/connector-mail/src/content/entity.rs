@@ -7,9 +7,9 @@ use std::borrow::Cow;
 
 use mail_parser::decoders::base64::base64_decode;
 use mail_parser::decoders::quoted_printable::quoted_printable_decode;
-use mail_parser::{Message, MessageParser, MimeHeaders};
+use mail_parser::{ContentType, Message, MessageParser, MimeHeaders};
 
-use super::{MailError, text};
+use super::{MailError, header, text};
 use crate::limits::{HEADER_BYTES_MAX, PARTS_MAX};
 
 #[derive(Debug)]
@@ -17,18 +17,25 @@ pub struct Entity<'r> {
     /// `None` if the header has no field.
     pub header: Option<Message<'static>>,
     body: &'r [u8],
+    /// The media type if the header has none.
+    default_type: &'static str,
 }
 
 impl<'r> Entity<'r> {
     pub fn parse(raw: &'r [u8]) -> Result<Entity<'r>, MailError> {
-        let empty_line = lines(raw).find(|(_, line)| without_line_end(line).is_empty());
-        let (header, body) = raw.split_at(empty_line.map_or(raw.len(), |(start, line)| start + line.len()));
+        let (header, body) = raw.split_at(header::length(raw));
         if header.len() > HEADER_BYTES_MAX {
             return Err(MailError::HeaderTooLarge);
         }
-        let text = text::undeclared(header);
+        let text = header::normalize(&text::undeclared(header));
         let header = MessageParser::default().parse_headers(text.as_bytes()).map(Message::into_owned);
-        Ok(Entity { header, body })
+        Ok(Entity { header, body, default_type: "text/plain" })
+    }
+
+    /// Parses a part of an entity of this media type. The parts of a digest are mails (RFC 2046, section 5.1.5).
+    pub fn parse_part(raw: &'r [u8], of: &str) -> Result<Entity<'r>, MailError> {
+        let part = Entity::parse(raw)?;
+        Ok(if of == "multipart/digest" { Entity { default_type: "message/rfc822", ..part } } else { part })
     }
 
     /// The first word of a header field, in lower case.
@@ -41,15 +48,21 @@ impl<'r> Entity<'r> {
     pub fn media_type(&self) -> String {
         let declared = self.header.as_ref().and_then(|header| header.content_type());
         let declared = declared.and_then(|declared| Some(format!("{}/{}", declared.ctype(), declared.subtype()?)));
-        declared.unwrap_or_else(|| "text/plain".to_owned())
+        declared.unwrap_or_else(|| self.default_type.to_owned())
     }
 
     fn parameter(&self, name: &str) -> Option<&str> {
         self.header.as_ref()?.content_type()?.attribute(name)
     }
 
-    pub fn file_name(&self) -> Option<&str> {
-        self.header.as_ref()?.attachment_name()
+    pub fn file_name(&self) -> Option<String> {
+        let fields = self.header.as_ref()?;
+        let name = |field: &'static str, parameter, parsed: Option<&ContentType<'_>>| {
+            let continued = header::continued_parameter(fields.header_raw(field)?, parameter);
+            continued.or_else(|| parsed?.attribute(parameter).map(str::to_owned))
+        };
+        name("Content-Disposition", "filename", fields.content_disposition())
+            .or_else(|| name("Content-Type", "name", fields.content_type()))
     }
 
     pub fn is_attachment(&self) -> bool {

@@ -12,12 +12,19 @@ const BLOCKS: [&str; 16] =
 /// The length of the longest character reference, `&CounterClockwiseContourIntegral;`.
 const REFERENCE_BYTES_MAX: usize = 33;
 
-pub fn html_to_text(html: &str) -> String {
+/// The target of a link follows its text in angle brackets, and is added to `links`.
+pub fn html_to_text(html: &str, links: &mut Vec<String>) -> String {
+    let mut open_link = None;
     let (mut text, mut rest, mut is_preformatted) = (String::new(), html, false);
     while let Some(next) = rest.chars().next() {
         if let Some(comment) = rest.strip_prefix("<!--") {
             rest = comment.split_once("-->").map_or("", |(_, after)| after);
         } else if let Some((name, is_end, after)) = tag(rest) {
+            if name == "a" {
+                end_link(&mut text, open_link.take());
+                open_link = target(&rest[..rest.len() - after.len()]);
+                links.extend(open_link.clone());
+            }
             rest = if !is_end && HIDDEN.contains(&name.as_str()) { from_end_tag(after, &name) } else { after };
             is_preformatted = if name == "pre" { !is_end } else { is_preformatted };
             match name.as_str() {
@@ -38,8 +45,40 @@ pub fn html_to_text(html: &str) -> String {
             rest = &rest[next.len_utf8()..];
         }
     }
+    end_link(&mut text, open_link);
     text.truncate(text.trim_end().len());
     text
+}
+
+fn end_link(text: &mut String, target: Option<String>) {
+    if let Some(target) = target.filter(|target| !text.ends_with(target.trim_start_matches("mailto:"))) {
+        let space = if text.ends_with(' ') { " " } else { "" };
+        end_word(text);
+        text.extend(["<", &target, ">", space]);
+    }
+}
+
+/// The `href` of a tag, unless it points into the same text.
+fn target(tag: &str) -> Option<String> {
+    let lower = tag.to_ascii_lowercase();
+    let mut names = lower.match_indices("href").filter(|(at, _)| tag[..*at].ends_with(char::is_whitespace));
+    let value = names.find_map(|(at, name)| tag[at + name.len()..].trim_start().strip_prefix('='))?.trim_start();
+    let mut rest = match value.chars().next()? {
+        quote @ ('"' | '\'') => value[1..].split(quote).next()?.trim(),
+        _ => value.split(|c: char| c == '>' || c.is_whitespace()).next()?,
+    };
+    let mut target = String::new();
+    while let Some(next) = rest.chars().next() {
+        if let Some((reference, after)) = reference(rest) {
+            add_html_token(&mut target, reference.as_bytes(), false);
+            rest = after;
+        } else {
+            target.push(next);
+            rest = &rest[next.len_utf8()..];
+        }
+    }
+    target.retain(|c| !c.is_control());
+    Some(target).filter(|target| !target.is_empty() && !target.starts_with('#'))
 }
 
 fn end_word(text: &mut String) {

@@ -1,7 +1,8 @@
-//! Converts a received mail to a message with a JSON body. The message depends only on the mail's bytes, so that a mail
-//! that is fetched again is recognized as a duplicate.
+//! Converts a received mail to a message with a JSON body. The message depends only on the mail's bytes. Its idempotency
+//! key does not depend on the message, so a mail that a later version converts differently is still a duplicate.
 
 mod entity;
+mod header;
 mod html;
 mod parts;
 mod text;
@@ -42,6 +43,8 @@ struct Body<'m> {
     date: Option<String>,
     message_id: Option<&'m str>,
     text: String,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    links: Vec<String>,
     automatic: bool,
     attachments: Vec<Attachment>,
 }
@@ -62,6 +65,7 @@ pub fn mail_to_message(raw: &[u8]) -> Result<Message, MailError> {
         date: header.date().filter(|date| exists(date)).map(|date| date.to_rfc3339()),
         message_id: header.message_id(),
         text,
+        links: parts.links,
         automatic: is_automatic(&mail),
         attachments: parts.attachments,
     };

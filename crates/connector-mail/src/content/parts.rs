@@ -27,6 +27,8 @@ pub struct Text {
 #[derive(Debug, Default)]
 pub struct Parts {
     pub attachments: Vec<Attachment>,
+    /// The targets of the links in all HTML parts, also in those whose text is not used.
+    pub links: Vec<String>,
     count: usize,
 }
 
@@ -45,7 +47,7 @@ impl Parts {
         }
         let mut texts = Vec::new();
         for part in parts {
-            texts.push(self.read(&Entity::parse(part)?, level + 1)?);
+            texts.push(self.read(&Entity::parse_part(part, &media_type)?, level + 1)?);
         }
         texts.retain(|part| !part.text.trim().is_empty());
         if media_type == "multipart/alternative" {
@@ -58,9 +60,11 @@ impl Parts {
     fn read_single(&mut self, entity: &Entity<'_>, media_type: String) -> Result<Text, MailError> {
         match (media_type.as_str(), entity.is_attachment()) {
             ("text/plain", false) => Ok(Text { text: entity.text()?, is_from_html: false }),
-            ("text/html", false) => Ok(Text { text: html_to_text(&entity.text()?), is_from_html: true }),
+            ("text/html", false) => {
+                Ok(Text { text: html_to_text(&entity.text()?, &mut self.links), is_from_html: true })
+            }
             _ => {
-                let (name, base64) = (entity.file_name().map(str::to_owned), BASE64_STANDARD.encode(entity.bytes()?));
+                let (name, base64) = (entity.file_name(), BASE64_STANDARD.encode(entity.bytes()?));
                 self.attachments.push(Attachment { name, media_type, base64 });
                 Ok(Text::default())
             }

@@ -46,6 +46,9 @@ pub fn decode<'b>(bytes: &'b [u8], charset: Option<&str>) -> Result<Cow<'b, str>
         }
         // Programs declare ASCII or UTF-8 by default, whatever they send.
         "" | "us-ascii" | "utf-8" | "utf8" | "unknown-8bit" | "x-unknown" => return Ok(undeclared(bytes)),
+        "iso-2022-kr" | "csiso2022kr" => return Ok(decode(&to_euc_kr(bytes), Some("euc-kr"))?.into_owned().into()),
+        // The library replaces a whole text in these by one U+FFFD.
+        "iso-2022-cn" | "iso-2022-cn-ext" | "hz-gb-2312" => return Err(MailError::UnknownCharset),
         "cp932" => "shift_jis",
         "cp949" => "euc-kr",
         "cp950" => "big5",
@@ -55,6 +58,21 @@ pub fn decode<'b>(bytes: &'b [u8], charset: Option<&str>) -> Result<Cow<'b, str>
         Some(decode) => Ok(Cow::Owned(decode(bytes))),
         None => str::from_utf8(bytes).map(Cow::Borrowed).map_err(|_| MailError::UnknownCharset),
     }
+}
+
+/// ISO-2022-KR has the bytes of EUC-KR without their high bits, between the controls SO and SI (RFC 1557).
+fn to_euc_kr(mut rest: &[u8]) -> Vec<u8> {
+    let (mut bytes, mut is_shifted) = (Vec::with_capacity(rest.len()), false);
+    while let [byte, after @ ..] = rest.strip_prefix(b"\x1b$)C").unwrap_or(rest) {
+        match byte {
+            0x0e | 0x0f => is_shifted = *byte == 0x0e,
+            0x21..=0x7e if is_shifted => bytes.push(byte | 0x80),
+            _ => bytes.push(*byte),
+        }
+        is_shifted &= *byte != b'\n';
+        rest = after;
+    }
+    bytes
 }
 
 /// Text without a declared character set is taken for UTF-8 if it is valid, and otherwise for Windows-1252.

@@ -143,3 +143,56 @@ fn attached_mails_are_not_followed() {
     let found = body("Content-Type: message/rfc822\r\n\r\n".repeat(50_000));
     assert_eq!(found["attachments"].as_array().unwrap().len(), 1);
 }
+
+#[test]
+fn links_keep_their_targets() {
+    let html = "Content-Type: text/html\r\n\r\n<A class=b HREF='https://a.example/?b=1&amp;c'>invoice</A>, \
+        <a href=mailto:d@e>d@e</a> <a href=\"#top\">up</a>";
+    assert_eq!(body(html)["text"], "invoice <https://a.example/?b=1&c>, d@e up");
+    let both = body(multipart("alternative", "a", &["\r\ninvoice", html]));
+    assert_eq!(
+        (&both["text"], &both["links"]),
+        (&json!("invoice"), &json!(["https://a.example/?b=1&c", "mailto:d@e"]))
+    );
+}
+
+#[test]
+fn a_header_ends_without_its_empty_line() {
+    assert_eq!(body("Subject: a\r\nDear Ann,\r\nTotal: 5\r\n\r\nBob")["text"], "Dear Ann,\nTotal: 5\n\nBob");
+    assert_eq!(body(multipart("mixed", "a", &["one", "Content-Type: text/plain\r\ntwo"]))["text"], "one\ntwo");
+    let folded_wrongly = body("From a@b Tue Dec  1 2026\r\nReceived: by\r\nhost\r\nSubject: a\r\n\r\nb");
+    assert_eq!([&folded_wrongly["subject"], &folded_wrongly["text"]], ["a", "b"]);
+}
+
+#[test]
+fn the_mails_of_a_digest_are_attachments() {
+    let found = body(multipart("digest", "a", &["\r\nA: b\r\n\r\nc"]));
+    assert_eq!(found["attachments"], json!([{"name": null, "type": "message/rfc822", "base64": "QTogYg0KDQpj"}]));
+}
+
+#[test]
+fn unusual_encodings_and_dates_are_read_whole() {
+    for (subject, expected) in [
+        ("Re: =?utf-8?q?K=C3?=\r\n =?UTF-8?B?tmxu?= =?latin1?q?_=E4_?= =?utf-8?q?b?= =?", "Re: Köln ä b =?"),
+        ("=?utf-8?b?T3JkZXIgNDcxMTE?=", "Order 47111"),
+        ("=?iso-2022-jp?b?GyRCJCIbKEI=?= =?iso-2022-jp?b?GyRCJCIbKEI=?=", "ああ"),
+    ] {
+        assert_eq!(body(format!("Subject: {subject}\r\n\r\n"))["subject"], expected);
+    }
+    for name in [
+        "filename*1*=%B6ln;\r\n filename*0*=utf-8'de'K%C3; filename*2=\".pdf\"",
+        "filename=\"=?utf-8?q?K=C3?= =?utf-8?q?=B6ln.pdf?=\"",
+    ] {
+        assert_eq!(
+            body(format!("Content-Disposition: attachment; {name}\r\n\r\n"))["attachments"][0]["name"],
+            "Köln.pdf"
+        );
+    }
+    assert_eq!(body("Content-Type: text/plain; charset=ISO-2022-KR\r\n\r\n\x1b$)Ca \x0e0!\x0f b")["text"], "a 가 b");
+    for (time, expected) in
+        [("08:00 EST", "08:00:00-05:00"), ("8:00 +0100", "08:00:00+01:00"), ("08:00:01 Z", "08:00:01Z")]
+    {
+        let found = body(format!("Date: Tue, 1 Dec 2026 {time}\r\nSubject: a\r\n\r\n"));
+        assert_eq!([&found["date"], &found["subject"]], [format!("2026-12-01T{expected}").as_str(), "a"]);
+    }
+}
