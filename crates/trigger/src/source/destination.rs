@@ -30,6 +30,10 @@ impl Destination {
         self.key.as_ref().is_some_and(|field| Parameters::parse(body).is_ok_and(|fields| fields.has(field)))
     }
 
+    pub fn has_key(&self) -> bool {
+        self.key.is_some()
+    }
+
     /// The options that all messages share.
     pub fn options(&self) -> SendOptions {
         SendOptions::new().protection(self.protection.clone())

@@ -12,7 +12,7 @@ use crate::file::{Lines, tagged};
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FromContent {
-    table: Option<Spanned<crate::table::TableSection>>,
+    table: Option<Spanned<Box<crate::table::TableSection>>>,
     amqp: Option<Spanned<handfast_connector_amqp::Section>>,
     mailbox: Option<Spanned<handfast_connector_mail::SourceSection>>,
     srmp: Option<Spanned<handfast_connector_srmp::SourceSection>>,
@@ -20,7 +20,7 @@ pub struct FromContent {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Section {
-    Table(crate::table::TableSection),
+    Table(Box<crate::table::TableSection>),
     Amqp(handfast_connector_amqp::Section),
     Mailbox(handfast_connector_mail::SourceSection),
     Srmp(handfast_connector_srmp::SourceSection),

@@ -11,31 +11,56 @@ use super::section::{Located, Outbox, TableName};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Column {
     pub name: String,
-    /// It is PostgreSQL's `bytea`, which must not be cast to text.
-    pub is_bytea: bool,
+    pub kind: ColumnKind,
     /// A unique index on this column alone.
     pub index: Option<String>,
 }
+
+/// The types that need their own treatment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ColumnKind {
+    /// PostgreSQL's `bytea`, which must not be cast to text.
+    Bytea,
+    /// PostgreSQL's `oid` or `lo`, which refers to a large object.
+    Oid,
+    /// PostgreSQL's `text` or `varchar`, in which Hibernate also stores the OID of a large object.
+    Text,
+    /// MariaDB's `uuid`, which sorts version 1 by its time.
+    Uuid,
+    Other,
+}
+
+/// How many rows of the table `c` PostgreSQL's row-level security shows to the user: `none`, `some`, or NULL for all.
+const VISIBLE_ROWS: &str = "CASE WHEN pg_catalog.row_security_active(c.oid) THEN (SELECT CASE \
+     WHEN bool_or(polpermissive) IS NOT TRUE THEN 'none' \
+     WHEN (bool_and(polpermissive) AND bool_or(pg_catalog.pg_get_expr(polqual, polrelid) = 'true')) IS NOT TRUE \
+     THEN 'some' END FROM pg_catalog.pg_policy WHERE polrelid = c.oid AND polcmd IN ('r', '*') AND EXISTS \
+     (SELECT FROM unnest(polroles) r WHERE r = 0 OR pg_catalog.pg_has_role(r, 'USAGE'))) END";
 
 /// The columns of an outbox.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Layout {
     pub key: Column,
     pub body: Option<Column>,
+    pub order: Vec<Column>,
+    /// The column for each of [`Outbox::properties`].
+    pub properties: Vec<Column>,
     pub columns: Vec<Column>,
+    /// A policy of row-level security may hide some of the rows.
+    pub may_hide_rows: bool,
 }
 
-/// Returns a query with a row for each column: its name, 1 for `bytea`, its unique index, and the reason why the table
-/// is unfit.
+/// Returns a query with a row for each column: its name, its kind, its unique index, the reason why the table is
+/// unfit, and in PostgreSQL [`VISIBLE_ROWS`].
 pub fn query(database: &dyn Database, table: &TableName) -> String {
     let literal = |text: &str| text_literal(database.dialect(), text);
     let (name, schema) = (literal(&table.name), table.schema.as_deref().map(literal));
     match database.dialect() {
         Dialect::Postgres => format!(
-            "SELECT a.attname::text, (t.typsend = 'pg_catalog.byteasend'::regproc)::int, \
+            "SELECT a.attname::text, t.typsend::text, \
              (SELECT min(i.indexrelid::text) FROM pg_catalog.pg_index i WHERE i.indrelid = c.oid AND i.indisunique \
               AND i.indisvalid AND i.indnkeyatts = 1 AND i.indkey[0] = a.attnum AND i.indpred IS NULL), \
-             CASE WHEN c.relkind NOT IN ('r', 'p') THEN 'a view or a foreign table' END \
+             CASE WHEN c.relkind NOT IN ('r', 'p') THEN 'a view or a foreign table' END, {VISIBLE_ROWS} \
              FROM pg_catalog.pg_class c JOIN pg_catalog.pg_attribute a ON a.attrelid = c.oid \
              JOIN pg_catalog.pg_type t ON t.oid = a.atttypid \
              WHERE c.oid = pg_catalog.to_regclass({}) AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum",
@@ -45,7 +70,7 @@ pub fn query(database: &dyn Database, table: &TableName) -> String {
             let of_table =
                 format!("table_schema = {} AND table_name = {name}", schema.as_deref().unwrap_or("DATABASE()"));
             format!(
-                "SELECT c.column_name, 0, i.name, (SELECT CASE WHEN engine IS NULL THEN 'a view' \
+                "SELECT c.column_name, c.data_type, i.name, (SELECT CASE WHEN engine IS NULL THEN 'a view' \
                   WHEN engine <> 'InnoDB' THEN CONCAT('stored by ', engine, ', and not by InnoDB') END \
                   FROM information_schema.tables WHERE {of_table} LIMIT 1) \
                  FROM information_schema.columns c LEFT JOIN (SELECT index_name AS name, MIN(column_name) AS first \
@@ -69,8 +94,8 @@ pub fn query(database: &dyn Database, table: &TableName) -> String {
 
 impl Layout {
     /// Takes the result of [`query`]. The error is for the operator, and begins with a line of the trigger file.
-    pub fn new(outbox: &Outbox, rows: &[NamedFields]) -> Result<Layout, String> {
-        let Outbox { resource, table: Located { value: table, place }, key, body } = outbox;
+    pub fn new(outbox: &Outbox, dialect: Dialect, rows: &[NamedFields]) -> Result<Layout, String> {
+        let Outbox { resource, table: Located { value: table, place }, key, body, .. } = outbox;
         let Some(first) = rows.first() else {
             return Err(format!(
                 "{place}: {} has no table {table}, or its user may not read it; write the name in the case that the \
@@ -81,9 +106,23 @@ impl Layout {
         if let Some(kind) = text(first, 3) {
             return Err(format!("{place}: {table} is {kind}; an outbox must be a table that supports transactions"));
         }
+        let visible_rows = text(first, 4);
+        if visible_rows.as_deref() == Some("none") {
+            return Err(format!(
+                "{place}: row-level security hides all rows of {table} from the user of {}; create a policy for that \
+                 user, or give it BYPASSRLS",
+                resource.value
+            ));
+        }
         let column = |row| Column {
             name: text(row, 0).unwrap_or_default(),
-            is_bytea: text(row, 1).as_deref() == Some("1"),
+            kind: match text(row, 1).as_deref() {
+                Some("byteasend") => ColumnKind::Bytea,
+                Some("oidsend") => ColumnKind::Oid,
+                Some("textsend" | "varcharsend") => ColumnKind::Text,
+                Some("uuid") => ColumnKind::Uuid,
+                _ => ColumnKind::Other,
+            },
             index: text(row, 2),
         };
         let mut columns: Vec<Column> = rows.iter().map(column).collect();
@@ -92,12 +131,24 @@ impl Layout {
         if found.index.is_none() {
             return Err(format!(
                 "{}: {} may have the same value in several rows of {table}; make it the primary key, or give it a \
-                 unique index of its own",
+                 unique index of its own; a column that only orders the rows belongs in order",
                 key.place, found.name
             ));
         }
-        let body = body.as_ref().map(|body| find(&columns, body, table)).transpose()?;
-        Ok(Layout { key: found, body, columns })
+        let mut body = body.as_ref().map(|body| find(&columns, body, table)).transpose()?;
+        if let Some(Located { value, place }) = &outbox.large_object {
+            let body = body.as_mut().filter(|body| matches!(body.kind, ColumnKind::Oid | ColumnKind::Text));
+            let body = body.ok_or_else(|| format!("{place}: large_object needs a body of PostgreSQL's oid or text"))?;
+            body.kind = if *value { ColumnKind::Oid } else { ColumnKind::Other };
+        }
+        let ordering = |name: &Located<String>| match (dialect, name.value.as_str()) {
+            (Dialect::Sqlite, "rowid") => Ok(Column { name: name.value.clone(), kind: ColumnKind::Other, index: None }),
+            _ => find(&columns, name, table),
+        };
+        let order = outbox.order.iter().map(ordering).collect::<Result<_, _>>()?;
+        let properties =
+            outbox.properties.iter().map(|(_, name)| find(&columns, name, table)).collect::<Result<_, _>>()?;
+        Ok(Layout { key: found, body, order, properties, columns, may_hide_rows: visible_rows.is_some() })
     }
 }
 

@@ -4,8 +4,8 @@
 //! ```text
 //! section   the keys of the trigger file
 //! catalog   whether the table can be an outbox, according to the database's catalog
-//! queries   the SQL that lists, locks and deletes rows
-//! rows      which of the listed rows form a batch, and their bodies
+//! queries   the SQL that lists, locks and deletes rows, with `large_object` for those of PostgreSQL
+//! rows      which of the listed rows form a batch, and their messages
 //! source    the loop, and the work of its transactions
 //! commit    the outcome of a transaction
 //! failure   whether the trigger waits or stops
@@ -14,6 +14,7 @@
 mod catalog;
 mod commit;
 mod failure;
+mod large_object;
 mod limits;
 mod queries;
 mod rows;

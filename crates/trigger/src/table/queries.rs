@@ -6,15 +6,21 @@ use std::fmt::Write;
 use handfast_db::sql::Dialect;
 use handfast_db::{Database, Field};
 
-use super::catalog::{Column, Layout};
-use super::section::TableName;
+use super::catalog::{Column, ColumnKind, Layout};
+use super::large_object;
+use super::section::{Outbox, TableName};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Queries {
     dialect: Dialect,
     /// The table, under the alias `o`.
     table: String,
+    /// Makes the database use the key's index.
+    hint: String,
     key: String,
+    order: String,
+    /// The file's `where`.
+    condition: Option<String>,
     /// The key in a form that [`literal`] can write without loss.
     key_value: String,
     size: String,
@@ -22,17 +28,31 @@ pub struct Queries {
 }
 
 impl Queries {
-    pub fn new(database: &dyn Database, table: &TableName, layout: &Layout) -> Queries {
+    pub fn new(database: &dyn Database, outbox: &Outbox, layout: &Layout) -> Queries {
         let dialect = database.dialect();
         let named = |column: &Column| format!("o.{}", database.quoted(&column.name));
         let value = |column: &Column| match dialect {
-            Dialect::Postgres if !column.is_bytea => format!("{}::text", named(column)),
+            Dialect::Postgres if column.kind != ColumnKind::Bytea => format!("{}::text", named(column)),
             _ => named(column),
         };
         let measured = layout.body.as_ref().map_or(&layout.columns[..], std::slice::from_ref);
         let widen = if dialect == Dialect::Postgres { "::int8" } else { "" };
-        let sizes: Vec<_> =
-            measured.iter().map(|column| format!("COALESCE(OCTET_LENGTH({}), 0){widen}", value(column))).collect();
+        let length = |column: &Column| format!("COALESCE(OCTET_LENGTH({}), 0){widen}", value(column));
+        let size = |column: &Column| match column.kind {
+            ColumnKind::Oid => large_object::size(&named(column)),
+            _ => length(column),
+        };
+        let sizes: Vec<_> = measured.iter().map(size).chain(layout.properties.iter().map(length)).collect();
+        let member = |column: &Column| match column.kind {
+            ColumnKind::Oid => format!("{} AS {}", large_object::json(&named(column)), database.quoted(&column.name)),
+            _ => named(column),
+        };
+        let body = match &layout.body {
+            Some(column) if column.kind == ColumnKind::Oid => vec![large_object::content(&named(column))],
+            Some(column) => vec![value(column)],
+            None if dialect == Dialect::Postgres => layout.columns.iter().map(member).collect(),
+            None => vec!["o.*".to_owned()],
+        };
         let hint = match &layout.key.index {
             // The optimizer would scan a small table, and so lock the gap behind its last row.
             Some(index) if dialect == Dialect::Mysql => format!(" FORCE INDEX ({})", database.quoted(index)),
@@ -40,35 +60,43 @@ impl Queries {
         };
         Queries {
             dialect,
-            table: format!("{} AS o{hint}", quoted_table(database, table)),
+            table: format!("{} AS o", quoted_table(database, &outbox.table.value)),
+            hint,
             key: named(&layout.key),
+            order: layout.order.iter().chain([&layout.key]).map(named).collect::<Vec<_>>().join(", "),
+            // The line break ends a comment.
+            condition: outbox.condition.as_ref().map(|sql| format!("({}\n)", sql.value)),
             key_value: value(&layout.key),
             size: sizes.join(" + "),
-            content: layout.body.as_ref().map_or_else(|| "o.*".to_owned(), value),
+            content: layout.properties.iter().map(value).chain(body).collect::<Vec<_>>().join(", "),
         }
     }
 
     /// Returns the key and the approximate size of the first rows.
     pub fn list(&self, rows: usize) -> String {
-        let Queries { table, key, key_value, size, .. } = self;
-        format!("SELECT {key_value}, {size} FROM {table} ORDER BY {key} LIMIT {rows}")
+        let Queries { table, key, order, key_value, size, .. } = self;
+        // Another index may serve the order or the condition.
+        let hint = if order == key && self.condition.is_none() { &self.hint } else { "" };
+        let condition = self.condition.as_deref().unwrap_or("1 = 1");
+        format!("SELECT {key_value}, {size} FROM {table}{hint} WHERE {condition} ORDER BY {order} LIMIT {rows}")
     }
 
-    /// Returns the key, and then the body or all columns. It waits for rows that others have locked, because skipping
-    /// them would change the order.
+    /// Returns the key, the properties, and then the body or all columns. It waits for rows that others have locked,
+    /// because skipping them would change the order.
     pub fn lock(&self, keys: &[Field]) -> String {
-        let Queries { table, key, key_value, content, .. } = self;
+        let Queries { table, hint, order, key_value, content, .. } = self;
         // A transaction of SQLite has locked the whole file.
         let locking = if self.dialect == Dialect::Sqlite { "" } else { " FOR UPDATE" };
-        format!("SELECT {key_value}, {content} FROM {table} WHERE {} ORDER BY {key}{locking}", self.among(keys))
+        let condition = format!("{} AND {}", self.among(keys), self.condition.as_deref().unwrap_or("1 = 1"));
+        format!("SELECT {key_value}, {content} FROM {table}{hint} WHERE {condition} ORDER BY {order}{locking}")
     }
 
     pub fn delete(&self, keys: &[Field]) -> String {
-        let (Queries { table, size, .. }, among) = (self, self.among(keys));
+        let (Queries { table, hint, size, .. }, among) = (self, self.among(keys));
         match self.dialect {
             // Only the syntax for several tables takes an index hint. The hint still allows a scan of an index that has
             // all the columns of the statement, so the last condition, which always holds, names others.
-            Dialect::Mysql => format!("DELETE o FROM {table} WHERE {among} AND {size} >= 0"),
+            Dialect::Mysql => format!("DELETE o FROM {table}{hint} WHERE {among} AND {size} >= 0"),
             Dialect::Postgres | Dialect::Sqlite => format!("DELETE FROM {table} WHERE {among}"),
         }
     }

@@ -1,11 +1,15 @@
-//! Chooses the rows of a batch, and converts them to bodies.
+//! Chooses the rows of a batch, and converts them to messages.
 
+use handfast_client::Message;
 use handfast_connector::excerpt;
 use handfast_db::{Field, JsonRows, NamedFields, Wanted};
+use handfast_protocol::check_order_key;
 use handfast_protocol::limits::BODY_BYTES_MAX;
 
+use super::catalog::ColumnKind;
 use super::limits::BATCH_BYTES;
 use super::queries::hex;
+use super::section::{Outbox, Property};
 
 /// A row that cannot become a message, and stops the trigger when it is the first.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,9 +48,42 @@ pub fn split(row: NamedFields) -> (Field, NamedFields) {
     (fields.next().map_or(Field::Null, |(_, key)| key), fields.collect())
 }
 
-/// Returns the content of the only column. NULL is an empty body.
-pub fn column_body(row: NamedFields) -> Vec<u8> {
-    match split(row).0 {
+/// Whether a key is a UUID, or another value of 128 bits, that does not sort by the time at which it was made.
+pub fn is_random(key: &Field, kind: ColumnKind) -> bool {
+    let digits = match key {
+        Field::Text(text) => text.replace(['-', '{', '}'], "").to_ascii_lowercase(),
+        Field::Bytes(bytes) => hex(bytes),
+        _ => return false,
+    };
+    // A counter, or a time of this era: in milliseconds (ULID), in .NET's ticks, or from MySQL's `UUID_TO_BIN(id, 1)`.
+    let ascends = ["0000", "01", "08d", "08e", "11e", "11f", "120"].iter().any(|start| digits.starts_with(start));
+    digits.len() == 32
+        && digits.bytes().all(|digit| digit.is_ascii_hexdigit())
+        && !ascends
+        && !matches!((&digits[12..13], kind), ("6" | "7", _) | ("1", ColumnKind::Uuid))
+}
+
+/// Takes a locked row without its key, and returns its message and the order key from its column.
+pub fn message(outbox: &Outbox, mut row: NamedFields) -> Result<(Message, Option<String>), String> {
+    let content = row.split_off(outbox.properties.len());
+    let mut message = Message::bytes(if outbox.body.is_some() { bytes(split(content).0) } else { json_body(content) });
+    let text = |field| String::from_utf8(bytes(field)).unwrap_or_else(|error| hex(error.as_bytes()));
+    let mut order_key = None;
+    for ((property, column), (_, field)) in outbox.properties.iter().zip(row) {
+        match (property, field) {
+            (Property::OrderKey, Field::Null) => return Err(format!("its order key {} is NULL", column.value)),
+            (_, Field::Null) => {}
+            (Property::OrderKey, field) => order_key = Some(text(field)),
+            (Property::Label, field) => message = message.label(text(field)),
+            (Property::Header(name), field) => message = message.header(name, bytes(field)),
+        }
+    }
+    order_key.iter().try_for_each(check_order_key).map_err(|error| error.to_string())?;
+    Ok((message, order_key))
+}
+
+fn bytes(field: Field) -> Vec<u8> {
+    match field {
         Field::Null => Vec::new(),
         Field::Bool(value) => value.to_string().into(),
         Field::Number(text) | Field::Json(text) | Field::Text(text) => text.into(),
@@ -55,7 +92,7 @@ pub fn column_body(row: NamedFields) -> Vec<u8> {
 }
 
 /// Returns the row as an object, with the conversions of a trigger's replies.
-pub fn json_body(row: NamedFields) -> Vec<u8> {
+fn json_body(row: NamedFields) -> Vec<u8> {
     let mut json = JsonRows::new(Wanted::First, usize::MAX);
     json.push(row);
     json.into_json().unwrap_or_default().into()
@@ -79,6 +116,18 @@ mod tests {
         let number = |number: usize| (String::new(), Field::Number(number.to_string()));
         let listed = sizes.iter().enumerate().map(|(key, size)| vec![number(key), number(*size)]).collect();
         choose(listed).map(|keys| keys.len()).map_err(|row| shown(&row.key))
+    }
+
+    #[test]
+    fn only_keys_of_128_bits_without_a_leading_time_are_random() {
+        let random = |text: &str, kind| is_random(&Field::Text(text.to_owned()), kind);
+        let version_1 = "c232ab00-9414-11ec-b3c8-9f6bdeced846";
+        assert!(random("{F0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11}", ColumnKind::Uuid));
+        assert!(is_random(&Field::Bytes(vec![0x94; 16]), ColumnKind::Other));
+        assert!(random(version_1, ColumnKind::Other) && !random(version_1, ColumnKind::Uuid));
+        for key in ["019b2c4e-79b0-7cc3-98c4-dc0c0c07398f", "01ARZ3NDEKTSV4RRFFQ69G5FAV", "17", "2027-01-02"] {
+            assert!(!random(key, ColumnKind::Other), "{key}");
+        }
     }
 
     #[test]

@@ -1,21 +1,24 @@
 //! The loop that empties an outbox table. It keeps no cursor, because a row with a lower key may commit later.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use handfast_client::{Blame, EnlistError, Message, Transaction};
 use handfast_connector::{Backoff, Guarantee, Run, Stopped, TransactionalSource, async_trait};
-use handfast_db::{Field, Reader};
+use handfast_db::sql::{Dialect, Statement};
+use handfast_db::{DatabaseBranch, Field, NamedFields, Reader};
 use handfast_protocol::Resource;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::catalog::{self, Layout};
+use super::catalog::{self, ColumnKind, Layout};
 use super::commit::commit;
 use super::failure::Failure;
+use super::large_object;
 use super::limits::{BATCH_BYTES, BATCH_ROWS, CHECKED_EVERY, MISSES_MAX, STEP_WITHIN};
 use super::queries::Queries;
 use super::rows::{self, Unsendable};
-use super::section::Outbox;
+use super::section::{Located, Outbox, Property};
 use crate::runner::{InDoubtCheck, PAUSE_MAX};
 use crate::source::Destination;
 
@@ -29,12 +32,15 @@ pub struct TableSource {
     /// The first listed key that a transaction could not lock, and how often in a row.
     missed: Option<(Field, u32)>,
     in_doubt: InDoubtCheck,
+    /// The warnings that have been logged.
+    warnings: BTreeSet<String>,
 }
 
 /// A table that has passed its checks, and the connection that polls it.
 #[derive(Debug)]
 struct Table {
     resource: Arc<Resource>,
+    layout: Layout,
     queries: Queries,
     reader: Box<dyn Reader>,
     checked: Instant,
@@ -78,7 +84,7 @@ impl TransactionalSource for TableSource {
 impl TableSource {
     pub fn new(outbox: Outbox, every: Duration, destination: Destination) -> TableSource {
         let in_doubt = InDoubtCheck::default();
-        TableSource { outbox, every, destination, limit: BATCH_ROWS, missed: None, in_doubt }
+        TableSource { outbox, every, destination, limit: BATCH_ROWS, missed: None, in_doubt, warnings: BTreeSet::new() }
     }
 
     /// Moves one batch, or returns true if the table is empty. If the database may have failed, `kept` is left empty,
@@ -94,6 +100,7 @@ impl TableSource {
                 .await?;
         let count = listed.len();
         let keys = rows::choose(listed).map_err(|row| self.outbox.unsendable(&row))?;
+        self.check_listing(&table.layout, &keys)?;
         if keys.len() < count {
             // The database measures each listed row, which is slow for large ones.
             self.limit = keys.len();
@@ -107,28 +114,101 @@ impl TableSource {
         done.map(|()| keys.is_empty())
     }
 
+    /// Reports a listing that may be incomplete, or not in the order in which its rows were inserted.
+    fn check_listing(&mut self, layout: &Layout, keys: &[Field]) -> Result<(), Failure> {
+        let Outbox { table, key, order, properties, .. } = &self.outbox;
+        let mut warn = |warning: String| {
+            if !self.warnings.contains(&warning) {
+                tracing::warn!("{warning}");
+                self.warnings.insert(warning);
+            }
+        };
+        if layout.may_hide_rows {
+            warn(format!(
+                "{}: row-level security may hide rows of {} from the resource's user, and those are not sent; to send \
+                 all, give that user a policy with USING (true), or BYPASSRLS",
+                table.place, table.value
+            ));
+        }
+        if order.is_empty() && keys.iter().any(|key| rows::is_random(key, layout.key.kind)) {
+            let why = format!(
+                "{}: {} has random values, which do not keep the rows in order; name a column that ascends, as in \
+                 order = \"position\", or accept the order of the key with order = {1:?}",
+                key.place, key.value
+            );
+            if self.destination.has_key() || properties.iter().any(|(property, _)| *property == Property::OrderKey) {
+                return Err(Failure::Stop(why));
+            }
+            warn(why);
+        }
+        Ok(())
+    }
+
     /// Checks the table and the permissions in a transaction that is rolled back.
     async fn open(&self, run: &Run) -> Result<Table, Failure> {
         let mut transaction = self.begin(run).await?;
         let checked = self.check(run, &mut transaction).await;
         roll_back(transaction).await;
-        let (resource, queries) = checked?;
+        let (resource, layout, queries) = checked?;
         let reader = database_of(&resource).open_reader(&resource).await;
         let reader = reader.map_err(|error| self.outbox.not_joined(run, EnlistError::at(&resource, error)))?;
-        Ok(Table { resource, queries, reader, checked: Instant::now() })
+        Ok(Table { resource, layout, queries, reader, checked: Instant::now() })
     }
 
-    async fn check(&self, run: &Run, transaction: &mut Transaction) -> Result<(Arc<Resource>, Queries), Failure> {
+    async fn check(
+        &self,
+        run: &Run,
+        transaction: &mut Transaction,
+    ) -> Result<(Arc<Resource>, Layout, Queries), Failure> {
         let branch = transaction.database(self.outbox.resource.value.as_str()).await;
         let branch = branch.map_err(|error| self.outbox.not_joined(run, error))?;
-        let (database, name) = (database_of(branch.resource()), &self.outbox.table.value);
-        let columns =
-            branch.select(&catalog::query(database, name)).await.map_err(|error| self.outbox.refused(&error))?;
-        let layout = Layout::new(&self.outbox, &columns).map_err(Failure::Stop)?;
-        let queries = Queries::new(database, name, &layout);
-        branch.select(&queries.lock(&[])).await.map_err(|error| self.outbox.refused(&error))?;
+        let database = database_of(branch.resource());
+        let layout = self.layout(branch).await?;
+        let queries = Queries::new(database, &self.outbox, &layout);
         branch.change(&queries.delete(&[])).await.map_err(|error| self.outbox.refused(&error))?;
-        Ok((Arc::clone(branch.resource()), queries))
+        if let Some(Located { place, .. }) = &self.outbox.condition {
+            let (sql, stop) = (queries.list(0), |why: &str| Failure::Stop(format!("{place}: {why}")));
+            if !Statement::parse(database.dialect(), &sql).is_ok_and(|parsed| parsed.parameters.is_empty()) {
+                return Err(stop("where must be one SQL condition, without parameters or a semicolon"));
+            }
+            branch.select(&sql).await.map_err(|error| match self.outbox.refused(&error) {
+                Failure::Stop(_) => stop(&error.error),
+                failure => failure,
+            })?;
+        }
+        branch.select(&queries.lock(&[])).await.map_err(|error| self.outbox.refused(&error))?;
+        Ok((Arc::clone(branch.resource()), layout, queries))
+    }
+
+    async fn layout(&self, branch: &mut dyn DatabaseBranch) -> Result<Layout, Failure> {
+        let database = database_of(branch.resource());
+        let sql = catalog::query(database, &self.outbox.table.value);
+        let columns = branch.select(&sql).await.map_err(|error| self.outbox.refused(&error))?;
+        Layout::new(&self.outbox, database.dialect(), &columns).map_err(Failure::Stop)
+    }
+
+    /// Checks that locked rows were read with the right types. Only PostgreSQL's queries depend on them, and its locks
+    /// now keep the table from being altered.
+    async fn check_types(
+        &self,
+        branch: &mut dyn DatabaseBranch,
+        layout: &Layout,
+        rows: &[NamedFields],
+    ) -> Result<(), Failure> {
+        if database_of(branch.resource()).dialect() == Dialect::Postgres && self.layout(branch).await? != *layout {
+            return Err(Failure::Wait(format!("{} was altered", self.outbox.table.value)));
+        }
+        if let Some(body) = layout.body.as_ref().filter(|body| body.kind == ColumnKind::Text)
+            && let Some(sql) = large_object::find_among(rows.iter().filter_map(|row| Some(&row.last()?.1)))
+            && !branch.select(&sql).await.map_err(|error| self.outbox.refused(&error))?.is_empty()
+        {
+            return Err(self.outbox.stop(&format!(
+                "{} has a number that is the OID of a large object; add large_object = true to send the object, or \
+                 large_object = false to send the number",
+                body.name
+            )));
+        }
+        Ok(())
     }
 
     async fn begin(&self, run: &Run) -> Result<Transaction, Failure> {
@@ -153,8 +233,8 @@ impl TableSource {
         self.in_doubt.received();
         let mut transaction = self.begin(run).await?;
         let work = async {
-            let (keys, bodies) = self.take(&mut transaction, table, listed).await?;
-            self.send(&mut transaction, &keys, bodies).await.map(|()| keys)
+            let (keys, rows) = self.take(&mut transaction, table, listed).await?;
+            self.send(&mut transaction, &keys, rows).await.map(|()| keys)
         };
         let keys = match in_time(run, work).await {
             Ok(keys) if !keys.is_empty() => keys,
@@ -168,13 +248,13 @@ impl TableSource {
         Ok(())
     }
 
-    /// Locks, reads and deletes rows, and returns their keys and bodies.
+    /// Locks, reads and deletes rows, and returns their keys and their other columns.
     async fn take(
         &mut self,
         transaction: &mut Transaction,
         table: &mut Table,
         listed: &[Field],
-    ) -> Result<(Vec<Field>, Vec<Vec<u8>>), Failure> {
+    ) -> Result<(Vec<Field>, Vec<NamedFields>), Failure> {
         let branch = transaction.database(self.outbox.resource.value.as_str()).await;
         // The next check of the table tells whether this error will pass.
         let branch = branch.map_err(|error| Failure::Wait(error.to_string()))?;
@@ -185,6 +265,7 @@ impl TableSource {
         let (keys, rows): (Vec<_>, Vec<_>) = locked.into_iter().map(rows::split).unzip();
         self.note_miss(listed.first().filter(|first| !keys.contains(first)))?;
         let Some(first) = keys.first() else { return Ok((keys, Vec::new())) };
+        self.check_types(branch, &table.layout, &rows).await?;
         let deleted = branch.change(&table.queries.delete(&keys)).await.map_err(|error| self.outbox.refused(&error))?;
         if deleted != keys.len() as u64 {
             return Err(self.outbox.stop(&format!(
@@ -194,8 +275,7 @@ impl TableSource {
                 rows::shown(first)
             )));
         }
-        let body = if self.outbox.body.is_some() { rows::column_body } else { rows::json_body };
-        Ok((keys, rows.into_iter().map(body).collect()))
+        Ok((keys, rows))
     }
 
     /// A listed row is missing if another trigger has taken it. If it is listed again and again, it cannot be locked.
@@ -215,9 +295,9 @@ impl TableSource {
         &mut self,
         transaction: &mut Transaction,
         keys: &[Field],
-        bodies: Vec<Vec<u8>>,
+        rows: Vec<NamedFields>,
     ) -> Result<(), Failure> {
-        let Err(failure) = self.send_all(transaction, bodies).await else { return Ok(()) };
+        let Err(failure) = self.send_all(transaction, rows).await else { return Ok(()) };
         self.limit = (keys.len() / 2).max(1);
         Err(match (failure, keys) {
             (Failure::Stop(why), [key]) => self.outbox.unsendable(&Unsendable { key: key.clone(), why }),
@@ -226,17 +306,18 @@ impl TableSource {
         })
     }
 
-    async fn send_all(&self, transaction: &mut Transaction, bodies: Vec<Vec<u8>>) -> Result<(), Failure> {
-        let mut sends = Vec::with_capacity(bodies.len());
-        for body in bodies {
-            let key = self.destination.key(&body).map_err(|error| Failure::Stop(error.to_string()))?;
-            sends.push((Message::bytes(body), key));
+    async fn send_all(&self, transaction: &mut Transaction, rows: Vec<NamedFields>) -> Result<(), Failure> {
+        let mut sends = Vec::with_capacity(rows.len());
+        for row in rows {
+            let (message, of_column) = rows::message(&self.outbox, row).map_err(Failure::Stop)?;
+            let of_body = self.destination.key(&message.body).map_err(|error| Failure::Stop(error.to_string()))?;
+            sends.push((message, of_column.or(of_body)));
         }
         while !sends.is_empty() {
             // As JSON, rows can be much larger than the database has said.
             let mut bytes = 0;
             let has_room = |(message, _): &&(Message, _)| {
-                bytes += message.body.len();
+                bytes += message.body.len() + usize::try_from(message.properties.size()).unwrap_or(BATCH_BYTES);
                 bytes <= BATCH_BYTES
             };
             let fitting = sends.iter().take_while(has_room).count().max(1);

@@ -1,5 +1,6 @@
 //! `[from.table]` at each kind of database. `HANDFAST_MYSQL` selects MySQL in the place of MariaDB.
 
+mod columns;
 mod failures;
 mod kills;
 mod values;
@@ -76,9 +77,18 @@ impl Shop {
     }
 
     pub fn rows_in(&self, table: &str) -> usize {
+        self.column(&format!("select count(*) from {table}"))[0].parse().unwrap()
+    }
+
+    /// The first column of each row.
+    pub fn column(&self, query: &str) -> Vec<String> {
         let Session { connection, runtime } = &mut self.session();
-        let rows = runtime.block_on(connection.rows(&format!("select count(*) from {table}"))).unwrap();
-        rows[0][0].as_ref().unwrap().parse().unwrap()
+        runtime
+            .block_on(connection.rows(query))
+            .unwrap()
+            .into_iter()
+            .map(|mut row| row.remove(0).unwrap_or_default())
+            .collect()
     }
 
     /// `keys` begin on line 3 of the file, and `send` is added to `[send]`.
