@@ -53,8 +53,11 @@ fn check_condition(text: &str, body: &[u8]) {
     if let Some(plain) = text.strip_prefix('!') {
         return assert!(Condition::parse(plain).is_ok_and(|plain| plain.holds(subject) != condition.holds(subject)));
     }
-    // A filter takes these for the names of headers.
-    if let Some(filter) = Filter::new(&[text]).ok().filter(|_| !text.starts_with("body=") && !text.starts_with(':')) {
+    // A filter takes these for the names of headers, and has no literals.
+    if let Some(filter) = Filter::new(&[text])
+        .ok()
+        .filter(|_| !text.starts_with("body=") && !text.contains("==\"") && !text.starts_with(':'))
+    {
         assert_eq!(condition.holds(subject), filter.matches(&(&properties).into()), "{text:?}");
     }
 }

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crate::limits::{FILTER_BYTES_MAX, FILTER_CONDITIONS_MAX};
-use crate::{Priority, Properties};
+use crate::{Priority, Properties, condition_mistake};
 
 /// Conditions that must all hold. A filter without conditions matches every message. Filters with the same conditions
 /// are equal, in whichever order they were given.
@@ -29,6 +29,8 @@ pub enum FilterInvalid {
     TooMany,
     #[error("the conditions of a filter have at most {FILTER_BYTES_MAX} bytes together")]
     TooLong,
+    #[error("{text:?} is not a condition: {advice}")]
+    Mistake { text: String, advice: &'static str },
 }
 
 /// A message's properties, prepared for being tested against many filters.
@@ -62,6 +64,22 @@ impl Filter {
         conditions.sort_unstable();
         conditions.dedup();
         Ok(Filter { conditions: conditions.into() })
+    }
+
+    /// Like [`Filter::new`], but also refuses what would be misread, such as `region= emea` or `a=1 and b=2`. It is for
+    /// conditions that a person has typed. A program, such as the JMS provider, may mean any value as it stands.
+    pub fn checked(conditions: &[impl AsRef<str>]) -> Result<Filter, FilterInvalid> {
+        let filter = Filter::new(conditions)?;
+        for Condition { text, equals } in &filter.conditions {
+            let advice = match text.starts_with(['!', ':']) {
+                true => Some("only a trigger's rule can negate a condition, or test a field of the body"),
+                false => condition_mistake(&text[..*equals], &text[equals + 1..]),
+            };
+            if let Some(advice) = advice {
+                return Err(FilterInvalid::Mistake { text: text.to_string(), advice });
+            }
+        }
+        Ok(filter)
     }
 
     /// Returns the text of each condition, in sorted order.
@@ -158,6 +176,16 @@ mod tests {
     fn the_order_of_conditions_does_not_matter() {
         let filter = Filter::new(&["b=1", "a=2", "b=1"]).unwrap();
         assert_eq!((filter.to_string(), Ok(filter)), ("a=2 and b=1".to_owned(), Filter::new(&["a=2", "b=1"])));
+    }
+
+    #[test]
+    fn what_would_be_misread_is_refused_but_stays_readable() {
+        for text in ["a= b", "a=b ", "a=>5", "a='b'", "a=1 AND b=2", "a=1,b=2", "label=oil.*", "!a=b", ":a=b"] {
+            assert!(Filter::new(&[text]).is_ok() && Filter::checked(&[text]).is_err(), "{text}");
+        }
+        for text in ["label^=Re: ", "label=Tom and Jerry", "a=text/plain; charset=utf-8", "a=CN=b,OU=c", "a=<1@b>"] {
+            assert!(Filter::checked(&[text]).is_ok(), "{text}");
+        }
     }
 
     #[test]

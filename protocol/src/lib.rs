@@ -21,6 +21,7 @@ mod blame;
 mod byte_count;
 mod call;
 mod caller;
+mod condition;
 mod dead_letter;
 mod delivery_options;
 pub mod directory;
@@ -56,6 +57,7 @@ pub use byte_count::{ByteCountError, exact_byte_count, parse_byte_count, show_by
 pub use call::{Ask, Told};
 pub use call::{CallFailed, Identity, ResourceRequest, ResourceResponse};
 pub use caller::{Caller, ConnectionId, RequestId, UserId, UserName, UserNameError};
+pub use condition::condition_mistake;
 pub use dead_letter::{DeadLetter, DeadLetterReason, UnknownReason};
 pub use delivery_options::DeliveryOptions;
 pub use duration::{DurationError, duration_text, parse_duration};

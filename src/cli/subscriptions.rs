@@ -20,6 +20,7 @@ Examples:
   handfast subscribe prices prices@west
   handfast subscribe prices@hq mine --where 'label^=oil.'
   handfast subscribe prices@hq prices --on-demand")]
+#[command(mut_arg("conditions", |arg| arg.value_parser(new_condition)))]
 pub struct SubscribeArgs {
     #[command(flatten)]
     subscription: SubscriptionArgs,
@@ -56,6 +57,11 @@ struct SubscriptionArgs {
 /// Parses a condition argument, so that an invalid condition is a usage error.
 fn condition(text: &str) -> Result<String, FilterInvalid> {
     Filter::new(&[text]).map(|_| text.to_owned())
+}
+
+/// Only `subscribe` refuses a condition that would be misread, so that an existing one can be removed.
+fn new_condition(text: &str) -> Result<String, FilterInvalid> {
+    Filter::checked(&[text]).map(|_| text.to_owned())
 }
 
 impl SubscriptionArgs {

@@ -80,6 +80,7 @@ fn bad_inputs_are_refused() {
         ("subscribe a x", 1, "does not exist"),
         ("subscribe a orders --where colour", 2, "not a condition, such as region=emea"),
         ("subscribe a orders --where priority=5", 2, "not a condition"),
+        ("subscribe a orders --where size=>5", 2, "the = comes last"),
         ("subscribe a orders --on-demand", 1, "needs a topic of a remote"),
         (&nine, 1, "at most 8 conditions"),
         ("unsubscribe a orders", 1, "orders is not subscribed to a"),

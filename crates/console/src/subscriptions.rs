@@ -1,6 +1,7 @@
 //! The section of the queue page that lists the queue's subscriptions, as a topic and as a subscriber.
 
 use handfast_client::{Handfast, QueueView, SubscriptionView};
+use handfast_protocol::Filter;
 
 use super::error::PageError;
 use super::fields::Fields;
@@ -49,6 +50,7 @@ pub fn is_suspended(view: &SubscriptionView) -> bool {
 /// The field `where` has one condition on each line.
 pub async fn subscribe(client: &Handfast, fields: &Fields) -> Result<(), PageError> {
     let conditions: Vec<&str> = fields.text("where").lines().map(str::trim).filter(|line| !line.is_empty()).collect();
+    Filter::checked(&conditions).map_err(|error| PageError::malformed(error.to_string()))?;
     Ok(client.subscribe(fields.text("name"), fields.text("queue"), &conditions).await?)
 }
 

@@ -12,6 +12,7 @@
 
 mod admin;
 mod client;
+mod column_type;
 mod coordinator;
 mod file_identity;
 pub mod limits;

@@ -6,11 +6,12 @@
 //! JSON text.
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
 
-use handfast_db::sql::{ColumnSource, ColumnUse, ParameterRole, StatementParameter};
+use handfast_db::sql::{ColumnSource, ColumnUse, Expected, ParameterRole, StatementParameter};
 use handfast_db::{Bound, Value, ValueKind};
 use rusqlite::types::{ToSqlOutput, Value as SqliteValue};
+
+use crate::column_type::{ColumnType, ColumnTypes};
 
 /// One parameter of a query.
 #[derive(Debug)]
@@ -18,40 +19,36 @@ pub struct Binding<'v> {
     value: Cow<'v, Value<'v>>,
     /// The value is stored directly in a column or compared with a TEXT column, and the column converts it.
     is_converted: bool,
+    is_for_blob: bool,
 }
 
-/// The queries for the columns whose types matter for these values. SQLite itself converts an integer for a TEXT column, but a REAL
-/// has lost the digits that were written.
-pub fn compared_columns<'b>(bound: &Bound<'b>) -> BTreeSet<&'b str> {
-    let matters = |place: &&StatementParameter| {
-        let value = &bound.values[place.parameter];
-        match value.kind() {
+/// The columns whose types matter for these values. SQLite itself converts an integer for a TEXT column, but a REAL has
+/// lost the digits that were written.
+pub fn columns<'b>(bound: &'b Bound<'_>) -> impl Iterator<Item = &'b ColumnSource> {
+    bound.statement.places.iter().filter_map(|place| {
+        let (value, (used, column)) = (&bound.values[place.parameter], place.context.column.as_ref()?);
+        let has_digits = match value.kind() {
             ValueKind::Number => matches!(integer(value.source()), SqliteValue::Text(_)),
             kind => kind == ValueKind::Array,
-        }
-    };
-    bound.statement.places.iter().filter(matters).filter_map(compared_column).collect()
+        };
+        (value.is_untyped() || has_digits && *used == ColumnUse::Compared).then_some(column)
+    })
 }
 
-fn compared_column(place: &StatementParameter) -> Option<&str> {
-    match &place.context.column {
-        Some((ColumnUse::Compared, ColumnSource::Query(query))) => Some(query),
-        _ => None,
-    }
-}
-
-/// Whether a column of this declared type has TEXT affinity.
-pub fn is_text(declared: &str) -> bool {
-    let declared = declared.to_ascii_uppercase();
-    !declared.contains("INT") && ["CHAR", "CLOB", "TEXT"].iter().any(|name| declared.contains(name))
-}
-
-/// The SQL, and its parameters in their order. `texts` are those of the [`compared_columns`] that have TEXT affinity.
-pub fn query<'v>(bound: &'v Bound<'_>, texts: &[&str]) -> (String, Vec<Binding<'v>>) {
+/// The SQL, and its parameters in their order. `types` are those of the [`columns`].
+pub fn query<'v>(bound: &'v Bound<'_>, types: &ColumnTypes) -> (String, Vec<Binding<'v>>) {
     let mut given = Vec::with_capacity(bound.values.len());
     let sql = bound.statement.with(|place: &StatementParameter| {
-        let (mut value, number) = (Cow::Borrowed(&bound.values[place.parameter]), given.len() + 1);
-        let is_text = place.context.is_pattern || compared_column(place).is_some_and(|query| texts.contains(&query));
+        let column = place.context.column.as_ref().and_then(|(used, column)| Some((*used, (*types.get(column)?)?)));
+        let expected = match (place.context.expected, column) {
+            (Expected::Any, Some((_, ColumnType::Text))) => Expected::Text,
+            (Expected::Any, Some((_, ColumnType::Number))) => Expected::Number,
+            (expected, _) => expected,
+        };
+        let value: &'v Value<'v> = &bound.values[place.parameter];
+        let (mut value, number) = (value.as_expected(expected), given.len() + 1);
+        let is_text = place.context.is_pattern || column == Some((ColumnUse::Compared, ColumnType::Text));
+        let is_for_blob = matches!(column, Some((_, ColumnType::Blob)));
         let written = match place.role {
             ParameterRole::List { is_negated } => {
                 let not = if is_negated { "not " } else { "" };
@@ -65,7 +62,7 @@ pub fn query<'v>(bound: &'v Bound<'_>, texts: &[&str]) -> (String, Vec<Binding<'
             }
             ParameterRole::Column | ParameterRole::Expression => format!("?{number}"),
         };
-        given.push(Binding { value, is_converted: is_text || place.role == ParameterRole::Column });
+        given.push(Binding { value, is_converted: is_text || place.role == ParameterRole::Column, is_for_blob });
         written
     });
     (sql, given)
@@ -83,7 +80,12 @@ fn with_numbers_as_texts(list: &Value<'_>) -> Option<String> {
 
 impl rusqlite::ToSql for Binding<'_> {
     fn to_sql(&self) -> rusqlite::Result<ToSqlOutput<'_>> {
-        let Binding { value, is_converted } = self;
+        let Binding { value, is_converted, is_for_blob } = self;
+        if let Some(bytes) = value.bytes() {
+            return Ok(bytes.into());
+        } else if *is_for_blob {
+            value.check_encoding().map_err(|cause| rusqlite::Error::ToSqlConversionFailure(cause.into()))?;
+        }
         Ok(ToSqlOutput::Owned(match value.kind() {
             ValueKind::Null => SqliteValue::Null,
             ValueKind::Bool => SqliteValue::Integer(i64::from(value.source() == "true")),
@@ -129,7 +131,7 @@ mod tests {
     fn sent(json: &str, is_converted: bool) -> Result<SqliteValue, String> {
         let raw: &RawValue = serde_json::from_str(json).unwrap();
         let value = Value::new(raw).unwrap();
-        match (Binding { value: Cow::Borrowed(&value), is_converted }).to_sql() {
+        match (Binding { value: Cow::Borrowed(&value), is_converted, is_for_blob: false }).to_sql() {
             Ok(ToSqlOutput::Owned(value)) => Ok(value),
             Ok(_) => panic!("values are owned"),
             Err(refused) => Err(refused.to_string()),
@@ -170,7 +172,7 @@ mod tests {
             let statement = Statement::parse(Dialect::Sqlite, text).unwrap();
             let raw: Vec<&RawValue> = json.iter().map(|json| serde_json::from_str(json).unwrap()).collect();
             let values = raw.into_iter().map(|raw| Value::new(raw).unwrap()).collect();
-            query(&Bound { statement: &statement, values }, &[]).0
+            query(&Bound { statement: &statement, values }, &ColumnTypes::new()).0
         };
         let text = "insert into t values (:a, :a * 2, :b || 'x', :b, f(:a))";
         assert_eq!(sql(text, &["9.5", "\"x\""]), "insert into t values (?1, ?2 * 2, ?3 || 'x', ?4, f(?5))");

@@ -91,4 +91,4 @@ pub use secrets::{
 };
 pub use service_key::service_key;
 pub use sessions::{Lease, Session, Sessions};
-pub use value::{Value, ValueKind};
+pub use value::{UnknownEncoding, Value, ValueKind};

@@ -315,7 +315,7 @@ fn public_key(item: Item<'_>) -> Result<EncodedKey, Invalid> {
 fn filter(item: Item<'_>) -> Result<Filter, Invalid> {
     let conditions =
         item.elements().map_err(|_| item.invalid(r#"each filter is an array, as in [["region=emea"]]"#))?;
-    item.check(Filter::new(&conditions.into_iter().map(Item::text).collect::<Result<Vec<_>, _>>()?))
+    item.check(Filter::checked(&conditions.into_iter().map(Item::text).collect::<Result<Vec<_>, _>>()?))
 }
 
 /// An address is printed in the list of changes, before the server could refuse it.

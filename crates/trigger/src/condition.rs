@@ -4,8 +4,9 @@
 use std::cmp::Ordering;
 
 use handfast_connector::{Field, parse_field};
-use handfast_db::ValueKind;
-use handfast_protocol::Properties;
+use handfast_db::{Value, ValueKind};
+use handfast_import::is_json_number;
+use handfast_protocol::{Properties, condition_mistake};
 
 use crate::Parameters;
 
@@ -15,6 +16,8 @@ pub struct Condition {
     part: Part,
     operator: Operator,
     operand: String,
+    /// The operand was written as in `=="text"`, so it is text whatever it looks like.
+    is_literal: bool,
 }
 
 /// The part of a message that a condition tests.
@@ -40,7 +43,7 @@ enum Operator {
 #[error("{text:?} is not a condition: {advice}")]
 pub struct ConditionError {
     text: String,
-    advice: &'static str,
+    advice: String,
 }
 
 /// The message that conditions are tested against.
@@ -54,13 +57,16 @@ pub struct Subject<'s> {
 
 impl Condition {
     pub fn parse(text: &str) -> Result<Condition, ConditionError> {
-        let wrong = |advice| ConditionError { text: text.to_owned(), advice };
+        let wrong = |advice: &str| ConditionError { text: text.to_owned(), advice: advice.to_owned() };
         let (is_negated, test) = text.strip_prefix('!').map_or((false, text), |test| (true, test));
         let (name, operator, operand) = split(test).ok_or_else(|| wrong("its operator must be =, ^=, *=, >= or <="))?;
+        let head = &test[..test.len() - operand.len() - 1];
+        let literal = operand.strip_prefix("=\"").and_then(|rest| rest.strip_suffix('"'));
+        let literal = literal.filter(|text| !text.replace("\"\"", "").contains('"'));
         if name.ends_with('!') {
             return Err(wrong("to negate it, put the ! first, as in !label=test"));
         }
-        if name.ends_with(['<', '>', '^', '~', '$', '*']) || operand.starts_with('=') {
+        if name.ends_with(['<', '>', '^', '~', '$', '*']) || operand.starts_with('=') && literal.is_none() {
             return Err(wrong("its operator must be =, ^=, *=, >= or <="));
         }
         if name.trim() != name {
@@ -81,15 +87,43 @@ impl Condition {
             }
             _ => Part::Header(name.to_owned()),
         };
-        let is_quoted = operand.len() > 1 && operand.starts_with('"') && operand.ends_with('"');
-        if is_quoted && operator == Operator::Equals && matches!(part, Part::Field(_)) {
-            return Err(wrong("write the value without quotes, as in :country=DE"));
+        if let Some(advice) = condition_mistake(head, "") {
+            return Err(wrong(advice));
         }
-        let has_separators = operand.contains(',') && number(&operand.replace(',', "")).is_some();
-        if has_separators && matches!(operator, Operator::AtLeast | Operator::AtMost) {
-            return Err(wrong("write the number without commas, as in :total>=1000.5"));
+        let operand = literal.map_or_else(|| operand.to_owned(), |text| text.replace("\"\"", "\""));
+        let condition = Condition { is_negated, part, operator, operand, is_literal: literal.is_some() };
+        match condition_mistake(head, &condition.operand).or_else(|| condition.mistake()) {
+            Some(advice) if !condition.is_literal => {
+                Err(wrong(&format!("{advice}; if the value is meant as it stands, write it as in label==\"TEXT\"")))
+            }
+            _ => Ok(condition),
         }
-        Ok(Condition { is_negated, part, operator, operand: operand.to_owned() })
+    }
+
+    /// Returns advice if the operand would be compared as text, but appears to be something else.
+    fn mistake(&self) -> Option<&'static str> {
+        let (operand, is_field) = (self.operand.as_str(), self.field().is_some());
+        let begins_word = |rest: &str| rest.starts_with(char::is_alphanumeric);
+        Some(match self.operator {
+            _ if is_field && operand.starts_with(':') && parse_field(operand).is_some() => {
+                "a field cannot be compared with another field"
+            }
+            Operator::AtLeast | Operator::AtMost if number(operand).is_none() && !sorts_as_text(operand) => {
+                "write a number as in :total>=1000.5, without commas or a unit, and a date as in :day>=2026-05-01"
+            }
+            Operator::Equals if is_field && operand.eq_ignore_ascii_case("null") => {
+                "test for a field that is null or missing as in !:note^="
+            }
+            Operator::Equals if operand.strip_prefix(['!', '^', '*', '~']).is_some_and(begins_word) => {
+                "its operator must be =, ^=, *=, >= or <=, and a ! comes before the name"
+            }
+            Operator::Equals | Operator::Begins
+                if operand.ends_with('*') && !operand.ends_with("**") && !operand.ends_with("/*") =>
+            {
+                "there are no wildcards; ^= tests the beginning of a text, and *= any part"
+            }
+            _ => return None,
+        })
     }
 
     /// A value that the message lacks fails the test, so that the negated condition holds.
@@ -100,11 +134,10 @@ impl Condition {
             Part::Priority => self.passes(properties.priority.get().to_string().as_bytes()),
             Part::Body => self.passes(subject.body),
             Part::Header(name) => properties.extension.iter().any(|(other, value)| other == name && self.passes(value)),
-            Part::Field(field) => subject.fields.and_then(|fields| fields.value(field).ok()).is_some_and(|value| {
-                let is_number = self.operator == Operator::Equals && value.kind() == ValueKind::Number;
-                self.passes(value.text().as_bytes())
-                    || is_number && compare_numbers(value.text(), &self.operand) == Some(Ordering::Equal)
-            }),
+            Part::Field(field) => subject
+                .fields
+                .and_then(|fields| fields.value(field).ok())
+                .is_some_and(|value| self.field_passes(&value)),
         };
         passes != self.is_negated
     }
@@ -120,6 +153,20 @@ impl Condition {
         self.part == Part::Body
     }
 
+    fn field_passes(&self, value: &Value<'_>) -> bool {
+        let (text, operand) = (value.text(), self.operand.as_str());
+        // XML has no quotes that would tell the codes 0815 and 12E3 from numbers.
+        let may_be_code = value.is_untyped() && (!is_json_number(operand.as_bytes()) || operand.contains(['e', 'E']));
+        match (self.operator, value.kind()) {
+            _ if self.is_literal => self.passes(text.as_bytes()),
+            (Operator::Equals, ValueKind::Bool) => text.eq_ignore_ascii_case(operand),
+            (Operator::Equals, ValueKind::Number) if !may_be_code => {
+                text == operand || compare_numbers(text, operand) == Some(Ordering::Equal)
+            }
+            _ => self.passes(text.as_bytes()),
+        }
+    }
+
     fn passes(&self, value: &[u8]) -> bool {
         let operand = self.operand.as_bytes();
         match self.operator {
@@ -133,8 +180,8 @@ impl Condition {
 
     /// Compares numbers if the operand is one, and otherwise bytes, which orders dates such as 2026-05-01.
     fn compare(&self, value: &[u8]) -> Option<Ordering> {
-        match number(&self.operand) {
-            Some(_) => compare_numbers(str::from_utf8(value).ok()?, &self.operand),
+        match number(&self.operand).filter(|_| !self.is_literal) {
+            Some(_) => compare_numbers(str::from_utf8(value).ok()?.trim(), &self.operand),
             None => Some(value.cmp(self.operand.as_bytes())),
         }
     }
@@ -150,6 +197,15 @@ fn split(test: &str) -> Option<(&str, Operator, &str)> {
     let signs = [('^', Operator::Begins), ('*', Operator::Contains), ('>', Operator::AtLeast), ('<', Operator::AtMost)];
     let signed = signs.into_iter().find_map(|(sign, operator)| Some((name.strip_suffix(sign)?, operator, operand)));
     signed.or(Some((name, Operator::Equals, operand)))
+}
+
+/// Whether the order of bytes suits an operand: a word, or a date or time whose parts have fixed widths and begin with
+/// the largest. It does not suit `1_000`, `EUR 5`, `1.2.10` or `31.12.2026`.
+fn sorts_as_text(operand: &str) -> bool {
+    let pattern = operand.replace(|c: char| c.is_ascii_digit(), "0").replace('/', "-");
+    let is_time = ["0000-00", "0000-W00", "0000-Q0"].contains(&pattern.as_str())
+        || ["0000-00-00", "00000000T", "00:00"].iter().any(|start| pattern.starts_with(start));
+    is_time && !pattern.ends_with(['m', 'M']) || operand.starts_with(char::is_alphabetic) && !pattern.contains(" 0")
 }
 
 /// Whole numbers are compared exactly, because ids can exceed the precision of a float.
@@ -185,14 +241,34 @@ mod tests {
         let subject = Subject { properties: &properties, body, fields: Some(&fields) };
         let holding = "label^=urgent label*=der priority=5 priority>=5 priority<=5 body*=Country region=apac query=a=b \
                        size>=9 :to.country=DE :total=12.5 :total>=9 :article=0815 :article<=900 :day>=2026-04-30 \
-                       :paid=true :\"a=b\"=c";
+                       :paid=true :paid=True :total==\"12.50\" size<==\"9\" :\"a=b\"=c";
         let failing = "label=urgent label^=order priority>=6 priority<=4 body^=to Region=emea missing^= region>=1 \
-                       :total<=12 :id=9007199254740992 :article=815 :day<=2026-04-30 :note=null :missing*=";
+                       :total<=12 :id=9007199254740992 :article=815 :day<=2026-04-30 :note^= :total==\"12.5\" :missing*=";
         for (texts, expected) in [(holding, true), (failing, false)] {
             for text in texts.split(' ') {
                 assert_eq!(Condition::parse(text).unwrap().holds(subject), expected, "{text}");
                 assert_eq!(Condition::parse(&format!("!{text}")).unwrap().holds(subject), !expected, "!{text}");
             }
+        }
+    }
+
+    #[test]
+    fn what_would_be_misread_is_refused_unless_it_is_a_literal() {
+        let numbers =
+            [" 1000", "1000 ", "1_000", "1 000", "1'000", "1k", "$5", "EUR 5", "31.12.2026", "2026-5-1", "9:30", ""];
+        let texts = [">1000", "<5", " DE", "\u{a0}DE", "DE ", "'DE'", "“DE”", "!DE", "D*", "null", ":b"];
+        let pairs = ["1 and :b=2", "1 OR b>2", "1&&:b=2", "1, :b=2", "1 label^=b"];
+        for (head, operands) in [(":a>", &numbers[..]), (":a", &texts), (":a", &pairs)] {
+            for operand in operands {
+                assert!(Condition::parse(&format!("{head}={operand}")).is_err(), "{operand}");
+                assert_eq!(Condition::parse(&format!("{head}==\"{operand}\"")).unwrap().operand, *operand);
+            }
+        }
+        for text in [r#":a=="1" and :b=="2""#, "not label=a", "priority>3 and label=a", "label=\"a\""] {
+            assert!(Condition::parse(text).is_err(), "{text}");
+        }
+        for text in ["body*= a ", "label^=Re: ", "body^=<?xml", ":tags*=\"new\"", ":a=R and D", ":a>=M", ":a<=08:30"] {
+            assert!(Condition::parse(text).is_ok(), "{text}");
         }
     }
 

@@ -6,6 +6,7 @@
 //! file        parses a trigger file
 //! condition   the conditions of its rules
 //! parameters  the values in a message's JSON body, to which `xml` converts an XML body
+//! field_types what a file says about the types of those values
 //! runner      runs a trigger that reads a queue
 //! outside     its actions at other systems
 //! source      runs a trigger that reads another system
@@ -14,6 +15,7 @@
 
 mod condition;
 mod encoding;
+mod field_types;
 mod file;
 mod limits;
 mod outside;

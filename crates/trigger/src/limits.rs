@@ -23,6 +23,9 @@ pub const TIMEOUT_MAX: Duration = Duration::from_secs(23 * 60 * 60);
 /// The depth of an XML body. Each level can become an array and an object, and readers of JSON often stop at 128.
 pub const XML_LEVELS_MAX: usize = 64;
 
+/// The copies that resolve the references of an XML body. References to references would otherwise grow exponentially.
+pub const XML_COPIED_BYTES_MAX: usize = 16 << 20;
+
 /// Rules of one file, and conditions of one rule: as many as a subscription has filters, and a filter conditions.
 pub const RULES_MAX: usize = 64;
 pub const CONDITIONS_MAX: usize = 8;

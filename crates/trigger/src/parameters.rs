@@ -6,8 +6,9 @@ use handfast_import::{Members, find_member};
 use handfast_protocol::check_order_key;
 use serde_json::value::RawValue;
 
-use crate::XmlError;
 use crate::encoding::{UTF8_MARK, is_utf16};
+use crate::field_types::{FieldTypes, Scalar};
+use crate::{BodyFormat, XmlError};
 
 /// A message body, parsed as a JSON object.
 #[derive(Debug, Clone)]
@@ -17,6 +18,8 @@ pub struct Parameters<'a> {
     optional: &'a [String],
     /// The value of `:handfast`, for a verified message.
     verified: Option<&'a RawValue>,
+    format: BodyFormat,
+    types: Option<&'a FieldTypes>,
 }
 
 /// The message itself is at fault, so the failure counts as an attempt (P22).
@@ -34,6 +37,12 @@ pub enum ParameterError {
     NotObject { found: &'static str },
     #[error("the body has no {}, which a statement requires; if the field is optional, add {} to the trigger file", .0, optional(.0))]
     Missing(Parameter),
+    #[error(
+        "{field} cannot be read, because {outer} is {found} and not an object; take {outer} apart with the database's JSON functions"
+    )]
+    Inside { field: Parameter, outer: Parameter, found: &'static str },
+    #[error("{0} is listed in base64, but its value is not valid base64")]
+    NotBase64(Parameter),
     #[error("{field} cannot be the order key for [send]: {why}")]
     Key { field: Parameter, why: String },
     #[error("the body has no value for {0}, which the trigger's action requires")]
@@ -56,10 +65,19 @@ pub(crate) fn is_about_signature(parameter: &Parameter) -> bool {
     parameter.path.first().and_then(|name| name.split('.').next()).is_some_and(|name| name.to_lowercase() == "handfast")
 }
 
+pub(crate) fn looks_like_xml(body: &[u8]) -> bool {
+    body.iter().find(|byte| byte.is_ascii_graphic()) == Some(&b'<')
+}
+
+/// Whether `json` is an object with a member at `path`.
+fn has_member(json: &str, path: &[String]) -> bool {
+    matches!(serde_json::from_str(json).and_then(|members| find_member(&members, path)), Ok(Some(_)))
+}
+
 impl<'a> Parameters<'a> {
     /// The parameters of a message whose body no statement needs.
     pub(crate) fn none() -> Parameters<'a> {
-        Parameters { members: Members::new(), optional: &[], verified: None }
+        Parameters { members: Members::new(), optional: &[], verified: None, format: BodyFormat::Json, types: None }
     }
 
     /// Makes `verified` the value of `:handfast`. The body's own fields of that name are then out of reach, or a sender
@@ -72,15 +90,14 @@ impl<'a> Parameters<'a> {
     pub fn parse(body: &'a [u8]) -> Result<Parameters<'a>, ParameterError> {
         let json = body.strip_prefix(UTF8_MARK).unwrap_or(body);
         let not_object = match serde_json::from_slice(json) {
-            Ok(members) => return Ok(Parameters { members, optional: &[], verified: None }),
+            Ok(members) => return Ok(Parameters { members, ..Parameters::none() }),
             Err(cause) => cause,
         };
-        let body: &RawValue =
-            serde_json::from_slice(json).map_err(|cause| match body.iter().find(|byte| byte.is_ascii_graphic()) {
-                Some(b'<') => ParameterError::LooksLikeXml,
-                _ if is_utf16(body) => ParameterError::Utf16,
-                _ => ParameterError::NotJson(cause),
-            })?;
+        let body: &RawValue = serde_json::from_slice(json).map_err(|cause| match body {
+            _ if looks_like_xml(body) => ParameterError::LooksLikeXml,
+            _ if is_utf16(body) => ParameterError::Utf16,
+            _ => ParameterError::NotJson(cause),
+        })?;
         let found = match ValueKind::of(body) {
             ValueKind::Object => return Err(not_object.into()),
             ValueKind::Null => "null",
@@ -97,19 +114,60 @@ impl<'a> Parameters<'a> {
         Parameters { optional, ..self }
     }
 
+    /// `format` is the one that the body had before it became JSON.
+    #[must_use]
+    pub(crate) fn with_format(self, format: BodyFormat) -> Parameters<'a> {
+        Parameters { format, ..self }
+    }
+
+    #[must_use]
+    pub(crate) fn with_types(self, types: &'a FieldTypes) -> Parameters<'a> {
+        Parameters { types: Some(types), ..self }
+    }
+
     /// The values of `wanted`, in that order.
     pub fn values(&self, wanted: &[Parameter]) -> Result<Vec<Value<'a>>, ParameterError> {
         let value = |parameter: &Parameter| match self.find(parameter)? {
-            Some(found) => Ok(Value::new(found)?),
-            None if self.may_be_missing(&name(parameter)) => Ok(Value::NULL),
-            None => Err(ParameterError::Missing(parameter.clone())),
+            Some(found) => self.typed(parameter, found),
+            None => {
+                self.check_reachable(parameter)?;
+                let is_optional = self.may_be_missing(&name(parameter));
+                if is_optional { Ok(Value::NULL) } else { Err(ParameterError::Missing(parameter.clone())) }
+            }
         };
         wanted.iter().map(value).collect()
+    }
+
+    fn typed(&self, field: &Parameter, found: &'a RawValue) -> Result<Value<'a>, ParameterError> {
+        let value = Value::new(found)?;
+        match self.types.and_then(|types| types.scalar_at(&field.path)) {
+            Some(Scalar::Base64) => value.decode_base64().ok_or_else(|| ParameterError::NotBase64(field.clone())),
+            Some(Scalar::Text) => Ok(value),
+            None => Ok(value.untyped(self.format == BodyFormat::Xml)),
+        }
+    }
+
+    /// Fails if the field only seems to be missing: it is inside a string that holds JSON, or inside a repeated element.
+    pub(crate) fn check_reachable(&self, field: &Parameter) -> Result<(), ParameterError> {
+        for (outer, rest) in (1..field.path.len()).map(|length| field.path.split_at(length)) {
+            let outer = Parameter { path: outer.to_vec() };
+            let Some(Ok(value)) = self.find(&outer).ok().flatten().map(Value::new) else { continue };
+            let found = match value.kind() {
+                ValueKind::String if has_member(value.text(), rest) => "a string that holds JSON",
+                ValueKind::Array if self.format == BodyFormat::Xml && value.source() != "[]" => "a list",
+                _ => continue,
+            };
+            if self.find(field)?.is_none() {
+                return Err(ParameterError::Inside { field: field.clone(), outer, found });
+            }
+        }
+        Ok(())
     }
 
     /// The text of a field as an order key, so `7` and `"7"` are one key.
     pub fn order_key(&self, field: &Parameter) -> Result<String, ParameterError> {
         let refused = |why: &str| ParameterError::Key { field: field.clone(), why: why.to_owned() };
+        self.check_reachable(field)?;
         let value = Value::new(self.find(field)?.ok_or_else(|| refused("the body has no such field"))?)?;
         if !matches!(value.kind(), ValueKind::String | ValueKind::Number | ValueKind::Bool) {
             return Err(refused("its value must be a string, a number or a boolean"));
@@ -124,7 +182,8 @@ impl<'a> Parameters<'a> {
 
     /// The value of a field, unless it is missing or null.
     pub(crate) fn value(&self, field: &Parameter) -> Result<Value<'a>, ParameterError> {
-        let value = self.find(field)?.map(Value::new).transpose()?;
+        self.check_reachable(field)?;
+        let value = self.find(field)?.map(|found| self.typed(field, found)).transpose()?;
         value.filter(|value| value.kind() != ValueKind::Null).ok_or_else(|| ParameterError::NoValue(field.clone()))
     }
 
@@ -220,6 +279,17 @@ mod tests {
             assert_eq!(parameters.values(&[parameter(name)]).unwrap(), [Value::NULL]);
         }
         assert!(parameters.values(&[parameter(":customer.city")]).is_err());
+    }
+
+    #[test]
+    fn a_field_inside_a_string_or_a_repeated_element_is_not_taken_for_missing() {
+        let optional = ["message.id", "message.note", "line.id"].map(str::to_owned);
+        let parameters = Parameters::parse(br#"{"Message": "{\"id\": 7}", "line": [{"id": 1}, {"id": 2}]}"#).unwrap();
+        let parameters = parameters.with_optional(&optional).with_format(BodyFormat::Xml);
+        let values = |name| parameters.values(&[parameter(name)]).map_err(|error| error.to_string());
+        assert!(values(":Message.id").unwrap_err().contains(":Message is a string that holds JSON"));
+        assert!(values(":line.id").unwrap_err().contains(":line is a list"));
+        assert_eq!(values(":Message.note").unwrap(), [Value::NULL]);
     }
 
     #[test]

@@ -12,13 +12,17 @@ use quick_xml::name::{LocalName, Namespace, NamespaceResolver, ResolveResult};
 use quick_xml::{NsReader, XmlVersion};
 
 use crate::encoding::decode_unmarked;
-use crate::limits::XML_LEVELS_MAX;
+use crate::field_types::FieldTypes;
+use crate::limits::{XML_COPIED_BYTES_MAX, XML_LEVELS_MAX};
 
 /// The namespace of `xsi:nil` and `xsi:type`.
 const SCHEMA_INSTANCE: &str = "http://www.w3.org/2001/XMLSchema-instance";
 
 /// The namespace of `xml:space` and `xml:lang`.
 const XML: &str = "http://www.w3.org/XML/1998/namespace";
+
+/// The namespace of `z:Id`, `z:Ref` and `z:Size`, with which `DataContractSerializer` preserves references.
+const SERIALIZATION: &str = "http://schemas.microsoft.com/2003/10/Serialization/";
 
 /// The member that holds the text of an object.
 const VALUE: &str = "value";
@@ -49,12 +53,26 @@ impl XmlError {
 /// Returns the root element as the text of a JSON object. The bytes decide the encoding, because a declaration often
 /// says UTF-16 only because the text was once a .NET string.
 pub fn xml_to_json(body: &[u8]) -> Result<String, XmlError> {
+    typed_xml_to_json(body, None)
+}
+
+pub(crate) fn typed_xml_to_json(body: &[u8], types: Option<&FieldTypes>) -> Result<String, XmlError> {
     let text = decode_unmarked(body).map_err(|valid| {
         XmlError::after(valid.as_bytes(), "this is neither UTF-8 nor UTF-16; change the encoding in the sender".into())
     })?;
-    let mut reader = NsReader::from_str(&text);
+    let mut document = Document { types, ..Document::default() };
+    let json = read(&text, &mut document)?;
+    if document.targets.is_empty() {
+        return Ok(json);
+    }
+    drop(json);
+    // The first pass has found the elements that are referred to, so only those are kept.
+    read(&text, &mut Document { types, targets: document.targets, resolves: true, ..Document::default() })
+}
+
+fn read(text: &str, document: &mut Document<'_>) -> Result<String, XmlError> {
+    let mut reader = NsReader::from_str(text);
     reader.config_mut().expand_empty_elements = true;
-    let mut document = Document::default();
     let error = |position: u64, what| {
         let before = usize::try_from(position).ok().and_then(|end| text.as_bytes().get(..end));
         XmlError::after(before.unwrap_or(text.as_bytes()), what)
@@ -70,22 +88,31 @@ pub fn xml_to_json(body: &[u8]) -> Result<String, XmlError> {
 }
 
 #[derive(Default)]
-struct Document {
+struct Document<'t> {
+    types: Option<&'t FieldTypes>,
     /// The elements whose end tag has not been read, from the root on.
-    open: Vec<Element>,
+    open: Vec<Element<'t>>,
     /// The JSON of the root, once it has ended.
     root: Option<String>,
+    /// The ids in `z:Ref`, each with the JSON and the levels of its element once that has ended.
+    targets: BTreeMap<String, Option<(String, usize)>>,
+    resolves: bool,
+    copied_bytes: usize,
 }
 
-impl Document {
+impl Document<'_> {
     fn take(&mut self, event: Event<'_>, namespaces: &NamespaceResolver) -> Result<(), String> {
         match event {
             Event::Start(_) if self.root.is_some() => return Err("this is a second root element".into()),
             Event::Start(_) if self.open.len() == XML_LEVELS_MAX => {
                 return Err(format!("elements may be nested at most {XML_LEVELS_MAX} levels deep"));
             }
-            Event::Start(tag) => self.open.push(Element::start(&tag, namespaces)?),
-            Event::End(_) => self.end(),
+            Event::Start(tag) => {
+                let (_, name) = checked(namespaces.resolve_element(tag.name()))?;
+                let types = self.open.last().map_or(self.types, |parent| parent.types?.child(name));
+                self.open.push(Element::start(name, types, &tag, namespaces)?);
+            }
+            Event::End(_) => self.end()?,
             Event::Text(text) if self.open.is_empty() && is_space(&text) => {}
             Event::Text(text) => self.text()?.push_str(&text.xml10_content()),
             Event::CData(text) => self.text()?.push_str(&text.xml10_content()),
@@ -102,37 +129,80 @@ impl Document {
     }
 
     /// The reader has checked that the end tag matches its start tag.
-    fn end(&mut self) {
-        let Some(mut element) = self.open.pop() else { return };
-        match self.open.last_mut() {
-            Some(parent) => parent.children.add(std::mem::take(&mut element.name), element.into_value()),
-            None => self.root = Some(element.into_object()),
+    fn end(&mut self) -> Result<(), String> {
+        let Some(mut element) = self.open.pop() else { return Ok(()) };
+        element.add_empty_lists();
+        if self.open.is_empty() {
+            self.root = Some(element.into_object());
+            return Ok(());
+        }
+        let (name, id, is_list) = (std::mem::take(&mut element.name), element.id.take(), element.is_item());
+        let (levels, reference) = (element.levels_below + 1, element.reference.take());
+        let (value, levels) = match reference {
+            Some(id) => self.follow(id)?,
+            None => (element.into_value(), levels),
+        };
+        if let Some(target) = id.filter(|_| self.resolves).and_then(|id| self.targets.get_mut(&id)) {
+            self.copied_bytes += value.len();
+            *target = Some((value.clone(), levels));
+        }
+        if self.copied_bytes > XML_COPIED_BYTES_MAX || self.open.len() + levels > XML_LEVELS_MAX {
+            return Err(format!("references may expand to {XML_COPIED_BYTES_MAX} bytes and {XML_LEVELS_MAX} levels"));
+        }
+        if let Some(parent) = self.open.last_mut() {
+            parent.levels_below = parent.levels_below.max(levels);
+            parent.children.add(name, value).is_list |= is_list;
+        }
+        Ok(())
+    }
+
+    /// JSON has no cycles, so a reference to an enclosing element is null.
+    fn follow(&mut self, id: String) -> Result<(String, usize), &'static str> {
+        let is_cycle = self.open.iter().any(|element| element.id.as_ref() == Some(&id));
+        match self.targets.entry(id).or_default() {
+            Some(target) => {
+                self.copied_bytes += target.0.len();
+                Ok(target.clone())
+            }
+            None if is_cycle || !self.resolves => Ok(("null".to_owned(), 1)),
+            None => Err("this reference names no earlier element"),
         }
     }
 
-    fn finish(self) -> Result<String, String> {
+    fn finish(&mut self) -> Result<String, String> {
         match self.open.last() {
             Some(element) => Err(format!("<{}> has no end tag", element.name)),
-            None => self.root.ok_or_else(|| "there is no root element".into()),
+            None => self.root.take().ok_or_else(|| "there is no root element".into()),
         }
     }
 }
 
 #[derive(Default)]
-struct Element {
+struct Element<'t> {
     name: String,
+    types: Option<&'t FieldTypes>,
     children: Members,
     attributes: Members,
     /// Attributes such as `xsi:type`, which describe a value. They alone do not make it an object.
     annotations: Members,
     text: String,
     is_nil: bool,
+    /// It has `xsi:type="xsd:string"`.
+    is_string: bool,
+    /// The values of `z:Id` and `z:Ref`.
+    id: Option<String>,
+    reference: Option<String>,
+    levels_below: usize,
 }
 
-impl Element {
-    fn start(tag: &BytesStart<'_>, namespaces: &NamespaceResolver) -> Result<Element, String> {
-        let (_, name) = checked(namespaces.resolve_element(tag.name()))?;
-        let mut element = Element { name: name.to_owned(), ..Element::default() };
+impl<'t> Element<'t> {
+    fn start(
+        name: &str,
+        types: Option<&'t FieldTypes>,
+        tag: &BytesStart<'_>,
+        namespaces: &NamespaceResolver,
+    ) -> Result<Element<'t>, String> {
+        let mut element = Element { name: name.to_owned(), types, ..Element::default() };
         for attribute in tag.attributes() {
             let attribute = attribute.map_err(|_| format!("an attribute of <{name}> is malformed or repeated"))?;
             if attribute.key.as_namespace_binding().is_some() {
@@ -141,11 +211,37 @@ impl Element {
             let value = attribute.normalized_value(XmlVersion::Implicit1_0).map_err(|cause| describe(&cause))?;
             match checked(namespaces.resolve_attribute(attribute.key))? {
                 (SCHEMA_INSTANCE, "nil") => element.is_nil = matches!(value.trim(), "true" | "1"),
-                (SCHEMA_INSTANCE | XML, name) => element.annotations.add(name.to_owned(), scalar(&value)),
-                (_, name) => element.attributes.add(name.to_owned(), scalar(&value)),
+                (SERIALIZATION, "Id") => element.id = Some(value.into_owned()),
+                (SERIALIZATION, "Ref") => element.reference = Some(value.into_owned()),
+                (SERIALIZATION, _) => {}
+                (SCHEMA_INSTANCE | XML, name) => {
+                    element.is_string |= name == "type" && value.rsplit(':').next() == Some("string");
+                    element.annotations.add(name.to_owned(), scalar(&value, false));
+                }
+                (_, name) => {
+                    element
+                        .attributes
+                        .add(name.to_owned(), scalar(&value, is_text(types.and_then(|types| types.child(name)))));
+                }
             }
         }
         Ok(element)
+    }
+
+    /// Whether the element belongs into an array even if it is the only one. A statement can also read null, or
+    /// a text such as `[1,2]` or PostgreSQL's `{1,2}`, as a whole array.
+    fn is_item(&self) -> bool {
+        let has_brackets = matches!(self.text.trim().as_bytes(), [b'[', .., b']'] | [b'{', .., b'}']);
+        let is_whole = has_brackets || self.is_nil && self.reference.is_none();
+        self.types.is_some_and(|types| types.is_list || types.is_read_as_list && !is_whole)
+    }
+
+    /// Only an empty element has empty lists. In any other, a list's name may be misspelt, so it stays missing.
+    fn add_empty_lists(&mut self) {
+        if self.children.is_empty() && self.attributes.is_empty() && is_space(&self.text) {
+            let lists = self.types.into_iter().flat_map(FieldTypes::lists);
+            lists.for_each(|list| self.children.add(list.name.clone(), String::new()).is_list = true);
+        }
     }
 
     fn into_value(self) -> String {
@@ -157,7 +253,8 @@ impl Element {
     }
 
     fn own_value(&self) -> String {
-        if self.is_nil { "null".to_owned() } else { scalar(&self.text) }
+        let is_text = self.is_string || is_text(self.types) || is_text(self.types.and_then(|types| types.child(VALUE)));
+        if self.is_nil { "null".to_owned() } else { scalar(&self.text, is_text) }
     }
 
     /// Of the members of one name, a child wins over the text, and the text over an attribute.
@@ -196,15 +293,14 @@ impl Members {
         self.0.contains_key(name)
     }
 
-    fn add(&mut self, name: String, value: String) {
+    fn add(&mut self, name: String, value: String) -> &mut Member {
         match self.0.entry(name) {
-            Entry::Vacant(entry) => {
-                entry.insert(Member { values: value, is_list: false });
-            }
+            Entry::Vacant(entry) => entry.insert(Member { values: value, is_list: false }),
             Entry::Occupied(entry) => {
                 let member = entry.into_mut();
                 member.values.extend([",", value.as_str()]);
                 member.is_list = true;
+                member
             }
         }
     }
@@ -252,9 +348,24 @@ fn describe(error: &quick_xml::Error) -> String {
     error.source().map_or_else(|| error.to_string(), ToString::to_string)
 }
 
-/// As in CSV, a JSON number stays a number with its own digits, and anything else is text.
-fn scalar(text: &str) -> String {
-    if is_json_number(text.as_bytes()) { text.to_owned() } else { quoted(text) }
+fn is_text(types: Option<&FieldTypes>) -> bool {
+    types.is_some_and(|types| types.scalar.is_some())
+}
+
+/// A JSON number stays a number with its own digits, and anything else is text.
+fn scalar(text: &str, is_text: bool) -> String {
+    if !is_text && is_json_number(text.as_bytes()) && !is_code(text) { text.to_owned() } else { quoted(text) }
+}
+
+/// Whether a JSON number is more likely a code, such as `12E3`. Serializers write `1.2E4` or `1E+21`.
+fn is_code(number: &str) -> bool {
+    let digits = number.trim_start_matches('-');
+    match digits.split_once(['e', 'E']) {
+        Some((mantissa, exponent)) => {
+            mantissa.find('.') != Some(1) && (mantissa.len() > 1 || !exponent.starts_with(['+', '-']))
+        }
+        None => digits != number && digits.bytes().all(|byte| b"0.".contains(&byte)),
+    }
 }
 
 fn quoted(text: &str) -> String {

@@ -23,7 +23,10 @@ fn numbers_keep_their_digits_and_all_else_is_text() {
         assert_eq!(members(&format!("<a>{number}</a>")), format!("{{'a':{number}}}"));
     }
     let dates = ["2026-03-01T08:15:00.1234567+01:00", "0001-01-01T00:00:00", "2026-03-01T07:15:00Z", "2026-03-01"];
-    for text in ["true", "false", "0815", "INF", "NaN", "PT1H30M", "AAEC/w==", " 7 ", " ", ""].iter().chain(&dates) {
+    for text in ["true", "false", "0815", "12E3", "1e5", "-0", "INF", "NaN", "PT1H30M", "AAEC/w==", " 7 ", " ", ""]
+        .iter()
+        .chain(&dates)
+    {
         assert_eq!(members(&format!("<a>{text}</a>")), format!("{{'a':'{text}'}}"));
     }
 }
@@ -45,6 +48,38 @@ fn elements_become_objects_and_lists() {
     ];
     for (content, expected) in table {
         assert_eq!(members(content), expected, "{content}");
+    }
+}
+
+#[test]
+fn declared_types_hold_for_any_number_of_items() {
+    let mut types = FieldTypes::default();
+    let path = ["lines", "line", "code"].map(str::to_owned);
+    types.entry(&path[..2]).is_read_as_list = true;
+    types.entry(&path).scalar = Some(crate::field_types::Scalar::Text);
+    for (lines, expected) in [
+        ("\r\n", "{'line':[]}"),
+        ("<Line><Code>1.10</Code></Line>", "{'Line':[{'Code':'1.10'}]}"),
+        ("<Line>1</Line><Line code='2'>3</Line>", "{'Line':[1,{'code':'2','value':3}]}"),
+        ("<Line>[1]</Line>", "{'Line':'[1]'}"),
+        ("<Item>1</Item>", "{'Item':1}"),
+    ] {
+        let json = typed_xml_to_json(format!("<a><Lines>{lines}</Lines></a>").as_bytes(), Some(&types)).unwrap();
+        assert_eq!(json.replace('"', "'"), format!("{{'Lines':{expected}}}"));
+    }
+    assert_eq!(members("<a xsi:type='xsd:string'>1.10</a>"), "{'a':'1.10'}");
+}
+
+#[test]
+fn preserved_references_are_followed_within_limits() {
+    let body = |content: &str| format!("<r {NAMESPACES} xmlns:z='{SERIALIZATION}' z:Id='r'>{content}</r>");
+    let shared = "<a z:Id='2'>Köln</a><b z:Ref='2' xsi:nil='true'/><c z:Id='3' z:Size='1'><d z:Ref='r'/></c>";
+    assert_eq!(json(&body(shared)), "{'a':'Köln','b':'Köln','c':{'d':null}}");
+    assert!(error(body("<a z:Ref='9'/>").as_bytes()).ends_with("names no earlier element"));
+    for copies in [1, 4] {
+        let link = |id: usize| format!("<a z:Id='{}'>{}</a>", id + 1, format!("<b z:Ref='{id}'/>").repeat(copies));
+        let chain = format!("<a z:Id='0'/>{}", (0..70).map(link).collect::<String>());
+        assert!(error(body(&chain).as_bytes()).contains("references may expand"));
     }
 }
 

@@ -11,3 +11,4 @@ mod srmp;
 pub mod support;
 pub mod table;
 mod webhook;
+mod xml_types;

@@ -3,7 +3,7 @@
 //! Without this conversion the server would compare a text column and a number numerically, read `'7x'` as 7, treat
 //! `TRUE` as the first member of an ENUM, and reject a time that ends in `Z`.
 
-use handfast_db::sql::ColumnUse;
+use handfast_db::sql::{ColumnUse, Expected};
 use handfast_db::{Value, ValueKind};
 use mysql_async::Column;
 use mysql_async::consts::{ColumnFlags, ColumnType as WireType};
@@ -12,11 +12,15 @@ use super::time::{self, Timestamp};
 use super::{Unfit, Written, number, text};
 use crate::limits::{DECIMAL_DIGITS_MAX, DECIMALS_OF_MYSQL_MAX};
 
+/// The character set of binary strings.
+pub const BINARY: u16 = 63;
+
 /// The types of columns, as far as they differ in the values that they take.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ColumnType {
-    /// Also binary strings and MariaDB's JSON.
+    /// Also MariaDB's JSON.
     Text,
+    Bytes,
     /// Also SET.
     Enum,
     Json,
@@ -35,9 +39,10 @@ impl ColumnType {
     /// Reads a type as the server lists it, such as `varchar(12)`.
     pub fn of_declaration(declared: &str) -> Option<ColumnType> {
         Some(match declared.split(['(', ' ']).next()? {
-            "char" | "varchar" | "binary" | "varbinary" | "uuid" | "inet4" | "inet6" => ColumnType::Text,
+            "char" | "varchar" | "uuid" | "inet4" | "inet6" => ColumnType::Text,
             "enum" | "set" => ColumnType::Enum,
-            name if name.ends_with("text") || name.ends_with("blob") => ColumnType::Text,
+            name if name.ends_with("text") => ColumnType::Text,
+            name if name.ends_with("binary") || name.ends_with("blob") => ColumnType::Bytes,
             "json" => ColumnType::Json,
             "tinyint" => ColumnType::Boolean,
             "bit" => ColumnType::Bit,
@@ -53,6 +58,7 @@ impl ColumnType {
     /// Reads the type of a query's result.
     pub fn of_result(column: &Column) -> Option<ColumnType> {
         let found = column.column_type();
+        let string = if column.character_set() == BINARY { ColumnType::Bytes } else { ColumnType::Text };
         Some(match found {
             _ if column.flags().intersects(ColumnFlags::ENUM_FLAG | ColumnFlags::SET_FLAG) => ColumnType::Enum,
             WireType::MYSQL_TYPE_JSON => ColumnType::Json,
@@ -64,11 +70,19 @@ impl ColumnType {
             WireType::MYSQL_TYPE_TIME => ColumnType::Time,
             _ if found.is_numeric_type() => ColumnType::Number,
             WireType::MYSQL_TYPE_TINY_BLOB | WireType::MYSQL_TYPE_MEDIUM_BLOB | WireType::MYSQL_TYPE_LONG_BLOB => {
-                ColumnType::Text
+                string
             }
-            _ if found.is_character_type() => ColumnType::Text,
+            _ if found.is_character_type() => string,
             _ => return None,
         })
+    }
+
+    pub(super) fn expected(self) -> Expected {
+        match self {
+            ColumnType::Text | ColumnType::Bytes | ColumnType::Enum => Expected::Text,
+            ColumnType::Boolean | ColumnType::Bit | ColumnType::Float | ColumnType::Number => Expected::Number,
+            ColumnType::Json | ColumnType::Datetime | ColumnType::Date | ColumnType::Time => Expected::Any,
+        }
     }
 
     /// The SQL and the parameters for a value. `None` if the server needs no help with it.
@@ -76,6 +90,10 @@ impl ColumnType {
         let plain = || Ok(Some(Written::parameter(text(value.text()))));
         match (self, value.kind(), used) {
             (_, ValueKind::Null, _) => Ok(None),
+            (ColumnType::Bytes, ..) => {
+                value.check_encoding()?;
+                ColumnType::Text.convert(value, used)
+            }
             // As the server stores TRUE there.
             (ColumnType::Text, ValueKind::Bool, _) => {
                 Ok(Some(Written::parameter(text(if value.source() == "true" { "1" } else { "0" }))))

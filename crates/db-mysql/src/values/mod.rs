@@ -9,11 +9,11 @@ mod time;
 
 use std::collections::BTreeMap;
 
-use handfast_db::sql::{ColumnSource, ColumnUse, ParameterRole, Statement, StatementParameter};
-use handfast_db::{Bound, Value, ValueKind};
+use handfast_db::sql::{ColumnSource, ColumnUse, Expected, ParameterRole, Statement, StatementParameter};
+use handfast_db::{Bound, UnknownEncoding, Value, ValueKind};
 use mysql_async::{Params, Value as MysqlValue};
 
-pub use self::column::ColumnType;
+pub use self::column::{BINARY, ColumnType};
 use crate::limits::{DECIMAL_DIGITS_MAX, DECIMALS_MAX, PACKET_MAX, VALUE_SHOWN_MAX};
 
 /// A value that the database would refuse or round.
@@ -30,6 +30,8 @@ pub enum Unfit {
     List(#[from] serde_json::Error),
     #[error("{shown:?} is compared with a {kind} column, but is not a valid {kind}")]
     NotComparable { shown: String, kind: &'static str },
+    #[error(transparent)]
+    Encoding(#[from] UnknownEncoding),
 }
 
 impl Unfit {
@@ -59,7 +61,17 @@ pub fn query(
     let (mut given, mut unfit) = (Vec::with_capacity(bound.values.len()), None);
     let sql = bound.statement.with(|place: &StatementParameter| {
         let column = place.context.column.as_ref().and_then(|(used, source)| Some((type_of(source)?, *used)));
+        let expected = match (place.context.expected, column) {
+            (Expected::Any, Some((column, _))) => column.expected(),
+            (expected, _) => expected,
+        };
         let mut write = |value: &Value<'_>| {
+            // The server would take a parameter with the bytes themselves for text in the connection's character set.
+            if value.bytes().is_some() {
+                given.push(text(value.text()));
+                return Ok("from_base64(?)".to_owned());
+            }
+            let value = &*value.as_expected(expected);
             let converted = column.map(|(column, used)| column.convert(value, used)).transpose()?.flatten();
             let Written { sql, parameters } = converted.map_or_else(|| unconverted(value, place, column), Ok)?;
             given.extend(parameters);

@@ -3,6 +3,7 @@
 use std::error::Error;
 
 use bytes::{BufMut, BytesMut};
+use handfast_db::sql::Expected;
 use handfast_db::{Value, ValueKind};
 use tokio_postgres::types::{Format, IsNull, Kind, ToSql, Type};
 
@@ -22,12 +23,26 @@ impl ToSql for Binding<'_> {
         if value.kind() == ValueKind::Null {
             return Ok(IsNull::Yes);
         }
-        let elements = elements(expected).filter(|_| value.kind() == ValueKind::Array);
-        if let Some(elements) = elements {
+        let (elements, kind) = (elements(expected), value.kind());
+        // A text in PostgreSQL's own notation for bytes or for an array says what it is.
+        if is_bytea(elements.unwrap_or(expected)) && !value.text().starts_with("\\x") {
+            value.check_encoding()?;
+        }
+        let is_item = value.is_untyped()
+            && (kind != ValueKind::String || !value.text().starts_with('{') && !value.text().is_empty());
+        if let Some(bytes) = value.bytes() {
+            if !is_bytea(expected) {
+                return Err(format!("a field that is listed in base64 is bytea, but {expected} is required").into());
+            }
+            out.put_slice(bytes);
+        } else if let Some(elements) = elements.filter(|_| kind == ValueKind::Array) {
             out.put_slice(array(value.source(), is_json(elements))?.as_bytes());
+        } else if let Some(elements) = elements.filter(|inner| is_item && (kind != ValueKind::Object || is_json(inner)))
+        {
+            out.put_slice(array(&format!("[{}]", value.source()), is_json(elements))?.as_bytes());
         } else if is_json(expected) && *is_converted {
             out.put_slice(value.source().as_bytes());
-        } else if let Some(digits) = whole(value).filter(|_| is_integer(expected)) {
+        } else if let Some(digits) = whole(&value.as_expected(Expected::Number)).filter(|_| is_integer(expected)) {
             out.put_slice(digits.as_bytes());
         } else {
             out.put_slice(value.text().as_bytes());
@@ -41,7 +56,7 @@ impl ToSql for Binding<'_> {
     }
 
     fn encode_format(&self, _: &Type) -> Format {
-        Format::Text
+        if self.value.bytes().is_some() { Format::Binary } else { Format::Text }
     }
 
     fn to_sql_checked(&self, expected: &Type, out: &mut BytesMut) -> Result<IsNull, Box<dyn Error + Sync + Send>> {
@@ -53,6 +68,13 @@ fn is_json(expected: &Type) -> bool {
     match expected.kind() {
         Kind::Domain(inner) => is_json(inner),
         _ => [Type::JSON, Type::JSONB].contains(expected),
+    }
+}
+
+fn is_bytea(expected: &Type) -> bool {
+    match expected.kind() {
+        Kind::Domain(inner) => is_bytea(inner),
+        _ => *expected == Type::BYTEA,
     }
 }
 

@@ -1,22 +1,38 @@
 //! Maps JSON values to the types that PostgreSQL gives the equivalent literals.
 
+use handfast_db::sql::{ColumnUse, Expected, TypeContext};
 use handfast_db::{Value, ValueKind};
 
-/// The kind of literal that a JSON value becomes. The kinds of all values together choose the SQL of a statement.
+/// The kind of literal that a JSON value becomes. The kinds at all places together choose the SQL of a statement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Literal {
     Int4,
     Int8,
     Numeric,
+    /// An untyped value such as `12E3`, which `numeric` would write differently. It is a text if the statement allows.
+    NumericOrText,
     Boolean,
+    Bytes,
     /// A string, an object or null. PostgreSQL infers the type of a quoted literal from its context.
     Quoted,
     List,
 }
 
 impl Literal {
-    pub fn of(value: &Value<'_>) -> Literal {
+    pub fn of(value: &Value<'_>, context: &TypeContext) -> Literal {
+        let may_be_text = value.kind() == ValueKind::String
+            || matches!(context.column, Some((ColumnUse::Stored | ColumnUse::Indirect, _)))
+                && value.text().contains(['e', 'E']);
+        if value.is_untyped()
+            && may_be_text
+            && context.expected == Expected::Any
+            && value.as_expected(Expected::Number).kind() == ValueKind::Number
+        {
+            return Literal::NumericOrText;
+        }
+        let value = value.as_expected(context.expected);
         match value.kind() {
+            _ if value.bytes().is_some() => Literal::Bytes,
             ValueKind::Bool => Literal::Boolean,
             ValueKind::Number => Literal::of_number(value.source()),
             ValueKind::Array => Literal::List,
@@ -37,7 +53,8 @@ impl Literal {
         match self {
             Literal::Int4 => Some("int4"),
             Literal::Int8 => Some("int8"),
-            Literal::Numeric => Some("numeric"),
+            Literal::Numeric | Literal::NumericOrText => Some("numeric"),
+            Literal::Bytes => Some("bytea"),
             Literal::Boolean => Some("boolean"),
             Literal::Quoted | Literal::List => None,
         }

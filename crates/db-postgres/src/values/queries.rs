@@ -28,7 +28,9 @@ impl Queries {
     /// The returned flag is true if the query was cached for an earlier message, in which case the tables may have
     /// changed since.
     pub async fn find(&self, branch: &mut PostgresBranch, bound: &Bound<'_>) -> (Arc<Query>, bool) {
-        let literals: Vec<Literal> = bound.values.iter().map(Literal::of).collect();
+        let places = bound.statement.places.iter();
+        let literals: Vec<_> =
+            places.map(|place| Literal::of(&bound.values[place.parameter], &place.context)).collect();
         if let Some(known) = self.known(&bound.statement.sql, &literals) {
             return (known, true);
         }

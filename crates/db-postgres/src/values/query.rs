@@ -6,7 +6,7 @@
 use std::ops::Range;
 
 use handfast_db::Value;
-use handfast_db::sql::{ParameterRole, Statement, StatementParameter};
+use handfast_db::sql::{ParameterRole, Statement};
 
 use super::binding::Binding;
 use super::literal::Literal;
@@ -52,13 +52,13 @@ pub struct Typing {
 }
 
 impl Typing {
-    pub fn new(statement: &Statement, form: Form, literals: &[Literal]) -> Typing {
-        let declared = |place: &StatementParameter| match (form, literals[place.parameter]) {
+    pub fn new(form: Form, literals: &[Literal]) -> Typing {
+        let declared = |literal: &Literal| match (form, *literal) {
             _ if form.is_inferred() => None,
             (Form::TypedTexts, Literal::Quoted) => Some("text"),
             (_, literal) => literal.postgres_type(),
         };
-        let declared = statement.places.iter().map(declared).collect();
+        let declared = literals.iter().map(declared).collect();
         Typing { declared, is_shared: form.is_shared(), is_inferred: form.is_inferred() }
     }
 
@@ -97,9 +97,9 @@ struct Taken {
 }
 
 impl Query {
-    /// `literals` are those of the values.
+    /// `literals` has an entry for each place.
     pub fn new(statement: &Statement, form: Form, literals: &[Literal]) -> Query {
-        Query::with_typing(statement, &Typing::new(statement, form, literals), literals)
+        Query::with_typing(statement, &Typing::new(form, literals), literals)
     }
 
     pub fn with_typing(statement: &Statement, typing: &Typing, literals: &[Literal]) -> Query {
@@ -109,7 +109,7 @@ impl Query {
             let taken = Taken { parameter: place.parameter, is_converted: is_column || typing.is_inferred };
             let number = number(&mut order, taken, typing.is_shared);
             let declared = typing.declared[places.len()].filter(|_| !is_column);
-            let written = value(number, declared, place.role, literals[place.parameter]);
+            let written = value(number, declared, place.role, literals[places.len()]);
             let start = places.last().map_or(0, |last| last.range.end) + place.range.start - copied;
             places.push(Place { range: start..start + written.len(), number });
             copied = place.range.end;
@@ -167,7 +167,7 @@ mod tests {
     #[test]
     fn postgres_receives_the_types_of_literals() {
         let text = "insert into t values (:a, :a * 2, :b || 'x', :b, f(:a))";
-        let literals = [Literal::Numeric, Literal::Quoted];
+        let literals = [Literal::Numeric, Literal::Numeric, Literal::Quoted, Literal::Quoted, Literal::Numeric];
         let forms = [
             "insert into t values ($1, ($2::numeric) * 2, $3 || 'x', $4, f(($5::numeric)))",
             "insert into t values ($1, ($2::numeric) * 2, ($3::text) || 'x', $4, f(($5::numeric)))",
@@ -183,7 +183,7 @@ mod tests {
     #[test]
     fn a_list_is_one_in_parentheses_too() {
         let text = "delete from t where a in (:a) and b not in (:a)";
-        let of = |literal| sql(Form::Typed, text, &[literal]);
+        let of = |literal| sql(Form::Typed, text, &[literal; 2]);
         assert_eq!(of(Literal::List), "delete from t where a = any($1) and b <> all($2)");
         assert_eq!(of(Literal::Int4), "delete from t where a in (($1::int4)) and b not in (($2::int4))");
     }

@@ -67,13 +67,14 @@ impl<'a> TypeSearch<'a> {
             found = self.first_of(&Form::INFERRED).await;
         }
         let typing = self.with_reals(found?).await;
+        let typing = self.with_texts(typing).await;
         Some(Query::with_typing(self.statement, &typing, self.literals))
     }
 
     async fn first_of(&mut self, forms: &[Form]) -> Option<Typing> {
         self.refusals = 0;
         for form in forms {
-            let typing = Typing::new(self.statement, *form, self.literals);
+            let typing = Typing::new(*form, self.literals);
             if self.prepare(&typing).await?.is_ok() {
                 return Some(typing);
             }
@@ -84,7 +85,7 @@ impl<'a> TypeSearch<'a> {
     /// Searches depth first from the types of `start`. An error at a new position counts as progress.
     async fn repair(&mut self, start: Form) -> Option<Typing> {
         self.refusals = 0;
-        let mut pending = vec![Typing::new(self.statement, start, self.literals)];
+        let mut pending = vec![Typing::new(start, self.literals)];
         let (mut tried, mut positions, mut unsolved) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
         loop {
             let Some(typing) = pending.pop() else {
@@ -139,6 +140,28 @@ impl<'a> TypeSearch<'a> {
                 {
                     typing = inferred;
                 }
+            }
+        }
+        typing
+    }
+
+    /// Declares each [`Literal::NumericOrText`] as a text if PostgreSQL accepts that. The alternatives for one column, as
+    /// in `COALESCE`, can only change together.
+    async fn with_texts(&mut self, mut typing: Typing) -> Typing {
+        self.refusals = 0;
+        let places = &self.statement.places;
+        for (index, place) in places.iter().enumerate() {
+            if self.literals[index] != Literal::NumericOrText || typing.declared[index] != Some("numeric") {
+                continue;
+            }
+            let mut texts = typing.with(index..index + 1, Some("text"));
+            for (other, declared) in places.iter().zip(&mut texts.declared) {
+                if other.context == place.context && other.context.column.is_some() {
+                    *declared = Some("text");
+                }
+            }
+            if matches!(self.prepare(&texts).await, Some(Ok(_))) {
+                typing = texts;
             }
         }
         typing

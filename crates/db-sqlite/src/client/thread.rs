@@ -10,6 +10,7 @@ use std::{fmt, thread};
 
 use handfast_crash_points::{CrashPoint, reach};
 use handfast_db::limits::STATEMENTS_KEPT_MAX;
+use handfast_db::sql::ColumnSource;
 use handfast_db::{BranchFailure, Decision, Fault, JoinError, JsonRows, NamedFields};
 use handfast_protocol::{GlobalId, Resource, marker};
 use rusqlite::types::Value;
@@ -17,6 +18,7 @@ use rusqlite::{Connection, ErrorCode, InterruptHandle, OpenFlags, OptionalExtens
 use tokio::sync::{mpsc, oneshot};
 
 use super::{fault, rows};
+use crate::column_type::{ColumnType, ColumnTypes};
 use crate::file_identity::FileIdentity;
 use crate::limits::{SQLITE_BUSY_TIMEOUT, SQLITE_COMMANDS_MAX, SQLITE_COMMIT_ATTEMPTS};
 use crate::recipe::RECIPE;
@@ -33,7 +35,7 @@ pub enum Command {
     Run { statements: Arc<[(String, Vec<Value>)]>, finished: Arc<AtomicUsize>, reply: Reply<Result<(), Refused>> },
     Collect { sql: String, params: Vec<Value>, rows: JsonRows, reply: Reply<Result<JsonRows, Refused>> },
     Select { sql: String, reply: Reply<Result<Vec<NamedFields>, Refused>> },
-    DeclaredType { query: String, reply: Reply<Option<String>> },
+    ColumnTypes { columns: Vec<ColumnSource>, reply: Reply<ColumnTypes> },
     Commit { id: GlobalId, go: oneshot::Receiver<()>, reply: Reply<Decision> },
     Rollback { reply: Reply<rusqlite::Result<()>> },
 }
@@ -235,7 +237,11 @@ impl Worker {
                 Command::Select { sql, reply } => {
                     drop(reply.send(rows::select(&self.connection, &sql).map_err(|cause| self.refused(&sql, cause))));
                 }
-                Command::DeclaredType { query, reply } => drop(reply.send(self.declared_type(&query))),
+                Command::ColumnTypes { columns, reply } => {
+                    let types: Vec<_> =
+                        columns.iter().map(|column| ColumnType::look_up(&self.connection, column)).collect();
+                    drop(reply.send(columns.into_iter().zip(types).collect()));
+                }
                 Command::Commit { id, go, reply } => {
                     let marked = self.mark(id);
                     if go.blocking_recv().is_err() {
@@ -274,11 +280,6 @@ impl Worker {
     }
 
     /// The declared type of a query's first column. The query is not run.
-    fn declared_type(&self, query: &str) -> Option<String> {
-        let prepared = self.connection.prepare(query).ok()?;
-        prepared.columns().first()?.decl_type().map(str::to_owned)
-    }
-
     fn refused(&self, sql: &str, cause: rusqlite::Error) -> Refused {
         Refused { cause, is_readable: self.connection.prepare(sql).is_ok() }
     }

@@ -1,6 +1,7 @@
 //! Finds the column that a parameter is stored in or compared with. PostgreSQL infers this by itself. The other databases would
 //! convert the column to the type of the value, so their clients look up the column's type.
 
+use super::expected::Expected;
 use super::outline::{Outline, Span};
 use super::scope::Insert;
 
@@ -13,6 +14,9 @@ pub struct TypeContext {
     /// The parameter is one of several possible results, as in `COALESCE`, `CASE` or `UNION`. False if the results are
     /// compared with each other, as in `GREATEST`.
     pub is_alternative: bool,
+    pub expected: Expected,
+    /// The path from the parameter to a JSON array that the statement reads. It is empty for the parameter itself.
+    pub list: Option<Vec<String>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,7 +28,7 @@ pub enum ColumnUse {
 }
 
 /// The place at which a column's type can be looked up.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ColumnSource {
     /// The one column of this query. It is meant to be prepared, not run.
     Query(String),
@@ -91,6 +95,8 @@ impl Outline<'_> {
                     return TypeContext {
                         column,
                         is_pattern,
+                        expected: if is_ranked { Expected::Number } else { self.expected(&value) },
+                        list: self.list_path(at),
                         is_alternative: !is_ranked && (is_indirect || self.has_alternatives(&value)),
                     };
                 }
@@ -99,7 +105,7 @@ impl Outline<'_> {
     }
 
     /// The enclosing expression, if its result can be this value itself.
-    fn passed_on(&self, value: &Span) -> Option<Span> {
+    pub fn passed_on(&self, value: &Span) -> Option<Span> {
         if matches!((self.word_before(value.start), self.word(value.end)), ("THEN" | "ELSE", "WHEN" | "ELSE" | "END")) {
             return self.case_around(value.start);
         }
@@ -110,7 +116,7 @@ impl Outline<'_> {
             "IF" | "IIF" => position > 0,
             "NULLIF" => position == 0 && self.is_string(value.end + 1),
             before => {
-                let is_plain = BEFORE_OPERAND.contains(&before) || matches!(before, "=" | "<" | ">" | "BETWEEN");
+                let is_plain = BEFORE_OPERAND.contains(&before) || matches!(before, "=" | "<" | ">" | "|" | "BETWEEN");
                 return (is_plain && group.len() == value.len() + 2).then_some(group);
             }
         };
@@ -130,7 +136,7 @@ impl Outline<'_> {
     }
 
     /// The `(` and the position after it, if the value is a whole item of a list in parentheses.
-    fn position_in_list(&self, value: &Span) -> Option<(usize, usize)> {
+    pub fn position_in_list(&self, value: &Span) -> Option<(usize, usize)> {
         let is_item = matches!((self.word_before(value.start), self.word(value.end)), ("(" | ",", ")" | ","));
         let open = self.parent(value.start).filter(|open| is_item && self.word(open + 1) != "SELECT")?;
         Some((open, self.items(open + 1..value.start).len() - 1))

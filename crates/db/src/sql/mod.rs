@@ -4,6 +4,7 @@
 mod columns;
 mod comment;
 mod control;
+mod expected;
 mod obstacle;
 mod outline;
 mod places;
@@ -13,6 +14,7 @@ mod words;
 
 pub use columns::{ColumnSource, ColumnUse, TypeContext};
 pub use control::{Dialect, Nature, TransactionControl, check};
+pub use expected::Expected;
 pub use obstacle::{Obstacle, obstacles};
 pub use places::{ParameterRole, StatementParameter};
 pub use statement::{Parameter, Statement, StatementError};

@@ -63,6 +63,10 @@ impl<'a> Outline<'a> {
         self.tokens.get(at).is_some_and(|token| self.sql[token.range.clone()].starts_with('\''))
     }
 
+    pub fn is_postgres_parameter(&self, at: usize) -> bool {
+        self.tokens.get(at).is_some_and(|token| self.sql[token.range.clone()].starts_with('$'))
+    }
+
     /// The name that starts at this token, with its qualifiers.
     pub fn name_from(&self, start: usize) -> Option<Span> {
         let mut last = start;

@@ -155,6 +155,7 @@ fn errors_of_rules_actions_and_sources_name_their_line() {
     let rule = "[[rule]]\nwhen = ['a=b']\n";
     let cases = [
         ("queue = 'a'\n[[rule]]\nmove.queue = 'b'".to_owned(), "2: the rule has no conditions"),
+        ("queue = 'a'\n[database]\nresource = 'a'\nlists = ['a']".into(), "4: lists and texts need format"),
         ("queue = 'a'\n[[rule]]\nwhen = []".into(), "3: the list has 0 conditions; between 1 and 8"),
         (format!("queue = 'a'\n[[rule]]\nwhen = {:?}", ["a=b"; 9]), "3: the list has 9 conditions"),
         ("queue = 'a'\n[[rule]]\nwhen = [\n'a=b',\n'a!=b']".into(), "5: \"a!=b\" is not a condition: to negate it"),

@@ -56,6 +56,8 @@ impl From<ParameterError> for FailureKind {
             | ParameterError::NotXml(_) => FailureKind::Unusable { error: text },
             ParameterError::NotObject { .. }
             | ParameterError::Missing(_)
+            | ParameterError::Inside { .. }
+            | ParameterError::NotBase64(_)
             | ParameterError::Key { .. }
             | ParameterError::NoValue(_) => FailureKind::Message { error: text },
         }

@@ -6,7 +6,7 @@ use handfast_client::{Received, Transaction};
 use handfast_protocol::QueueName;
 use serde_json::value::RawValue;
 
-use crate::parameters::is_about_signature;
+use crate::parameters::{is_about_signature, looks_like_xml};
 use crate::runner::failure::{Failure, FailureKind};
 use crate::runner::observer::Reporter;
 use crate::runner::opening::{Opened, Opener, require_plaintext};
@@ -81,8 +81,11 @@ impl Routes {
             BodyFormat::Json => of_json.get_or_init(|| fields_of(&message.body[..])),
             BodyFormat::Xml => of_xml.get_or_init(|| {
                 fields_of(converted.get_or_init(|| xml_to_json(&message.body).unwrap_or_default()).as_bytes())
+                    .with_format(format)
             }),
         };
+        // A rule without statements has no format of its own, and reads XML if the file does anywhere.
+        let has_xml = self.works().any(|work| work.format == BodyFormat::Xml) && looks_like_xml(&message.body);
         'routes: for (index, Route { when, work }) in self.routes.iter().enumerate() {
             for condition in when {
                 let field = condition.field();
@@ -90,7 +93,11 @@ impl Routes {
                 {
                     require_plaintext(message)?;
                 }
-                let fields = field.map(|_| fields(work.format));
+                let format = if has_xml && work.database.is_none() { BodyFormat::Xml } else { work.format };
+                let fields = field.map(|_| fields(format));
+                if let Some((field, fields)) = field.zip(fields) {
+                    fields.check_reachable(field)?;
+                }
                 if !condition.holds(Subject { properties: &message.properties, body: &message.body, fields }) {
                     continue 'routes;
                 }

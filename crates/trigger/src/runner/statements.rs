@@ -10,6 +10,7 @@ use handfast_protocol::limits::BODY_BYTES_MAX;
 use handfast_protocol::{GlobalId, ResourceKind, ResourceName};
 use tokio::time::{Instant, timeout_at};
 
+use crate::field_types::FieldTypes;
 use crate::runner::failure::{Failure, FailureKind};
 use crate::runner::health::Dependency;
 use crate::runner::limits::{BATCH_WITHIN, DELEGATED_WITHIN};
@@ -65,8 +66,16 @@ impl Limit {
 }
 
 impl Statements {
-    pub fn new(database: Database, dialect: Dialect) -> Result<Statements, TriggerFileError> {
+    pub fn new(mut database: Database, dialect: Dialect) -> Result<Statements, TriggerFileError> {
         let statements = database.statements(dialect)?;
+        for statement in &statements {
+            for (place, inner) in
+                statement.places.iter().filter_map(|place| Some((place, place.context.list.as_ref()?)))
+            {
+                database.types.entry(statement.parameters[place.parameter].path.iter().chain(inner)).is_read_as_list =
+                    true;
+            }
+        }
         Ok(Statements {
             obstacles: obstacles(dialect, &statements),
             statements,
@@ -78,6 +87,11 @@ impl Statements {
 
     pub fn resource(&self) -> &ResourceName {
         &self.database.resource
+    }
+
+    /// The types that the file declares, and the lists that its statements read.
+    pub fn types(&self) -> &FieldTypes {
+        &self.database.types
     }
 
     pub fn is_empty(&self) -> bool {
@@ -117,7 +131,9 @@ impl Statements {
         mark: Option<&'b Mark>,
         bound: &mut Vec<Bound<'b>>,
     ) -> Result<(), FailureKind> {
-        let body = body.map(|body| body.with_optional(&self.database.optional));
+        let body = body.map(|body| {
+            body.with_optional(&self.database.optional).with_format(self.database.format).with_types(self.types())
+        });
         // The mark is the first statement, so that its locks show every worker that has begun.
         bound.extend(mark.map(|mark| Bound { statement: &mark.statement, values: mark.values.clone() }));
         for statement in &self.statements {

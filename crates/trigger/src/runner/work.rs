@@ -15,7 +15,8 @@ use crate::runner::observer::{Reporter, WorkerStep};
 use crate::runner::opening::require_plaintext;
 use crate::runner::reply::reply;
 use crate::runner::statements::{Limit, Statements};
-use crate::{BodyFormat, ParameterError, Parameters, XmlError, xml_to_json};
+use crate::xml::typed_xml_to_json;
+use crate::{BodyFormat, ParameterError, Parameters, XmlError};
 
 /// The actions of a rule or a file, with their statements parsed for their database.
 #[derive(Debug)]
@@ -138,7 +139,8 @@ impl Work {
         let reported = |error: XmlError| if self.decrypts { error.without_cause() } else { error };
         let json = |message: &Received| -> Result<String, FailureKind> {
             require_plaintext(message)?;
-            Ok(xml_to_json(&message.body).map_err(|error| ParameterError::NotXml(reported(error)))?)
+            let json = typed_xml_to_json(&message.body, self.database.as_ref().map(Statements::types));
+            Ok(json.map_err(|error| ParameterError::NotXml(reported(error)))?)
         };
         batch.iter().enumerate().map(|(index, message)| json(message).map_err(|kind| kind.at(index))).collect()
     }

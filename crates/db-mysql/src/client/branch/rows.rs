@@ -9,9 +9,7 @@ use mysql_async::{Column, Error, Row, Value};
 use crate::client::connection::MysqlConnection;
 use crate::connect::mysql_text;
 use crate::fault::{StatementStage, of_mysql};
-
-/// The character set of binary strings.
-const BINARY: u16 = 63;
+use crate::values::BINARY;
 
 pub(super) fn convert(found: Vec<Row>, rows: &mut JsonRows) {
     found.into_iter().for_each(|row| rows.push(fields(row)));

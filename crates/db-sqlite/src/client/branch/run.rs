@@ -1,7 +1,6 @@
 //! Runs a trigger's statements in a SQLite branch. They go to the connection's thread together, because each crossing
 //! takes longer than a typical statement.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -12,6 +11,7 @@ use rusqlite::types::Value;
 
 use super::{SqliteBranch, SqliteStatementError, owned};
 use crate::client::thread::Command;
+use crate::column_type::ColumnTypes;
 use crate::values;
 
 /// Statements that have not gone to the thread yet.
@@ -32,27 +32,24 @@ impl SqliteBranch {
             return Err(SqliteStatementError::RollbackOnly(failure.cause));
         }
         let mut unsent = Unsent::default();
-        // Whether each compared column has TEXT affinity.
-        let mut is_text = BTreeMap::new();
+        let mut types = ColumnTypes::new();
         for bound in statements {
             if unsent.bytes >= PIPELINE_BYTES_MAX {
                 self.send(&mut unsent).await?;
             }
-            let mut texts = Vec::new();
-            for query in values::compared_columns(bound) {
-                if !is_text.contains_key(query) {
-                    // An earlier statement may create the table.
-                    self.send(&mut unsent).await?;
-                    let declared =
-                        self.connection.call(|reply| Command::DeclaredType { query: query.to_owned(), reply });
-                    is_text.insert(query, declared.await.flatten().is_some_and(|declared| values::is_text(&declared)));
-                }
-                texts.extend(is_text[query].then_some(query));
+            let columns: Vec<_> =
+                values::columns(bound).filter(|column| !types.contains_key(column)).cloned().collect();
+            if !columns.is_empty() {
+                // An earlier statement may create the table.
+                self.send(&mut unsent).await?;
+                types.extend(
+                    self.connection.call(|reply| Command::ColumnTypes { columns, reply }).await.unwrap_or_default(),
+                );
             }
-            let (sql, given) = values::query(bound, &texts);
+            let (sql, given) = values::query(bound, &types);
             if check(Dialect::Sqlite, &sql)? == Nature::Session {
                 self.connection.mark_used_otherwise();
-                is_text.clear();
+                types.clear();
             }
             match given.iter().map(|value| owned(value)).collect() {
                 Ok(params) => unsent.statements.push((sql, params)),
