@@ -243,7 +243,8 @@ mod tests {
                        size>=9 :to.country=DE :total=12.5 :total>=9 :article=0815 :article<=900 :day>=2026-04-30 \
                        :paid=true :paid=True :total==\"12.50\" size<==\"9\" :\"a=b\"=c";
         let failing = "label=urgent label^=order priority>=6 priority<=4 body^=to Region=emea missing^= region>=1 \
-                       :total<=12 :id=9007199254740992 :article=815 :day<=2026-04-30 :note^= :total==\"12.5\" :missing*=";
+                       :total<=12 :id=9007199254740992 :article=815 :day<=2026-04-30 :note^= :total==\"12.5\" \
+                       :missing*=";
         for (texts, expected) in [(holding, true), (failing, false)] {
             for text in texts.split(' ') {
                 assert_eq!(Condition::parse(text).unwrap().holds(subject), expected, "{text}");

@@ -38,7 +38,8 @@ pub enum ParameterError {
     #[error("the body has no {}, which a statement requires; if the field is optional, add {} to the trigger file", .0, optional(.0))]
     Missing(Parameter),
     #[error(
-        "{field} cannot be read, because {outer} is {found} and not an object; take {outer} apart with the database's JSON functions"
+        "{field} cannot be read, because {outer} is {found} and not an object; take {outer} apart with the \
+         database's JSON functions"
     )]
     Inside { field: Parameter, outer: Parameter, found: &'static str },
     #[error("{0} is listed in base64, but its value is not valid base64")]
@@ -147,7 +148,7 @@ impl<'a> Parameters<'a> {
         }
     }
 
-    /// Fails if the field only seems to be missing: it is inside a string that holds JSON, or inside a repeated element.
+    /// Fails if the field only seems to be missing: it is inside a string that holds JSON, or a repeated element.
     pub(crate) fn check_reachable(&self, field: &Parameter) -> Result<(), ParameterError> {
         for (outer, rest) in (1..field.path.len()).map(|length| field.path.split_at(length)) {
             let outer = Parameter { path: outer.to_vec() };

@@ -1,5 +1,5 @@
-//! Converts a received mail to a message with a JSON body. The message depends only on the mail's bytes. Its idempotency
-//! key does not depend on the message, so a mail that a later version converts differently is still a duplicate.
+//! Converts a received mail to a message with a JSON body. The message depends only on the mail's bytes. Its
+//! idempotency key does not, so a mail that a later version converts differently is still a duplicate.
 
 mod entity;
 mod header;

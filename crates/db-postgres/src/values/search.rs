@@ -145,8 +145,8 @@ impl<'a> TypeSearch<'a> {
         typing
     }
 
-    /// Declares each [`Literal::NumericOrText`] as a text if PostgreSQL accepts that. The alternatives for one column, as
-    /// in `COALESCE`, can only change together.
+    /// Declares each [`Literal::NumericOrText`] as a text if PostgreSQL accepts that. The alternatives for one column,
+    /// as in `COALESCE`, can only change together.
     async fn with_texts(&mut self, mut typing: Typing) -> Typing {
         self.refusals = 0;
         let places = &self.statement.places;
