@@ -63,6 +63,17 @@ pub fn is_random(key: &Field, kind: ColumnKind) -> bool {
         && !matches!((&digits[12..13], kind), ("6" | "7", _) | ("1", ColumnKind::Uuid))
 }
 
+/// Whether two keys of one batch are random tokens, such as nanoids or hashes. Long keys that ascend begin alike.
+pub fn are_unrelated(one: &Field, other: &Field) -> bool {
+    const TOKEN_BYTES_MIN: usize = 12;
+    let (one, other): (&[u8], &[u8]) = match (one, other) {
+        (Field::Text(one), Field::Text(other)) => (one.as_bytes(), other.as_bytes()),
+        (Field::Bytes(one), Field::Bytes(other)) => (one, other),
+        _ => return false,
+    };
+    one.len() >= TOKEN_BYTES_MIN && one.len() == other.len() && one[0].abs_diff(other[0]) > 1
+}
+
 /// Takes a locked row without its key, and returns its message and the order key from its column.
 pub fn message(outbox: &Outbox, mut row: NamedFields) -> Result<(Message, Option<String>), String> {
     let content = row.split_off(outbox.properties.len());
@@ -128,6 +139,13 @@ mod tests {
         for key in ["019b2c4e-79b0-7cc3-98c4-dc0c0c07398f", "01ARZ3NDEKTSV4RRFFQ69G5FAV", "17", "2027-01-02"] {
             assert!(!random(key, ColumnKind::Other), "{key}");
         }
+    }
+
+    #[test]
+    fn long_keys_that_begin_differently_are_random() {
+        let unrelated = |one: &str, other: &str| are_unrelated(&Field::Text(one.into()), &Field::Text(other.into()));
+        assert!(unrelated("Kq3xT9_bLm2ZcR7-aYw0e", "p8GfN1sUo4-JdV6hB_i5C"));
+        assert!(!unrelated("1999999999999", "2000000000000") && !unrelated("a", "z"));
     }
 
     #[test]

@@ -130,7 +130,8 @@ impl TableSource {
                 table.place, table.value
             ));
         }
-        if order.is_empty() && keys.iter().any(|key| rows::is_random(key, layout.key.kind)) {
+        let is_random = |key| rows::is_random(key, layout.key.kind) || rows::are_unrelated(&keys[0], key);
+        if order.is_empty() && keys.iter().any(is_random) {
             let why = format!(
                 "{}: {} has random values, which do not keep the rows in order; name a column that ascends, as in \
                  order = \"position\", or accept the order of the key with order = {1:?}",
