@@ -74,6 +74,7 @@ if [ "$purpose" = tests ] || [ "$purpose" = nightly ]; then
     have curl || need curl 'tests speak HTTP/2 over TLS'
     have ip || [ -x /usr/sbin/ip ] || need iproute2 "a test runs the manual's cluster in network namespaces"
     have valgrind || need valgrind 'a test counts instructions'
+    have faketime || need faketime 'tests give servers wrong clocks'
     have strace || need strace 'tests fail and kill at the nth system call'
     have xfs_io || have /usr/sbin/xfs_io || need xfsprogs 'tests cut the power of a file system'
 fi

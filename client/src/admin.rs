@@ -1,6 +1,7 @@
 //! Administrative requests and their results, one module per feature.
 
 mod audit;
+mod clock;
 mod connections;
 mod dead_letters;
 mod foreign;

@@ -108,6 +108,22 @@ groups:
           summary: Sends are refused because a queue is full
           description: >-
             `handfast queue list` shows the queue. Add consumers, or raise its quota.
+      - alert: HandfastClockJumped
+        expr: handfast_clock_jump_seconds > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The host's clock has jumped ahead, and a single server follows it after an hour
+          description: >-
+            Correct the clock or, if it is right, run `handfast clock confirm`.
+      - alert: HandfastLogTimeAhead
+        expr: handfast_clock_log_ahead_seconds > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The log's time is ahead of the clock, so sends for a fixed time are refused
+          description: >-
+            Correct the clock or, if it is right, run `handfast clock repair`.
       - alert: HandfastSubscriptionSuspended
         expr: handfast_subscriptions_suspended > 0
         for: 5m

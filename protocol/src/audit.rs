@@ -28,6 +28,8 @@ macro_rules! actions {
 actions! {
     AccessRefused = "access.refused",
     Backup = "backup",
+    ClockConfirm = "clock.confirm",
+    ClockRepair = "clock.repair",
     ConnectionClose = "connection.close",
     DeadLetterDiscard = "dead-letter.discard",
     DeadLetterReturn = "dead-letter.return",

@@ -11,6 +11,7 @@ mod bench_baseline;
 mod bench_compare;
 mod bench_trigger;
 mod cancel;
+mod clock;
 mod completions;
 mod connection;
 mod console;
@@ -158,6 +159,8 @@ enum Command {
     Console(console::Args),
     /// Back up a running server
     Backup(backup::Args),
+    /// Confirm a jump of the server's clock, or repair a log whose time is ahead
+    Clock(clock::Args),
     /// Measure a running server's throughput and latency
     Bench(bench::Args),
     /// Generate a shell completion script
@@ -203,6 +206,7 @@ impl Command {
             Command::Connection(args) => options.block_on(args.run(options)),
             Command::Status(args) => options.block_on(args.run(options)),
             Command::Console(args) => options.block_on(args.run(options)),
+            Command::Clock(args) => options.block_on(args.run(options)),
             Command::Backup(args) => options.block_on(args.run(options)),
             Command::Bench(args) => args.run(options),
             Command::Completions(args) => args.run(),

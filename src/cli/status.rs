@@ -57,8 +57,9 @@ fn summary(overview: &Overview) -> Vec<(&'static str, String)> {
         ("memory", of(overview.memory, show_byte_count)),
         ("connections", of(overview.connections, |count| count.to_string())),
     ];
+    let problem = overview.clock_problem.clone().map(|problem| ("problem", problem));
     // An older server does not say who it is.
-    identity.into_iter().filter(|_| !overview.version.is_empty()).chain(usage).collect()
+    identity.into_iter().filter(|_| !overview.version.is_empty()).chain(usage).chain(problem).collect()
 }
 
 /// Formats the two largest units, as in `3d 4h`.

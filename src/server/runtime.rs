@@ -33,6 +33,7 @@ use handfast_server::rpc::session::{SessionIdentity, Sessions};
 use handfast_server::rpc::unary::{AdminService, Service};
 use handfast_server::runtime::core_thread::{self, Core, Effects, Input};
 use handfast_server::runtime::proposer::{Applied, CoreStateMachine};
+use handfast_server::storage::clock_file;
 use handfast_server::storage::data_directory::DataDirectory;
 use handfast_server::storage::flush::{FlushFailed, flush};
 use handfast_state_machine::{Fatal, Node, Request, Sizes};
@@ -95,7 +96,7 @@ impl Runtime {
             Arc::new(Cluster::new(Arc::clone(profile), core.clone(), replica.clone(), checksums, local_member));
         let machines = Arc::new(Machines::new(core.clone(), Arc::clone(&cluster), Arc::clone(profile)));
 
-        let authenticator = Authenticator::new(core.users());
+        let authenticator = Authenticator::new(core.users(), core.clock.clone());
         let stats = Arc::new(ServerStats {
             core: core.clone(),
             replica,
@@ -326,7 +327,9 @@ async fn start_core(
     let node = if directory.member().is_some() { node.in_cluster() } else { node };
     reach(CrashPoint::StoreOpened);
     let (ended, mut core_ended) = oneshot::channel();
-    let (core, thread) = core_thread::start(node, effects, Arc::clone(times), ended).map_err(ServeError::Thread)?;
+    let (core, thread) =
+        core_thread::start(node, clock_file::read(directory.path()), effects, Arc::clone(times), ended)
+            .map_err(ServeError::Thread)?;
     let (applied, checksums) = (Applied::default(), Arc::new(Checksums::new(flusher.clone())));
     let machine = CoreStateMachine::new(core.clone(), applied.clone(), Arc::clone(&checksums));
     let started = async {

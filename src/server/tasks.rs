@@ -8,6 +8,7 @@ use handfast_drivers::{Drivers, Secrets};
 use handfast_server::cluster::Profile;
 use handfast_server::limits::{BARRIERS_MAX, CALLS_IN_FLIGHT_MAX, PROPOSALS_MAX};
 use handfast_server::metrics::stats::ServerStats;
+use handfast_server::runtime::clock_watch::watch_clock;
 use handfast_server::runtime::core_thread::Effects;
 use handfast_server::runtime::health_checks::watch_availability;
 use handfast_server::runtime::proposer::{Applied, follow_leadership, pass_barriers, propose};
@@ -86,7 +87,7 @@ pub(super) fn spawn_effects(
     flush_wanted
 }
 
-/// Starts the tasks that report leadership changes and disk space to the core thread.
+/// Starts the tasks that report leadership changes, clocks and disk space to the core thread.
 pub(super) fn spawn_watches(
     tasks: &mut JoinSet<ServeError>,
     stats: &ServerStats,
@@ -96,6 +97,8 @@ pub(super) fn spawn_watches(
     let (core, cluster, leadership) = (stats.core.clone(), Arc::clone(&stats.cluster), stats.replica.leadership());
     let identity = (profile.manager_id, profile.incarnation);
     tasks.spawn(async move { ServeError::Stopped(follow_leadership(leadership, core, &cluster, identity).await) });
+    let (core, cluster, data) = (stats.core.clone(), Arc::clone(&stats.cluster), profile.data.clone());
+    tasks.spawn(ended("the watch of the clock", async move { watch_clock(core, &cluster, data).await }));
     let (core, cluster, path, reserve) =
         (stats.core.clone(), Arc::clone(&stats.cluster), profile.data.clone(), profile.reserve);
     tasks.spawn(ended(

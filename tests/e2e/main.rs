@@ -5,6 +5,7 @@
 mod audit;
 mod bench;
 mod cli;
+mod clocks;
 mod cluster;
 mod combined;
 mod connectors;

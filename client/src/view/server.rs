@@ -41,6 +41,8 @@ pub struct Overview {
     pub manager_id: Uuid,
     pub started_at: Timestamp,
     pub uptime: Duration,
+    /// How the server's clock disagrees with its log's time, and what to do about it.
+    pub clock_problem: Option<String>,
     /// The resident memory of the process. The limit is that of its control group, or the host's memory.
     pub memory: Usage,
     /// The size of the log and the store. At the limit, only the reserve is free, and sends are refused.
@@ -74,6 +76,7 @@ impl Overview {
             manager_id,
             started_at: Timestamp(wire.started_at_ms),
             uptime: Duration::from_millis(wire.uptime_ms),
+            clock_problem: Some(wire.clock_problem).filter(|problem| !problem.is_empty()),
             gauges: wire.gauges.into_iter().map(GaugeView::from).collect(),
         }
     }

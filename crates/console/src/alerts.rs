@@ -11,6 +11,7 @@ use handfast_client::{
 use handfast_protocol::{QueueName, Timestamp, show_byte_count};
 use handfast_queue::leader::limits::space_margin;
 
+use super::clock_alerts;
 use super::dead_letters::describe_error;
 use super::directory::Directory;
 use super::directory_alerts;
@@ -112,6 +113,7 @@ pub fn page(to: &'static str, named: impl Into<String>, headline: &'static str) 
 pub fn alerts(seen: &Observed) -> Vec<Alert> {
     let mut alerts: Vec<Alert> = in_doubt(seen).into_iter().collect();
     alerts.extend(seen.cluster.as_ref().and_then(cluster));
+    alerts.extend(clock_alerts::alert(seen));
     alerts.extend(first_of(resources(seen), "resources have a problem", "resources"));
     alerts.extend(first_of(seen.remotes.iter().filter_map(remote), "remotes have a problem", "remotes"));
     let of_directory = seen.directory.iter().flat_map(directory_alerts::all);

@@ -27,6 +27,7 @@ mod audit;
 mod blocked_keys;
 mod body;
 mod chart;
+mod clock_alerts;
 mod connections;
 mod dead_letters;
 mod definitions;

@@ -43,6 +43,8 @@ use publisher::Publisher;
 pub struct Context<'a> {
     pub state: &'a State,
     pub now: Timestamp,
+    /// The date of `now`, for other machines (P109).
+    pub date: Timestamp,
     pub incarnation: Incarnation,
     pub epoch: u64,
     /// Changes whenever the result of `catalog` may have.

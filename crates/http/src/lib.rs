@@ -7,6 +7,7 @@ mod accepted;
 mod audit;
 mod body;
 mod caller;
+mod clock;
 mod connections;
 mod content_encoding;
 mod dead_letters;
@@ -162,6 +163,8 @@ fn described_routes() -> OpenApiRouter<Gateway> {
         .routes(routes!(connections::show, connections::close))
         .routes(routes!(operation::status))
         .routes(routes!(operation::members))
+        .routes(routes!(clock::confirm))
+        .routes(routes!(clock::repair))
         .routes(routes!(resources::list))
         .routes(routes!(resources::test))
         .routes(routes!(resources::adopt))

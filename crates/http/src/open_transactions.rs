@@ -4,6 +4,7 @@
 //! done.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Instant;
 
 use handfast_protocol::{Timestamp, UserId};
 
@@ -22,6 +23,8 @@ pub struct OpenTransactions<W> {
 struct Entry<W> {
     user: UserId,
     deadline: Timestamp,
+    /// The deadline by a clock that cannot be set.
+    due: Instant,
     /// `None` while a request works in the transaction.
     work: Option<W>,
 }
@@ -43,8 +46,8 @@ impl<W> OpenTransactions<W> {
         OpenTransactions { entries: BTreeMap::new(), timed_out: VecDeque::new(), remembered_max }
     }
 
-    pub fn add(&mut self, id: Party, user: UserId, deadline: Timestamp, work: W) {
-        self.entries.insert(id, Entry { user, deadline, work: Some(work) });
+    pub fn add(&mut self, id: Party, user: UserId, (deadline, due): (Timestamp, Instant), work: W) {
+        self.entries.insert(id, Entry { user, deadline, due, work: Some(work) });
     }
 
     /// `None` unless this user has the transaction open.
@@ -85,10 +88,10 @@ impl<W> OpenTransactions<W> {
     }
 
     /// Removes the timed-out transactions. The queue manager rolls them back on its own (D6).
-    pub fn expire(&mut self, now: Timestamp) -> Vec<W> {
-        let is_over = |_: &Party, entry: &mut Entry<W>| entry.deadline <= now;
+    pub fn expire(&mut self, now: Instant) -> Vec<W> {
+        let is_over = |_: &Party, entry: &mut Entry<W>| entry.due <= now;
         let mut over: Vec<(Party, Entry<W>)> = self.entries.extract_if(.., is_over).collect();
-        over.sort_by_key(|(_, entry)| entry.deadline);
+        over.sort_by_key(|(_, entry)| entry.due);
         self.timed_out.extend(over.iter().map(|(id, entry)| (*id, entry.deadline)));
         let forgotten = self.timed_out.len().saturating_sub(self.remembered_max);
         self.timed_out.drain(..forgotten);
@@ -98,6 +101,8 @@ impl<W> OpenTransactions<W> {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use handfast_protocol::{CoordinatorId, GlobalId, Incarnation};
 
     use super::*;
@@ -117,7 +122,7 @@ mod tests {
     #[test]
     fn only_one_request_of_the_owner_uses_a_transaction_at_a_time() {
         let mut open = OpenTransactions::new(2);
-        open.add(id(1), ANN, Timestamp(10), "work");
+        open.add(id(1), ANN, (Timestamp(10), Instant::now()), "work");
         assert_eq!(open.take(id(1), BOB), Err(NotOpen::Unknown));
         assert_eq!(open.take(id(1), ANN), Ok("work"));
         assert_eq!(open.take(id(1), ANN), Err(NotOpen::Busy));
@@ -131,7 +136,7 @@ mod tests {
     fn an_ended_transaction_is_removed_once_no_request_uses_it() {
         let mut open = OpenTransactions::new(2);
         for sequence in 1..=3 {
-            open.add(id(sequence), ANN, Timestamp(10), sequence);
+            open.add(id(sequence), ANN, (Timestamp(10), Instant::now()), sequence);
         }
         assert_eq!(open.take(id(1), ANN), Ok(1));
         assert_eq!(open.remove_ended(|work| *work < 3), [2]);
@@ -143,11 +148,12 @@ mod tests {
     #[test]
     fn recent_timeouts_are_remembered() {
         let mut open = OpenTransactions::new(2);
+        let start = Instant::now();
         for (sequence, deadline) in [(1, 12), (2, 11), (3, 13), (4, 14)] {
-            open.add(id(sequence), ANN, Timestamp(deadline), sequence);
+            open.add(id(sequence), ANN, (Timestamp(deadline), start + Duration::from_millis(deadline)), sequence);
         }
         assert_eq!(open.take(id(1), ANN), Ok(1));
-        assert_eq!(open.expire(Timestamp(13)), [2, 3], "the first transaction is in use");
+        assert_eq!(open.expire(start + Duration::from_millis(13)), [2, 3], "the first transaction is in use");
         assert_eq!(open.put_back(id(1), 1), Some(1));
         let taken = [1, 2, 3, 4].map(|sequence| open.take(id(sequence), ANN));
         let timed_out = |at| Err(NotOpen::TimedOut { at: Timestamp(at) });

@@ -2,6 +2,7 @@
 //! [`OpenTransactions`] has the rules, and this module adds the lock and the clock.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use handfast_client::{Properties, Received, RefusalCode, Transaction};
@@ -71,7 +72,7 @@ impl TransactionTable {
     /// Removes the transactions that have timed out or lost their session, and locks the table.
     fn open(&self) -> MutexGuard<'_, OpenTransactions<Held>> {
         let lock = || self.open.lock().unwrap_or_else(PoisonError::into_inner);
-        let expired = lock().expire(wall_clock());
+        let expired = lock().expire(Instant::now());
         let ended = lock().remove_ended(|held| held.session.has_ended());
         drop((expired, ended));
         lock()
@@ -90,7 +91,7 @@ impl TransactionTable {
         self.open().add(
             id,
             user,
-            ends,
+            (ends, Instant::now() + transaction.time_left()),
             Held { transaction, last_received: last_of(received), session, _permit: permit },
         );
         let value = |text: String| HeaderValue::try_from(text).expect("an id and a time are ASCII");

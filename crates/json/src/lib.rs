@@ -58,7 +58,7 @@ pub use queue::{QueueCreated, QueueDeleted, QueueMovedRecord, QueuePurged, Queue
 pub use remote::{RemoteChanged, RemoteRecord};
 pub use resource::{FindingRecord, ResourceChanged, ResourceRecord};
 pub use sending::{ImportPreview, MessageCancelled, MessageSent, MessagesImported, PreviewRecord, ReachRecord};
-pub use server::{BackupRecord, ConsoleOpened, GaugeRecord, StatusRecord};
+pub use server::{BackupRecord, ClockChanged, ConsoleOpened, GaugeRecord, StatusRecord};
 pub use subscription::{SubscriptionChanged, SubscriptionRecord};
 pub use transaction::{TransactionOutcome, TransactionRecord, TransactionResolved};
 pub use user::{KeyRecord, RightsChanged, RightsRecord, UserChanged, UserKeyRecord, UserRecord};

@@ -20,6 +20,8 @@ pub struct StatusRecord {
     disk_limit_bytes: Option<u64>,
     connections: u64,
     connections_limit: Option<u64>,
+    /// How the clock disagrees with the log's time, and what to do about it.
+    clock_problem: Option<String>,
 }
 
 impl From<Overview> for StatusRecord {
@@ -38,6 +40,7 @@ impl From<Overview> for StatusRecord {
             disk_limit_bytes: overview.disk.limit,
             connections: overview.connections.used,
             connections_limit: overview.connections.limit,
+            clock_problem: overview.clock_problem,
         }
     }
 }
@@ -54,6 +57,12 @@ impl From<GaugeView> for GaugeRecord {
     fn from(GaugeView { name, what, value, limit }: GaugeView) -> GaugeRecord {
         GaugeRecord { name, value, limit, what }
     }
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+pub struct ClockChanged {
+    /// A sentence that says what has changed.
+    pub result: String,
 }
 
 /// A single-use login link for the console.

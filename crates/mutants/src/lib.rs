@@ -35,6 +35,16 @@ mutants! {
     WritesInTwo = "writes-in-two",
     /// After a clock was set back, time stands still until the clock has caught up (P4).
     FreezesClock = "freezes-clock",
+    /// The log's time follows the leader's clock, whatever the other voters' clocks show (P107).
+    TrustsLeadersClock = "trusts-leaders-clock",
+    /// A single server follows a jump of its clock at once (P108).
+    FollowsClockJump = "follows-clock-jump",
+    /// A restarted server believes its clock, also within one boot (P108).
+    ForgetsClockAtRestart = "forgets-clock-at-restart",
+    /// After a repair, the clocks are still compared with the log's time instead of its date (P109).
+    IgnoresClockRepair = "ignores-clock-repair",
+    /// A send for a fixed time is accepted while the log's time is ahead (P110).
+    SchedulesByLogAhead = "schedules-by-log-ahead",
     /// Entries that were proposed in an ended epoch take effect (P2).
     AppliesStaleEpochs = "applies-stale-epochs",
     /// Readers are served before the queue leader has processed all results of the same apply (G4).

@@ -251,6 +251,12 @@ pub const HEALTHY_BEHIND_MAX: Duration = Duration::from_secs(10);
 /// The number of commit times that a member keeps to compute the lag of others: some minutes' worth.
 pub const LAG_SAMPLES_MAX: usize = 4096;
 
+/// How often the log's time is compared with the other members' clocks, and reported.
+pub const CLOCK_CHECK_EVERY: Duration = Duration::from_millis(250);
+
+/// The file `clock` is written again when it is off by more than this.
+pub const CLOCK_SAVED_WITHIN: Duration = Duration::from_millis(500);
+
 /// A clock that differs by this much is shown as a problem, or keeps its member from leading (P78).
 pub const CLOCK_OFF_REPORTED: Duration = Duration::from_secs(5);
 pub const CLOCK_OFF_WRONG: Duration = Duration::from_secs(60);

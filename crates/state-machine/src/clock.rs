@@ -1,40 +1,56 @@
-//! A clock that follows the wall clock but never goes backwards.
+//! The log's time. [`Timekeeper`] decides which clocks to believe, [`Clock`] follows them without going backwards, and
+//! [`Calendar`] converts the result to dates.
 
+mod calendar;
+mod dates;
+mod timekeeper;
+
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::Timestamp;
 
+pub use self::calendar::{Calendar, Gap};
+pub use self::timekeeper::{ClockReference, ClockStatus, Reading, SavedClock, Timekeeper};
+use crate::limits::CLOCK_SLEWED_MAX;
+
 /// While the wall clock is behind, time runs slower than real time by one part in this many.
 const BRAKE: u32 = 10;
 
-/// Derives the state machine's time from the wall clock (P4). The time never goes backwards and never stops.
+/// A time that never goes backwards and never stops (P4).
 ///
-/// If the wall clock was set back, or was ahead when the state was written, time runs 10% slower until the wall clock
-/// catches up. Setting the clock back by an hour therefore lengthens a timeout slightly, not by an hour. If the wall
-/// clock jumps forward, time follows at once, because the host may have been suspended.
+/// If it is a little ahead of the clocks, it runs 10% slower until they catch up. If it is far ahead, it keeps elapsed
+/// time, and needs a repair (P109).
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Clock {
-    /// The last time that was taken from the wall clock or from the state.
-    time: Timestamp,
+    /// The last result, with its fraction of a millisecond.
+    time: Duration,
     /// The monotonic clock at that time.
-    since: Duration,
+    read_at: Option<Duration>,
+}
+
+fn since_1970(time: Timestamp) -> Duration {
+    Duration::from_millis(time.0)
 }
 
 impl Clock {
-    /// Returns the current time, given the host's two clocks and the latest time in the state. The monotonic clock may
-    /// have any fixed origin.
-    pub fn read(&mut self, wall: Timestamp, monotonic: Duration, state: Timestamp) -> Timestamp {
-        let passed = monotonic.saturating_sub(self.since);
-        let braked = self.time.after(passed - passed / BRAKE);
-        let ahead = wall.max(state);
-        // If they are equal, the state's time came from this clock. Restarting from it would lose a fraction of a
-        // millisecond on every read.
-        if ahead > braked || is(Mutant::FreezesClock) {
-            (self.time, self.since) = (ahead, monotonic);
-            return ahead;
-        }
-        braked
+    /// Returns the current time, given the range in which the clocks place it and the latest time in the state. The
+    /// monotonic clock may have any fixed origin.
+    pub fn read(&mut self, possible: RangeInclusive<Timestamp>, monotonic: Duration, state: Timestamp) -> Timestamp {
+        let passed = monotonic.saturating_sub(self.read_at.replace(monotonic).unwrap_or(monotonic));
+        let elapsed = self.time.saturating_add(passed);
+        let kept = match elapsed.saturating_sub(since_1970(*possible.end())) {
+            _ if is(Mutant::FreezesClock) => Duration::ZERO,
+            ahead if ahead <= CLOCK_SLEWED_MAX => elapsed.saturating_sub(ahead.min(passed / BRAKE)),
+            _ => elapsed,
+        };
+        self.time = kept.max(since_1970(state.max(*possible.start())));
+        self.time()
+    }
+
+    fn time(&self) -> Timestamp {
+        Timestamp(0).after(self.time)
     }
 }
 
@@ -48,7 +64,7 @@ mod tests {
         let mut clock = Clock::default();
         for (at, (wall, monotonic, state, time)) in readings.iter().enumerate() {
             let seconds = |count: u64| Timestamp(count * 1_000);
-            let told = clock.read(seconds(*wall), Duration::from_secs(*monotonic), seconds(*state));
+            let told = clock.read(seconds(*wall)..=seconds(*wall), Duration::from_secs(*monotonic), seconds(*state));
             assert_eq!(told, Timestamp(*time), "reading {at}");
         }
     }
@@ -75,13 +91,13 @@ mod tests {
     fn it_goes_on_however_often_it_is_read() {
         let (mut clock, mut state) = (Clock::default(), Timestamp(9_000));
         for read in 0..=100_000 {
-            state = clock.read(Timestamp(5_000), Duration::from_micros(read * 100), state);
+            state = clock.read(Timestamp(5_000)..=Timestamp(5_000), Duration::from_micros(read * 100), state);
         }
         assert_eq!(state, Timestamp(18_000));
     }
 
     #[test]
     fn a_state_that_is_ahead_is_where_it_goes_on_from() {
-        tells(&[(5_000, 0, 9_000, 9_000_000), (5_010, 10, 9_000, 9_009_000), (5_020, 20, 9_009, 9_018_000)]);
+        tells(&[(5_000, 0, 9_000, 9_000_000), (5_010, 10, 9_000, 9_010_000), (5_020, 20, 9_010, 9_020_000)]);
     }
 }

@@ -6,12 +6,15 @@
 pub(crate) mod audit;
 mod envelope;
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use handfast_protocol::{CoordinatorId, Incarnation, MessageId, Timestamp};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::attachment::{Approach, Attachment};
+use crate::clock::Gap;
 use crate::command::{Batch, Command};
 use crate::identity::Identity;
 use crate::limits::{ENTRY_CAPACITY_MAX, RECORD_BYTES_MAX};
@@ -89,6 +92,7 @@ const ATTACH: u8 = 5;
 const ACCESS: u8 = 7;
 const DIRECTORY: u8 = 9;
 const AUDIT: u8 = 10;
+const REPAIR_CLOCK: u8 = 11;
 
 /// The size of an entry's header: version, epoch, time, number and command count, all little-endian.
 const HEAD_BYTES: usize = 1 + 8 + 8 + 8 + 4;
@@ -189,6 +193,10 @@ fn encode_command(command: &Command, bytes: &mut Vec<u8>) {
         Command::Directory(command) => {
             bytes.push(DIRECTORY);
             part(bytes, |bytes| handfast_directory::encode_command(command, bytes));
+        }
+        Command::RepairClock { offset, gap } => {
+            bytes.push(REPAIR_CLOCK);
+            part(bytes, |bytes| put(bytes, &(Timestamp(0).after(*offset).0, gap.start.0, gap.millis)));
         }
         Command::Audit(command) => {
             bytes.push(AUDIT);
@@ -300,6 +308,11 @@ fn decode_command(rest: &mut Bytes) -> Result<Command, BatchUnreadable> {
         }
         ACCESS => Ok(Command::Access(handfast_access::decode_command(&next_part(rest)?)?)),
         DIRECTORY => Ok(Command::Directory(Box::new(handfast_directory::decode_command(&next_part(rest)?)?))),
+        REPAIR_CLOCK => {
+            let ((offset, start, millis), _) = take(&next_part(rest)?)?;
+            let gap = Gap { start: Timestamp(start), millis };
+            Ok(Command::RepairClock { offset: Duration::from_millis(offset), gap })
+        }
         AUDIT => Ok(Command::Audit(Box::new(audit::decode_command(&next_part(rest)?)?))),
         other => Err(BatchUnreadable::Kind(other)),
     }
@@ -314,6 +327,17 @@ fn next_part(rest: &mut Bytes) -> Result<Bytes, BatchUnreadable> {
     let part = rest.slice(4..end);
     *rest = rest.slice(end..);
     Ok(part)
+}
+
+pub(crate) fn encode_gaps(gaps: &[Gap]) -> Bytes {
+    let mut bytes = vec![VERSION];
+    put(&mut bytes, &Vec::from_iter(gaps.iter().map(|gap| (gap.start.0, gap.millis))));
+    bytes.into()
+}
+
+pub(crate) fn decode_gaps(bytes: &Bytes) -> Result<Vec<Gap>, BatchUnreadable> {
+    let (gaps, _) = take::<Vec<(u64, u64)>>(&versioned(bytes)?)?;
+    Ok(gaps.into_iter().map(|(start, millis)| Gap { start: Timestamp(start), millis }).collect())
 }
 
 pub(crate) fn encode_identity(identity: &Identity) -> Bytes {

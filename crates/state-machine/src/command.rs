@@ -1,5 +1,7 @@
 //! The commands in a log entry, and the results of applying them.
 
+use std::time::Duration;
+
 use handfast_access as access;
 use handfast_coordinator as coordinator;
 use handfast_directory as directory;
@@ -9,6 +11,7 @@ use uuid::Uuid;
 
 use crate::attachment::{Approach, Attached};
 use crate::audit::{AuditCommand, Audited};
+use crate::clock::Gap;
 
 /// One log entry: commands that were validated in one epoch and are applied together with one timestamp.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,6 +50,11 @@ pub enum Command {
     /// A change to users or permissions.
     Access(access::Command),
     Audit(Box<AuditCommand>),
+    /// Takes a gap out of the calendar, if that still has this offset (P109).
+    RepairClock {
+        offset: Duration,
+        gap: Gap,
+    },
     Directory(Box<directory::Command>),
 }
 
@@ -70,6 +78,9 @@ pub enum Applied {
     },
     /// `None` if no record was written.
     Audit(Option<Box<Audited>>),
+    RepairClock {
+        has_effect: bool,
+    },
     Directory {
         has_effect: bool,
     },
@@ -83,6 +94,7 @@ impl Applied {
             Applied::Queue(Ok(_))
                 | Applied::Coordinator { result: Ok(_), .. }
                 | Applied::Access(Ok(_))
+                | Applied::RepairClock { has_effect: true }
                 | Applied::Directory { has_effect: true }
         )
     }

@@ -40,6 +40,7 @@ pub(crate) use topics::suspended_subscriptions;
 mod admission;
 mod audit;
 mod authorization;
+mod clock_repair;
 mod combined;
 mod continuation;
 mod directory;
@@ -129,6 +130,7 @@ impl Leader {
             auditor: Auditor::default(),
             directory: Box::default(),
         };
+        leader.manager.set_date_offset(context.state.calendar.offset());
         for (name, remote) in context.state.queue.remotes().filter(|(_, remote)| !remote.is_machine) {
             leader.forwarder.keep(context.now, name, remote.paused);
         }
@@ -179,11 +181,15 @@ impl Leader {
         &mut self,
         context: StepContext<'_>,
         caller: Caller,
-        req: Request,
+        mut req: Request,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         self.expect_change(context, caller, &req)?;
+        if context.state.calendar.is_repaired() {
+            context.state.calendar.convert_request(&mut req);
+        }
         match req {
+            Request::RepairClock { ahead, offset } => self.repair_clock(context, caller.request, (ahead, offset), out),
             Request::Audit(req) => self.handle_audit(context, caller, *req, out),
             Request::Queue(leader::Request::SendExpress { messages }) => {
                 self.send_express(context, caller, messages, out)
@@ -356,6 +362,10 @@ impl Leader {
         ticks.into_iter().flatten().chain(self.directory.next_tick()).chain(self.envelopes.next_tick()).min()
     }
 
+    pub fn set_time_ahead(&mut self, ahead: Duration) {
+        self.manager.set_time_ahead(ahead);
+    }
+
     pub fn set_space(&mut self, space: Space) {
         self.manager.set_space(space);
     }
@@ -450,6 +460,11 @@ impl Leader {
             }
             (Continuation::Audit(continuation), Applied::Audit(audited)) => {
                 self.audit_applied(continuation, audited, out);
+                Ok(())
+            }
+            (Continuation::RepairClock { request }, Applied::RepairClock { .. }) => {
+                self.manager.set_date_offset(context.state.calendar.offset());
+                out.push(Action::Response { request, response: Ok(Response::Recorded) });
                 Ok(())
             }
             (Continuation::Directory(ticket), Applied::Directory { has_effect }) => {
@@ -652,6 +667,7 @@ impl Leader {
                     out.push(Action::Response { request, response: Err(Refusal::NotLeader) });
                 }
                 Continuation::Access { request: Some(request) }
+                | Continuation::RepairClock { request }
                 | Continuation::Audit(AuditContinuation::Respond(request, _))
                 | Continuation::Remote(RemoteContinuation::Changed { request: Some(request), .. }) => {
                     out.push(Action::Response { request, response: Err(Refusal::Unknown) });

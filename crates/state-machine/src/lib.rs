@@ -49,7 +49,7 @@ pub use handfast_mutants::BUILT_IN as MUTANTS_BUILT_IN;
 
 pub use attachment::{Approach, Attached, Attachment};
 pub use audit::{AuditCommand, AuditEntry, AuditRequest, Audited, Change};
-pub use clock::Clock;
+pub use clock::{Calendar, Clock, ClockReference, ClockStatus, Gap, Reading, SavedClock, Timekeeper};
 pub use codec::{BatchUnreadable, commands_in, decode_batch, encode_batch};
 pub use command::{Applied, Batch, Command};
 pub use envelopes::{

@@ -7,6 +7,28 @@ use std::time::Duration;
 /// with a lower level stops rather than misinterpret the data.
 pub const FEATURE_LEVEL: u16 = 14;
 
+/// The feature level from which the log's time can be repaired (P109).
+pub const CLOCK_REPAIR_LEVEL: u16 = 14;
+
+/// A smaller step of a clock, such as a leap second, is followed at once and raises no alert.
+pub const CLOCK_TOLERANCE: Duration = Duration::from_secs(5);
+
+/// In the long run, such steps may amount to one part in this many of the elapsed time.
+pub const CLOCK_DRIFT: u32 = 100;
+
+/// The time that an operator has to correct a single server's clock. A pause of a virtual machine looks the same as a
+/// jump, so an unattended server must follow in the end (P108).
+pub const CLOCK_JUMP_HELD_FOR: Duration = Duration::from_secs(3600);
+
+/// A member uses its own clock while that is this close to the majority's (P107).
+pub const CLOCKS_AGREE_WITHIN: Duration = Duration::from_secs(1);
+
+/// The log's time slows down only for a clock that is at most this far behind, which limits what a wrong clock costs.
+pub const CLOCK_SLEWED_MAX: Duration = Duration::from_secs(3600);
+
+/// Beyond this many repairs the oldest two are merged, which makes the dates between them less precise.
+pub const CALENDAR_GAPS_MAX: usize = 32;
+
 /// The first wire versions in which a destination knows the key of a message, and the other properties that P88 guards.
 /// The second is also the first with fetches.
 pub const KEYS_VERSION: u32 = 8;

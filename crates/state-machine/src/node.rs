@@ -188,6 +188,13 @@ impl<S: Store> Node<S> {
         }
     }
 
+    /// Sets [`crate::ClockStatus::ahead`] for the following requests (P110).
+    pub fn set_time_ahead(&mut self, ahead: Duration) {
+        if let Some(leader) = &mut self.leader {
+            leader.set_time_ahead(ahead);
+        }
+    }
+
     /// Handles one event and appends its actions to `out`. Call [`Node::flush`] when no more events are pending.
     pub fn step(&mut self, now: Timestamp, event: Event, out: &mut Vec<Action>) -> Result<(), Fatal> {
         let first = out.len();
@@ -197,6 +204,9 @@ impl<S: Store> Node<S> {
         }
         if let Some(held) = &mut self.held {
             held.finish_step(self.leader.as_ref().map_or(0, Leader::entries_pending), first, out);
+        }
+        if self.state.calendar.is_repaired() {
+            self.state.calendar.convert_actions(&mut out[first..]);
         }
         Ok(())
     }

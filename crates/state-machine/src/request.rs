@@ -89,6 +89,11 @@ pub enum Request {
     /// Manages remotes, or accepts messages from another queue manager.
     Remote(RemoteRequest),
     Audit(Box<AuditRequest>),
+    /// Sets the dates back, by the values of a [`crate::ClockStatus`]. -> [`Response::Recorded`]
+    RepairClock {
+        ahead: Duration,
+        offset: Duration,
+    },
     /// Reads or changes the directory of machines. -> [`Response::Directory`]
     Directory(Box<directory::Request>),
 }

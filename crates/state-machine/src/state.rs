@@ -18,6 +18,7 @@ use uuid::Uuid;
 
 use crate::attachments::Attachments;
 use crate::audit;
+use crate::clock::Calendar;
 use crate::codec::{decode_batch_knowing, decode_identity, encode_identity};
 use crate::command::{Applied, Batch, Command};
 use crate::event::Entry;
@@ -51,6 +52,7 @@ pub struct State {
     pub coordinator: coordinator::state::State,
     pub access: access::State,
     pub directory: directory::State,
+    pub calendar: Calendar,
     /// The number of commands since this process started that may have changed a public queue.
     pub(crate) queue_changes: u64,
     pub(crate) identity: Option<Identity>,
@@ -84,6 +86,7 @@ impl State {
             coordinator: coordinator::state::State::open(store)?,
             access: access::State::open(store)?,
             directory: directory::State::open(store)?,
+            calendar: Calendar::open(store)?,
             queue_changes: 0,
             identity,
             attachments: Attachments::open(store)?,
@@ -225,6 +228,9 @@ impl State {
             Command::Access(command) => Applied::Access(self.access.apply(overlay, now, command)),
             Command::Directory(command) => {
                 Applied::Directory { has_effect: self.apply_directory(overlay, now, *command) }
+            }
+            Command::RepairClock { offset, gap } => {
+                Applied::RepairClock { has_effect: self.calendar.repair(overlay, offset, gap) }
             }
             Command::Audit(command) => {
                 let follows_effect = earlier.last().is_some_and(|applied| command.follows(applied, self.level()));

@@ -36,6 +36,7 @@ fn help_and_version_are_there_for_every_command() {
         "find",
         "remove",
         "backup",
+        "clock",
         "demo",
         "completions",
         "man-pages",

@@ -25,6 +25,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 mod batch;
 mod changes;
 mod client;
+pub mod clocks;
 mod database;
 pub mod delivery;
 pub mod exhaustive;

@@ -95,7 +95,7 @@ impl Times {
 
     fn now(&mut self) -> Timestamp {
         let wall = Timestamp((self.passed - self.set_back).as_millis() as u64);
-        self.clock.read(wall, self.passed, self.server.node.state().now())
+        self.clock.read(wall..=wall, self.passed, self.server.node.state().now())
     }
 
     fn draw(&mut self, below: u64) -> u64 {

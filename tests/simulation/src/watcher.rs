@@ -168,6 +168,7 @@ fn steps(command: &Command, applied: &Applied, branches: &BTreeMap<GlobalId, Vec
             | Command::Attach { .. }
             | Command::Access(_)
             | Command::Audit(_)
+            | Command::RepairClock { .. }
             | Command::Directory(_),
             _,
         ) => Vec::new(),
@@ -186,6 +187,7 @@ fn prepares(command: &Command) -> Option<&Xid> {
         | Command::Attach { .. }
         | Command::Access(_)
         | Command::Audit(_)
+        | Command::RepairClock { .. }
         | Command::Directory(_) => None,
     }
 }

@@ -152,7 +152,7 @@ impl Leader {
                 }
                 (Ok(Plan::Topology(topology)), Some(directory)) if topology != *directory.topology() => {
                     let number = directory.topology_document().header().number.saturating_add(1);
-                    let header = directory.membership().header(Owner::Topology, number, context.now);
+                    let header = directory.membership().header(Owner::Topology, number, context.date);
                     let draft = Draft { header, body: Body::Topology(topology) };
                     out.push(Action::Order(Order::Sign { epoch: context.epoch, draft }));
                     Stage::Topology

@@ -87,7 +87,7 @@ impl Leader {
         });
         if !is_current {
             let number = stored.map_or(0, |stored| stored.header().number).saturating_add(1);
-            let header = directory.membership().header(owner, number, context.now);
+            let header = directory.membership().header(owner, number, context.date);
             let draft = Draft { header, body: Body::Listing(listing.clone()) };
             out.push(Action::Order(Order::Sign { epoch: context.epoch, draft }));
         }

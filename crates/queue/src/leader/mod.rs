@@ -87,6 +87,7 @@ mod window;
 mod xa;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use handfast_protocol::{ConnectionId, QueueName, Xid};
 use uuid::Uuid;
@@ -163,6 +164,9 @@ pub struct Manager {
     /// The messages of express sends that were acknowledged and are not applied yet (Q21).
     express: Budget,
     space: Space,
+    /// By how much the log's time exceeds the date (P109), and by how much that date is ahead of the clocks (P110).
+    date_offset: Duration,
+    time_ahead: Duration,
     sizes: Sizes,
     /// Queues that changed in this step. Their waiting receives and senders are served when the step ends.
     dirty_queues: BTreeSet<QueueId>,
@@ -208,6 +212,8 @@ impl Manager {
             staged: Budget::new(limits::STAGED_BYTES_MAX),
             express: Budget::new(limits::EXPRESS_BYTES_MAX),
             space: Space::default(),
+            date_offset: Duration::ZERO,
+            time_ahead: Duration::ZERO,
             sizes,
             dirty_queues: BTreeSet::new(),
             temporary_owners: BTreeMap::new(),

@@ -216,6 +216,11 @@ pub enum RequestRefused {
     CancelAtRemote { queue: QueueName, remote: RemoteName, address: String, id: MessageId },
     #[error("a message can be scheduled at most {} days ahead", DELAY_MAX.as_secs() / 86_400)]
     TooLate,
+    #[error(
+        "cannot schedule for a fixed time: the log's time is {seconds} s ahead of the server's clock; send with a \
+         delay, correct the clock or, if it is right, run: handfast clock repair"
+    )]
+    TimeAhead { seconds: u64 },
     #[error("queue {name} has no message at {}; see: handfast peek {name} --places", place(key))]
     NotAt { name: QueueName, key: MessageKey },
     #[error("message {id} is no longer there; look for it with: handfast find {id}")]

@@ -324,10 +324,10 @@ pub enum Deliver {
 
 impl Deliver {
     /// The delivery time, or `None` if it is not in the future.
-    pub(super) fn future_time(self, now: Timestamp) -> Option<Timestamp> {
+    pub(super) fn future_time(self, now: Timestamp, date_offset: Duration) -> Option<Timestamp> {
         let at = match self {
             Deliver::After(duration) => now.after(duration),
-            Deliver::At(at) => at,
+            Deliver::At(at) => at.after(date_offset),
         };
         (at > now).then_some(at)
     }

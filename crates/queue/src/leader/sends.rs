@@ -22,7 +22,7 @@ use super::limits::{
 use super::queues::{named, not_found};
 use super::replies::SendKind;
 use super::send_digests::{Digests, digests};
-use super::{Manager, NewBody, NewMessage, RequestRefused, Response, Space, bodies};
+use super::{Deliver, Manager, NewBody, NewMessage, RequestRefused, Response, Space, bodies};
 use crate::limits::{ACKNOWLEDGMENTS_LEVEL, INLINE_BODY_BYTES_MAX, MACHINES_LEVEL, ROUTED_BODIES_BYTES_MAX};
 use crate::{
     Body, BodyId, Command, Load, Loads, More, Once, OutgoingMessage, QueueId, QueueRecord, Refused, Unprotected,
@@ -345,9 +345,14 @@ impl Manager {
         for message in messages {
             message.properties.check()?;
             message.order_key.as_ref().map_or(Ok(()), check_order_key)?;
-            let deliver_at = message.deliver.and_then(|deliver| deliver.future_time(cx.now));
+            let deliver_at = message.deliver.and_then(|deliver| deliver.future_time(cx.now, self.date_offset));
             if deliver_at.is_some_and(|at| at > cx.now.after(DELAY_MAX)) {
                 return Err(RequestRefused::TooLate);
+            }
+            if matches!(message.deliver, Some(Deliver::At(_)))
+                && !(self.time_ahead.is_zero() || is_repeated || is(Mutant::SchedulesByLogAhead))
+            {
+                return Err(RequestRefused::TimeAhead { seconds: self.time_ahead.as_secs() });
             }
             match &message.body {
                 NewBody::Inline(bytes) if bytes.len() > self.sizes.body_bytes_max => {
@@ -546,7 +551,7 @@ impl Manager {
             if let Body::Apart { body, .. } = &body {
                 outgoing.bodies.push(*body);
             }
-            let deliver_at = deliver.and_then(|deliver| deliver.future_time(cx.now));
+            let deliver_at = deliver.and_then(|deliver| deliver.future_time(cx.now, self.date_offset));
             let expires = properties.time_to_be_received.map(|duration| cx.now.after(duration));
             outgoing.expires = earlier(outgoing.expires, deliver_at.or(expires));
             let has_more =

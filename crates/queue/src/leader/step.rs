@@ -1,5 +1,7 @@
 //! The leader's entry points. Each step takes one event and produces actions.
 
+use std::time::Duration;
+
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{Caller, QueueName, QueuePart, Timestamp};
 use handfast_store::{Store, StoreError};
@@ -45,6 +47,14 @@ impl Manager {
         }
         let of_queues = earlier(self.journal_checks.next(), self.distribution.next_tick());
         earlier(earlier(self.timers.next(), self.expiry.next()), of_queues)
+    }
+
+    pub fn set_date_offset(&mut self, offset: Duration) {
+        self.date_offset = offset;
+    }
+
+    pub fn set_time_ahead(&mut self, ahead: Duration) {
+        self.time_ahead = ahead;
     }
 
     /// Tells the leader whether there is disk space for sends and prepares (P18).

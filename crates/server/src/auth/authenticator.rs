@@ -16,7 +16,7 @@ use tonic::Status;
 use super::console_sessions::ConsoleSessions;
 use crate::net::unauthenticated::UnauthenticatedConnection;
 use crate::rpc::session::Peer;
-use crate::runtime::wall_clock::wall_clock;
+use crate::runtime::wall_clock::CheckedClock;
 
 /// The kind of listener that accepted a connection. It determines whether credentials are required.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -132,13 +132,14 @@ pub enum AuthError {
 #[derive(Debug, Clone)]
 pub struct Authenticator {
     users: watch::Receiver<Arc<State>>,
+    clock: CheckedClock,
     /// The login sessions of the web console.
     pub console_sessions: Arc<ConsoleSessions>,
 }
 
 impl Authenticator {
-    pub fn new(users: watch::Receiver<Arc<State>>) -> Authenticator {
-        Authenticator { users, console_sessions: Arc::default() }
+    pub fn new(users: watch::Receiver<Arc<State>>, clock: CheckedClock) -> Authenticator {
+        Authenticator { users, clock, console_sessions: Arc::default() }
     }
 
     /// Whether a user has ever been added, so that clients can authenticate with a key or a certificate.
@@ -163,7 +164,7 @@ impl Authenticator {
     ) -> Result<Principal, AuthError> {
         let signed_in = self.console_sessions.user_of(headers).filter(|principal| {
             // The credential used for the login may have been revoked or have expired since (S6).
-            let held = holds(&self.users.borrow(), &principal.credential, wall_clock());
+            let held = holds(&self.users.borrow(), &principal.credential, self.clock.now());
             held.is_some_and(|(user, _)| user == principal.user)
         });
         match signed_in {
@@ -178,18 +179,18 @@ impl Authenticator {
     }
 
     pub fn admit(&self, connection_info: &ConnectionInfo, headers: &HeaderMap) -> Result<Principal, AuthError> {
-        let users = Arc::clone(&self.users.borrow());
+        let (users, now) = (Arc::clone(&self.users.borrow()), self.clock.now());
         let credential = match connection_info.listener_kind {
             // A local client that presents a key acts as that key's user.
             ListenerKind::Own if users.has_users() && headers.contains_key(header::AUTHORIZATION) => {
-                shown(&users, connection_info, headers)?
+                shown(&users, connection_info, headers, now)?
             }
             ListenerKind::Own => Credential::Own,
             ListenerKind::Loopback if !users.has_users() => Credential::Open,
             ListenerKind::Network if !users.has_users() => return Err(AuthError::NoUsers),
-            ListenerKind::Loopback | ListenerKind::Network => shown(&users, connection_info, headers)?,
+            ListenerKind::Loopback | ListenerKind::Network => shown(&users, connection_info, headers, now)?,
         };
-        let (user, _) = holds(&users, &credential, wall_clock()).ok_or_else(|| wrong(&credential))?;
+        let (user, _) = holds(&users, &credential, now).ok_or_else(|| wrong(&credential))?;
         Ok(Principal {
             user,
             peer: connection_info.peer,
@@ -214,7 +215,7 @@ impl Authenticator {
     /// Waits until the principal's credential is revoked or expires (S6).
     pub async fn revoked(mut self, principal: Principal) {
         loop {
-            let now = wall_clock();
+            let now = self.clock.now();
             let held = holds(&self.users.borrow_and_update(), &principal.credential, now);
             let Some((_, ends)) = held.filter(|(user, _)| *user == principal.user) else { return };
             let ended = async {
@@ -237,10 +238,15 @@ impl Authenticator {
 }
 
 /// Returns the credential that a request presents: its key, or else the certificate of its connection.
-fn shown(users: &State, connection_info: &ConnectionInfo, headers: &HeaderMap) -> Result<Credential, AuthError> {
+fn shown(
+    users: &State,
+    connection_info: &ConnectionInfo,
+    headers: &HeaderMap,
+    now: Timestamp,
+) -> Result<Credential, AuthError> {
     let mut proofs = headers.get_all(header::AUTHORIZATION).iter();
     match (proofs.next(), proofs.next(), &connection_info.certificate) {
-        (Some(header), None, _) => key(users, header).ok_or(AuthError::WrongKey),
+        (Some(header), None, _) => key(users, header, now).ok_or(AuthError::WrongKey),
         (Some(_), Some(_), _) => Err(AuthError::WrongKey),
         (None, _, Some(certificate)) => Ok(Credential::Certificate(Arc::clone(certificate))),
         (None, _, None) => Err(AuthError::MissingCredentials),
@@ -248,10 +254,10 @@ fn shown(users: &State, connection_info: &ConnectionInfo, headers: &HeaderMap) -
 }
 
 /// Validates the key in an `Authorization` header. If the header also names a user, that must be the key's user.
-fn key(users: &State, header: &HeaderValue) -> Option<Credential> {
+fn key(users: &State, header: &HeaderValue, now: Timestamp) -> Option<Credential> {
     let shown = ShownKey::read(header.as_bytes())?;
     let hash = KeyHash(sha256(shown.key.as_bytes()));
-    let user = users.key(&hash, wall_clock())?.user;
+    let user = users.key(&hash, now)?.user;
     let is_right = shown.name.is_none_or(|name| users.name_of(user).as_str() == name);
     is_right.then_some(Credential::Key(hash))
 }
@@ -286,6 +292,7 @@ mod tests {
     use handfast_wire::key_of;
 
     use super::*;
+    use crate::wall_clock;
 
     /// The access state of a test, and the channel that publishes it.
     struct World {
@@ -299,7 +306,7 @@ mod tests {
             let store = MemStore::default();
             let state = State::open(&store).unwrap();
             let (published, users) = watch::channel(Arc::new(state.clone()));
-            (World { store, state, published }, Authenticator::new(users))
+            (World { store, state, published }, Authenticator::new(users, CheckedClock::default()))
         }
 
         fn apply(&mut self, command: Command) {

@@ -5,11 +5,9 @@ use std::time::Duration;
 use std::{fs, io};
 
 use handfast_access::{KeyHash, NewKey};
-use handfast_protocol::UserName;
+use handfast_protocol::{Timestamp, UserName};
 use handfast_tls::sha256;
 use handfast_wire::{is_key, key_of};
-
-use crate::runtime::wall_clock::wall_clock;
 
 /// A request to generate a key.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -55,8 +53,7 @@ pub enum NoKeyThere {
 }
 
 /// Returns the record that the state machine stores for a key.
-pub fn stored(key: &str, label: String, lives: Option<Duration>) -> NewKey {
-    let ends = lives.map(|lives| wall_clock().after(lives));
+pub fn stored(key: &str, label: String, ends: Option<Timestamp>) -> NewKey {
     NewKey { hash: KeyHash(sha256(key.as_bytes())), label, ends }
 }
 

@@ -15,12 +15,15 @@ use tokio::time::{Instant, sleep, timeout};
 use super::local_member::{LocalMember, link};
 use super::messages::{DiskSpace, Hello, Purpose, Status, decode, encode};
 use crate::limits::{CLUSTER_LEVEL, GOSSIP_EVERY};
+use crate::runtime::clock_watch;
 use crate::runtime::wall_clock::wall_clock;
 
 impl LocalMember {
     pub(super) fn status(&self) -> Status {
         let (known, applied, checksum) = (self.registry.known(), self.raft.progress().applied, self.checksums.latest());
         let (description, progress) = (self.description(), self.snapshots.progress());
+        // The leader reports the clocks of the others.
+        let clock_problem = self.core.epoch().and_then(|_| clock_watch::problem(self.core.clock.status()));
         let local = self.local();
         Status {
             description: Some(description),
@@ -30,7 +33,7 @@ impl LocalMember {
             applied,
             space: DiskSpace::from(local.space).into(),
             has_wrong_clock: local.has_wrong_clock,
-            problems: progress.into_iter().chain(local.problems.iter().cloned()).collect(),
+            problems: progress.into_iter().chain(clock_problem).chain(local.problems.iter().cloned()).collect(),
             settings: self.profile.shared_settings().collect(),
             known: Some(known),
             checksum,

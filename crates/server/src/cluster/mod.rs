@@ -13,6 +13,7 @@
 
 mod backups;
 mod checksums;
+mod clocks;
 mod error;
 mod gossip;
 pub mod join;
@@ -47,6 +48,7 @@ pub use local_member::{LocalMember, MemberPort, RaftThread};
 pub use profile::{ClusterSettings, MemberAddress, NotAMemberAddress, Profile};
 
 use crate::limits::HEALTHY_BEHIND_MAX;
+use crate::runtime::clock_watch;
 use crate::runtime::core_thread::Core;
 
 /// This server's view of its cluster. A single server is a cluster of one without connections to other members.
@@ -109,7 +111,7 @@ impl Cluster {
     pub fn members(&self) -> v1::Members {
         match &self.member {
             Some(member) => member.members(),
-            None => report::of_single_server(&self.profile),
+            None => report::of_single_server(&self.profile, clock_watch::problem(self.core.clock.status())),
         }
     }
 

@@ -9,14 +9,16 @@ use std::path::Path;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+use handfast_protocol::Timestamp;
 use handfast_replica::{Membership, Progress};
+use handfast_state_machine::Reading;
 use handfast_wire::v1;
 use prost::Message;
 use tokio::sync::watch;
 
 use super::messages::{Known, Status};
 use crate::mutex::lock;
-use crate::runtime::wall_clock::wall_clock;
+use crate::runtime::wall_clock::read_clocks;
 use crate::storage::data_directory::{DirectoryError, MEMBERS, write_private};
 
 pub(super) type Descriptions = BTreeMap<u64, v1::MemberDescription>;
@@ -52,6 +54,8 @@ pub(super) struct Heard {
     pub status: Status,
     /// By how many milliseconds its clock is ahead of this member's.
     pub clock_ahead_ms: i64,
+    /// Its clock, independent of later jumps of this member's.
+    pub clock: Reading,
     pub is_reachable: bool,
 }
 
@@ -155,8 +159,10 @@ impl Registry {
 
     pub fn hear(&self, id: u64, (process, link): (u64, u64), mut status: Status) {
         self.merge(status.known.take().unwrap_or_default());
-        let clock_ahead_ms = status.wall_clock_ms.wrapping_sub(wall_clock().0).cast_signed();
-        let heard = Heard { status, clock_ahead_ms, is_reachable: true };
+        let own = read_clocks();
+        let clock = Reading { wall: Timestamp(status.wall_clock_ms), ..own };
+        let clock_ahead_ms = status.wall_clock_ms.wrapping_sub(own.wall.0).cast_signed();
+        let heard = Heard { status, clock_ahead_ms, clock, is_reachable: true };
         lock(&self.contacts).insert(id, Contact { heard, at: Instant::now(), process, link });
     }
 

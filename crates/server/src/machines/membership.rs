@@ -29,7 +29,6 @@ use crate::auth::authenticator::Principal;
 use crate::limits::{DOCUMENTS_AWAITED_FOR, VERDICT_WITHIN};
 use crate::net::peer_tls::PeerStream;
 use crate::rpc::convert;
-use crate::runtime::wall_clock::wall_clock;
 
 /// HPKE's `info` for an application, which keeps it apart from envelopes.
 const APPLICATION: &[u8] = b"handfast-application-1";
@@ -115,7 +114,7 @@ impl Machines {
         let topology =
             Topology::founded(name, machine.clone(), Machine::new(self.profile.manager_id, public.signing, site));
         let membership = Box::new(self.membership(Uuid::from_bytes(id), public, machine, public));
-        let header = membership.header(Owner::Topology, 1, wall_clock());
+        let header = membership.header(Owner::Topology, 1, self.core.clock.now());
         let topology = keys.sign(Draft { header, body: Body::Topology(topology) });
         self.ask(directory::Request::Enter { membership, topology }, by).await?;
         Ok(done(None))

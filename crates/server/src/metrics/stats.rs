@@ -21,6 +21,7 @@ use crate::machines::Machines;
 use crate::net::certificates::Certificates;
 use crate::net::descriptors;
 use crate::rpc::registry::SessionRegistry;
+use crate::runtime::clock_watch;
 use crate::runtime::core_thread::Core;
 use crate::storage::disk_space::free_bytes;
 use handfast_store_rocksdb::Flusher;
@@ -89,6 +90,8 @@ impl ServerStats {
         gauges.push(latest.of(LOG_MEMORY_BYTES_MAX));
         gauges.extend(self.store.gauges());
         gauges.extend(self.disk());
+        let (clock, _) = self.core.compare_clock(self.cluster.clock_reference()).await.ok()?;
+        gauges.extend(clock_watch::gauges(clock));
         let (recovery, core) = self.core.stats().await.ok()?;
         gauges.extend(recovery.into_iter().flat_map(recovered));
         gauges.extend(core);

@@ -124,7 +124,8 @@ impl ResolvesServerCert for Certificates {
 impl Source {
     fn is_due(&self, current: &Current, now: SystemTime) -> bool {
         match self {
-            Source::BuiltInCa { .. } => now + RENEWED_BEFORE > current.ends,
+            // A certificate that was issued while the clock was ahead is not valid yet.
+            Source::BuiltInCa { .. } => now + RENEWED_BEFORE > current.ends || now + LIFE + DAY / 2 < current.ends,
             Source::Files { .. } => {
                 self.changed() != current.changed
                     || current.failed_at.is_some_and(|failed| now >= failed + RETRIED_AFTER)
@@ -217,7 +218,8 @@ mod tests {
         let next = shown(first.ends - DAY);
         assert_ne!(next, first.shown.cert[0]);
         assert_eq!(shown(first.ends), next);
-        assert!(certificates.ends() > first.ends);
+        assert!(certificates.at(first.ends).ends > first.ends);
+        assert_eq!(certificates.at(now).ends, now + LIFE, "the clock was corrected");
     }
 
     #[test]

@@ -28,10 +28,10 @@ use crate::auth::signatures::{has_signatures, verify_signatures};
 use crate::cluster::relay::Relayed;
 use crate::limits::{ATTACH_POLL, ATTACH_WITHIN};
 use crate::metrics::stats::ServerStats;
+use crate::runtime::clock_watch;
 use crate::runtime::core_thread::{Core, UNARY};
 use crate::runtime::remote_examination::{NotExamined, examine_remote};
 use crate::runtime::role::Role;
-use crate::runtime::wall_clock::wall_clock;
 use crate::storage::backup::back_up;
 
 const LIST_MEMBERS: (Rights, &str) = (Rights::GET_PROPERTIES, "list the members");
@@ -72,6 +72,9 @@ impl AdminService {
             | Decoded::StopWaiting { .. }
             | Decoded::ShowServer
             | Decoded::ShowStatus
+            | Decoded::ShowTime
+            | Decoded::ConfirmClock
+            | Decoded::RepairClock
             | Decoded::AddResource { .. }
             | Decoded::TestResource { .. }
             | Decoded::TestRemote { .. }
@@ -94,6 +97,8 @@ impl AdminService {
             }
             Decoded::TestRemote { .. } => (Rights::SET_PROPERTIES, "test remotes"),
             Decoded::ShowStatus => (Rights::GET_PROPERTIES, "see the status"),
+            Decoded::ShowTime => return self.time(),
+            Decoded::ConfirmClock | Decoded::RepairClock => (Rights::NONE, "confirm or repair the time"),
             Decoded::BackUp { directory } => return self.back_up(directory.clone(), principal).await,
             Decoded::Cluster(ClusterRequest::List) => match self.authorize_here(principal, LIST_MEMBERS) {
                 Ok(()) => return self.stats.cluster.answer(ClusterRequest::List, principal).await,
@@ -139,6 +144,8 @@ impl AdminService {
             }
             Decoded::Cluster(request) => self.stats.cluster.answer(request, principal).await,
             Decoded::Membership(request) => self.stats.machines.change_membership(request, principal).await,
+            Decoded::ConfirmClock => self.confirm_clock(principal).await.unwrap_or_else(|why| convert::refusal(&why)),
+            Decoded::RepairClock => self.repair_clock(principal).await.unwrap_or_else(|why| convert::refusal(&why)),
             _ => self.status().await,
         }
     }
@@ -191,7 +198,7 @@ impl AdminService {
             Ok(key) => key,
             Err(error) => return convert::refused(Code::NotHere, format!("cannot generate random numbers: {error}")),
         };
-        let stored = keys::stored(&key, label, lives);
+        let stored = keys::stored(&key, label, lives.map(|lives| self.core.clock.now().after(lives)));
         let req = match whose {
             KeyOwner::New { name, groups } => Access::Add { name, kind: Kind::User, groups, key: Some(stored) },
             KeyOwner::Known(user) => Access::AddKey { user, key: stored },
@@ -284,7 +291,8 @@ impl AdminService {
             name: self.stats.cluster.name(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             started_at_ms: started_at.0,
-            uptime_ms: wall_clock().0.saturating_sub(started_at.0),
+            uptime_ms: self.core.clock.now().0.saturating_sub(started_at.0),
+            clock_problem: clock_watch::problem(self.core.clock.status()).unwrap_or_default(),
         };
         v1::Reply { answer: Some(v1::reply::Answer::Status(status)) }
     }

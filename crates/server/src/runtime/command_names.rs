@@ -27,6 +27,7 @@ fn names(command: &Command) -> Vec<&'static str> {
         Command::Attach { .. } => vec!["attach"],
         Command::Directory(command) => vec![of_directory(command)],
         Command::Audit(_) => vec!["audit"],
+        Command::RepairClock { .. } => vec!["repair-clock"],
         Command::Access(command) => vec![of_access(command)],
     }
 }

@@ -12,7 +12,7 @@ use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::JoinHandle;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use handfast_access as access;
@@ -22,7 +22,10 @@ use handfast_crash_points::{CrashPoint, is_armed, reach_about};
 use handfast_directory::{Directory, Order};
 use handfast_protocol::{RequestId, Timestamp};
 use handfast_queue::leader;
-use handfast_state_machine::{Action, Clock, EnvelopeTask, Event, Fatal, Node, Refusal, Request, Response};
+use handfast_state_machine::{
+    Action, ClockReference, ClockStatus, EnvelopeTask, Event, Fatal, Node, Reading, Refusal, Request, Response,
+    SavedClock, Timekeeper,
+};
 use handfast_store::{Deferred, Store, StoreError};
 use tokio::runtime::Builder;
 use tokio::sync::mpsc::error::TrySendError;
@@ -37,7 +40,7 @@ use super::audit;
 use super::command_names::commands_of_all;
 use super::remote_links::LinkCommand;
 use super::resource_calls::Call;
-use super::wall_clock::wall_clock;
+use super::wall_clock::{CheckedClock, read_clocks};
 use crate::limits::{CORE_INPUTS_MAX, ENTRIES_AHEAD_MAX, EVENTS_PER_ROUND, REQUESTS_PER_ROUND};
 use crate::metrics::histogram::Times;
 
@@ -66,6 +69,7 @@ struct Inputs {
 /// Starts the thread. It ends on [`Input::Stop`], or with an error if the state machine fails (D12).
 pub fn start<S: Store + 'static>(
     node: Node<Deferred<S>>,
+    saved_clock: Option<SavedClock>,
     effects: Effects,
     times: Arc<Times>,
     ended: oneshot::Sender<Result<(), Fatal>>,
@@ -74,7 +78,9 @@ pub fn start<S: Store + 'static>(
         (mpsc::channel(CORE_INPUTS_MAX), mpsc::channel(CORE_INPUTS_MAX));
     let inputs = Inputs { asked: of_connections, events: happened };
     let (publishes, users) = watch::channel(Arc::new(node.state().access.clone()));
-    let thread = CoreThread::new(node, effects, times, publishes);
+    let timekeeper = saved_clock.map(Timekeeper::resume).unwrap_or_default();
+    let thread = CoreThread { timekeeper, ..CoreThread::new(node, effects, times, publishes) };
+    let clock = thread.clock.clone();
     let (next_connection, epochs) = (Arc::clone(&thread.next_connection), thread.epochs.subscribe());
     let directory = thread.directory.subscribe();
     let (built, handed_over) = std::sync::mpsc::sync_channel(1);
@@ -96,15 +102,15 @@ pub fn start<S: Store + 'static>(
     })?;
     let runtime = handed_over.recv().expect("the thread says how it began")?;
     Ok((
-        Core { asked, events, runtime, next_request: Arc::default(), next_connection, users, directory, epochs },
+        Core { asked, events, runtime, next_request: Arc::default(), next_connection, users, directory, epochs, clock },
         handle,
     ))
 }
 
 struct CoreThread<S: Store> {
     node: Node<Deferred<S>>,
-    clock: Clock,
-    began: Instant,
+    timekeeper: Timekeeper,
+    clock: CheckedClock,
     effects: Effects,
     times: Arc<Times>,
     /// The waiter of each open request. Commits also have their start time, for the latency histogram.
@@ -141,8 +147,8 @@ impl<S: Store> CoreThread<S> {
         CoreThread {
             directory: watch::Sender::new(node.state().directory.shared().cloned()),
             node,
-            clock: Clock::default(),
-            began: Instant::now(),
+            timekeeper: Timekeeper::default(),
+            clock: CheckedClock::default(),
             effects,
             times,
             waiters: BTreeMap::new(),
@@ -232,11 +238,25 @@ impl<S: Store> CoreThread<S> {
     }
 
     fn now(&mut self) -> Timestamp {
-        self.clock.read(wall_clock(), self.began.elapsed(), self.node.state().now())
+        self.timekeeper.read(read_clocks(), self.node.state())
+    }
+
+    fn compare_clock(&mut self, reference: ClockReference) -> (ClockStatus, SavedClock) {
+        let (clocks, state) = (read_clocks(), self.node.state());
+        self.timekeeper.compare_with(reference);
+        self.timekeeper.read(clocks, state);
+        let mut status = self.timekeeper.status(clocks, state);
+        if self.epoch().is_none() {
+            // A follower's time is not the log's.
+            status.ahead = Duration::ZERO;
+        }
+        self.clock.publish(Reading { wall: self.timekeeper.date(clocks, state), ..clocks }, status);
+        (status, self.timekeeper.save(clocks))
     }
 
     fn take(&mut self, input: Input) -> Result<Round, Fatal> {
-        let now = self.now();
+        let clocks = read_clocks();
+        let now = self.timekeeper.read(clocks, self.node.state());
         match input {
             // An earlier request of this session may have been refused at the end of its epoch.
             Input::Request { caller, waiter, .. }
@@ -252,6 +272,7 @@ impl<S: Store> CoreThread<S> {
                 }
                 let since = is_commit(&req).then(Instant::now);
                 self.waiters.insert(caller.request, (waiter, since));
+                self.node.set_time_ahead(self.timekeeper.status(clocks, self.node.state()).ahead);
                 self.node.set_address(address.map(|address| address.to_canonical()));
                 self.node.step(now, Event::Request { caller, request: req }, &mut self.actions)?;
             }
@@ -267,11 +288,14 @@ impl<S: Store> CoreThread<S> {
             Input::Event(event) => self.node.step(now, event, &mut self.actions)?,
             Input::Lead { tenure, event } => {
                 self.carry_out();
-                // A jump of the wall clock while this member followed must not reach the log (P78).
-                (self.tenure, self.clock) = (tenure, Clock::default());
-                let now = self.now();
+                self.tenure = tenure;
+                let now = self.timekeeper.lead(clocks, self.node.state());
                 self.node.step(now, event, &mut self.actions)?;
             }
+            Input::CompareClock(reference, reply) => {
+                reply.send(self.compare_clock(reference)).ok();
+            }
+            Input::ConfirmClock => self.timekeeper.confirm(clocks),
             Input::Read(StateReader(read)) => read(self.node.state()),
             Input::Committed { entries, applied } => {
                 if is_armed() {

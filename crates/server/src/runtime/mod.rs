@@ -4,6 +4,7 @@
 //! databases, and [`remote_links`] forwards messages to remotes.
 
 mod audit;
+pub mod clock_watch;
 mod command_names;
 pub mod core_thread;
 pub mod health_checks;

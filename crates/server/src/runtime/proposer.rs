@@ -120,6 +120,9 @@ pub async fn follow_leadership(
         let now = leadership.borrow_and_update().clone();
         let input = match now {
             Leadership::Leader { tenure, .. } => {
+                if core.compare_clock(cluster.await_clock_reference().await).await.is_err() {
+                    return StopReason::Shutdown;
+                }
                 let event = Event::Lead { leadership: Uuid::now_v7(), manager_id, incarnation, level: cluster.level() };
                 Input::Lead { tenure, event }
             }

@@ -26,7 +26,6 @@ use super::flush::{FlushFailed, flush};
 use crate::auth::authenticator::Principal;
 use crate::metrics::stats::ServerStats;
 use crate::runtime::role::Role;
-use crate::runtime::wall_clock::wall_clock;
 use handfast_store_rocksdb::{OpenError, RocksStore};
 
 #[derive(Debug, thiserror::Error)]
@@ -75,7 +74,7 @@ pub async fn back_up(
     to: PathBuf,
     by: &Principal,
 ) -> Result<v1::BackedUp, BackupError> {
-    let up_to = wall_clock();
+    let up_to = stats.core.clock.now();
     // After the flush, the store contains every acknowledged write.
     flush(&stats.core, &stats.replica, &stats.store).await?;
     let ([_, store], reserve) = (stats.directories.clone(), stats.reserve);

@@ -4,6 +4,7 @@
 
 pub(crate) mod backup;
 mod backup_directory;
+pub mod clock_file;
 pub mod data_directory;
 pub mod disk_space;
 pub mod flush;

@@ -26,6 +26,9 @@ pub(crate) fn describe(context: StepContext<'_>, request: &Request) -> Result<Op
         Request::Access(request) => of_access(context, request),
         Request::Remote(request) => of_remote(context, request),
         Request::Directory(request) => super::directory::describe(context, request),
+        Request::RepairClock { ahead, .. } => {
+            Some(Change::new(AuditAction::ClockRepair, &"", format!("{} s back", ahead.as_secs())))
+        }
         Request::Audit(request) => match &**request {
             AuditRequest::Record(change) => Some(change.clone()),
             AuditRequest::Read(_) => None,

@@ -128,6 +128,15 @@ pub(crate) fn apply(
     Ok(Some(audited))
 }
 
+/// Returns the times of the last change up to `time`, and of the first one after it.
+pub(crate) fn changes_around(store: &dyn Store, time: Timestamp) -> Result<[Option<Timestamp>; 2], StoreError> {
+    let overlay = Overlay::new(store);
+    let [used, _] = positions(&overlay)?;
+    let next = Series::Changes.partition(&overlay, used.clone(), |stored| stored.at <= time)?;
+    let read = |position| used.contains(&position).then(|| Series::Changes.get(&overlay, position)).transpose();
+    Ok([read(next.wrapping_sub(1))?, read(next)?].map(|stored| Some(stored?.at)))
+}
+
 /// The records of one series that a read has not examined yet.
 struct Unread {
     series: Series,

@@ -83,6 +83,7 @@ impl Leader {
             Continuation::Access { request } | Continuation::Remote(RemoteContinuation::Changed { request, .. }) => {
                 *request
             }
+            Continuation::RepairClock { request } => Some(*request),
             Continuation::Directory(ticket) => ticket.request(),
             _ => None,
         };

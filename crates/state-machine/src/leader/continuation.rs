@@ -43,6 +43,9 @@ pub(super) enum Continuation {
     },
     Remote(RemoteContinuation),
     Audit(AuditContinuation),
+    RepairClock {
+        request: RequestId,
+    },
     Directory(Box<Ticket>),
 }
 

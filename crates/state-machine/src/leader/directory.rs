@@ -76,6 +76,7 @@ impl Leader {
         let seen = directory::Context {
             state: &state.directory,
             now: context.now,
+            date: state.calendar.date(context.now),
             incarnation: identity.incarnation,
             epoch: self.epoch,
             catalog_revision: state.queue_changes + state.access.revision(),
@@ -150,7 +151,11 @@ fn catalog(state: &State) -> Catalog {
         recipient: settings.recipient.map(Box::new),
     });
     let keys = state.access.signing_keys();
-    let user_keys = keys.map(|key| UserKey { user: state.access.name_of(key.user), key: key.key, ended: key.ended });
+    let user_keys = keys.map(|key| UserKey {
+        user: state.access.name_of(key.user),
+        key: key.key,
+        ended: key.ended.map(|ended| state.calendar.date(ended)),
+    });
     Catalog { queues: queues.collect(), user_keys: user_keys.collect() }
 }
 

@@ -255,7 +255,7 @@ fn signing_keys(context: StepContext<'_>, id: Option<KeyId>) -> access::Response
     let view = |key: &access::SigningKey| access::SigningKeyView {
         user: access.name_of(key.user),
         key: key.key,
-        ended: key.ended,
+        ended: key.ended.map(|ended| context.state.calendar.date(ended)),
     };
     let mut keys: Vec<_> = match id {
         Some(id) => access.signing_key(id).map(view).into_iter().collect(),
@@ -265,7 +265,7 @@ fn signing_keys(context: StepContext<'_>, id: Option<KeyId>) -> access::Response
         keys.extend(foreign_signing_key(context, id));
     }
     keys.sort_by(|one, other| one.user.cmp(&other.user));
-    access::Response::SigningKeys { keys, as_of: context.now }
+    access::Response::SigningKeys { keys, as_of: context.state.calendar.date(context.now) }
 }
 
 /// Looks for a key in the documents of the other machines. Any of them can publish any key, so a key that two of them

@@ -106,6 +106,7 @@ pub fn requires_session(request: &Request) -> bool {
         Request::BeginReceive { .. } | Request::BeginReceiveMany { .. } => true,
         Request::Participant(_)
         | Request::Audit(_)
+        | Request::RepairClock { .. }
         | Request::Access(_)
         | Request::SendCommit { .. }
         | Request::ReportAhead { .. }
@@ -137,6 +138,7 @@ pub fn requires_queue_manager(request: &Request) -> bool {
         | Request::Recover { .. } => true,
         Request::Coordinator(_)
         | Request::Audit(_)
+        | Request::RepairClock { .. }
         | Request::Access(_)
         | Request::ReportAhead { .. }
         | Request::Rollback { .. }

@@ -80,6 +80,7 @@ pub(crate) fn effect(request: &Request) -> Effect {
         },
         Request::Directory(request) if request.is_change() => Effect::Durable,
         Request::Directory(_) => Effect::None,
+        Request::RepairClock { .. } => Effect::Durable,
         Request::Audit(request) => match **request {
             AuditRequest::Read(_) => Effect::None,
             AuditRequest::Record(_) => Effect::Durable,

@@ -87,6 +87,7 @@ pub(crate) fn holds_memory(request: &Request) -> bool {
         Request::BeginReceive { .. } | Request::BeginReceiveMany { .. } => true,
         Request::Participant(_)
         | Request::Audit(_)
+        | Request::RepairClock { .. }
         | Request::Access(_)
         | Request::SendCommit { .. }
         | Request::ReportAhead { .. }
@@ -242,6 +243,7 @@ pub fn response_size(request: &Request) -> ResponseSize {
             | RemoteRequest::TakeEnvelope { .. }
             | RemoteRequest::Probe { .. } => ResponseSize::Small,
         },
+        Request::RepairClock { .. } => ResponseSize::Small,
         Request::Audit(_) | Request::Directory(_) => ResponseSize::List,
         Request::BeginReceive { .. } => ResponseSize::Message,
         Request::BeginReceiveMany { batch, .. } => batch_size(batch),

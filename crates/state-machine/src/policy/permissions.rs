@@ -148,6 +148,7 @@ pub(crate) fn required_permissions(request: &Request) -> Requirements<'_> {
         Request::Remote(request) => remote_permissions(request),
         Request::Directory(request) if request.is_change() => administrators("change the directory"),
         Request::Directory(_) => ANY_USER,
+        Request::RepairClock { .. } => administrators("repair the time"),
         Request::Audit(request) => match **request {
             AuditRequest::Read(_) => on_manager(Rights::GET_PERMISSIONS, "read the audit log"),
             // Only the server makes this request, for a user whom it has authorized.

@@ -293,6 +293,12 @@ fn of_machine(things: &Things) -> Vec<Row> {
             ADMINISTRATORS,
         ),
         (
+            "repair-clock",
+            Given::Nothing,
+            Request::RepairClock { ahead: Duration::ZERO, offset: Duration::ZERO },
+            ADMINISTRATORS,
+        ),
+        (
             "read-audit",
             Given::Manager(Rights::GET_PERMISSIONS),
             Request::Audit(Box::new(AuditRequest::Read(Default::default()))),

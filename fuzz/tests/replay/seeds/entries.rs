@@ -14,7 +14,7 @@ use handfast_queue as queue;
 use handfast_queue::command::RemovalFate;
 use handfast_queue::topic::{Recipients, SubscriptionId, TopicCommand};
 use handfast_queue::{BodyId, MessageKey, OutgoingMessage, QueueId, StageId, Work};
-use handfast_state_machine::{Approach, Batch, Command, encode_batch, local_branch};
+use handfast_state_machine::{Approach, Batch, Command, Gap, encode_batch, local_branch};
 use uuid::Uuid;
 
 use super::{Seed, id, seed};
@@ -23,12 +23,14 @@ pub fn seeds() -> Vec<Seed> {
     let batch = |commands| Batch { epoch: 4, now: Timestamp(1_700_000_000_000), number: 6, commands };
     let queues = queue_commands().into_iter().map(Command::Queue);
     let coordinators = coordinator_commands().into_iter().map(Command::Coordinator);
+    let gap = Gap { start: Timestamp(7), millis: 9 };
     let batches = [
         ("machine", batch(machine_commands())),
         ("queues", batch(queues.collect())),
         ("coordinator", batch(coordinators.collect())),
         ("access", batch(access_commands().into_iter().map(Command::Access).collect())),
         ("audit", batch(audit_commands())),
+        ("clock", batch(vec![Command::RepairClock { offset: Duration::ZERO, gap }])),
         ("nothing", batch(Vec::new())),
     ];
     let mut seeds: Vec<Seed> =

@@ -185,7 +185,7 @@ impl Process {
     }
 
     pub fn step(&mut self, now: Timestamp, event: Event) -> Result<(), Failure> {
-        let time = self.clock.read(self.wall(now), monotonic(now), self.engine.node.state().now());
+        let time = self.clock.read(self.wall(now)..=self.wall(now), monotonic(now), self.engine.node.state().now());
         let stepped = self.engine.node.step(time, event, &mut self.actions);
         stepped.map_err(|fatal| Failure::Broken(fatal.to_string()))?;
         self.engine.node.flush(time, &mut self.actions);
@@ -252,7 +252,7 @@ impl Process {
     /// The time that the server's own clock shows.
     pub fn time(&self, now: Timestamp) -> Timestamp {
         let mut clock = self.clock;
-        clock.read(self.wall(now), monotonic(now), self.engine.node.state().now())
+        clock.read(self.wall(now)..=self.wall(now), monotonic(now), self.engine.node.state().now())
     }
 
     fn wall(&self, now: Timestamp) -> Timestamp {

@@ -7,7 +7,7 @@ use std::fs;
 use handfast_simulation::plan::Mutant;
 
 /// The rule, the fault that it prevents, and the mutants that cause this fault, or tests as `FILE::FUNCTION`.
-const RULES: [(&str, &str, &[&str]); 103] = [
+const RULES: [(&str, &str, &[&str]); 107] = [
     ("P1", "a delayed message about an old transaction ends a new transaction", &["reuses-transaction-ids"]),
     (
         "P2",
@@ -22,6 +22,14 @@ const RULES: [(&str, &str, &[&str]); 103] = [
         "after the clock is set back by an hour, nothing expires, times out or is swept for that hour",
         &["freezes-clock"],
     ),
+    ("P107", "a leader's clock that is an hour ahead expires an hour's messages at once", &["trusts-leaders-clock"]),
+    (
+        "P108",
+        "a mistyped date expires messages and delivers scheduled ones early",
+        &["follows-clock-jump", "forgets-clock-at-restart"],
+    ),
+    ("P109", "after a repair, timers do not count the time for which the server was down", &["ignores-clock-repair"]),
+    ("P110", "a message for tomorrow is delivered now", &["schedules-by-log-ahead"]),
     (
         "P6",
         "a message is consumed although its row was silently rolled back",
@@ -395,7 +403,7 @@ const RULES: [(&str, &str, &[&str]); 103] = [
     ),
     (
         "P78",
-        "a clock that is an hour ahead expires an hour's messages at once",
+        "the leader checks certificates against a wrong date",
         &[
             "crates/server/src/cluster/report.rs::p78_a_clock_is_wrong_only_against_a_quorum_that_agrees",
             "crates/server/src/cluster/plan.rs::p78_p82_an_unfit_leader_transfers_only_to_a_fit_voter",

@@ -105,6 +105,7 @@ fn queue_refusal_code(refused: &leader::RequestRefused) -> Code {
         }
         RequestRefused::MessageGone { .. } => Code::NotFound,
         RequestRefused::MessageBusy { .. } | RequestRefused::MessageInFlight { .. } => Code::SharingViolation,
+        RequestRefused::TimeAhead { .. } => Code::Invalid,
         RequestRefused::TooLate | RequestRefused::NeedsLevel { .. } => Code::Invalid,
         RequestRefused::NoAcknowledgmentQueue { .. } | RequestRefused::AwaitCombined => Code::Invalid,
         RequestRefused::NotForTemporary => Code::Invalid,

@@ -29,6 +29,9 @@ pub enum Decoded {
     },
     ShowServer,
     ShowStatus,
+    ShowTime,
+    ConfirmClock,
+    RepairClock,
     /// A driver checks and prepares the resource, and the server then registers it with the coordinator.
     AddResource {
         name: ResourceName,
@@ -90,6 +93,9 @@ pub fn request(wire: v1::Request) -> Result<Decoded, Malformed> {
         Ask::KeepAlive(_) => return Ok(Decoded::KeepAlive),
         Ask::ShowServer(_) => return Ok(Decoded::ShowServer),
         Ask::ShowStatus(_) => return Ok(Decoded::ShowStatus),
+        Ask::ShowTime(_) => return Ok(Decoded::ShowTime),
+        Ask::ConfirmClock(_) => return Ok(Decoded::ConfirmClock),
+        Ask::RepairClock(_) => return Ok(Decoded::RepairClock),
         Ask::BackUp(wire) => return Ok(Decoded::BackUp { directory: wire.directory.into() }),
 
         Ask::CreateQueue(wire) => Request::Queue(queues::create(wire)?),

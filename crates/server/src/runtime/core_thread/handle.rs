@@ -12,12 +12,15 @@ use handfast_coordinator::{Ended, Identity};
 use handfast_directory::Directory;
 use handfast_protocol::{Caller, ConnectionId, Gauge, QueueName, RemoteName, RequestId, UserId};
 use handfast_queue::Tally;
-use handfast_state_machine::{Event, Recovery, Refusal, Request, Response, State};
+use handfast_state_machine::{
+    ClockReference, ClockStatus, Event, Recovery, Refusal, Request, Response, SavedClock, State,
+};
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
 use tokio::task;
 
 use super::input::{Input, StateReader, Waiter};
+use crate::runtime::wall_clock::CheckedClock;
 
 /// The connection id of requests without a session. It never disconnects.
 pub(crate) const UNARY: ConnectionId = ConnectionId(0);
@@ -42,6 +45,7 @@ pub struct Core {
     pub(super) users: watch::Receiver<Arc<access::State>>,
     pub(super) directory: watch::Receiver<Option<Arc<Directory>>>,
     pub(super) epochs: watch::Receiver<Option<u64>>,
+    pub clock: CheckedClock,
 }
 
 impl Core {
@@ -162,6 +166,13 @@ impl Core {
         let (reply, identity) = oneshot::channel();
         self.send(Input::Identity(reply)).await?;
         identity.await.map_err(|_| Stopped)
+    }
+
+    /// See [`Input::CompareClock`].
+    pub(crate) async fn compare_clock(&self, reference: ClockReference) -> Result<(ClockStatus, SavedClock), Stopped> {
+        let (reply, compared) = oneshot::channel();
+        self.send(Input::CompareClock(reference, reply)).await?;
+        compared.await.map_err(|_| Stopped)
     }
 
     /// See [`Input::Counts`].

@@ -8,7 +8,9 @@ use bytes::Bytes;
 use handfast_coordinator::{Ended, Identity};
 use handfast_protocol::{Caller, Gauge, QueueName};
 use handfast_queue::Tally;
-use handfast_state_machine::{Entry, Event, Recovery, Refusal, Request, Response, State};
+use handfast_state_machine::{
+    ClockReference, ClockStatus, Entry, Event, Recovery, Refusal, Request, Response, SavedClock, State,
+};
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 
 use super::put;
@@ -82,6 +84,9 @@ pub enum Input {
         tenure: u64,
         event: Event,
     },
+    /// Replaces what the host's clock is compared with, and publishes the result.
+    CompareClock(ClockReference, oneshot::Sender<(ClockStatus, SavedClock)>),
+    ConfirmClock,
     Read(StateReader),
     Committed {
         entries: Vec<Entry>,

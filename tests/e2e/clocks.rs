@@ -1,0 +1,150 @@
+//! Servers with wrong clocks. libfaketime gives each process a wall clock of its own.
+
+use std::env::consts::ARCH;
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+use handfast_protocol::Timestamp;
+use handfast_server::wall_clock;
+use serde_json::Value;
+
+use crate::cluster::Cluster;
+use crate::harness::{Run, Server, each, http_get, until};
+use crate::http::request;
+use crate::http::visitor::Visitor;
+
+const HOUR: Duration = Duration::from_secs(3600);
+
+fn set_clock(server: &Server, offset: &str) {
+    fs::write(server.path("offset.new"), offset).unwrap();
+    fs::rename(server.path("offset.new"), server.path("offset")).unwrap();
+}
+
+/// Kills the server, and gives its next process a clock with this offset.
+fn stop_with_clock(server: &mut Server, offset: &str) {
+    until("the time is saved", || server.data().join("clock").exists());
+    server.kill();
+    set_clock(server, offset);
+    let places = [&format!("lib/{ARCH}-linux-gnu"), "lib64", "lib"];
+    let libraries = places.map(|place| format!("/usr/{place}/faketime/libfaketimeMT.so.1"));
+    let library = libraries.into_iter().find(|file| Path::new(file).exists()).expect("libfaketime is installed");
+    let switches = ["FAKETIME_NO_CACHE", "FAKETIME_DONT_FAKE_MONOTONIC", "NO_FAKE_STAT"];
+    let files = [("LD_PRELOAD", library), ("FAKETIME_TIMESTAMP_FILE", server.path("offset").display().to_string())];
+    let variables = switches.map(|name| (name, "1".to_owned())).into_iter().chain(files);
+    server.program.variables = variables.map(|(name, value)| (name.to_owned(), value)).collect();
+}
+
+/// Leaves the server as little to compare its clock with as a reboot does.
+fn forget_boot(server: &Server) {
+    fs::remove_file(server.data().join("clock")).unwrap();
+}
+
+fn json(server: &Server, line: &str) -> Value {
+    server.run_line(&format!("{line} --output json")).json()
+}
+
+fn set_timers(server: &Server) {
+    server.run_all(&["queue create q", "send q offer --ttbr 1h --once first", "send q rent --after 12h"]);
+}
+
+#[track_caller]
+fn assert_timers_run(server: &Server) {
+    server.run_all(&["send q offer --ttbr 1h --once first"]);
+    assert_eq!(each(&json(server, "peek q"), "body"), ["offer"]);
+    assert_eq!([&server.queue("q")["scheduled"], &server.queue("dead-letter")["messages"]], [1, 0]);
+}
+
+#[track_caller]
+fn assert_alerts(server: &Server, gauge: &str, remedy: &str) {
+    for command in ["status", "member list"] {
+        assert!(server.run_line(command).text().contains(remedy), "{command}");
+    }
+    let (metrics, prefix) = (http_get(server.address(), "/metrics"), format!("handfast_{gauge} "));
+    assert_ne!(metrics.lines().find_map(|line| line.strip_prefix(&prefix)).unwrap(), "0");
+    Visitor::new(server).sees("", &[remedy]);
+    until("the log names the remedy", || server.log().contains(remedy));
+}
+
+#[test]
+fn p108_a_single_server_follows_a_jump_only_when_it_is_confirmed() {
+    let mut server = Server::start();
+    set_timers(&server);
+    stop_with_clock(&mut server, "+2d");
+    server.start_again();
+    assert_timers_run(&server);
+    set_clock(&server, "+0");
+    assert_eq!(json(&server, "status")["clock_problem"], Value::Null);
+    let begun = request(&server, "POST /v1/transactions", "");
+
+    set_clock(&server, "+3d");
+    let commit = format!("POST /v1/transactions/{}/commit", begun.header("handfast-transaction").unwrap());
+    assert_eq!(request(&server, &commit, "").json()["outcome"], "committed");
+    assert_alerts(&server, "clock_jump_seconds", "handfast clock confirm");
+    assert_timers_run(&server);
+    server.run_line("clock repair").refused(1);
+
+    let user = json(&server, "user add ann --expires 1h");
+    let as_ann = Run::of(server.command(&["clock", "confirm"]).env("HANDFAST_KEY", user["key"].as_str().unwrap()));
+    assert!(as_ann.stderr.contains("only an administrator"), "{}", as_ann.stderr);
+    server.run_all(&["clock confirm"]);
+    until("the timers end", || each(&json(&server, "peek q"), "body") == ["rent"]);
+    assert_eq!(each(&json(&server, "audit --action clock"), "action"), ["clock.confirm"]);
+}
+
+#[test]
+fn p109_a_log_that_is_ahead_is_repaired_and_keeps_its_timers() {
+    let mut server = Server::start().with_queues(&["earlier"]);
+    let created = server.queue("earlier")["created_at"].clone();
+    stop_with_clock(&mut server, "+1y");
+    forget_boot(&server);
+    server.start_again();
+    set_timers(&server);
+    set_clock(&server, "+0");
+    let tomorrow = wall_clock().after(24 * HOUR);
+    let send = format!("send q fixed --at {tomorrow}");
+    assert!(server.run_line(&send).refused(1).contains("handfast clock repair"));
+    assert_alerts(&server, "clock_log_ahead_seconds", "handfast clock repair");
+
+    assert_eq!(request(&server, "POST /v1/clock/repair", "").status, 200);
+    server.kill();
+    server.start_again();
+    assert!(server.run_line("clock repair").done().starts_with("nothing to repair"));
+    assert_timers_run(&server);
+    server.run_all(&[&send]);
+    let is_near = |date: &str, other: Timestamp| date.parse::<Timestamp>().unwrap().0.abs_diff(other.0) < 600_000;
+    let scheduled = json(&server, "peek q+later");
+    let [rent, fixed] = each(&scheduled, "deliver_at")[..] else { panic!("{scheduled}") };
+    assert!(is_near(rent, wall_clock().after(12 * HOUR)) && fixed == tomorrow.to_string(), "{scheduled}");
+    let audit = json(&server, &format!("audit --since 1h --until {tomorrow}"));
+    assert_eq!(each(&audit, "action"), ["queue.create", "queue.create", "clock.repair"]);
+    assert!(each(&audit, "at").iter().all(|at| is_near(at, wall_clock())), "{audit}");
+    assert_eq!(server.queue("earlier")["created_at"], created);
+}
+
+#[test]
+fn p107_the_log_follows_only_a_majority_of_the_clocks() {
+    let mut cluster = Cluster::start();
+    set_timers(&cluster[0]);
+    for member in &mut cluster.members {
+        stop_with_clock(member, "+0");
+        forget_boot(member);
+    }
+    // With two voters running, neither can tell which clock is wrong, and both may lead.
+    set_clock(&cluster[0], "+2d");
+    cluster.members[..2].iter_mut().for_each(Server::start_again);
+    cluster.until("the wrong clock leads", || cluster[0].run_line("member lead a").code == Some(0));
+    assert_timers_run(&cluster[0]);
+    assert!(cluster[0].run_line("clock confirm").refused(1).contains("majority"));
+
+    set_clock(&cluster[1], "+2d");
+    cluster.until("the timers end", || each(&json(&cluster[0], "peek q"), "body") == ["rent"]);
+    cluster.members.iter().for_each(|member| set_clock(member, "+0"));
+    cluster.until("the log is ahead", || cluster[1].run_line("member list").text().contains("handfast clock repair"));
+    cluster[1].run_all(&["clock repair"]);
+    cluster[2].start_again();
+    cluster.wait_until_one_may_fail();
+    cluster.restart_leader();
+    assert_eq!(json(&cluster[2], "status")["clock_problem"], Value::Null);
+    cluster.compare();
+}
