@@ -6,7 +6,6 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use bytes::Bytes;
 use handfast_queue::leader::Space;
 use handfast_replica::Link;
 use handfast_state_machine::limits::FEATURE_LEVEL;
@@ -66,7 +65,7 @@ impl LocalMember {
         self.local().cannot_reach.remove(&to);
         while address() == opened_at {
             link.send(encode(&self.status())).await?;
-            timeout(self.profile.unreachable_after(), link.receive()).await??;
+            self.registry.merge(decode(timeout(self.profile.unreachable_after(), link.receive()).await??)?);
             *reached = Instant::now();
             sleep(GOSSIP_EVERY).await;
         }
@@ -83,7 +82,8 @@ impl LocalMember {
                     return Err(io::Error::other("two processes answer as this member"));
                 }
                 self.registry.hear(hello.number, (hello.process, number), status);
-                link.send(Bytes::new()).await?;
+                // A member with a new address hears no status, and learns only from this where the leader has moved.
+                link.send(encode(&self.registry.known())).await?;
             }
         }
         .await;

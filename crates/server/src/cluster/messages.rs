@@ -42,7 +42,7 @@ pub enum Purpose {
     Control = 1,
     Log = 2,
     Snapshot = 3,
-    /// The sender's [`Status`] at intervals, each acknowledged by an empty frame.
+    /// The sender's [`Status`] at intervals, each acknowledged by the receiver's [`Known`] or an empty frame.
     Gossip = 4,
     /// One client connection, as HTTP.
     Relay = 5,

@@ -141,7 +141,7 @@ impl Registry {
         self.merge(Known { roster: roster_of(&progress.committed_membership), acknowledged });
     }
 
-    fn merge(&self, other: Known) {
+    pub fn merge(&self, other: Known) {
         // Only a new membership wakes the waiting tasks.
         self.known.send_if_modified(|known| {
             let is_newer = other.roster.index > known.roster.index;
