@@ -151,6 +151,33 @@ fn a_member_starts_at_another_address_although_its_join_address_is_gone() {
 }
 
 #[test]
+fn a_member_with_a_new_address_finds_a_leader_that_has_moved_meanwhile() {
+    let mut cluster = Cluster::start();
+    let relaunch = |old: Server| Server::launch(old.program.clone(), old.into_directory(), &free_address(), None);
+    let mut last = cluster.members.remove(2);
+    last.kill();
+    let moved = relaunch(cluster.members.remove(1));
+    cluster.members.push(moved);
+    cluster.until("b has moved", || cluster.list().iter().any(|row| row["address"] == cluster[1].address()));
+    cluster.until("b leads", || cluster.run(&["member", "lead", "b"]).code == Some(0));
+    cluster.members.push(relaunch(last));
+    cluster.wait_until_one_may_fail();
+}
+
+#[test]
+fn a_server_joins_a_directory_at_a_follower() {
+    let mut cluster = Cluster::empty(handfast, super::ELECTION_TIMEOUT);
+    cluster.add(&["--name", "hq"]);
+    cluster.run(&["directory", "create", "acme", "--site", "main"]).done();
+    cluster.grow();
+    let till = Server::start_with(&["--name", "till"]);
+    till.run(&["directory", "join", &cluster[cluster.follower()].url(), "--site", "main"]).done();
+    cluster.run(&["queue", "create", "orders"]).done();
+    till.run(&["send", "orders@hq", "one"]).done();
+    cluster.until("the message arrives", || cluster[0].queue("orders")["messages"] == 1);
+}
+
+#[test]
 fn a_mistyped_member_address_is_reported() {
     let mut cluster = Cluster::start();
     let member = cluster.follower();

@@ -145,6 +145,13 @@ impl Cluster {
         (urls, self.profile.description.url.clone())
     }
 
+    /// The leader, if that is another member and reachable.
+    pub(crate) fn other_leader(&self) -> Option<v1::MemberDescription> {
+        let member = self.member.as_ref()?;
+        let leader = (*member.leader.borrow())?;
+        member.registry.description(leader)
+    }
+
     /// Resolves when a single server has accepted a join, and must restart as the first member.
     pub async fn first_join(&self) {
         self.first_join.notified().await;

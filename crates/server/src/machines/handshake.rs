@@ -18,7 +18,7 @@ use tokio::time::timeout;
 
 use super::Machines;
 use super::frames::{in_time, out_of_turn, read_frame, read_handshake, say};
-use super::keys::MachineKeys;
+use super::keys::{JOIN_NAME, MachineKeys, NAME};
 use crate::limits::VERDICT_WITHIN;
 use crate::mutex::lock;
 use crate::net::peer_tls::PeerStream;
@@ -31,30 +31,32 @@ enum Caller {
 }
 
 /// Calls all servers in these addresses side by side, and yields the results as they come. Of the members of a cluster,
-/// only the leader answers.
+/// only the leader answers a machine. `name` is the server name for TLS.
 pub(super) fn call_all<'a>(
     keys: &'a MachineKeys,
+    name: &'static str,
     addresses: &[String],
 ) -> FuturesUnordered<impl Future<Output = io::Result<(PeerStream, EncodedKey)>> + use<'a>> {
     let lists = addresses.iter().filter_map(|address| address.parse::<ServerList>().ok());
-    lists.flat_map(|list| list.urls().to_vec()).map(|url| call(keys, url)).collect()
+    lists.flat_map(|list| list.urls().to_vec()).map(|url| call(keys, name, url)).collect()
 }
 
-async fn call(keys: &MachineKeys, url: String) -> io::Result<(PeerStream, EncodedKey)> {
+async fn call(keys: &MachineKeys, name: &'static str, url: String) -> io::Result<(PeerStream, EncodedKey)> {
     let url: Uri = url.split('#').next().unwrap_or_default().parse().map_err(io::Error::other)?;
     let port = url.port_u16().unwrap_or(if url.scheme_str() == Some("https") { 443 } else { 80 });
     let address = format!("{}:{port}", url.host().unwrap_or_default());
     let failed = |cause: String| io::Error::other(format!("{address}: {cause}"));
     let stream = TcpStream::connect(&address).await.map_err(|error| failed(error.to_string()))?;
     stream.set_nodelay(true)?;
-    let refused = "the server does not answer as a machine of a directory, or a proxy ends TLS before it";
-    keys.connect(stream).await.map_err(|error| failed(format!("{refused} ({error})")))
+    let refused = "the server does not answer as a machine of a directory, does not lead its cluster, or a proxy \
+                   ends TLS before it";
+    keys.connect(name, stream).await.map_err(|error| failed(format!("{refused} ({error})")))
 }
 
 impl Machines {
     /// Calls a machine, and serves the connection.
     pub(super) async fn dial(self: Arc<Self>, machine: MachineName, key: EncodedKey, addresses: Vec<String>) {
-        let (problem, is_not_listed) = match in_time(self.reach(key, &addresses)).await {
+        let (problem, is_not_listed) = match in_time(self.reach(&machine, key, &addresses)).await {
             Ok(Some(stream)) => return self.serve(stream, machine, key, true).await,
             Ok(None) => ("it has refused this machine, which is not in its directory any more".to_owned(), true),
             Err(error) => (error.to_string(), false),
@@ -66,9 +68,16 @@ impl Machines {
     }
 
     /// Returns `None` if the other machine does not list this one.
-    async fn reach(&self, key: EncodedKey, addresses: &[String]) -> io::Result<Option<PeerStream>> {
+    async fn reach(
+        &self,
+        machine: &MachineName,
+        key: EncodedKey,
+        addresses: &[String],
+    ) -> io::Result<Option<PeerStream>> {
         let (keys, directory) = self.identity()?;
-        let (mut calls, mut failure) = (call_all(&keys, addresses), io::Error::other("it has no valid address"));
+        // Until the machine's document arrives, only the URL of the join is known, which may be a follower's.
+        let name = if directory.listing(machine).is_some() { NAME } else { JOIN_NAME };
+        let (mut calls, mut failure) = (call_all(&keys, name, addresses), io::Error::other("it has no valid address"));
         while let Some(called) = calls.next().await {
             failure = match called {
                 Ok((mut stream, found)) if found == key => match introduce(&mut stream, &directory).await {
@@ -91,6 +100,15 @@ impl Machines {
     pub(crate) fn accept(self: Arc<Self>, stream: TcpStream, slot: Arc<UnauthenticatedConnection>) {
         let Ok(stream) = stream.into_std() else { return };
         let machines = Arc::clone(&self);
+        if !self.cluster.is_leader() {
+            self.runtime.spawn(async move {
+                if let Ok(Err(error)) = timeout(VERDICT_WITHIN, machines.relay_applicant(stream)).await {
+                    tracing::debug!(%error, "a join cannot be relayed to the leader");
+                }
+                drop(slot);
+            });
+            return;
+        }
         self.spawn(async move {
             if let Err(error) = machines.answer(stream, &slot).await {
                 tracing::debug!(%error, "a call from another machine has failed");

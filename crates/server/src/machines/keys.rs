@@ -14,13 +14,16 @@ use tokio::net::TcpStream;
 
 use super::{Machines, key_file};
 use crate::mutex::lock;
-use crate::net::peer_tls::{PeerStream, PeerTls, certificate_of, is_hello_for};
+use crate::net::peer_tls::{PeerStream, PeerTls, certificate_of, is_hello_for, is_hello_with};
 
 /// The ALPN name by which the listener recognizes a machine.
 const PROTOCOL: &[u8] = b"handfast-machine";
 
 /// The name in every machine's certificate. It is never checked.
-const NAME: &str = "machine.handfast.invalid";
+pub(super) const NAME: &str = "machine.handfast.invalid";
+
+/// The server name in the TLS hello of a server that wants to join, by which a follower knows to relay it.
+pub(super) const JOIN_NAME: &str = "join.handfast.invalid";
 
 pub struct MachineKeys {
     pub signing: PrivateKey,
@@ -62,8 +65,8 @@ impl MachineKeys {
         with_key(self.tls.accept(stream).await?)
     }
 
-    pub(super) async fn connect(&self, stream: TcpStream) -> io::Result<(PeerStream, EncodedKey)> {
-        with_key(self.tls.connect(NAME, stream).await?)
+    pub(super) async fn connect(&self, name: &'static str, stream: TcpStream) -> io::Result<(PeerStream, EncodedKey)> {
+        with_key(self.tls.connect(name, stream).await?)
     }
 }
 
@@ -76,6 +79,10 @@ fn with_key(stream: PeerStream) -> io::Result<(PeerStream, EncodedKey)> {
 /// Whether the first bytes of a connection are a machine's TLS hello.
 pub(crate) fn is_machine_hello(first: &[u8]) -> bool {
     is_hello_for(PROTOCOL, first)
+}
+
+pub(super) fn is_applicant_hello(first: &[u8]) -> bool {
+    is_hello_with(first, |hello| hello.server_name() == Some(JOIN_NAME))
 }
 
 /// Checks the signature of a document.

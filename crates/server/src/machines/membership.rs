@@ -23,7 +23,7 @@ use uuid::Uuid;
 
 use super::frames::{in_time, out_of_turn, read_frame, read_handshake, say};
 use super::handshake::call_all;
-use super::keys::MachineKeys;
+use super::keys::{JOIN_NAME, MachineKeys};
 use super::{Machines, token};
 use crate::auth::authenticator::Principal;
 use crate::limits::{DOCUMENTS_AWAITED_FOR, VERDICT_WITHIN};
@@ -229,7 +229,8 @@ async fn apply(keys: &MachineKeys, url: &str, application: &Application) -> io::
 }
 
 async fn first_answer(keys: &MachineKeys, url: &str) -> io::Result<PeerStream> {
-    let (mut calls, mut failure) = (call_all(keys, &[url.to_owned()]), io::Error::other("the URL is not valid"));
+    let (mut calls, mut failure) =
+        (call_all(keys, JOIN_NAME, &[url.to_owned()]), io::Error::other("the URL is not valid"));
     while let Some(called) = calls.next().await {
         match called {
             Ok((stream, _)) => return Ok(stream),

@@ -12,6 +12,7 @@
 mod envelopes;
 mod frames;
 mod handshake;
+mod join_relay;
 pub(crate) mod key_file;
 mod keys;
 mod link;

@@ -9,8 +9,8 @@ use rustls::client::Resumption;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
-use rustls::server::Acceptor;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::server::{Acceptor, ClientHello};
 use rustls::version::TLS13;
 use rustls::{ClientConfig, DigitallySignedStruct, DistinguishedName, ServerConfig, SignatureScheme};
 use tokio::net::TcpStream;
@@ -62,10 +62,14 @@ pub(crate) fn certificate_of(stream: &PeerStream) -> io::Result<&CertificateDer<
 }
 
 /// Whether the first bytes of a connection are a peer's TLS hello. It is small enough to arrive in one segment.
-pub(crate) fn is_hello_for(protocol: &[u8], mut first: &[u8]) -> bool {
+pub(crate) fn is_hello_for(protocol: &[u8], first: &[u8]) -> bool {
+    is_hello_with(first, |hello| hello.alpn().is_some_and(|mut offered| offered.any(|name| name == protocol)))
+}
+
+pub(crate) fn is_hello_with(mut first: &[u8], condition: impl FnOnce(ClientHello<'_>) -> bool) -> bool {
     let mut acceptor = Acceptor::default();
     let Ok(Ok(Some(accepted))) = acceptor.read_tls(&mut first).map(|_| acceptor.accept()) else { return false };
-    accepted.client_hello().alpn().is_some_and(|mut offered| offered.any(|name| name == protocol))
+    condition(accepted.client_hello())
 }
 
 /// Accepts every certificate whose owner proves that it has the key.

@@ -1,0 +1,31 @@
+//! A follower passes the connection of a server that wants to join the directory on to the leader. TLS runs from end to
+//! end. The relay is short, because the new machine learns the addresses of all members with the first documents.
+
+use std::io;
+
+use tokio::io::copy_bidirectional;
+use tokio::net::TcpStream;
+
+use super::Machines;
+use super::keys::is_applicant_hello;
+use crate::limits::TLS_HELLO_PEEKED_BYTES;
+
+impl Machines {
+    pub(super) async fn relay_applicant(&self, stream: std::net::TcpStream) -> io::Result<()> {
+        let (mut stream, mut first) = (TcpStream::from_std(stream)?, [0; TLS_HELLO_PEEKED_BYTES]);
+        let length = stream.peek(&mut first).await?;
+        if !is_applicant_hello(&first[..length]) {
+            return Ok(());
+        }
+        let leader = self.cluster.other_leader().ok_or_else(|| io::Error::other("there is no leader"))?;
+        let mut upstream = TcpStream::connect(&leader.address).await?;
+        let is_loopback = |stream: &TcpStream| stream.peer_addr().map(|peer| peer.ip().to_canonical().is_loopback());
+        // Such a leader admits local callers without a token, and would take this member for the caller.
+        let needs_no_token = leader.url.starts_with("http://") && is_loopback(&upstream)?;
+        if needs_no_token && !(self.is_loopback_only() && is_loopback(&stream)?) {
+            return Err(io::Error::other("the leader serves only its own host"));
+        }
+        upstream.set_nodelay(true)?;
+        copy_bidirectional(&mut stream, &mut upstream).await.map(drop)
+    }
+}
