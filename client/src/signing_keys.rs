@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, UNIX_EPOCH};
 
 use handfast_crypto::PublicKey;
 use handfast_protocol::{KeyId, Timestamp};
@@ -66,7 +67,9 @@ impl Handfast {
         time: Timestamp,
     ) -> Result<Option<SigningKeyView>, RequestError> {
         let known = self.pool.signing_keys.lock().get(&id).cloned();
-        if let Some((key, _)) = known.filter(|(key, as_of)| key.ended_at.is_some() || time < *as_of) {
+        // A repair of the server's time can date later messages before an answer that lies in the future.
+        let soon = Timestamp(0).after(UNIX_EPOCH.elapsed().unwrap_or_default() + Duration::from_secs(5));
+        if let Some((key, _)) = known.filter(|(key, as_of)| key.ended_at.is_some() || time < *as_of && *as_of <= soon) {
             return Ok(Some(key));
         }
         let (mut keys, as_of) = self.list_signing_keys(id.to_string()).await?;

@@ -162,8 +162,10 @@ export class Handfast extends Administration {
       const { keyId: id } = asReceived("message", message).signature();
       const arrivedAt = message.arrivedAt.getTime();
       let known = this.#signingKeys.get(id);
+      // A repair of the server's time can date later messages before an answer that lies in the future.
+      const soon = Date.now() + 5000;
       // An answer without an end says nothing about the time after it.
-      if (!known || (known.keys[0]?.endedAtMs === undefined && arrivedAt >= known.asOfMs)) {
+      if (!known || (known.keys[0]?.endedAtMs === undefined && (arrivedAt >= known.asOfMs || known.asOfMs > soon))) {
         known = await this.#server.ask({ listSigningKeys: { id } }, "signingKeys");
       }
       const [key] = known.keys;

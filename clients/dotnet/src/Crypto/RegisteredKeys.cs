@@ -19,7 +19,9 @@ internal sealed class RegisteredKeys
     {
         var signature = Signature.Of(message.AllHeaders);
         var id = signature.KeyId;
-        if (!byId.TryGetValue(id, out var known) || (known.EndedAt is null && message.ArrivedAt >= known.AsOf))
+        // A repair of the server's time can date later messages before an answer that lies in the future.
+        if (!byId.TryGetValue(id, out var known) || known.AsOf > DateTimeOffset.UtcNow.AddSeconds(5)
+            || (known.EndedAt is null && message.ArrivedAt >= known.AsOf))
         {
             var request = new Proto().Text(1, id);
             var answer = await server.AskAsync(Ask.ListSigningKeys, request, token).ConfigureAwait(false);

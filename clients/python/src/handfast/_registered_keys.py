@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import time
+
 from . import _wire as wire
 from ._arguments import as_epoch_ms
 from ._names import as_queue
@@ -17,8 +19,10 @@ async def verify(server: Server, message: Received, signed_for: str | None) -> S
         raise TypeError(f"message must be a received message, not {type(message).__name__}")
     signature, arrived_at_ms = message._signature(), as_epoch_ms("arrived_at", message.arrived_at)
     known = server.signing_keys.get(signature.key_id)
+    # A repair of the server's time can date later messages before an answer that lies in the future.
+    soon_ms = (time.time() + 5) * 1000
     # An answer without an end says nothing about the time after it.
-    if known is None or (known.keys[0].ended_at_ms is None and arrived_at_ms >= known.as_of_ms):
+    if known is None or (known.keys[0].ended_at_ms is None and not arrived_at_ms < known.as_of_ms <= soon_ms):
         known = await server.ask(wire.ListSigningKeys(signature.key_id), wire.SigningKeys)
         if not known.keys:
             raise bad_signature(f"key {signature.key_id} is not registered")

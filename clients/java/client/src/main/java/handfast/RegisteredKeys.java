@@ -19,7 +19,9 @@ final class RegisteredKeys {
     Signer verify(Received message, String signedFor) {
         SignatureHeader signature = SignatureHeader.of(message.allHeaders());
         Known known = byId.get(signature.keyId());
-        if (known == null || known.endedAt == null && !message.arrivedAt().isBefore(known.asOf)) {
+        // A repair of the server's time can date later messages before an answer that lies in the future.
+        if (known == null || known.asOf.isAfter(Instant.now().plusSeconds(5))
+            || known.endedAt == null && !message.arrivedAt().isBefore(known.asOf)) {
             known = lookUp(signature.keyId());
             byId.put(signature.keyId(), known);
         }
