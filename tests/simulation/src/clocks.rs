@@ -121,7 +121,8 @@ impl Clocks {
             0..=2 => self.send()?,
             3 | 4 => {
                 let error_ms = self.one_of(&[30_000, 1_800_000, 172_800_000]) * self.one_of(&[1, -1]);
-                self.wrong = Some(WrongClock { host, error_ms, since: self.real });
+                let since = self.wrong.as_ref().map_or(self.real, |wrong| wrong.since);
+                self.wrong = Some(WrongClock { host, error_ms, since });
             }
             5 => self.wrong = None,
             6 => self.isolated = Some(host).filter(|host| *host != self.leader),
