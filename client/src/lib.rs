@@ -149,11 +149,11 @@ pub use handfast_db_postgres::{PostgresBranch, PostgresStatementError, blame_of}
 pub use handfast_db_sqlite::{SqliteBranch, SqliteRow, SqliteStatementError, blame_of_sqlite};
 pub use handfast_protocol::{
     Acknowledge, AcknowledgmentClass, BadSignature, Blame, Bqual, Closed, CoordinatorId, DeadLetter, DeadLetterReason,
-    DeliveryOptions, EncodedKey, FullQueue, GlobalId, Gtrid, Heuristic, Incarnation, KeyId, KeyIdError, MessageId,
-    MessageInvalid, Nonce, Order, Outcome, PrepareVote, Priority, ProducerName, ProducerNameError, ProducerSequence,
-    Properties, QueueName, QueueNameError, Require, Resource, ResourceKind, ResourceName, ResourceNameError,
-    RetryDelays, Rights, RightsOn, ServerListError, SettingInvalid, Settings, SettingsInForce, Timestamp, UnknownRight,
-    Xid, settings,
+    DeliveryOptions, EncodedKey, FullQueue, GlobalId, Gtrid, Heuristic, Incarnation, KeyId, KeyIdError, LostCommits,
+    MessageId, MessageInvalid, Nonce, Order, Outcome, PrepareVote, Priority, ProducerName, ProducerNameError,
+    ProducerSequence, Properties, QueueName, QueueNameError, Require, Resource, ResourceKind, ResourceName,
+    ResourceNameError, RetryDelays, Rights, RightsOn, ServerListError, SettingInvalid, Settings, SettingsInForce,
+    Timestamp, UnknownRight, Xid, settings,
 };
 pub use handfast_protocol::{AuditAction, AuditFilter, AuditPage, AuditRecord};
 pub use handfast_protocol::{MsmqReason, NameError, QueueList};

@@ -6,6 +6,7 @@
 #[cfg(test)]
 mod codec_test;
 mod command;
+mod history;
 mod record;
 
 use bincode::config::{Configuration, Limit, LittleEndian, Varint};
@@ -18,6 +19,9 @@ use uuid::Uuid;
 use crate::limits::RECORD_BYTES_MAX;
 
 pub use command::{decode_command, encode_command};
+pub(crate) use history::{
+    HistoryRecord, decode_commit, decode_history, encode_commit, encode_discarded, encode_history,
+};
 pub(crate) use record::{
     HorizonRecord, OrderRecord, OutcomeRecord, decode_horizon, decode_identity, decode_order, decode_outcome,
     decode_resource, decode_transaction, encode_horizon, encode_identity, encode_order, encode_outcome,

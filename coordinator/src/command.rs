@@ -3,6 +3,7 @@
 use handfast_protocol::{GlobalId, Heuristic, Outcome, ResourceName, Timestamp};
 
 use crate::Resource;
+use crate::state::Loss;
 
 /// A durable change to the coordinator's state. Under presumed abort, nothing is logged for a transaction that rolls
 /// back before it is delegated or decided (D4).
@@ -33,6 +34,10 @@ pub enum Command {
     ForgetOutcomes { before: Timestamp },
     /// Records that the resource's marker rows up to `through` were deleted (P14). -> [`Done::Recorded`]
     MarkersCleared { resource: ResourceName, through: GlobalId },
+    /// Adds to the unconfirmed loss of the commit history with this series (P111). -> [`Done::Recorded`]
+    CommitsLost { series: u64, loss: Loss },
+    /// Ends the report of a loss. Refused if the resource's loss is another by now. -> [`Done::Recorded`]
+    ConfirmLoss { resource: ResourceName, loss: Loss },
 }
 
 /// A branch, identified by the name of its resource. Its xid is derived from the transaction id.
@@ -69,6 +74,10 @@ pub enum Refused {
     EpochEnded { id: GlobalId, epoch: u64 },
     #[error("transaction {id} has no heuristic outcome to forget")]
     NothingToForget { id: GlobalId },
+    #[error("resource {name} has no lost commits to confirm")]
+    NoLoss { name: ResourceName },
+    #[error("resource {name} has lost further commits meanwhile; see: handfast resource list")]
+    LossChanged { name: ResourceName },
     /// The transaction is delegated, so only its last resource can decide it (P11).
     #[error("transaction {id} is delegated and undecided")]
     Undecided { id: GlobalId },

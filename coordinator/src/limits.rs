@@ -76,6 +76,32 @@ pub const SCANNED_BRANCHES_MAX: usize = 10_000;
 /// It is longer than an abandoned marker query can keep running in a database.
 pub const MARKERS_PERIOD: Duration = Duration::from_secs(30);
 
+/// The first feature level that records the commits of each database (P111).
+pub const HISTORY_LEVEL: u16 = 14;
+
+/// The size of the ring of each database's commits, which is part of the stored format. Each takes about 80 bytes in
+/// the store, and no memory. A loss of older commits is reported with its time span, but they are not counted.
+pub const COMMITS_KEPT: u64 = if cfg!(test) { 16 } else { 1_000_000 };
+
+/// The maximum number of commit histories that are kept for removed or replaced resources, which may be added again.
+pub const HISTORIES_UNREGISTERED_MAX: usize = 16;
+
+/// The maximum number of queues that the report of a loss names.
+pub const SOURCES_KEPT_MAX: usize = 32;
+
+/// The interval at which each database's commits are verified (P111). An idle database is only read.
+pub const VERIFY_PERIOD: Duration = Duration::from_secs(2);
+
+/// The maximum number of marker rows that one statement verifies, which makes up to 100 kB of SQL. MariaDB turns a list
+/// of 1,000 values into a join.
+pub const VERIFIED_AT_ONCE_MAX: u64 = 999;
+
+/// The pause before missing marker rows are looked for again. A restore creates a table before it fills it.
+pub const RECHECK_AFTER: Duration = Duration::from_secs(1);
+
+/// How long the verification may fail before that is the resource's problem.
+pub const UNVERIFIED_REPORTED_AFTER: Duration = Duration::from_secs(40);
+
 /// The retention period of outcomes. At most [`OUTCOMES_KEPT_MAX`] are retained (P20).
 pub const OUTCOMES_KEPT_FOR: Duration = Duration::from_secs(24 * 60 * 60);
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use handfast_protocol::{GlobalId, Heuristic, Outcome, ResourceName, RollbackReason, Timestamp, Xid};
+use handfast_protocol::{GlobalId, Heuristic, LostCommits, Outcome, ResourceName, RollbackReason, Timestamp, Xid};
 
 use crate::{CallFailed, Identity, Refused, Remembered, Resource, Token};
 
@@ -73,6 +73,10 @@ pub enum Request {
         name: ResourceName,
     },
     ListResources,
+    /// Ends the report that a database has lost commits (P111).
+    ConfirmLoss {
+        name: ResourceName,
+    },
     /// Accepts a database that was last used by an unknown coordinator, or by a later state of this one (P3).
     Adopt {
         name: ResourceName,
@@ -227,6 +231,8 @@ pub struct ResourceView {
     /// Why the resource is not attached, with the remedy.
     pub problem: Option<String>,
     pub in_doubt: u64,
+    /// The loss that no operator has confirmed yet. The host describes it in `problem`.
+    pub lost: Option<LostCommits>,
 }
 
 /// The reason why a request was refused. A refused request has no effect.

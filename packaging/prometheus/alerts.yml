@@ -157,6 +157,13 @@ groups:
           summary: Resource {{ $labels.resource }} is unavailable
           description: >-
             `handfast resource test NAME` gives the cause.
+      - alert: HandfastResourceLostCommits
+        expr: handfast_resource_lost_commits > 0
+        labels: {severity: critical}
+        annotations:
+          summary: Database {{ $labels.resource }} has lost commits
+          description: >-
+            `handfast resource list` gives the time span, and says how to replay it.
   - name: handfast-remotes
     rules:
       - alert: HandfastRemoteUnreachable

@@ -62,6 +62,7 @@ actions! {
     RemoteResume = "remote.resume",
     ResourceAdd = "resource.add",
     ResourceAdopt = "resource.adopt",
+    ResourceConfirmLoss = "resource.confirm-loss",
     ResourceRemove = "resource.remove",
     SiteCreate = "site.create",
     SiteGate = "site.gate",

@@ -2,7 +2,9 @@
 
 use uuid::Uuid;
 
-use crate::{CoordinatorId, GlobalId, Heuristic, Incarnation, Outcome, PrepareVote, ResourceName, Xid};
+use crate::{
+    CoordinatorId, GlobalId, Heuristic, Incarnation, MarkerCheck, MarkersFound, Outcome, PrepareVote, ResourceName, Xid,
+};
 
 /// Identifies a coordinator to a resource. Each resource records the identity and compares it on the next attach, which
 /// detects restored and cloned data directories.
@@ -52,6 +54,8 @@ pub enum ResourceRequest {
     Fence { id: GlobalId },
     /// Deletes the `committed` marker rows with `from <= gtrid <= through`. The response is [`ResourceResponse::Done`].
     ClearMarkers { from: GlobalId, through: GlobalId },
+    /// Verifies that a database still has commits. The response is [`ResourceResponse::Checked`].
+    CheckMarkers(Box<MarkerCheck>),
     /// Allows a service to discard its record of a heuristically completed branch. The response is
     /// [`ResourceResponse::Done`].
     Forget { xid: Xid },
@@ -78,6 +82,7 @@ pub enum ResourceResponse {
     Done,
     Heuristic(Heuristic),
     Fenced(Outcome),
+    Checked(MarkersFound),
 }
 
 /// A request that produced no response. The request may or may not have taken effect, and is retried.

@@ -46,6 +46,7 @@ pub mod settings;
 mod temporary;
 mod text;
 mod timestamp;
+mod watermark;
 mod xid;
 
 pub use acknowledgment::{Acknowledge, AcknowledgmentClass, UnknownClass, UnknownEvent};
@@ -85,4 +86,5 @@ pub use rights::{Rights, RightsOn, UnknownRight};
 pub use server_list::{ServerList, ServerListError};
 pub use settings::{Closed, FullQueue, Order, Require, RetryDelays, SettingInvalid, Settings, SettingsInForce};
 pub use timestamp::{MomentError, Timestamp, TimestampError, parse_moment};
+pub use watermark::{LostCommits, MarkerCheck, MarkersFound, Watermark};
 pub use xid::{Bqual, Gtrid, IdTooLong, Xid, XidInvalid};

@@ -58,6 +58,12 @@ enum Action {
         #[arg(value_parser = resource_name)]
         name: ResourceName,
     },
+    /// End the report that a database has lost commits, after you have repaired its data or accepted the loss
+    ConfirmLoss {
+        /// Name of the resource
+        #[arg(value_parser = resource_name)]
+        name: ResourceName,
+    },
     /// Remove a resource; fails if it has in-doubt transactions
     Remove {
         /// Name of the resource
@@ -101,11 +107,16 @@ impl Args {
                 notes.iter().for_each(|note| print_note(&format!("note: {note}")));
             }
             Action::List => {
-                let views = handfast.resources().await?;
+                let views = handfast.resources_with_losses().await?;
                 let records: Vec<ResourceRecord> = views.into_iter().map(ResourceRecord::from).collect();
                 print_list(output, &records, &["name", "kind", "address", "attached", "in_doubt", "problem"])?;
             }
             Action::Test { name } => return test(&handfast, options, &name).await,
+            Action::ConfirmLoss { name } => {
+                handfast.confirm_loss(name.as_str()).await?;
+                let changed = ResourceChanged { resource: name.as_str(), action: "confirmed" };
+                print_done(output, &changed, &format!("loss at resource {name} confirmed"))?;
+            }
             Action::Remove { name } => {
                 handfast.remove_resource(name.as_str()).await?;
                 done(&name, "removed")?;

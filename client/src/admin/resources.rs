@@ -1,6 +1,6 @@
 //! Registering, testing and removing resources.
 
-use handfast_protocol::ResourceKind;
+use handfast_protocol::{LostCommits, ResourceKind, Timestamp};
 use handfast_wire::v1;
 
 use crate::error::RequestError;
@@ -36,10 +36,28 @@ impl Handfast {
     }
 
     pub async fn resources(&self) -> Result<Vec<ResourceView>, RequestError> {
+        Ok(self.resources_with_losses().await?.into_iter().map(|(view, _)| view).collect())
+    }
+
+    /// Like [`Self::resources`], each with the commits that it has lost, unless an operator has confirmed the loss.
+    pub async fn resources_with_losses(&self) -> Result<Vec<(ResourceView, Option<LostCommits>)>, RequestError> {
         let answer = self.session.send_request(Ask::ListResources(v1::ListResources {})).await?;
         let found = expect_response!(self.session, answer, Resources, "list resources")?;
-        let views = found.resources.into_iter().map(ResourceView::try_from).collect::<Result<Vec<_>, _>>();
+        let read = |wire: v1::ResourceState| {
+            let lost = wire.lost.map(|lost| LostCommits {
+                count: lost.count,
+                from: Timestamp(lost.from_ms),
+                to: Timestamp(lost.to_ms),
+            });
+            ResourceView::try_from(wire).map(|view| (view, lost))
+        };
+        let views = found.resources.into_iter().map(read).collect::<Result<Vec<_>, _>>();
         views.map_err(|malformed| self.session.unreadable(malformed))
+    }
+
+    /// Ends the report that a database has lost commits. It repairs nothing.
+    pub async fn confirm_loss(&self, name: &str) -> Result<(), RequestError> {
+        self.done(Ask::ConfirmLoss(v1::ConfirmLoss { name: name.to_owned() })).await
     }
 
     /// Checks a resource's configuration and returns one finding per check.

@@ -27,7 +27,7 @@ pub struct ResourceView {
     pub resource: Resource,
     /// Whether recovery and commits may use the resource.
     pub is_attached: bool,
-    /// Why the resource is not attached and how to fix the problem; empty if it is attached.
+    /// What is wrong with the resource and how to fix it; empty if nothing is.
     pub problem: String,
     /// The number of transactions that are in doubt at this resource.
     pub in_doubt: u64,

@@ -208,6 +208,8 @@ fn fixtures_of_commands() {
         (Command::Forget { id: id() }, "0106c0fb2c010203"),
         (Command::ForgetOutcomes { before: Timestamp(5) }, "010705"),
         (Command::MarkersCleared { resource: name("ledger"), through: id() }, "0108066c6564676572c0fb2c010203"),
+        (Command::CommitsLost { series: 9, loss: loss() }, "010a090102030405"),
+        (Command::ConfirmLoss { resource: name("stock"), loss: loss() }, "010b0573746f636b0102030405"),
     ];
     for (command, bytes) in table {
         assert_eq!(hexadecimal(&encoded(&command)), bytes, "{command:?}");
@@ -247,4 +249,20 @@ fn fixtures_of_records() {
     for (stored, bytes) in table {
         assert_eq!(hexadecimal(&stored), bytes);
     }
+}
+
+fn loss() -> crate::state::Loss {
+    let commits = handfast_protocol::LostCommits { count: 1, from: Timestamp(2), to: Timestamp(3) };
+    crate::state::Loss { commits, numbers: 4..5 }
+}
+
+#[test]
+fn commit_histories_keep_their_bytes() {
+    let history =
+        crate::state::History { series: 9, since: Timestamp(8), next: 0, sources: vec![6], loss: Some(loss()) };
+    let owner = (name("stock"), Uuid::from_u128(7));
+    assert_eq!(hexadecimal(&encode_history(&owner, &history)), "0100090573746f636b07080106010102030405");
+    assert_eq!(hexadecimal(&encode_discarded(9, 2)), "01010902");
+    let commit = crate::state::Commit { number: 4, id: id(), from: Timestamp(5), to: Timestamp(6) };
+    assert_eq!(hexadecimal(&encode_commit(&commit)), "0104c0fb2c0102030506");
 }

@@ -3,6 +3,7 @@
 use handfast_protocol::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::history::LossForm;
 use super::record::{ResourceRecord, ResourceRecordV2};
 use super::{
     CommandUnreadable, IdForm, RecordUnreadable, VERSION, decode, encode, heuristic, heuristic_number, name, outcome,
@@ -53,6 +54,15 @@ enum CommandForm {
         name: String,
         resource: ResourceRecordV2,
     },
+    /// From feature level 14, like the next.
+    CommitsLost {
+        series: u64,
+        loss: LossForm,
+    },
+    ConfirmLoss {
+        resource: String,
+        loss: LossForm,
+    },
 }
 
 /// Appends the serialized form of `command`.
@@ -88,6 +98,10 @@ fn to_form(command: &Command) -> CommandForm {
         },
         Command::Forget { id } => CommandForm::Forget { id: (*id).into() },
         Command::ForgetOutcomes { before } => CommandForm::ForgetOutcomes { before: before.0 },
+        Command::CommitsLost { series, loss } => CommandForm::CommitsLost { series: *series, loss: loss.into() },
+        Command::ConfirmLoss { resource, loss } => {
+            CommandForm::ConfirmLoss { resource: resource.to_string(), loss: loss.into() }
+        }
         Command::MarkersCleared { resource, through } => {
             CommandForm::MarkersCleared { resource: resource.to_string(), through: (*through).into() }
         }
@@ -117,6 +131,10 @@ fn from_form(form: CommandForm) -> Result<Command, RecordUnreadable> {
         },
         CommandForm::Forget { id } => Command::Forget { id: id.into() },
         CommandForm::ForgetOutcomes { before } => Command::ForgetOutcomes { before: Timestamp(before) },
+        CommandForm::CommitsLost { series, loss } => Command::CommitsLost { series, loss: loss.into() },
+        CommandForm::ConfirmLoss { resource, loss } => {
+            Command::ConfirmLoss { resource: name(resource)?, loss: loss.into() }
+        }
         CommandForm::MarkersCleared { resource, through } => {
             Command::MarkersCleared { resource: name(resource)?, through: through.into() }
         }

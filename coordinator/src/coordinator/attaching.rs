@@ -119,6 +119,7 @@ impl Coordinator {
             self.attachments.get(name).is_some_and(|attachment| attachment.attach_state == AttachState::Attached);
         if attached && !was_attached {
             self.scan(cx, name);
+            self.start_verifying(cx, name);
             self.clear_markers(cx, name);
             self.dispatch_calls(cx, name);
         }

@@ -7,8 +7,9 @@ use handfast_protocol::{GlobalId, RequestId, Timestamp, Xid};
 
 use super::calls::ResourceCall;
 use super::note::NoteTimes;
+use super::verification::Verification;
 use crate::limits::{IN_FLIGHT_MAX, SLOTS_RESERVED};
-use crate::{CallFailed, Identity, Resource};
+use crate::{CallFailed, CallId, Identity, Resource};
 
 #[derive(Debug, Clone)]
 pub(super) struct Attachment {
@@ -42,6 +43,7 @@ pub(super) struct Attachment {
     /// Transactions whose marker row is being queried. The row must not be deleted meanwhile.
     pub fencing: BTreeSet<GlobalId>,
     pub markers: Markers,
+    pub verification: Option<Verification>,
     pub noted: NoteTimes,
 }
 
@@ -90,6 +92,8 @@ pub(super) struct Markers {
     /// The last id of the next range to clear.
     pub next_range_end: Option<GlobalId>,
     pub clearing: bool,
+    /// The end of a range that is deleted once a call after this one has verified its rows (P112).
+    pub unverified: Option<(GlobalId, CallId)>,
 }
 
 impl Attachment {
@@ -113,6 +117,7 @@ impl Attachment {
             sweep: Sweep::default(),
             fencing: BTreeSet::new(),
             markers: Markers::default(),
+            verification: None,
             noted: NoteTimes::default(),
         }
     }

@@ -38,6 +38,8 @@ pub(super) enum ResourceCall {
         xid: Xid,
         outcome: Outcome,
     },
+    /// A step in the verification of commits (P111).
+    Verify(ResourceRequest),
     Clear {
         from: GlobalId,
         through: GlobalId,
@@ -103,6 +105,7 @@ impl Coordinator {
             ResourceCall::Sweep { xid, outcome: Outcome::Committed } => ResourceRequest::Commit { xid: xid.clone() },
             ResourceCall::Sweep { xid, outcome: Outcome::RolledBack } => ResourceRequest::Rollback { xid: xid.clone() },
             ResourceCall::Clear { from, through } => ResourceRequest::ClearMarkers { from: *from, through: *through },
+            ResourceCall::Verify(request) => request.clone(),
             ResourceCall::Forget { xid } => ResourceRequest::Forget { xid: xid.clone() },
         };
         self.last_call += 1;
@@ -128,6 +131,7 @@ impl Coordinator {
             | ResourceCall::Undo { .. }
             | ResourceCall::Sweep { .. }
             | ResourceCall::Clear { .. }
+            | ResourceCall::Verify(_)
             | ResourceCall::Forget { .. } => true,
         };
         due.then_some(purpose)
@@ -148,13 +152,16 @@ impl Coordinator {
             return Ok(());
         };
         let result = result.and_then(|reply| check_response_type(&name, &purpose, reply));
-        attachment.problem = result.as_ref().err().cloned();
-        if let Err(failure) = &result {
-            self.note_failure(cx, &name, failure);
+        // The verification reports its failures only if they last, and its success says nothing about other calls.
+        if !matches!(purpose, ResourceCall::Verify(_)) {
+            attachment.problem = result.as_ref().err().cloned();
+            if let Err(failure) = &result {
+                self.note_failure(cx, &name, failure);
+            }
         }
         let attachment = self.attachments.get_mut(&name).expect("it was there above");
         match purpose {
-            ResourceCall::Attach { .. } | ResourceCall::Scan => {}
+            ResourceCall::Attach { .. } | ResourceCall::Scan | ResourceCall::Verify(_) => {}
             _ => attachment.running -= 1,
         }
         match purpose {
@@ -166,6 +173,7 @@ impl Coordinator {
             ResourceCall::Undo { id } => self.undone(cx, id, &name, &result),
             ResourceCall::Sweep { xid, outcome } => self.swept(cx, &name, &xid, outcome, &result),
             ResourceCall::Clear { through, .. } => self.clear_markers_completed(cx, &name, through, &result),
+            ResourceCall::Verify(_) => self.verified(cx, &name, call, result),
             // If the call failed and the service still has the branch, a later scan finds it.
             ResourceCall::Forget { xid } => {
                 attachment.sweep.ending.remove(&xid);
@@ -203,6 +211,7 @@ fn check_response_type(
             matches!(reply, ResourceResponse::Done | ResourceResponse::Heuristic(_))
         }
         ResourceCall::Fence { .. } => matches!(reply, ResourceResponse::Fenced(_)),
+        ResourceCall::Verify(_) => matches!(reply, ResourceResponse::Checked(_) | ResourceResponse::Scanned(_)),
         ResourceCall::Clear { .. } | ResourceCall::Forget { .. } => matches!(reply, ResourceResponse::Done),
     };
     if fits {

@@ -7,13 +7,13 @@ use std::collections::BTreeSet;
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{GlobalId, ResourceName};
 
-use super::attachment::AttachState;
+use super::attachment::{AttachState, Attachment};
 use super::calls::ResourceCall;
 use super::proposals::Pending;
 use super::timer::Timer;
 use super::{Context, Coordinator};
 use crate::limits::MARKERS_PERIOD;
-use crate::{CallFailed, Command, ResourceResponse};
+use crate::{CallFailed, CallId, Command, ResourceResponse};
 
 impl Coordinator {
     pub(super) fn clear_markers(&mut self, cx: &mut Context<'_>, name: &ResourceName) {
@@ -27,10 +27,11 @@ impl Coordinator {
         }
         self.timers.set(cx.now.after(MARKERS_PERIOD), Timer::Markers(name.clone()));
         let from = self.uncleared(cx, name);
-        let (next_range_end, newest) = (self.unneeded(cx, name), self.own_id(self.sequence));
+        let next_range_end = self.sharing(name).filter_map(|other| self.unneeded(cx, &other.resource.name)).min();
+        let newest = self.own_id(self.sequence);
         let markers = &mut self.attachments.get_mut(name).expect("it was there above").markers;
         if markers.clearing {
-            return;
+            return self.clear_verified(cx, name);
         }
         let eligible = markers.next_range_end.take().filter(|through| from <= *through);
         let eligible = if is(Mutant::ClearsMarkersEarly) { Some(newest) } else { eligible };
@@ -41,8 +42,36 @@ impl Coordinator {
         }
         if let Some(through) = eligible {
             markers.clearing = true;
-            self.enqueue(cx, name, ResourceCall::Clear { from, through });
+            markers.unverified = Some((through, CallId(self.last_call)));
         }
+        self.clear_verified(cx, name);
+    }
+
+    /// Deletes the ranges in this database whose rows have just been verified (P112).
+    pub(super) fn clear_verified(&mut self, cx: &mut Context<'_>, name: &ResourceName) {
+        let is_verified = |other: &Attachment, after: CallId| {
+            cx.state.history(&other.resource.name).is_none()
+                || other.verification.as_ref().is_some_and(|verification| verification.complete_at > after)
+                || is(Mutant::ClearsUnverified)
+                || is(Mutant::ClearsMarkersEarly)
+        };
+        let ready = self.sharing(name).filter_map(|found| {
+            let (through, after) = found.markers.unverified?;
+            self.sharing(name).all(|other| is_verified(other, after)).then(|| (found.resource.name.clone(), through))
+        });
+        for (name, through) in ready.collect::<Vec<_>>() {
+            self.attachments.get_mut(&name).expect("it was there above").markers.unverified = None;
+            let from = self.uncleared(cx, &name);
+            self.enqueue(cx, &name, ResourceCall::Clear { from, through });
+        }
+    }
+
+    /// Returns the resource, and the other names of its database. A range includes the marker rows of them all.
+    fn sharing(&self, name: &ResourceName) -> impl Iterator<Item = &Attachment> {
+        let id = self.attachments.get(name).map(|attachment| attachment.resource.id);
+        self.attachments
+            .values()
+            .filter(move |other| other.resource.kind.is_database() && Some(other.resource.id) == id)
     }
 
     /// Returns the lowest id whose marker row may still exist.

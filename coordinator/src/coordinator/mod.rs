@@ -26,6 +26,7 @@ mod suggestion;
 mod sweep;
 mod timer;
 mod transaction;
+mod verification;
 mod views;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,6 +45,7 @@ use proposals::Pending;
 use reasons::Reasons;
 use timer::{Timer, Timers};
 use transaction::{LiveTransaction, Phase};
+use verification::Awaited;
 
 pub use event::{Action, Event, Proposal};
 pub use note::Note;
@@ -178,7 +180,10 @@ impl Coordinator {
                 self.disconnected(&mut cx, connection, matches!(event, Event::Disconnected { .. }));
                 Ok(())
             }
-            Event::BarrierPassed { barrier } => self.barrier_passed(&mut cx, barrier),
+            Event::BarrierPassed { barrier } => {
+                self.resume_verification(&mut cx, Awaited::Barrier(barrier));
+                self.barrier_passed(&mut cx, barrier)
+            }
             Event::Tick => self.tick(&mut cx),
         }
     }
@@ -260,6 +265,7 @@ impl Coordinator {
                 self.list_transactions(cx, request, in_doubt, after, limit);
             }
             Request::ShowTransaction { id } => self.show_transaction(cx, request, id)?,
+            Request::ConfirmLoss { name } => self.confirm_loss(cx, request, name),
             Request::Resolve { id, outcome, force } => self.resolve(cx, request, id, outcome, force)?,
             Request::Forget { id } => self.forget(cx, request, id),
         }
@@ -279,6 +285,7 @@ impl Coordinator {
                 Timer::Attach(name) => self.attach_again(cx, &name),
                 Timer::Scan(name) => self.scan(cx, &name),
                 Timer::Markers(name) => self.clear_markers(cx, &name),
+                Timer::Verify(name) => self.verify(cx, &name)?,
                 Timer::Forgetting => self.forget_outcomes(cx)?,
             }
         }

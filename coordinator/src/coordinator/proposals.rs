@@ -3,6 +3,7 @@
 use handfast_protocol::{GlobalId, Heuristic, Outcome, RequestId, ResourceName, Xid};
 use handfast_store::StoreError;
 
+use super::verification::Awaited;
 use super::{Action, Context, Coordinator, Proposal};
 use crate::{Command, Done, KnownOutcome, Refused, Response};
 
@@ -33,6 +34,10 @@ pub(super) enum Pending {
         services: Vec<(ResourceName, Xid)>,
     },
     ForgetOutcomes,
+    CommitsLost,
+    ConfirmLoss {
+        request: RequestId,
+    },
     AddResource {
         name: ResourceName,
         request: RequestId,
@@ -58,6 +63,7 @@ impl Coordinator {
     pub fn request_of(&self, proposal: Proposal) -> Option<RequestId> {
         match self.proposals.get(&proposal)? {
             Pending::Forget { request, .. }
+            | Pending::ConfirmLoss { request }
             | Pending::AddResource { request, .. }
             | Pending::RemoveResource { request, .. } => Some(*request),
             Pending::Conclude { id, outcome } => {
@@ -72,6 +78,7 @@ impl Coordinator {
             Pending::Record { .. }
             | Pending::Contradiction { .. }
             | Pending::ForgetOutcomes
+            | Pending::CommitsLost
             | Pending::MarkersCleared { .. } => None,
         }
     }
@@ -90,6 +97,10 @@ impl Coordinator {
             Pending::Contradiction { id, request } => self.contradicted(cx, id, request, result),
             Pending::Forget { request, services } => self.forgotten(cx, request, services, result),
             Pending::ForgetOutcomes => self.forget_outcomes(cx)?,
+            Pending::CommitsLost => self.resume_verification(cx, Awaited::Proposal(proposal.0)),
+            Pending::ConfirmLoss { request } => {
+                self.respond(cx, request, result.map(|_| Response::Done).map_err(Into::into))
+            }
             Pending::AddResource { name, request } => self.resource_added(cx, request, &name, result),
             Pending::RemoveResource { name, request } => self.resource_removed(cx, request, &name, result),
             Pending::MarkersCleared { name } => self.markers_cleared(&name),

@@ -27,6 +27,7 @@ pub(super) enum Timer {
     Attach(ResourceName),
     Scan(ResourceName),
     Markers(ResourceName),
+    Verify(ResourceName),
     Forgetting,
 }
 

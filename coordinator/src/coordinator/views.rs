@@ -19,8 +19,11 @@ impl Coordinator {
                 resource: resource.clone(),
                 attached: attachment
                     .is_some_and(|found| found.attach_state == AttachState::Attached && found.outage.is_none()),
-                problem: attachment.and_then(super::Attachment::problem_text),
+                problem: attachment
+                    .and_then(super::Attachment::problem_text)
+                    .or_else(|| attachment?.verification.as_ref()?.problem(cx.now)),
                 in_doubt: cx.state.in_doubt_of(&resource.name),
+                lost: cx.state.loss(&resource.name).map(|loss| loss.commits),
             }
         };
         let views = cx.state.resources().map(view).collect();
@@ -42,7 +45,7 @@ impl Coordinator {
         [
             Gauge::new("transactions_open", "Transactions that have not ended", self.transactions.len())
                 .of(OPEN_TRANSACTIONS_MAX),
-            Gauge::new("calls_open", calls, self.calls.len()).of(self.attachments.len() * (CALLS_MAX + 2)),
+            Gauge::new("calls_open", calls, self.calls.len()).of(self.attachments.len() * (CALLS_MAX + 3)),
         ]
     }
 

@@ -54,11 +54,13 @@ impl State {
             Command::AddResource { resource } => {
                 overlay.put(Family::State, keys::resource(&resource.name), codec::encode_resource(&resource, None));
                 self.resources.insert(resource.name.clone(), Registered { resource, cleared: None });
+                self.discard_histories(overlay, None);
                 Done::Recorded
             }
             Command::RemoveResource { name } => {
                 overlay.delete(Family::State, keys::resource(&name));
                 self.resources.remove(&name);
+                self.discard_histories(overlay, None);
                 Done::Recorded
             }
             Command::Delegate { id, resource, branches } => self.delegate(overlay, now, id, resource, &branches),
@@ -70,9 +72,12 @@ impl State {
             Command::Forget { id } => self.forget(overlay, now, id),
             Command::ForgetOutcomes { before } => {
                 self.outcomes.forget(overlay, before)?;
+                self.histories.delete_discarded(overlay);
                 Done::Recorded
             }
             Command::MarkersCleared { resource, through } => self.markers_are_cleared(overlay, &resource, through),
+            Command::CommitsLost { series, loss } => self.record_loss(overlay, series, loss),
+            Command::ConfirmLoss { resource, loss: _ } => self.confirm_loss(overlay, &resource),
         })
     }
 
@@ -132,6 +137,9 @@ impl State {
         };
         transaction.outcome = Some(outcome);
         transaction.decision = self.next_decision();
+        if let Some(last) = transaction.delegated_to.as_ref().filter(|_| outcome == Outcome::Committed && !forced) {
+            self.record_commit(overlay, last, id, (now, now));
+        }
         // An operator decided without the database, so the outcome there is unknown (P16).
         if let Some(resource) = transaction.delegated_to.clone().filter(|_| forced) {
             let heuristic = Some(Heuristic::Hazard);
@@ -156,6 +164,9 @@ impl State {
         };
         match transaction.branches.iter_mut().find(|branch| branch.resource == resource) {
             Some(branch) => {
+                if !branch.acknowledged && heuristic.is_none() && transaction.outcome == Some(Outcome::Committed) {
+                    self.record_commit(overlay, &resource, id, (transaction.since, now));
+                }
                 branch.acknowledged = true;
                 branch.heuristic = branch.heuristic.or(heuristic);
             }
@@ -191,6 +202,8 @@ impl State {
         let registered = self.resources.get_mut(name).expect("the check found the resource");
         registered.cleared = Some(through);
         overlay.put(Family::State, keys::resource(name), codec::encode_resource(&registered.resource, Some(through)));
+        let database = registered.resource.id;
+        self.discard_histories(overlay, Some(database));
         Done::Recorded
     }
 

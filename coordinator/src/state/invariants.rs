@@ -31,7 +31,7 @@ impl State {
     /// - C5: every resource that a transaction waits for is registered (P3).
     /// - C6: a retained outcome matches the transaction's record (A3).
     pub fn check_invariants(&self, store: &dyn Store) -> Result<Result<(), InvariantBroken>, StoreError> {
-        if State::open(store)? != *self {
+        if (State { level: self.level, ..State::open(store)? }) != *self {
             return Ok(broken("C1", "the state in memory differs from the state in the store"));
         }
         let orders = self.check_outcomes(store)?;

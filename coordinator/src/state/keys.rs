@@ -9,6 +9,8 @@
 //! | C3   | gtrid, 40 bytes       | outcome             | from the end on, as long as outcomes are kept (P20)    |
 //! | C4   | ordinal, big-endian   | time, gtrid         | as long as its outcome; ordinals have no gaps          |
 //! | C5   |                       | horizon             | permanent; rewritten when outcomes expire (P20)        |
+//! | C6   | series                | commit history      | from a database's first transaction on (P111)          |
+//! | C7   | series, slot          | commit              | until the ring overwrites it, or its history is gone   |
 
 use bytes::Bytes;
 use handfast_protocol::{GlobalId, ResourceName};
@@ -23,17 +25,21 @@ pub(super) enum KeyKind {
     Outcome = 0xC3,
     Order = 0xC4,
     Horizon = 0xC5,
+    History = 0xC6,
+    Commit = 0xC7,
 }
 
 impl KeyKind {
     #[cfg(test)]
-    pub const ALL: [KeyKind; 6] = [
+    pub const ALL: [KeyKind; 8] = [
         KeyKind::Identity,
         KeyKind::Resource,
         KeyKind::Transaction,
         KeyKind::Outcome,
         KeyKind::Order,
         KeyKind::Horizon,
+        KeyKind::History,
+        KeyKind::Commit,
     ];
 
     fn key(self, rest: &[u8]) -> Bytes {
@@ -69,6 +75,14 @@ pub(super) fn outcome(id: GlobalId) -> Bytes {
 
 pub(super) fn order(ordinal: u64) -> Bytes {
     KeyKind::Order.key(&ordinal.to_be_bytes())
+}
+
+pub(super) fn history(series: u64) -> Bytes {
+    KeyKind::History.key(&series.to_be_bytes())
+}
+
+pub(super) fn commit(series: u64, slot: u64) -> Bytes {
+    KeyKind::Commit.key([series.to_be_bytes(), slot.to_be_bytes()].as_flattened())
 }
 
 pub(super) fn horizon() -> Bytes {

@@ -7,6 +7,7 @@
 
 mod apply;
 mod ended;
+mod history;
 mod invariants;
 mod keys;
 mod outcomes;
@@ -25,8 +26,11 @@ use handfast_store::{Family, Overlay, Store, StoreError};
 use crate::codec::{self, RecordUnreadable};
 use crate::limits::{OUTCOMES_KEPT_FOR, OUTCOMES_KEPT_MAX};
 use crate::{Identity, Resource};
+use history::Histories;
 use outcomes::Outcomes;
 
+pub(crate) use history::{Commit, Owner};
+pub use history::{History, Loss};
 pub use invariants::InvariantBroken;
 pub use transaction::{Recorded, RecordedBranch, Transaction};
 
@@ -42,6 +46,8 @@ pub struct State {
     /// The number of `transactions` that wait for each resource. Resources with none are omitted.
     in_doubt: BTreeMap<ResourceName, u64>,
     outcomes: Outcomes,
+    histories: Histories,
+    level: u16,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -65,6 +71,8 @@ impl State {
             decisions: BTreeMap::new(),
             in_doubt: BTreeMap::new(),
             outcomes: Outcomes::open(store, identity)?,
+            histories: Histories::open(store)?,
+            level: 0,
         };
         state.read_resources(store)?;
         state.read_transactions(store)?;

@@ -143,7 +143,7 @@ fn read_order(overlay: &Overlay<'_>, ordinal: u64) -> Result<OrderRecord, StoreE
 
 /// Returns the lowest number at or above `from` for which `has` is false, in a few dozen probes. `has` must be true for
 /// all lower numbers.
-fn first_without(from: u64, has: impl Fn(u64) -> Result<bool, StoreError>) -> Result<u64, StoreError> {
+pub(super) fn first_without(from: u64, has: impl Fn(u64) -> Result<bool, StoreError>) -> Result<u64, StoreError> {
     let mut step = 1;
     while has(from + step - 1)? {
         step *= 2;

@@ -1,6 +1,7 @@
 //! Tests of the durable state's rules. The submodules cover refusals, outcome expiry and random commands.
 
 mod forgetting;
+mod histories;
 mod properties;
 mod refusals;
 
@@ -259,6 +260,8 @@ fn every_key_is_of_its_kind_and_below_its_end() {
         (keys::outcome(id), keys::KeyKind::Outcome),
         (keys::order(u64::MAX), keys::KeyKind::Order),
         (keys::horizon(), keys::KeyKind::Horizon),
+        (keys::history(u64::MAX), keys::KeyKind::History),
+        (keys::commit(u64::MAX, u64::MAX), keys::KeyKind::Commit),
     ];
     assert_eq!(keys.iter().map(|(_, kind)| *kind).collect::<Vec<_>>(), keys::KeyKind::ALL);
     for (key, kind) in keys {

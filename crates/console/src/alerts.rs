@@ -258,6 +258,9 @@ fn resources(seen: &Observed) -> impl Iterator<Item = Alert> {
         let problem =
             if view.problem.is_empty() { "It has not responded yet.".to_owned() } else { sentence(&view.problem) };
         let remedy = page("resource?name=", name.as_str(), "View resource");
+        if super::diagnosis::has_lost_commits(view) {
+            return Alert { urgency: Urgency::Now, title: format!("{name} has lost commits"), text: problem, remedy };
+        }
         if view.is_attached {
             return Alert { urgency: Urgency::Soon, title: format!("{name} has a problem"), text: problem, remedy };
         }

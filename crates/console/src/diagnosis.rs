@@ -101,6 +101,10 @@ pub fn needs_adoption(view: &ResourceView) -> bool {
     view.problem.contains("resource adopt")
 }
 
+pub fn has_lost_commits(view: &ResourceView) -> bool {
+    view.problem.contains("resource confirm-loss")
+}
+
 fn decided(outcome: &str) -> Option<Outcome> {
     [Outcome::Committed, Outcome::RolledBack].into_iter().find(|known| known.to_string() == outcome)
 }

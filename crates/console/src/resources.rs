@@ -7,7 +7,7 @@ use handfast_client::{Finding, ResourceView};
 use handfast_protocol::Rights;
 
 use super::alerts::sentence;
-use super::diagnosis::needs_adoption;
+use super::diagnosis::{has_lost_commits, needs_adoption};
 use super::error::PageError;
 use super::fields::{Fields, redirect};
 use super::format::{grouped, visible};
@@ -40,6 +40,7 @@ struct ResourceRow {
     address: String,
     is_attached: bool,
     needs_adoption: bool,
+    has_lost_commits: bool,
     /// Empty if there is none.
     problem: String,
     in_doubt: String,
@@ -53,6 +54,7 @@ impl ResourceRow {
             address: visible(&view.resource.address),
             is_attached: view.is_attached,
             needs_adoption: needs_adoption(view),
+            has_lost_commits: has_lost_commits(view),
             problem: if view.problem.is_empty() { String::new() } else { sentence(&view.problem) },
             in_doubt: grouped(view.in_doubt),
         }
@@ -79,6 +81,10 @@ pub async fn act(State(console): State<Console>, user: ConsoleUser, fields: Fiel
         "adopt" => {
             user.client.adopt_resource(name).await?;
             Ok(redirect("resource", &[("name", name), ("done", "adopted")]))
+        }
+        "confirm-loss" => {
+            user.client.confirm_loss(name).await?;
+            Ok(redirect("resource", &[("name", name), ("done", "loss-confirmed")]))
         }
         other => Err(PageError::unknown_action(other)),
     }

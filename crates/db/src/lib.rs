@@ -21,6 +21,7 @@
 //! panics            converts driver panics into errors
 //! causes            the text of an error with its causes
 //! attachment        which coordinator may use a database (P3)
+//! watermark         SQL that verifies commits (P111)
 //! registration      `resource add`
 //! findings          `resource test`
 //! branch_status     read-only inspection of one transaction
@@ -61,6 +62,7 @@ mod service_key;
 mod sessions;
 pub mod sql;
 mod value;
+mod watermark;
 
 pub use addresses::{is_local, is_local_host, open_first, open_first_of, share};
 pub use admin::{AdminConnection, AdminError, Columns};
@@ -92,3 +94,4 @@ pub use secrets::{
 pub use service_key::service_key;
 pub use sessions::{Lease, Session, Sessions};
 pub use value::{UnknownEncoding, Value, ValueKind};
+pub use watermark::CheckSql;

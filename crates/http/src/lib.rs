@@ -168,6 +168,7 @@ fn described_routes() -> OpenApiRouter<Gateway> {
         .routes(routes!(resources::list))
         .routes(routes!(resources::test))
         .routes(routes!(resources::adopt))
+        .routes(routes!(resources::confirm_loss))
         .routes(routes!(remotes::list))
         .routes(routes!(remotes::test))
         .routes(routes!(remotes::pause))

@@ -1,4 +1,4 @@
-//! The routes that list, test and adopt resources.
+//! The routes that list, test and adopt resources, and confirm their losses.
 
 use axum::Json;
 use axum::response::{IntoResponse, Response};
@@ -18,7 +18,7 @@ use super::parameters::ResourceInPath;
     ),
 )]
 pub async fn list(caller: Caller) -> Result<Json<Vec<ResourceRecord>>, Problem> {
-    let views = caller.client().await?.resources().await?;
+    let views = caller.client().await?.resources_with_losses().await?;
     Ok(Json(views.into_iter().map(ResourceRecord::from).collect()))
 }
 
@@ -31,6 +31,17 @@ pub async fn list(caller: Caller) -> Result<Json<Vec<ResourceRecord>>, Problem> 
 pub async fn test(caller: Caller, ResourceInPath(name): ResourceInPath) -> Result<Json<Vec<FindingRecord>>, Problem> {
     let findings = caller.client().await?.test_resource(&name).await?;
     Ok(Json(findings.into_iter().map(FindingRecord::from).collect()))
+}
+
+/// Ends the report that a database has lost commits. It repairs nothing.
+#[utoipa::path(
+    post, path = "/resources/{resource}/confirm-loss", tag = "operation", operation_id = "confirmLoss",
+    params(ResourceInPath),
+    responses((status = OK, description = "The loss was confirmed", body = ResourceChanged), ErrorResponses),
+)]
+pub async fn confirm_loss(caller: Caller, ResourceInPath(name): ResourceInPath) -> Result<Response, Problem> {
+    caller.client().await?.confirm_loss(&name).await?;
+    Ok(Json(ResourceChanged { resource: &name, action: "confirmed" }).into_response())
 }
 
 /// Confirms that no other server uses a resource under this server's identity, so that recovery may run there.

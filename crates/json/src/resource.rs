@@ -1,6 +1,6 @@
 //! JSON records for resources, their health checks and the results of operations on them.
 
-use handfast_client::{Finding, ResourceView};
+use handfast_client::{Finding, LostCommits, ResourceView};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -13,10 +13,21 @@ pub struct ResourceRecord {
     in_doubt: u64,
     problem: String,
     resource_id: String,
+    /// Present until an operator confirms the loss.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    lost_commits: Option<LostCommitsRecord>,
 }
 
-impl From<ResourceView> for ResourceRecord {
-    fn from(view: ResourceView) -> ResourceRecord {
+/// At least `count` commits, which were decided at or after `from` and before `to`.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct LostCommitsRecord {
+    count: u64,
+    from: String,
+    to: String,
+}
+
+impl From<(ResourceView, Option<LostCommits>)> for ResourceRecord {
+    fn from((view, lost): (ResourceView, Option<LostCommits>)) -> ResourceRecord {
         ResourceRecord {
             name: view.resource.name.to_string(),
             kind: view.resource.kind.as_str(),
@@ -25,6 +36,11 @@ impl From<ResourceView> for ResourceRecord {
             in_doubt: view.in_doubt,
             problem: view.problem,
             resource_id: view.resource.id.to_string(),
+            lost_commits: lost.map(|lost| LostCommitsRecord {
+                count: lost.count,
+                from: lost.from.to_string(),
+                to: lost.to.to_string(),
+            }),
         }
     }
 }
@@ -45,6 +61,6 @@ impl From<Finding> for FindingRecord {
 #[derive(Debug, Serialize, ToSchema)]
 pub struct ResourceChanged<'a> {
     pub resource: &'a str,
-    /// `added`, `removed` or `adopted`.
+    /// `added`, `removed`, `adopted` or `confirmed`.
     pub action: &'static str,
 }

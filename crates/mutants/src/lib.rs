@@ -121,6 +121,14 @@ mutants! {
     AdoptsWithoutOperator = "adopts-without-operator",
     /// Marker rows are cleared while they are still needed (P14).
     ClearsMarkersEarly = "clears-markers-early",
+    /// A database that has returned to an earlier watermark is not verified again (P111).
+    IgnoresEarlierWatermark = "ignores-earlier-watermark",
+    /// Marker rows are deleted before they are verified (P112).
+    ClearsUnverified = "clears-unverified",
+    /// A commit whose branch is prepared again is reported as lost (P113).
+    ReportsPreparedAsLost = "reports-prepared-as-lost",
+    /// A restored coordinator accepts a watermark beyond its history (P114).
+    TrustsLaterWatermark = "trusts-later-watermark",
 
     // The queues.
     /// A new leadership rolls back all prepared branches.

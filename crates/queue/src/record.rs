@@ -42,7 +42,7 @@ pub struct QueueRecord {
 impl QueueRecord {
     /// Whether received messages are copied to a journal. Never true for a part, whose messages were either already
     /// received or not yet delivered.
-    pub(crate) fn has_journal(&self) -> bool {
+    pub fn has_journal(&self) -> bool {
         self.settings.journal.is_some() && self.id.part().is_none()
     }
 

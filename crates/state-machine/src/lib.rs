@@ -32,6 +32,7 @@ pub mod inspection;
 mod leader;
 pub mod limits;
 mod local;
+mod lost_commits;
 mod node;
 mod own_names;
 pub mod participant;

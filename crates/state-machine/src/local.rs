@@ -21,6 +21,10 @@ pub(crate) fn complete(response: &mut Response, context: StepContext<'_>, manage
     match response {
         Response::Transaction(view) => complete(view),
         Response::Transactions(views) => views.iter_mut().try_for_each(complete),
+        Response::Resources(views) => {
+            views.iter_mut().for_each(|view| crate::lost_commits::describe(view, context.state));
+            Ok(())
+        }
         Response::Done
         | Response::Begun { .. }
         | Response::Enlisted(_)
@@ -28,8 +32,7 @@ pub(crate) fn complete(response: &mut Response, context: StepContext<'_>, manage
         | Response::Joined { .. }
         | Response::Go { .. }
         | Response::Outcome(_)
-        | Response::Unnotified { .. }
-        | Response::Resources(_) => Ok(()),
+        | Response::Unnotified { .. } => Ok(()),
     }
 }
 

@@ -25,6 +25,7 @@ use crate::event::Entry;
 use crate::fatal::{Fatal, unreadable};
 use crate::identity::Identity;
 use crate::limits::FEATURE_LEVEL;
+use crate::lost_commits;
 use crate::received_messages::ReceivedMessages;
 
 /// This crate's own keys in `Family::State`. The cores use other prefixes.
@@ -81,9 +82,11 @@ impl State {
         let mut queue = queue::state::State::open(store)?;
         queue.set_level(level);
         queue.set_manager(identity.map(|identity| identity.manager_id).unwrap_or_default());
+        let mut coordinator = coordinator::state::State::open(store)?;
+        coordinator.set_level(level);
         Ok(State {
             queue,
-            coordinator: coordinator::state::State::open(store)?,
+            coordinator,
             access: access::State::open(store)?,
             directory: directory::State::open(store)?,
             calendar: Calendar::open(store)?,
@@ -308,6 +311,7 @@ impl State {
         let identity = Identity { manager_id: self.manager_id().unwrap_or(given.manager_id), ..given };
         self.identity = Some(identity);
         self.queue.set_level(identity.level);
+        self.coordinator.set_level(identity.level);
         self.queue.set_manager(identity.manager_id);
         self.queue.skip_generated_ids(leadership);
         self.queue.temporary_queues().for_each(|queue| self.access.remove_grants(overlay, On(queue.0)));
@@ -400,11 +404,15 @@ impl State {
             }
             _ => None,
         };
+        let sources = lost_commits::sources(&queue, &coordinator);
         let queue = self.queue.apply(overlay, now, queue)?;
         let coordinator = match (&queue, id) {
             (Err(_), Some(id)) => Err(coordinator::Refused::LocalBranch { id }),
             // The queue command changed nothing that the check above depends on.
-            _ => Ok(self.coordinator.carry_out(overlay, now, coordinator)?),
+            _ => {
+                sources.into_iter().for_each(|source| self.coordinator.note_source(overlay, now, &coordinator, source));
+                Ok(self.coordinator.carry_out(overlay, now, coordinator)?)
+            }
         };
         assert_eq!(
             queue.is_ok(),
@@ -431,6 +439,8 @@ fn transaction_of(command: &coordinator::Command) -> Option<GlobalId> {
         Command::AddResource { .. }
         | Command::RemoveResource { .. }
         | Command::ForgetOutcomes { .. }
+        | Command::CommitsLost { .. }
+        | Command::ConfirmLoss { .. }
         | Command::MarkersCleared { .. } => None,
     }
 }

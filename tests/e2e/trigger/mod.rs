@@ -9,6 +9,7 @@ mod foreign_keys;
 mod forms;
 mod keys;
 mod literals;
+mod lost_commits;
 mod mariadb;
 mod postgres;
 mod protection;

@@ -92,6 +92,10 @@ impl Member {
                 ResourceRequest::Scan { .. } => ResourceResponse::Scanned(Vec::new()),
                 ResourceRequest::Prepare { .. } => ResourceResponse::Voted(PrepareVote::Commit),
                 ResourceRequest::Fence { .. } => ResourceResponse::Fenced(Outcome::Committed),
+                ResourceRequest::CheckMarkers(check) => {
+                    let watermark = check.next.or(check.expected);
+                    ResourceResponse::Checked(handfast_protocol::MarkersFound { watermark, missing: Vec::new() })
+                }
                 ResourceRequest::Commit { .. }
                 | ResourceRequest::Rollback { .. }
                 | ResourceRequest::ClearMarkers { .. }

@@ -32,6 +32,7 @@ pub mod exhaustive;
 pub mod express;
 pub mod fixture;
 pub mod limits;
+pub mod lost_commits;
 mod member;
 mod names;
 pub mod parties;

@@ -29,6 +29,8 @@ pub struct Member {
     pub orders: Vec<(u64, LinkAction)>,
     /// For the other machines of its directory.
     pub for_machines: Vec<Action>,
+    /// The calls to resources, and the barriers of a single server.
+    pub for_resources: Vec<Action>,
     pub id: u128,
     leaderships: u128,
     next_request: u64,
@@ -51,6 +53,7 @@ impl Member {
             responses,
             orders,
             for_machines: Vec::new(),
+            for_resources: Vec::new(),
             id,
             leaderships: id << 32,
             next_request: 1,
@@ -81,11 +84,13 @@ impl Member {
                 Action::Propose(entry) => self.proposed.push_back(entry),
                 Action::Response { request, response } => self.responses.push((request, response)),
                 Action::Remote { link, order, .. } => self.orders.push((link, order)),
+                Action::Call { .. } => self.for_resources.push(action),
+                Action::Barrier { .. } if self.followers.is_none() => self.for_resources.push(action),
                 Action::Barrier { barrier } => {
                     self.followers.iter_mut().for_each(|others| others.barriers.push(barrier))
                 }
                 Action::Machine(_) | Action::Envelope(_) => self.for_machines.push(action),
-                Action::Call { .. } | Action::Note { .. } | Action::Audited(_) => {}
+                Action::Note { .. } | Action::Audited(_) => {}
             }
         }
     }
@@ -116,7 +121,7 @@ impl Member {
         let more = more.min(self.proposed.len());
         self.log.extend(self.proposed.drain(..more));
         self.proposed.clear();
-        (self.responses, self.orders, self.for_machines) = Default::default();
+        (self.responses, self.orders, self.for_machines, self.for_resources) = Default::default();
         let store = self.node.store();
         let store = store.crashed(kept.min(store.unflushed()));
         self.node = Node::open(store).expect("what was written opens");

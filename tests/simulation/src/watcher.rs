@@ -256,6 +256,8 @@ fn of_coordinator(
             | coordinator::Command::RemoveResource { .. }
             | coordinator::Command::Forget { .. }
             | coordinator::Command::ForgetOutcomes { .. }
+            | coordinator::Command::CommitsLost { .. }
+            | coordinator::Command::ConfirmLoss { .. }
             | coordinator::Command::MarkersCleared { .. },
             _,
         ) => None,

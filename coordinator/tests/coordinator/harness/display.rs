@@ -35,6 +35,8 @@ fn command_text(command: &Command) -> String {
         }
         Command::Forget { id } => format!("forget {}", id_text(*id)),
         Command::ForgetOutcomes { before } => format!("forget outcomes before {}", before.0),
+        Command::CommitsLost { loss, .. } => format!("lost {}", loss.commits),
+        Command::ConfirmLoss { resource, .. } => format!("confirm the loss at {resource}"),
         Command::MarkersCleared { resource, through } => {
             format!("markers of {resource} cleared through {}", id_text(*through))
         }
@@ -54,6 +56,7 @@ fn call_text(request: &ResourceRequest) -> String {
         ResourceRequest::Commit { xid } => format!("commit {}", xid_text(xid)),
         ResourceRequest::Rollback { xid } => format!("rollback {}", xid_text(xid)),
         ResourceRequest::Fence { id } => format!("fence {}", id_text(*id)),
+        ResourceRequest::CheckMarkers(check) => format!("check {} markers", check.ids.len()),
         ResourceRequest::ClearMarkers { from, through } => {
             format!("clear markers {} to {}", id_text(*from), id_text(*through))
         }

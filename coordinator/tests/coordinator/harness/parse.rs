@@ -80,7 +80,7 @@ pub fn fits(req: &ResourceRequest, response: &str) -> bool {
         ResourceRequest::Fence { .. } => {
             matches!(response, "fenced" | "unreachable" | "timed-out" | "refused" | "wrong-resource")
         }
-        ResourceRequest::ClearMarkers { .. } | ResourceRequest::Forget { .. } => {
+        ResourceRequest::ClearMarkers { .. } | ResourceRequest::CheckMarkers(_) | ResourceRequest::Forget { .. } => {
             matches!(response, "done" | "unreachable")
         }
     }
@@ -94,7 +94,10 @@ pub fn is_about(req: &ResourceRequest, transaction: &str) -> bool {
         | ResourceRequest::Rollback { xid }
         | ResourceRequest::Forget { xid } => of(xid),
         ResourceRequest::Fence { id: fenced } => *fenced == id(transaction),
-        ResourceRequest::Attach { .. } | ResourceRequest::Scan { .. } | ResourceRequest::ClearMarkers { .. } => false,
+        ResourceRequest::Attach { .. }
+        | ResourceRequest::Scan { .. }
+        | ResourceRequest::ClearMarkers { .. }
+        | ResourceRequest::CheckMarkers(_) => false,
     }
 }
 

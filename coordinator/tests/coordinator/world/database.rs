@@ -74,6 +74,7 @@ impl Database {
                 }
                 ResourceResponse::Fenced(outcome)
             }
+            ResourceRequest::CheckMarkers(_) => unreachable!("this host sets no feature level"),
             ResourceRequest::ClearMarkers { from, through } => {
                 let within: Vec<GlobalId> = self.rows.range(*from..=*through).map(|(id, _)| *id).collect();
                 self.cleared = within.into_iter().filter(|id| self.rows[id] == Outcome::Committed).collect();

@@ -6,7 +6,7 @@ use handfast_protocol::{CallFailed, Identity, Outcome, Resource, ResourceRequest
 
 use super::failure::Failure;
 use super::instance_lock::InstanceLock;
-use super::marker::{clear_markers, fence};
+use super::marker::{check_markers, clear_markers, fence};
 use super::session::Session;
 use super::two_phase::{finish, scan};
 use crate::limits::PREPARED_BRANCHES_MAX;
@@ -44,6 +44,9 @@ impl MysqlDriver {
             ResourceRequest::Attach { identity, adopt } => {
                 let verdict = self.instance_lock.attach(session, identity, adopt).await?;
                 Ok(verdict.response((!is_last).then_some(PREPARED_BRANCHES_MAX)))
+            }
+            ResourceRequest::CheckMarkers(check) => {
+                Ok(ResourceResponse::Checked(check_markers(session, resource, &check).await?))
             }
             ResourceRequest::ClearMarkers { from, through } => {
                 clear_markers(session, resource, from, through).await?;

@@ -1,9 +1,10 @@
 //! The coordinator's work on marker rows. At a last resource it learns an outcome with a fence, which also prevents an
 //! undecided transaction from committing later (P12).
 
+use handfast_db::CheckSql;
 use handfast_db::limits::CLEAR_ROWS;
 use handfast_protocol::marker::{COMMITTED, OUTCOME_TABLE, ROLLED_BACK};
-use handfast_protocol::{GlobalId, Outcome, Resource};
+use handfast_protocol::{GlobalId, MarkerCheck, MarkersFound, Outcome, Resource};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Error, from_row_opt};
 use uuid::Uuid;
@@ -33,6 +34,27 @@ pub async fn fence(session: &mut Session, resource: &Resource, id: GlobalId) -> 
         ROLLED_BACK => Ok(Outcome::RolledBack),
         _ => Err(unreadable(outcome)),
     }
+}
+
+/// Verifies commits (P111). The tables may have been replaced since the session was opened, and a replica may lack rows
+/// that are not lost.
+pub async fn check_markers(
+    session: &mut Session,
+    resource: &Resource,
+    check: &MarkerCheck,
+) -> Result<MarkersFound, Failure> {
+    session.check_resource(resource).await?;
+    session.check_writable().await?;
+    let sql = CheckSql { check, table: &Tables::of(resource).outcome, binary: "X'" };
+    if let Some(advance) = sql.advance() {
+        session.conn.query_drop(advance).await?;
+        if session.conn.affected_rows() > 0 {
+            return Ok(check.advanced());
+        }
+    }
+    // An explicit limit overrides the server's `sql_select_limit`.
+    let keys: Vec<Vec<u8>> = session.conn.query(format!("{} LIMIT {}", sql.read(), u32::MAX)).await?;
+    Ok(check.found(keys.iter().filter_map(|key| GlobalId::from_bytes(key)).collect()))
 }
 
 /// Deletes marker rows (P14) in bounded steps. Each step commits on its own, so a call that ran out of time finds less to do the next

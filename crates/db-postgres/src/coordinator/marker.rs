@@ -11,7 +11,7 @@ use tokio_postgres::types::Type;
 use super::failure::Failure;
 use super::instance_lock::InstanceLock;
 use super::session::{Session, expect_flushed, expect_resource, expect_setting, read_resource_id};
-use super::shared::clear_markers;
+use super::shared::{check_markers, clear_markers};
 use super::standbys::Standbys;
 use super::tables::Tables;
 
@@ -45,6 +45,12 @@ impl PostgresMarker {
                 let outcome = fence(&lease.session, &self.resource, id).await?;
                 lease.give_back();
                 Ok(ResourceResponse::Fenced(outcome))
+            }
+            ResourceRequest::CheckMarkers(check) => {
+                let lease = self.sessions.take().await?;
+                let found = check_markers(&lease.session, &self.resource, &check).await?;
+                lease.give_back();
+                Ok(ResourceResponse::Checked(found))
             }
             ResourceRequest::ClearMarkers { from, through } => {
                 let lease = self.sessions.take().await?;

@@ -1,9 +1,9 @@
-//! The operations that both PostgreSQL drivers share: attaching and deleting marker rows.
+//! The operations that both PostgreSQL drivers share: attaching, and verifying and deleting marker rows.
 
 use handfast_db::limits::CLEAR_ROWS;
-use handfast_db::{AttachVerdict, AttachmentRecord, attachment_record, incarnation_text};
+use handfast_db::{AttachVerdict, AttachmentRecord, CheckSql, attachment_record, incarnation_text};
 use handfast_protocol::marker::COORDINATOR_TABLE;
-use handfast_protocol::{GlobalId, Identity, Resource};
+use handfast_protocol::{GlobalId, Identity, MarkerCheck, MarkersFound, Resource};
 use tokio_postgres::Client;
 use tokio_postgres::types::{ToSql, Type};
 
@@ -44,6 +44,26 @@ pub async fn read_attachment(
             Err(Failure::RowUnreadable { table: COORDINATOR_TABLE, found })
         }
     }
+}
+
+/// Verifies commits (P111). The tables may have been replaced since the session was opened.
+pub async fn check_markers(
+    session: &Session,
+    resource: &Resource,
+    check: &MarkerCheck,
+) -> Result<MarkersFound, Failure> {
+    session.check_resource(resource).await?;
+    let sql = CheckSql { check, table: &Tables::of(resource).outcome, binary: r"bytea E'\\x" };
+    if let Some(advance) = sql.advance()
+        && session.client.execute_typed(&advance, &[]).await? > 0
+    {
+        return Ok(check.advanced());
+    }
+    let mut keys = Vec::new();
+    for row in session.client.query_typed(&sql.read(), &[]).await? {
+        keys.extend(GlobalId::from_bytes(row.try_get(0)?));
+    }
+    Ok(check.found(keys))
 }
 
 /// Deletes marker rows (P14) in bounded steps. Each step commits on its own, so a call that ran out of time finds less to do the

@@ -19,7 +19,7 @@ use tokio_postgres::types::{ToSql, Type};
 use super::failure::Failure;
 use super::instance_lock::InstanceLock;
 use super::session::Session;
-use super::shared::clear_markers;
+use super::shared::{check_markers, clear_markers};
 use super::standbys::Standbys;
 use super::tables::Tables;
 
@@ -57,6 +57,12 @@ impl PostgresTwoPhase {
             }
             ResourceRequest::Commit { xid } => self.finish(xid, Outcome::Committed).await,
             ResourceRequest::Rollback { xid } => self.finish(xid, Outcome::RolledBack).await,
+            ResourceRequest::CheckMarkers(check) => {
+                let lease = self.sessions.take().await?;
+                let found = check_markers(&lease.session, &self.resource, &check).await?;
+                lease.give_back();
+                Ok(ResourceResponse::Checked(found))
+            }
             ResourceRequest::ClearMarkers { from, through } => {
                 let lease = self.sessions.take().await?;
                 clear_markers(&lease.session, &self.resource, from, through).await?;

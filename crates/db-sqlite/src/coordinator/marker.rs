@@ -4,9 +4,11 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use handfast_db::limits::{CALL_TIMEOUT, CLEAR_ROWS};
-use handfast_db::{AttachVerdict, AttachmentRecord, CallError, Driver, attachment_record, incarnation_text};
+use handfast_db::{AttachVerdict, AttachmentRecord, CallError, CheckSql, Driver, attachment_record, incarnation_text};
 use handfast_protocol::marker::{COMMITTED, COORDINATOR_TABLE, OUTCOME_TABLE, ROLLED_BACK};
-use handfast_protocol::{CallFailed, GlobalId, Identity, Outcome, Resource, ResourceRequest, ResourceResponse};
+use handfast_protocol::{
+    CallFailed, GlobalId, Identity, MarkerCheck, Outcome, Resource, ResourceRequest, ResourceResponse,
+};
 use rusqlite::{Connection, OptionalExtension, TransactionBehavior, params};
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
@@ -36,6 +38,9 @@ impl SqliteMarker {
                 self.work(move |file, resource| attach(file, resource, identity, adopt)).await
             }
             ResourceRequest::Fence { id } => self.work(move |file, _| fence(file, id)).await,
+            ResourceRequest::CheckMarkers(check) => {
+                self.work(move |file, resource| check_markers(file, resource, &check)).await
+            }
             ResourceRequest::ClearMarkers { from, through } => {
                 self.work(move |file, _| clear_markers(file, from, through)).await
             }
@@ -143,6 +148,22 @@ fn fence(file: &mut DatabaseFile, id: GlobalId) -> Result<ResourceResponse, Fail
         ROLLED_BACK => Ok(ResourceResponse::Fenced(Outcome::RolledBack)),
         _ => Err(Failure::RowUnreadable { table: OUTCOME_TABLE, found: outcome }),
     }
+}
+
+/// Verifies commits (P111). It reads first, because only a write waits for the application's transactions.
+fn check_markers(file: &DatabaseFile, resource: &Resource, check: &MarkerCheck) -> Result<ResourceResponse, Failure> {
+    file.check_resource(resource)?;
+    let sql = CheckSql { check, table: OUTCOME_TABLE, binary: "X'" };
+    let mut keys = Vec::new();
+    for key in file.connection.prepare(&sql.read())?.query_map([], |row| row.get::<_, Vec<u8>>(0))? {
+        keys.extend(GlobalId::from_bytes(&key?));
+    }
+    let found = check.found(keys);
+    let has_advanced = match sql.advance().filter(|_| found.watermark == check.expected && found.missing.is_empty()) {
+        Some(advance) => file.connection.execute(&advance, [])? > 0,
+        None => false,
+    };
+    Ok(ResourceResponse::Checked(if has_advanced { check.advanced() } else { found }))
 }
 
 /// Deletes marker rows (P14) in bounded steps. Each step commits on its own, so other writers get their turn, and a call that ran

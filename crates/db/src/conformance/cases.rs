@@ -1,8 +1,8 @@
 //! The conformance cases: one list for last resources, and one for two-phase databases.
 
 use handfast_protocol::{
-    CoordinatorId, GlobalId, Heuristic, Identity, Incarnation, Outcome, ResourceKind, ResourceName, ResourceRequest,
-    ResourceResponse, Xid,
+    CoordinatorId, GlobalId, Heuristic, Identity, Incarnation, MarkerCheck, MarkersFound, Outcome, ResourceKind,
+    ResourceName, ResourceRequest, ResourceResponse, Timestamp, Watermark, Xid,
 };
 use uuid::Uuid;
 
@@ -20,6 +20,7 @@ pub fn marker(ours: Identity, resource: &ResourceName, kind: ResourceKind) -> Ve
     });
     cases.extend(world.lost_clients());
     cases.push(world.clearing());
+    cases.push(world.verifying());
     cases.push(world.not_a_participant());
     cases
 }
@@ -34,6 +35,7 @@ pub fn two_phase(ours: Identity, resource: &ResourceName, slots: u32) -> Vec<Cas
     cases.extend(world.standing());
     cases.push(world.scan());
     cases.push(world.clearing());
+    cases.push(world.verifying());
     cases.push(world.not_a_last_resource());
     cases
 }
@@ -212,6 +214,29 @@ impl World<'_> {
         steps.push(Step::Request(clear, ResourceResponse::Done));
         steps.push(Step::Rows(vec![(self.id(10), Committed), (self.id(13), Committed)]));
         Case { name: "P14: only committed rows within the closed range are deleted", steps }
+    }
+
+    fn verifying(&self) -> Case {
+        let watermark = |commits| (commits > 0).then_some(Watermark { commits, time: Timestamp(7) });
+        let ids = |sequences: &[u64]| sequences.iter().map(|sequence| self.id(*sequence)).collect();
+        let check = |(expected, next), wanted: &[u64], found, missing: &[u64]| {
+            let (coordinator, expected, next) = (self.ours.coordinator, watermark(expected), watermark(next));
+            let check = MarkerCheck { coordinator, series: u64::MAX, ids: ids(wanted), expected, next };
+            let found = MarkersFound { watermark: watermark(found), missing: ids(missing) };
+            Step::Request(ResourceRequest::CheckMarkers(Box::new(check)), ResourceResponse::Checked(found))
+        };
+        let mut steps = [self.written(14), self.written(15)].concat();
+        steps.extend([
+            check((0, 1), &[14, 16], 0, &[16]),
+            check((0, 1), &[14], 1, &[]),
+            check((0, 2), &[15], 1, &[]),
+            check((1, 3), &[15, 16], 1, &[16]),
+            check((2, 3), &[15], 1, &[]),
+            check((1, 3), &[14, 15], 3, &[]),
+            check((3, 0), &[], 3, &[]),
+            check((3, 2), &[], 2, &[]),
+        ]);
+        Case { name: "P111: the watermark moves only from the expected one, and only if all rows are there", steps }
     }
 
     fn not_a_participant(&self) -> Case {

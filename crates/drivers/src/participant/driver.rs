@@ -94,7 +94,9 @@ impl Participant {
             }
             // A participant decides for itself how long it remembers a branch.
             ResourceRequest::Forget { .. } => return Ok(ResourceResponse::Done),
-            ResourceRequest::Fence { .. } | ResourceRequest::ClearMarkers { .. } => return Err(Failure::NoMarkers),
+            ResourceRequest::Fence { .. } | ResourceRequest::ClearMarkers { .. } | ResourceRequest::CheckMarkers(_) => {
+                return Err(Failure::NoMarkers);
+            }
         };
         let idle = &mut self.state().idle;
         if idle.len() < SESSIONS_PER_RESOURCE {

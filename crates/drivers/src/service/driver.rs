@@ -57,6 +57,7 @@ impl Service {
             ResourceRequest::Forget { xid } => self.over(|client| forget(client, xid)).await,
             ResourceRequest::Fence { .. } => unsupported("fence"),
             ResourceRequest::ClearMarkers { .. } => unsupported("clearing of marker rows"),
+            ResourceRequest::CheckMarkers(_) => unsupported("check of marker rows"),
         }
     }
 

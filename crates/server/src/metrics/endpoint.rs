@@ -6,7 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use handfast_coordinator::{
     Ended, Request as CoordinatorRequest, ResourceView, Response as CoordinatorResponse, TransactionView,
 };
-use handfast_protocol::{DeadLetterReason, Gauge, Rights, UserId};
+use handfast_protocol::{DeadLetterReason, Gauge, LostCommits, Rights, UserId};
 use handfast_queue::Tally;
 use handfast_queue::leader::{QueueView, Request as QueueRequest, Response as QueueResponse};
 use handfast_state_machine::inspection::{Inspected, Inspection};
@@ -301,6 +301,22 @@ fn write_transactions(page: &mut Page, in_doubt: &[TransactionView], resources: 
         let labels = [("resource", view.resource.name.as_str())];
         page.line("handfast_resource_attached", &labels, u64::from(view.attached));
     }
+    write_losses(page, resources);
+}
+
+fn write_losses(page: &mut Page, resources: &[ResourceView]) {
+    let mut gauge = |name, help, value: fn(LostCommits) -> u64| {
+        page.head(MetricKind::Gauge, name, help);
+        for view in resources {
+            page.line(name, &[("resource", view.resource.name.as_str())], view.lost.map_or(0, value));
+        }
+    };
+    let help = "Commits that the database has lost, until an operator confirms the loss";
+    gauge("handfast_resource_lost_commits", help, |lost| lost.count.max(1));
+    let help = "Unix time at which the span of the lost commits begins, or 0";
+    gauge("handfast_resource_lost_from_seconds", help, |lost| lost.from.0 / 1000);
+    let help = "Unix time at which the span of the lost commits ends, or 0";
+    gauge("handfast_resource_lost_to_seconds", help, |lost| lost.to.0.div_ceil(1000));
 }
 
 fn write_foreign(page: &mut Page, branches: &[ForeignBranch]) {

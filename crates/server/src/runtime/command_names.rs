@@ -122,5 +122,7 @@ fn of_coordinator(command: &coordinator::Command) -> &'static str {
         Command::Forget { .. } => "forget",
         Command::ForgetOutcomes { .. } => "forget-outcomes",
         Command::MarkersCleared { .. } => "markers-cleared",
+        Command::CommitsLost { .. } => "commits-lost",
+        Command::ConfirmLoss { .. } => "confirm-loss",
     }
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use handfast_coordinator::{Request as CoordinatorRequest, Resource, ResourceView, Response as CoordinatorResponse};
 use handfast_drivers::Drivers;
-use handfast_protocol::{Identity, ResourceName};
+use handfast_protocol::{Identity, LostCommits, ResourceName};
 use handfast_state_machine::{Event, RemoteRequest, RemoteResponse, RemoteView, Request, Response};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep};
@@ -23,6 +23,7 @@ use crate::limits::{HEALTH_CHECK_EVERY, OUTAGE_LOGGED_EVERY};
 pub async fn watch_availability(core: Core, cluster: Arc<Cluster>, drivers: Arc<Drivers>) {
     let (mut probes, mut running) = (JoinSet::new(), BTreeMap::<ResourceName, AbortHandle>::new());
     let mut outages = Outages::default();
+    let mut losses = Losses::default();
     let mut standby = Standby::new(Arc::clone(&cluster), Arc::clone(&drivers));
     loop {
         sleep(HEALTH_CHECK_EVERY).await;
@@ -50,6 +51,7 @@ pub async fn watch_availability(core: Core, cluster: Arc<Cluster>, drivers: Arc<
                 LogLine::Return(text) => tracing::info!("{text}"),
             }
         }
+        losses.log(&resources);
         // Each resource has at most one check in progress, so a hanging resource delays no other.
         while probes.try_join_next().is_some() {}
         running.retain(|_, probe| !probe.is_finished());
@@ -125,6 +127,24 @@ fn of_remote(view: &RemoteView) -> (String, Health) {
 enum LogLine {
     Outage(String),
     Return(String),
+}
+
+/// The unconfirmed losses that the log has reported, each with the time of its last line.
+#[derive(Debug, Default)]
+struct Losses(BTreeMap<ResourceName, (LostCommits, Instant)>);
+
+impl Losses {
+    fn log(&mut self, resources: &[ResourceView]) {
+        let mut before = std::mem::take(&mut self.0);
+        for view in resources {
+            let (name, Some(lost), Some(problem)) = (&view.resource.name, view.lost, &view.problem) else { continue };
+            let recent = before.remove(name).filter(|(was, at)| *was == lost && at.elapsed() < OUTAGE_LOGGED_EVERY);
+            if recent.is_none() {
+                tracing::error!("resource {name}: {problem}");
+            }
+            self.0.insert(name.clone(), recent.unwrap_or((lost, Instant::now())));
+        }
+    }
 }
 
 /// The outages that the log has reported, each with its state and the time of its last line.

@@ -66,6 +66,7 @@ fn name_of(request: &ResourceRequest) -> &'static str {
         ResourceRequest::Rollback { .. } => "rollback",
         ResourceRequest::Fence { .. } => "fence",
         ResourceRequest::ClearMarkers { .. } => "clear-markers",
+        ResourceRequest::CheckMarkers(_) => "check-markers",
         ResourceRequest::Forget { .. } => "forget",
     }
 }

@@ -207,6 +207,10 @@ fn of_coordinator(context: StepContext<'_>, request: &coordinator::Request) -> O
         Request::Adopt { name } => Some(Change::new(AuditAction::ResourceAdopt, name, registered(name))),
         Request::Resolve { id, outcome, force } => Some(resolution(id, Some(*outcome), *force)),
         Request::Forget { id } => Some(resolution(id, None, false)),
+        Request::ConfirmLoss { name } => {
+            let lost = context.state.coordinator.loss(name).map(|loss| loss.commits.to_string());
+            Some(Change::new(AuditAction::ResourceConfirmLoss, name, lost.unwrap_or_default()))
+        }
         Request::Begin { .. }
         | Request::Enlist { .. }
         | Request::Commit { .. }

@@ -79,6 +79,7 @@ pub fn requires_session(request: &Request) -> bool {
             | coordinator::Request::Outcome { .. }
             | coordinator::Request::AddResource { .. }
             | coordinator::Request::RemoveResource { .. }
+            | coordinator::Request::ConfirmLoss { .. }
             | coordinator::Request::Adopt { .. }
             | coordinator::Request::ListResources
             | coordinator::Request::ListTransactions { .. }

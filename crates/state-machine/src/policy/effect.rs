@@ -40,6 +40,7 @@ pub(crate) fn effect(request: &Request) -> Effect {
             | coordinator::Request::Rollback { .. }
             | coordinator::Request::AddResource { .. }
             | coordinator::Request::RemoveResource { .. }
+            | coordinator::Request::ConfirmLoss { .. }
             | coordinator::Request::Adopt { .. }
             | coordinator::Request::Resolve { .. }
             | coordinator::Request::Forget { .. } => Effect::Durable,

@@ -77,6 +77,7 @@ pub(crate) fn holds_memory(request: &Request) -> bool {
             | coordinator::Request::Outcome { .. }
             | coordinator::Request::AddResource { .. }
             | coordinator::Request::RemoveResource { .. }
+            | coordinator::Request::ConfirmLoss { .. }
             | coordinator::Request::Adopt { .. }
             | coordinator::Request::ListResources
             | coordinator::Request::ListTransactions { .. }
@@ -203,6 +204,7 @@ pub fn response_size(request: &Request) -> ResponseSize {
             | coordinator::Request::Outcome { .. }
             | coordinator::Request::AddResource { .. }
             | coordinator::Request::RemoveResource { .. }
+            | coordinator::Request::ConfirmLoss { .. }
             | coordinator::Request::Adopt { .. }
             | coordinator::Request::ShowTransaction { .. }
             | coordinator::Request::Resolve { .. }

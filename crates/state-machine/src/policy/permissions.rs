@@ -318,9 +318,10 @@ fn coordinator_permissions(request: &coordinator::Request) -> Requirements<'_> {
         | Request::Report { id, .. }
         | Request::Rollback { id }
         | Request::Outcome { id, .. } => own(Ownership::Transaction(*id)),
-        Request::AddResource { .. } | Request::RemoveResource { .. } | Request::Adopt { .. } => {
-            on_manager(Rights::SET_PROPERTIES, "change resources")
-        }
+        Request::AddResource { .. }
+        | Request::RemoveResource { .. }
+        | Request::Adopt { .. }
+        | Request::ConfirmLoss { .. } => on_manager(Rights::SET_PROPERTIES, "change resources"),
         Request::ListResources => on_manager(Rights::GET_PROPERTIES, "see resources"),
         Request::ListTransactions { .. } | Request::ShowTransaction { .. } => {
             on_manager(Rights::GET_PROPERTIES, "see transactions")

@@ -220,6 +220,7 @@ fn of_coordinator(things: &Things) -> Vec<Row> {
         ("remove-resource", Given::Manager(Rights::SET_PROPERTIES), C::RemoveResource { name: name() }, GIVEN),
         ("list-resources", Given::Manager(Rights::GET_PROPERTIES), C::ListResources, GIVEN),
         ("adopt-resource", Given::Manager(Rights::SET_PROPERTIES), C::Adopt { name: name() }, GIVEN),
+        ("confirm-loss", Given::Manager(Rights::SET_PROPERTIES), C::ConfirmLoss { name: name() }, GIVEN),
         (
             "list-transactions",
             Given::Manager(Rights::GET_PROPERTIES),

@@ -39,6 +39,10 @@ impl Database {
             ResourceRequest::Commit { xid } => self.finish(caller, request, xid, Outcome::Committed),
             ResourceRequest::Rollback { xid } => self.finish(caller, request, xid, Outcome::RolledBack),
             ResourceRequest::Fence { id } => self.fence(caller, *id),
+            ResourceRequest::CheckMarkers(check) => match self.live.check(check) {
+                (Some(change), response) => self.write_and_respond(caller, change, response),
+                (None, response) => self.respond(caller, Ok(response)),
+            },
             ResourceRequest::ClearMarkers { from, through } => {
                 let within = self.live.markers.range(*from..=*through);
                 let committed = within.filter(|(_, outcome)| **outcome == Outcome::Committed);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use handfast_checker::history::State as Stage;
 use handfast_coordinator::Identity;
-use handfast_protocol::{CoordinatorId, GlobalId, Outcome, Xid};
+use handfast_protocol::{CoordinatorId, GlobalId, MarkerCheck, Outcome, ResourceResponse, Xid};
 
 /// A row of the table of orders: the order, and the transaction that inserted it. The table has no key, so an order that is
 /// inserted twice is there twice.
@@ -52,6 +52,11 @@ pub enum Change {
     Fence {
         id: GlobalId,
     },
+    /// Replaces the row of a watermark (P111).
+    Watermark {
+        old: Option<GlobalId>,
+        new: GlobalId,
+    },
     Clear {
         ids: BTreeSet<GlobalId>,
     },
@@ -70,8 +75,24 @@ impl Image {
                 let is_new = !self.markers.contains_key(id) && !self.cleared.contains(id);
                 is_new.then_some((*id, Stage::RolledBack))
             }
-            Change::Attach(_) | Change::Insert(_) | Change::RollbackPrepared { .. } | Change::Clear { .. } => None,
+            Change::Attach(_)
+            | Change::Insert(_)
+            | Change::RollbackPrepared { .. }
+            | Change::Clear { .. }
+            | Change::Watermark { .. } => None,
         }
+    }
+
+    /// What a check writes, and its response.
+    pub fn check(&self, check: &MarkerCheck) -> (Option<Change>, ResourceResponse) {
+        let committed = check.ids.iter().filter(|id| self.markers.get(id) == Some(&Outcome::Committed));
+        let found =
+            check.found(self.markers.range(check.keys()).map(|(key, _)| key).chain(committed).copied().collect());
+        let Some(next) = check.next.filter(|_| found.watermark == check.expected && found.missing.is_empty()) else {
+            return (None, ResourceResponse::Checked(found));
+        };
+        let change = Change::Watermark { old: check.expected.map(|old| check.key(old)), new: check.key(next) };
+        (Some(change), ResourceResponse::Checked(check.advanced()))
     }
 
     pub fn has_prepared(&self, xid: &Xid) -> bool {
@@ -106,6 +127,11 @@ impl Image {
             Change::Fence { id } => {
                 self.markers.entry(*id).or_insert(Outcome::RolledBack);
             }
+            Change::Watermark { old, new } => {
+                if old.is_none_or(|old| self.markers.remove(&old).is_some()) {
+                    self.markers.insert(*new, Outcome::RolledBack);
+                }
+            }
             Change::Clear { ids } => {
                 self.markers.retain(|id, outcome| !(ids.contains(id) && *outcome == Outcome::Committed));
                 self.cleared.extend(ids);
@@ -120,7 +146,7 @@ impl Change {
         match self {
             Change::Decide { id, .. } | Change::CommitPrepared { id, .. } | Change::Fence { id } => Some(*id),
             Change::Prepare { xid, .. } | Change::RollbackPrepared { xid } => GlobalId::try_from(xid).ok(),
-            Change::Attach(_) | Change::Insert(_) | Change::Clear { .. } => None,
+            Change::Attach(_) | Change::Insert(_) | Change::Clear { .. } | Change::Watermark { .. } => None,
         }
     }
 }

@@ -29,8 +29,7 @@ use crate::server::Caller;
 
 pub use client_side::{Reply, Statement};
 use driver::SLOTS;
-use image::Change;
-pub use image::{Image, OrderRow};
+pub use image::{Change, Image, OrderRow};
 pub use profile::DatabaseProfile;
 use profile::Undone;
 

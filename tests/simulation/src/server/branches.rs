@@ -39,7 +39,9 @@ pub fn asked_of_queues(request: &ResourceRequest) -> Option<Request> {
             let approach = if *adopt { Approach::Adopt } else { Approach::Again };
             return Some(Request::Attach { coordinator_identity: *identity, approach });
         }
-        ResourceRequest::Fence { .. } | ResourceRequest::ClearMarkers { .. } => return None,
+        ResourceRequest::Fence { .. } | ResourceRequest::ClearMarkers { .. } | ResourceRequest::CheckMarkers(_) => {
+            return None;
+        }
     };
     Some(Request::Participant(verb))
 }

@@ -236,6 +236,10 @@ impl World {
         let process = self.servers[&id].process.as_ref().expect("all are up at the end");
         let node = process.node();
         let broken = node.check_invariants().err();
+        // No database of this world loses a commit.
+        let coordinator = &node.state().coordinator;
+        let loss = coordinator.resources().find_map(|resource| coordinator.loss(&resource.name));
+        let alarm = loss.map(|loss| format!("the server reports the loss of {}", loss.commits));
         let digest = watcher::digest(node.store());
         let watcher = self.watchers.entry(id).or_default();
         let log = Finding::Log {
@@ -249,7 +253,7 @@ impl World {
         let changes = std::mem::take(&mut watcher.changes);
         self.found(id.name(), log);
         changes.into_iter().for_each(|change| self.found(id.name(), change));
-        for what in errors.into_iter().chain(broken.map(|broken| broken.to_string())) {
+        for what in errors.into_iter().chain(broken.map(|broken| broken.to_string())).chain(alarm) {
             self.found(id.name(), Finding::Broken { what });
         }
     }

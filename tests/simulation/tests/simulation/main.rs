@@ -12,6 +12,7 @@ mod exhaustive;
 mod express;
 mod impostors;
 mod instructions;
+mod lost_commits;
 mod mutants;
 mod pairs;
 mod parties;

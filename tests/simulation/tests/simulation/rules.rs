@@ -7,7 +7,7 @@ use std::fs;
 use handfast_simulation::plan::Mutant;
 
 /// The rule, the fault that it prevents, and the mutants that cause this fault, or tests as `FILE::FUNCTION`.
-const RULES: [(&str, &str, &[&str]); 107] = [
+const RULES: [(&str, &str, &[&str]); 111] = [
     ("P1", "a delayed message about an old transaction ends a new transaction", &["reuses-transaction-ids"]),
     (
         "P2",
@@ -81,6 +81,14 @@ const RULES: [(&str, &str, &[&str]); 107] = [
          both the message and its row are lost",
         &["marks-unflushed"],
     ),
+    (
+        "P111",
+        "after a failover to an asynchronous standby, orders have neither a row nor a message, and nobody is told",
+        &["ignores-earlier-watermark"],
+    ),
+    ("P112", "a deleted row is reported as a lost commit", &["clears-unverified"]),
+    ("P113", "an operator replays an order that the sweep commits too", &["reports-prepared-as-lost"]),
+    ("P114", "the first commits of a restored server are never verified", &["trusts-later-watermark"]),
     (
         "P100",
         "an external transaction manager rolls back the queue work of a marker transaction, and the row is written \

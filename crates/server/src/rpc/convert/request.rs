@@ -176,6 +176,7 @@ pub fn request(wire: v1::Request) -> Result<Decoded, Malformed> {
         Ask::TestResource(wire) => return resources::test(wire),
         Ask::RemoveResource(wire) => Request::Coordinator(resources::remove(wire)?),
         Ask::AdoptResource(wire) => Request::Coordinator(resources::adopt(wire)?),
+        Ask::ConfirmLoss(wire) => Request::Coordinator(resources::confirm_loss(wire)?),
         Ask::ListResources(_) => Request::Coordinator(coordinator::Request::ListResources),
 
         Ask::AttachSource(wire) => Request::Remote(deliveries::attach(wire)?),

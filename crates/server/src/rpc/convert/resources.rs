@@ -23,11 +23,16 @@ pub fn adopt(wire: v1::AdoptResource) -> Result<coordinator::Request, Malformed>
     Ok(coordinator::Request::Adopt { name: ResourceName::new(wire.name)? })
 }
 
+pub fn confirm_loss(wire: v1::ConfirmLoss) -> Result<coordinator::Request, Malformed> {
+    Ok(coordinator::Request::ConfirmLoss { name: ResourceName::new(wire.name)? })
+}
+
 pub fn encode_resource(view: coordinator::ResourceView) -> v1::ResourceState {
     v1::ResourceState {
         resource: Some((&view.resource).into()),
         attached: view.attached,
         problem: view.problem.unwrap_or_default(),
         in_doubt: view.in_doubt,
+        lost: view.lost.map(|lost| v1::LostCommits { count: lost.count, from_ms: lost.from.0, to_ms: lost.to.0 }),
     }
 }

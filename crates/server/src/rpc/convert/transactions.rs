@@ -244,6 +244,8 @@ fn command_refusal_code(refused: &coordinator::Refused) -> Code {
         | Refused::OtherwiseDecided { .. }
         | Refused::EpochEnded { .. }
         | Refused::NothingToForget { .. }
+        | Refused::NoLoss { .. }
+        | Refused::LossChanged { .. }
         | Refused::Undecided { .. }
         | Refused::UnknownBranch { .. }
         | Refused::TooManyBranches { .. }

@@ -1,0 +1,82 @@
+//! Serialization of commit histories, which exist from feature level 14.
+
+use bytes::Bytes;
+use handfast_protocol::{LostCommits, Timestamp};
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::{IdForm, RecordUnreadable, decode, encode_whole, name};
+use crate::state::{Commit, History, Loss, Owner};
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct LossForm {
+    count: u64,
+    times: (u64, u64),
+    numbers: (u64, u64),
+}
+
+impl From<&Loss> for LossForm {
+    fn from(Loss { commits, numbers }: &Loss) -> LossForm {
+        LossForm { count: commits.count, times: (commits.from.0, commits.to.0), numbers: (numbers.start, numbers.end) }
+    }
+}
+
+impl From<LossForm> for Loss {
+    fn from(LossForm { count, times: (from, to), numbers: (start, end) }: LossForm) -> Loss {
+        Loss { commits: LostCommits { count, from: Timestamp(from), to: Timestamp(to) }, numbers: start..end }
+    }
+}
+
+#[derive(Debug)]
+pub(crate) enum HistoryRecord {
+    Kept(Owner, History),
+    Discarded { series: u64, records: u64 },
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+enum HistoryForm {
+    Kept { series: u64, resource: String, resource_id: u128, since: u64, sources: Vec<u32>, loss: Option<LossForm> },
+    Discarded { series: u64, records: u64 },
+}
+
+pub(crate) fn encode_history((resource, id): &Owner, history: &History) -> Bytes {
+    encode_whole(&HistoryForm::Kept {
+        series: history.series,
+        resource: resource.to_string(),
+        resource_id: id.as_u128(),
+        since: history.since.0,
+        sources: history.sources.clone(),
+        loss: history.loss.as_ref().map(LossForm::from),
+    })
+}
+
+pub(crate) fn encode_discarded(series: u64, records: u64) -> Bytes {
+    encode_whole(&HistoryForm::Discarded { series, records })
+}
+
+pub(crate) fn decode_history(bytes: &[u8]) -> Result<HistoryRecord, RecordUnreadable> {
+    Ok(match decode(bytes)? {
+        HistoryForm::Kept { series, resource, resource_id, since, sources, loss } => {
+            let history = History { series, since: Timestamp(since), next: 0, sources, loss: loss.map(Loss::from) };
+            HistoryRecord::Kept((name(resource)?, Uuid::from_u128(resource_id)), history)
+        }
+        HistoryForm::Discarded { series, records } => HistoryRecord::Discarded { series, records },
+    })
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct CommitForm {
+    number: u64,
+    id: IdForm,
+    from: u64,
+    to: u64,
+}
+
+pub(crate) fn encode_commit(commit: &Commit) -> Bytes {
+    encode_whole(&CommitForm { number: commit.number, id: commit.id.into(), from: commit.from.0, to: commit.to.0 })
+}
+
+pub(crate) fn decode_commit(bytes: &[u8]) -> Result<Commit, RecordUnreadable> {
+    let CommitForm { number, id, from, to } = decode(bytes)?;
+    Ok(Commit { number, id: id.into(), from: Timestamp(from), to: Timestamp(to) })
+}

@@ -1,0 +1,110 @@
+//! Tests of the commit histories (P111).
+
+use handfast_protocol::{LostCommits, MarkersFound, Watermark};
+
+use super::*;
+use crate::limits::{COMMITS_KEPT, HISTORY_LEVEL};
+use crate::{Action, Coordinator, Event, ResourceRequest, ResourceResponse};
+
+impl Fixture {
+    fn recording() -> Fixture {
+        let mut fixture = Fixture::new();
+        fixture.state.set_level(HISTORY_LEVEL);
+        fixture
+    }
+
+    fn commit_at_ledger(&mut self, sequence: u64) {
+        let id = identity(1).id(sequence);
+        self.apply(sequence, delegate(id, "ledger", &[])).unwrap();
+        self.apply(sequence, conclude(id, Outcome::Committed)).unwrap();
+    }
+
+    fn records(&self) -> [usize; 2] {
+        [keys::KeyKind::History, keys::KeyKind::Commit].map(|kind| entries(&self.store, kind).unwrap().len())
+    }
+}
+
+#[test]
+fn earlier_feature_levels_record_no_commit() {
+    let mut fixture = Fixture::new();
+    fixture.state.set_level(HISTORY_LEVEL - 1);
+    fixture.commit_at_ledger(1);
+    assert_eq!(fixture.records(), [0, 0]);
+}
+
+#[test]
+fn the_ring_overwrites_its_oldest_commits() {
+    let mut fixture = Fixture::recording();
+    (0..COMMITS_KEPT + 2).for_each(|number| fixture.commit_at_ledger(number + 1));
+    fixture.check();
+    let history = fixture.state.history(&name("ledger")).unwrap();
+    let read =
+        |first| history.commits(&fixture.store, first, 3).unwrap().iter().map(|it| it.number).collect::<Vec<_>>();
+    assert_eq!(read(0), [2, 3, 4]);
+    assert_eq!(read(COMMITS_KEPT - 1), [COMMITS_KEPT - 1]);
+    assert_eq!(read(COMMITS_KEPT), [COMMITS_KEPT, COMMITS_KEPT + 1]);
+}
+
+#[test]
+fn a_confirmation_does_not_cover_a_later_loss() {
+    let mut fixture = Fixture::recording();
+    fixture.commit_at_ledger(1);
+    let series = fixture.state.history(&name("ledger")).unwrap().series;
+    let loss = |from, to| Loss {
+        commits: LostCommits { count: to - from, from: Timestamp(from), to: Timestamp(to) },
+        numbers: from..to,
+    };
+    for loss in [loss(0, 2), loss(0, 2), loss(2, 3)] {
+        fixture.apply(9, Command::CommitsLost { series, loss }).unwrap();
+    }
+    fixture.check();
+    let mut confirm = |loss| fixture.apply(9, Command::ConfirmLoss { resource: name("ledger"), loss });
+    assert_eq!(confirm(loss(0, 2)), Err(Refused::LossChanged { name: name("ledger") }));
+    assert_eq!(confirm(loss(0, 3)), Ok(Done::Recorded));
+    assert_eq!(confirm(loss(0, 3)), Err(Refused::NoLoss { name: name("ledger") }));
+}
+
+#[test]
+fn a_removed_resource_keeps_its_history_until_another_name_deletes_its_rows() {
+    let mut fixture = Fixture::recording();
+    fixture.commit_at_ledger(1);
+    fixture.apply(2, Command::RemoveResource { name: name("ledger") }).unwrap();
+    let forget = || Command::ForgetOutcomes { before: Timestamp(0) };
+    fixture.apply(3, forget()).unwrap();
+    assert_eq!(fixture.records(), [1, 1]);
+    fixture.apply(4, Command::MarkersCleared { resource: name("stock"), through: identity(1).id(1) }).unwrap();
+    fixture.check();
+    fixture.apply(5, forget()).unwrap();
+    assert_eq!(fixture.records(), [0, 0]);
+}
+
+#[test]
+fn a_watermark_before_the_ring_is_reported_with_its_time() {
+    let mut fixture = Fixture::recording();
+    (0..COMMITS_KEPT + 2).for_each(|number| fixture.commit_at_ledger(number + 1));
+    let (mut leader, mut out) = (Coordinator::new(identity(1), 0), Vec::new());
+    leader.start(&fixture.state, Timestamp(0), &mut out);
+    let watermark = Some(Watermark { commits: 1, time: Timestamp(2) });
+    let reported = (1..100).find_map(|second| {
+        let event = match out.pop() {
+            Some(Action::Propose { command: Command::CommitsLost { loss, .. }, .. }) => return Some(loss.commits),
+            Some(Action::Call { call, request, .. }) => {
+                let response = match request {
+                    ResourceRequest::Attach { .. } => ResourceResponse::Attached { slots: None },
+                    ResourceRequest::CheckMarkers(check) => {
+                        ResourceResponse::Checked(MarkersFound { watermark, missing: check.ids })
+                    }
+                    _ => ResourceResponse::Scanned(Vec::new()),
+                };
+                Event::Called { call, result: Ok(response) }
+            }
+            _ => Event::Tick,
+        };
+        leader.step(&fixture.state, &fixture.store, Timestamp(1000 * second), event, &mut out).unwrap();
+        None
+    });
+    assert_eq!(
+        reported,
+        Some(LostCommits { count: COMMITS_KEPT - 2, from: Timestamp(2), to: Timestamp(COMMITS_KEPT + 1) })
+    );
+}

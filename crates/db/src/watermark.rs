@@ -1,0 +1,60 @@
+//! The SQL of a [`MarkerCheck`] (P111), which differs between databases only in its binary literals. Each step is a
+//! single statement, so it sees one state of the database even during a restore or a failover.
+
+use handfast_protocol::marker::{COMMITTED, ROLLED_BACK};
+use handfast_protocol::{GlobalId, MarkerCheck};
+
+#[derive(Debug, Clone, Copy)]
+pub struct CheckSql<'a> {
+    pub check: &'a MarkerCheck,
+    /// The quoted name of the table of marker rows.
+    pub table: &'a str,
+    /// The text before the hexadecimal digits of a binary literal, which ends with `'`.
+    pub binary: &'static str,
+}
+
+impl CheckSql<'_> {
+    /// The statement that advances the watermark, if the check asks for that. It changes one row or none. The row's
+    /// outcome is `rolled_back`, because a table may allow no third word and such rows are never deleted (P14).
+    pub fn advance(&self) -> Option<String> {
+        let CheckSql { check, table, .. } = self;
+        let (next, wanted) = (self.literal(check.key(check.next?)), check.ids.len());
+        // MySQL reads the table that a statement changes only through a derived table.
+        let count = |rows| format!("(SELECT count(*) AS n FROM {table} WHERE {rows})");
+        let markers = count(self.markers());
+        Some(match check.expected {
+            Some(expected) => format!(
+                "UPDATE {table} SET gtrid = {next} WHERE gtrid = {} AND {wanted} = (SELECT n FROM {markers} AS m)",
+                self.literal(check.key(expected))
+            ),
+            None => format!(
+                "INSERT INTO {table} (gtrid, outcome) SELECT {next}, '{ROLLED_BACK}' FROM {markers} AS m, {} AS w \
+                 WHERE m.n = {wanted} AND w.n = 0",
+                count(self.watermarks())
+            ),
+        })
+    }
+
+    /// The query for [`MarkerCheck::found`].
+    pub fn read(&self) -> String {
+        let (table, watermarks, markers) = (self.table, self.watermarks(), self.markers());
+        format!("SELECT gtrid FROM {table} WHERE {watermarks} UNION ALL SELECT gtrid FROM {table} WHERE {markers}")
+    }
+
+    fn watermarks(&self) -> String {
+        let (first, last) = self.check.keys().into_inner();
+        format!("gtrid BETWEEN {} AND {}", self.literal(first), self.literal(last))
+    }
+
+    fn markers(&self) -> String {
+        let listed: Vec<String> = self.check.ids.iter().map(|id| self.literal(*id)).collect();
+        match listed.is_empty() {
+            true => "1 = 0".to_owned(),
+            false => format!("gtrid IN ({}) AND outcome = '{COMMITTED}'", listed.join(", ")),
+        }
+    }
+
+    fn literal(&self, id: GlobalId) -> String {
+        format!("{}{}'", self.binary, id.to_gtrid())
+    }
+}

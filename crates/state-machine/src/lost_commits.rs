@@ -1,0 +1,46 @@
+//! The alert about a database that has lost commits (P111). The coordinator knows the time span, and the queues know
+//! whether a journal can replay it.
+
+use handfast_coordinator::{Command, ResourceView};
+use handfast_protocol::LostCommits;
+use handfast_queue::{self as queue, QueueId};
+
+use crate::state::State;
+
+/// The queues that a transaction with other resources has received from.
+pub(crate) fn sources(local: &queue::Command, decision: &Command) -> Vec<u32> {
+    match (local, decision) {
+        (_, Command::Decide { branches, .. }) if branches.is_empty() => Vec::new(),
+        (queue::Command::Commit { work, .. } | queue::Command::Prepare { work, .. }, _) => {
+            work.receives.chunk_by(|one, next| one.queue == next.queue).map(|keys| keys[0].queue.0).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// Adds the alert to the resource's problem.
+pub(crate) fn describe(view: &mut ResourceView, state: &State) {
+    let name = &view.resource.name;
+    let (Some(lost), Some(history)) = (view.lost, state.coordinator.history(name)) else { return };
+    let replay = replay(lost, &history.sources, state);
+    let other = view.problem.take().map(|problem| format!("{problem}. In addition, ")).unwrap_or_default();
+    view.problem = Some(format!(
+        "{other}the database has lost {lost}, for example in a failover or a restore. {replay}. When the data is \
+         repaired, run: handfast resource confirm-loss {name}"
+    ));
+}
+
+fn replay(LostCommits { from, to, .. }: LostCommits, sources: &[u32], state: &State) -> String {
+    let queues = sources.iter().filter_map(|source| state.queue.queue(QueueId(*source)));
+    let each = queues.map(|queue| match (&queue.name, queue.has_journal()) {
+        (name, true) => format!(
+            "To replay all that {name} delivered in that time, run `handfast queue move {name}+journal {name} --from \
+             {from} --to {to}`"
+        ),
+        (name, false) => format!("Queue {name} has no journal, so its messages cannot be replayed"),
+    });
+    match each.collect::<Vec<_>>().join(". ") {
+        text if text.is_empty() => "This server has no journal of messages that those transactions received".to_owned(),
+        text => text,
+    }
+}

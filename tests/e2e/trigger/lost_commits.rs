@@ -1,0 +1,117 @@
+//! Databases that lose a trigger's commits (P111).
+
+use handfast_temp_mariadb::MariadbServer;
+use handfast_temp_postgres::{Options, PostgresServer};
+use serde_json::Value;
+
+use super::{run, with_queues};
+use crate::harness::{Server, http_get, until};
+use crate::http::request;
+
+const BOOK: &[&str] = &["insert into booking values (:id)"];
+
+fn book(server: &Server, id: u32) {
+    server.run(&["send", "orders", &format!("{{\"id\": {id}}}")]).ok();
+    assert_eq!(run(server, BOOK)["committed"], 1);
+    until("the commit is complete", || resource(server)["in_doubt"] == 0);
+}
+
+fn resource(server: &Server) -> Value {
+    server.run_line("resource list --output json").json()[0].take()
+}
+
+/// Waits for the report of one lost commit, and returns its text.
+fn reported(server: &Server) -> String {
+    until("the loss is reported", || resource(server)["lost_commits"].is_object());
+    let resource = resource(server);
+    assert_eq!(resource["lost_commits"]["count"], 1, "{resource}");
+    resource["problem"].as_str().unwrap().to_owned()
+}
+
+/// Loses the second of three orders without closing a connection, and follows the advice of the report.
+fn restore_and_replay(server: &Server, sql: impl Fn(&str) -> String) {
+    server.run_line("queue set orders --journal 1d").ok();
+    sql("create table booking (id int)");
+    book(server, 1);
+    sql("create table dumped as select * from handfast_outcome");
+    book(server, 2);
+    let advanced = "select count(*) from handfast_outcome \
+                    where outcome = 'rolled_back' and gtrid not in (select gtrid from dumped)";
+    until("the watermark has advanced", || sql(advanced) == "1");
+    assert_eq!(resource(server)["problem"], "");
+    sql("begin; delete from booking where id = 2; delete from handfast_outcome; \
+         insert into handfast_outcome select * from dumped; commit");
+    book(server, 3);
+    let problem = reported(server);
+    server.run_line(problem.split('`').nth(1).unwrap().strip_prefix("handfast ").unwrap()).done();
+    assert_eq!(run(server, BOOK)["committed"], 1);
+    until("each order has one row", || sql("select id from booking order by id") == "1\n2\n3");
+    server.run_line(problem.rsplit_once("handfast ").unwrap().1).done();
+    assert_eq!(resource(server)["problem"], "");
+}
+
+#[test]
+fn a_restored_dump_is_replayed_at_postgres_in_two_phases() {
+    let (server, database) = (with_queues("3"), PostgresServer::start(Options::default()).unwrap());
+    server.run(&["resource", "add", "ledger", "--postgres", &database.url(), "--two-phase"]).done();
+    restore_and_replay(&server, |sql| database.psql(sql).unwrap());
+}
+
+#[test]
+fn a_restored_dump_is_replayed_at_mariadb() {
+    let (server, database) = (with_queues("3"), MariadbServer::start(&[]).unwrap());
+    server.run(&["resource", "add", "ledger", "--database", &database.url()]).done();
+    restore_and_replay(&server, |sql| database.sql(sql).unwrap());
+}
+
+#[test]
+fn a_restored_dump_is_replayed_at_sqlite() {
+    let server = with_queues("3");
+    server.run_line("resource add ledger --sqlite ledger.db").done();
+    restore_and_replay(&server, |sql| {
+        let database = rusqlite::Connection::open(server.path("ledger.db")).unwrap();
+        if !sql.starts_with("select") {
+            database.execute_batch(sql).unwrap();
+            return String::new();
+        }
+        let mut query = database.prepare(sql).unwrap();
+        let rows = query.query_map([], |row| row.get::<_, i64>(0)).unwrap();
+        rows.map(|number| number.unwrap().to_string()).collect::<Vec<_>>().join("\n")
+    });
+}
+
+#[test]
+fn a_lost_last_commit_is_reported_everywhere_until_it_is_confirmed() {
+    let (mut server, mut database) = (with_queues("3"), PostgresServer::start(Options::default()).unwrap());
+    let add = format!("resource add ledger --postgres {}", database.url());
+    database.psql("create table booking (id int)").unwrap();
+    server.run_line(&add).done();
+    book(&server, 1);
+    database.back_up().unwrap();
+    until("the database is back", || server.run_line("resource test ledger").code == Some(0));
+    book(&server, 2);
+    server.run_line("resource remove ledger").done();
+    server.kill();
+    database.restore().unwrap();
+    server.start_again();
+    server.run_line(&add).done();
+    assert!(reported(&server).contains("Queue orders has no journal"));
+
+    server.kill();
+    server.start_again();
+    let lost = request(&server, "GET /v1/resources", "").json()[0]["lost_commits"].take();
+    let span = format!("1 commit from {} to {}", lost["from"].as_str().unwrap(), lost["to"].as_str().unwrap());
+    until("the log has the span", || server.log().contains(&span));
+    let tested = server.run_line("resource test ledger --output json");
+    assert!(tested.code == Some(1) && tested.text().contains(&span), "{}", tested.text());
+    let page = |path| http_get(server.address(), path);
+    assert!(page("/").contains(&span) && page("/resource?name=ledger").contains("Confirm the loss"));
+    assert!(page("/metrics").contains("\nhandfast_resource_lost_commits{resource=\"ledger\"} 1\n"));
+
+    let passed = "select count(*) from handfast_outcome where outcome = 'rolled_back' and get_byte(gtrid, 31) = 2";
+    until("the watermark has passed the loss", || database.psql(passed).unwrap() == "1");
+    assert_eq!(request(&server, "POST /v1/resources/ledger/confirm-loss", "").json()["action"], "confirmed");
+    assert!(page("/metrics").contains("\nhandfast_resource_lost_commits{resource=\"ledger\"} 0\n"));
+    assert!(page("/v1/audit").contains(&span));
+    assert!(server.run_line("resource confirm-loss ledger").stderr.contains("no lost commits to confirm"));
+}

@@ -1,0 +1,252 @@
+//! Simulates a database that returns to earlier states (P111 to P114). Meanwhile transactions commit, calls are late or
+//! fail, and the server crashes, fails over or is restored. The server must report exactly the commits that are lost,
+//! with a time span that includes them (A59).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use handfast_coordinator::{self as coordinator, CallId, Report, Votes};
+use handfast_protocol::{CallFailed, ConnectionId, GlobalId, Heuristic, Outcome, Resource, ResourceKind, ResourceName};
+use handfast_protocol::{ResourceRequest, ResourceResponse, Timestamp};
+use handfast_state_machine::{Action, Event, Request, Response};
+use handfast_wal::disk::SplitMix64;
+use uuid::Uuid;
+
+use crate::database::{Change, Image, OrderRow};
+use crate::delivery::Violation;
+use crate::member::Member;
+
+const EPISODES: u64 = 3;
+const STEPS: u64 = 60;
+const REPORTED_WITHIN_SECONDS: u64 = 60;
+
+struct World {
+    server: Member,
+    now: Timestamp,
+    random: SplitMix64,
+    kind: ResourceKind,
+    database: Image,
+    /// The states that the database has had in this episode.
+    earlier: Vec<Image>,
+    responses: Vec<(CallId, ResourceResponse)>,
+    /// Checks fail until this time, while other calls succeed.
+    unchecked_until: Timestamp,
+    /// The commits of this episode, each with the time of its decision.
+    committed: BTreeMap<GlobalId, Timestamp>,
+}
+
+/// Plays the run of this seed. Returns the number of lost commits, or the first fault.
+pub fn play(seed: u64) -> Result<u64, Violation> {
+    let now = Timestamp(1_000);
+    let mut world = World {
+        server: if seed.is_multiple_of(3) { Member::of_cluster(1, now, seed) } else { Member::new(1, now) },
+        now,
+        random: SplitMix64::new(seed),
+        kind: if seed.is_multiple_of(2) { ResourceKind::PostgresMarker } else { ResourceKind::PostgresTwoPhase },
+        database: Image::default(),
+        earlier: Vec::new(),
+        responses: Vec::new(),
+        unchecked_until: now,
+        committed: BTreeMap::new(),
+    };
+    world.register();
+    (0..EPISODES).map(|_| world.episode()).sum()
+}
+
+fn ledger() -> ResourceName {
+    ResourceName::new("ledger").expect("it is a name")
+}
+
+impl World {
+    fn register(&mut self) {
+        let (kind, id, address, schema) = (self.kind, Uuid::from_u128(1), String::new(), String::new());
+        let resource =
+            Resource { name: ledger(), kind, address, id, schema, foreign_keys: false, passwords_bound: true };
+        self.ask(coordinator::Request::AddResource { resource });
+        self.pass(1);
+    }
+
+    fn episode(&mut self) -> Result<u64, Violation> {
+        if !self.server.is_cluster() && self.random.below(3) == 0 {
+            self.restore_server();
+        }
+        (self.earlier, self.committed) = (vec![self.database.clone()], BTreeMap::new());
+        (0..STEPS).for_each(|_| self.step());
+        if self.random.below(4) > 0 {
+            self.restore_database();
+        }
+        (0..self.random.below(STEPS)).for_each(|_| self.step());
+        self.unchecked_until = self.now;
+        self.pass(REPORTED_WITHIN_SECONDS);
+        let checked = self.server.node.check_invariants();
+        checked.map_err(|broken| Violation { property: "invariant", fact: broken.to_string() })?;
+        let lost = self.judge()?;
+        self.ask(coordinator::Request::ConfirmLoss { name: ledger() });
+        Ok(lost)
+    }
+
+    fn step(&mut self) {
+        match self.random.below(100) {
+            0..=19 => drop(self.commit()),
+            20..=39 => self.tick(),
+            40..=59 => self.execute(),
+            60..=79 => self.respond(),
+            80..=82 => self.lose_responses(),
+            83..=84 => {
+                let (more, kept) = (self.random.below(3) as usize, self.random.below(20) as usize);
+                self.server.crash(self.now, more, kept);
+            }
+            85 => self.unchecked_until = self.now.after(Duration::from_secs(100)),
+            86..=87 => self.pass(70),
+            _ => drop(self.server.commit(self.now)),
+        }
+    }
+
+    /// The server returns to a backup, after its later self has verified more commits and deleted their marker rows.
+    fn restore_server(&mut self) {
+        self.commit();
+        self.settle();
+        let backup = self.server.clone();
+        self.commit();
+        self.pass(70);
+        self.server.set_back(self.now, &backup);
+        self.pass(5);
+    }
+
+    fn restore_database(&mut self) {
+        let most = if self.random.below(2) == 0 { self.earlier.len().min(4) } else { self.earlier.len() };
+        self.database = self.earlier[self.earlier.len() - 1 - self.random.below(most as u64) as usize].clone();
+        self.lose_responses();
+        // A deletion that arrives just after the restore makes the report too large (P112).
+        let is_deletion =
+            |action: &mut Action| matches!(action, Action::Call { request: ResourceRequest::ClearMarkers { .. }, .. });
+        for action in self.server.for_resources.extract_if(.., is_deletion).collect::<Vec<_>>() {
+            if let Action::Call { call, .. } = action {
+                self.fail(call);
+            }
+        }
+    }
+
+    fn ask(&mut self, request: coordinator::Request) -> Option<coordinator::Response> {
+        let request = self.server.send_request(self.now, ConnectionId(1), Request::Coordinator(request));
+        while self.server.commit(self.now) {}
+        let Ok(Response::Coordinator(response)) = self.server.answer(request)? else { return None };
+        Some(response)
+    }
+
+    /// Commits one order, unless the database is not attached.
+    fn commit(&mut self) -> Option<coordinator::Response> {
+        use coordinator::Request::{Begin, Commit, Enlist};
+        let coordinator::Response::Begun { id, .. } = self.ask(Begin { timeout: Duration::ZERO })? else { return None };
+        self.ask(Enlist { id, resource: ledger() })?;
+        self.committed.insert(id, self.now);
+        let rows = vec![OrderRow { order: String::new(), id }];
+        if self.kind.is_last_resource() {
+            self.ask(Commit { id, votes: Votes::default() });
+            self.write(&Change::Decide { id, rows });
+            return self.ask(coordinator::Request::Report { id, report: Report::Committed });
+        }
+        self.write(&Change::Prepare { xid: id.branch(ledger().bqual()), rows });
+        self.ask(Commit { id, votes: Votes { prepared: vec![ledger()], joining: None } })
+    }
+
+    fn write(&mut self, change: &Change) {
+        self.database.apply(change);
+        self.earlier.push(self.database.clone());
+    }
+
+    fn tick(&mut self) {
+        self.now = self.now.after(Duration::from_secs(1));
+        self.server.step(self.now, Event::Tick);
+    }
+
+    fn pass(&mut self, seconds: u64) {
+        for _ in 0..seconds {
+            self.tick();
+            self.settle();
+        }
+    }
+
+    fn settle(&mut self) {
+        while self.server.commit(self.now) || !self.server.for_resources.is_empty() || !self.responses.is_empty() {
+            self.execute();
+            self.respond();
+        }
+    }
+
+    fn execute(&mut self) {
+        match self.server.for_resources.pop() {
+            Some(Action::Call { call, request: ResourceRequest::CheckMarkers(_), .. })
+                if self.now < self.unchecked_until =>
+            {
+                self.fail(call);
+            }
+            Some(Action::Call { call, request, .. }) => {
+                let response = self.answer(request);
+                self.responses.push((call, response));
+            }
+            Some(Action::Barrier { barrier }) => {
+                while self.server.commit(self.now) {}
+                self.server.step(self.now, Event::BarrierPassed { barrier });
+            }
+            _ => {}
+        }
+    }
+
+    fn answer(&mut self, request: ResourceRequest) -> ResourceResponse {
+        let (change, response) = match request {
+            ResourceRequest::Attach { .. } => (None, ResourceResponse::Attached { slots: None }),
+            ResourceRequest::Scan { .. } => {
+                (None, ResourceResponse::Scanned(self.database.prepared.iter().map(|(xid, _)| xid.clone()).collect()))
+            }
+            ResourceRequest::Commit { xid } => {
+                let id = GlobalId::try_from(&xid).expect("the server made it");
+                match self.database.has_prepared(&xid) || self.database.markers.get(&id) == Some(&Outcome::Committed) {
+                    true => (Some(Change::CommitPrepared { xid, id }), ResourceResponse::Done),
+                    false => (None, ResourceResponse::Heuristic(Heuristic::Hazard)),
+                }
+            }
+            ResourceRequest::ClearMarkers { from, through } => {
+                let ids = self.database.markers.range(from..=through).map(|(id, _)| *id).collect();
+                (Some(Change::Clear { ids }), ResourceResponse::Done)
+            }
+            ResourceRequest::CheckMarkers(check) => self.database.check(&check),
+            other => unreachable!("every transaction commits, and reports it: {other:?}"),
+        };
+        change.iter().for_each(|change| self.write(change));
+        response
+    }
+
+    fn respond(&mut self) {
+        if let Some((call, response)) = self.responses.pop() {
+            self.server.step(self.now, Event::Called { call, result: Ok(response) });
+        }
+    }
+
+    fn lose_responses(&mut self) {
+        std::mem::take(&mut self.responses).into_iter().for_each(|(call, _)| self.fail(call));
+    }
+
+    fn fail(&mut self, call: CallId) {
+        self.server.step(self.now, Event::Called { call, result: Err(CallFailed::TimedOut { resource: ledger() }) });
+    }
+
+    /// A branch that was lost before its commit was acknowledged has a heuristic outcome instead (P7).
+    fn judge(&self) -> Result<u64, Violation> {
+        let state = &self.server.node.state().coordinator;
+        let present: BTreeSet<GlobalId> = self.database.orders.iter().map(|row| row.id).collect();
+        let is_heuristic = |id| state.transaction(id).is_some_and(|record| record.heuristic().is_some());
+        let lost = self.committed.iter().filter(|(id, _)| !present.contains(*id) && !is_heuristic(**id));
+        let times: Vec<Timestamp> = lost.map(|(_, at)| *at).collect();
+        let (count, reported) = (times.len() as u64, state.loss(&ledger()).map(|loss| loss.commits));
+        let fault = match reported {
+            None if count == 0 => return Ok(0),
+            Some(found) if found.count > count || times.iter().all(|at| found.from < *at) => "a false alarm",
+            Some(found) if found.count == count && times.iter().all(|at| (found.from..found.to).contains(at)) => {
+                return Ok(count);
+            }
+            Some(_) | None => "an unreported loss",
+        };
+        Err(Violation { property: "A59", fact: format!("{fault}: lost at {times:?}, reported {reported:?}") })
+    }
+}

@@ -1,0 +1,32 @@
+//! Tests databases that return to an earlier state.
+//!
+//! `cargo test -p handfast-simulation --features mutants --test simulation lost_commits::`
+
+use handfast_simulation::lost_commits::play;
+
+const SEEDS: u64 = 300;
+
+#[test]
+fn exactly_the_lost_commits_are_reported() {
+    let lost: u64 = (0..SEEDS).map(|seed| play(seed).unwrap_or_else(|fault| panic!("seed {seed}: {fault:?}"))).sum();
+    assert!(lost > SEEDS, "only {lost} commits were lost");
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn each_mutant_is_detected() {
+    use handfast_mutants::{Mutant, choose};
+
+    let expected = [
+        (Mutant::IgnoresEarlierWatermark, "an unreported loss"),
+        (Mutant::ClearsUnverified, "a false alarm"),
+        (Mutant::ReportsPreparedAsLost, "a false alarm"),
+        (Mutant::TrustsLaterWatermark, "an unreported loss"),
+    ];
+    for (mutant, fault) in expected {
+        choose(Some(mutant));
+        let seen = (0..SEEDS).find(|seed| play(*seed).is_err_and(|violation| violation.fact.starts_with(fault)));
+        choose(None);
+        assert!(seen.is_some(), "{mutant:?}");
+    }
+}
