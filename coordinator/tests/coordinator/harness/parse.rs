@@ -59,7 +59,8 @@ fn resource_of(text: &str, kind: &str) -> Resource {
         name: name(text),
         kind: kind.parse().expect("a kind of resource"),
         address: format!("at {text}"),
-        id: Uuid::from_u128(7),
+        // `ledger` and `ledger-2` are names of one database.
+        id: Uuid::from_u128(text.bytes().take_while(|byte| *byte != b'-').map(u128::from).sum()),
         schema: String::new(),
         foreign_keys: false,
         passwords_bound: true,
