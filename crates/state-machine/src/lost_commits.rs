@@ -18,8 +18,14 @@ pub(crate) fn sources(local: &queue::Command, decision: &Command) -> Vec<u32> {
     }
 }
 
+/// Converts the span from the log's time (P109).
+pub(crate) fn with_dates(lost: LostCommits, state: &State) -> LostCommits {
+    LostCommits { from: state.calendar.date(lost.from), to: state.calendar.date(lost.to), ..lost }
+}
+
 /// Adds the alert to the resource's problem.
 pub(crate) fn describe(view: &mut ResourceView, state: &State) {
+    view.lost = view.lost.map(|lost| with_dates(lost, state));
     let name = &view.resource.name;
     let (Some(lost), Some(history)) = (view.lost, state.coordinator.history(name)) else { return };
     let replay = replay(lost, &history.sources, state);

@@ -208,7 +208,8 @@ fn of_coordinator(context: StepContext<'_>, request: &coordinator::Request) -> O
         Request::Resolve { id, outcome, force } => Some(resolution(id, Some(*outcome), *force)),
         Request::Forget { id } => Some(resolution(id, None, false)),
         Request::ConfirmLoss { name } => {
-            let lost = context.state.coordinator.loss(name).map(|loss| loss.commits.to_string());
+            let lost = context.state.coordinator.loss(name).map(|loss| loss.commits);
+            let lost = lost.map(|lost| crate::lost_commits::with_dates(lost, context.state).to_string());
             Some(Change::new(AuditAction::ResourceConfirmLoss, name, lost.unwrap_or_default()))
         }
         Request::Begin { .. }
