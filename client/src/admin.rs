@@ -10,6 +10,7 @@ mod messages;
 mod queues;
 mod resources;
 mod server;
+mod stalls;
 mod transactions;
 
 pub use connections::ConnectionFilter;
@@ -17,6 +18,7 @@ pub use foreign::TransactionName;
 pub use messages::{FoundMessage, MessageSearch, SearchPage};
 pub(crate) use queues::OLDER_THAN_MOVES;
 pub use queues::{Fate, QueueMoved, QueueSettings};
+pub use stalls::Stall;
 pub use transactions::{Force, Resolution, TransactionFilter};
 
 use handfast_wire::Malformed;

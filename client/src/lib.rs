@@ -95,7 +95,7 @@ mod xa;
 
 pub use admin::{
     ConnectionFilter, Fate, Force, FoundMessage, MessageSearch, QueueMoved, QueueSettings, Resolution, SearchPage,
-    TransactionFilter, TransactionName,
+    Stall, TransactionFilter, TransactionName,
 };
 pub use delegated::Delegated;
 pub use delivery::DeliverySession;

@@ -100,6 +100,14 @@ groups:
           summary: Messages are dead-lettered with the reason {{ $labels.reason }}
           description: >-
             `handfast dead-letter groups` shows the errors.
+      - alert: HandfastQueueStalled
+        expr: handfast_queue_stalled_messages > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The trigger of {{ $labels.queue }} cannot pass its messages on
+          description: >-
+            `handfast trigger stalls` shows the error. If the messages are at fault, run `handfast trigger reject`.
       - alert: HandfastQueueFull
         expr: increase(handfast_full_refused_total[5m]) > 0
         for: 10m

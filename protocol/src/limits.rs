@@ -45,6 +45,10 @@ pub const FILTER_BYTES_MAX: usize = 1 << 10;
 /// The maximum number of messages that one receive returns. Larger batches would not commit measurably faster.
 pub const RECEIVE_MESSAGES_MAX: usize = 1_000;
 
+/// The messages and the checkpoint in the report of a stalled queue, which the server keeps in memory.
+pub const STALLED_MESSAGES_MAX: usize = 100;
+pub const STALL_CHECKPOINT_BYTES_MAX: usize = 32 << 10;
+
 /// The maximum total size of the messages that one receive returns, unless it returns only one. This stays below gRPC's
 /// default limit of 4 MiB.
 pub const RECEIVE_BYTES_MAX: usize = 3 << 20;

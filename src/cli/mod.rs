@@ -59,6 +59,7 @@ mod server_place;
 mod settings;
 mod signing_keys;
 mod site;
+mod stalls;
 mod status;
 mod stop_signal;
 mod subscriptions;

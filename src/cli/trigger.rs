@@ -63,10 +63,12 @@ take sign = \"ledger.key\" and encrypt_to = \"bank.pub\". Paths are relative to 
 
 In place of [database], a message can get one outside action, which is performed at least once:
 
-  [webhook]  url = \"https://shop.example/orders\", token_env, content_type
+  [webhook]  url = \"https://shop.example/orders\", token_env, content_type, headers, headers_env
   [command]  run = [\"./book.sh\", \"--all\"]; the body is its standard input
   [amqp]     url = \"amqps://USER@HOST\", password_env, address
-  [mail]     url = \"smtps://USER@HOST\", password_env, from, to, subject, text
+  [mail]     url = \"smtps://USER@HOST\", password_env, from, to, subject, text, hello
+
+If five messages fail alike, the trigger keeps them in their queue, alerts and backs off; see `handfast trigger stalls`.
 
 Each [[rule]] has conditions, such as when = [\"label^=urgent\", \":total>=100\"], and any of these actions. The first \
 rule that matches acts. The actions outside the rules take the other messages.
@@ -81,32 +83,45 @@ In place of `queue`, a file can have another source, and then only [send]:
 Several files run in one process, which ends if one of them stops.
 
 On SIGTERM or Ctrl-C, the trigger finishes the current transaction and exits.")]
-    Run {
-        /// Paths of the trigger files
-        #[arg(required = true, value_name = "FILE")]
-        files: Vec<PathBuf>,
-        /// Exit when every queue or other source is empty, including locked messages, and nothing is in doubt on the
-        /// server or in the database
-        #[arg(long)]
-        until_empty: bool,
-        /// Number of concurrent transactions for each queue; more than one preserves order only within each key of a
-        /// keyed queue
-        #[arg(long, value_name = "N", default_value_t = 1)]
-        #[arg(value_parser = clap::value_parser!(u16).range(1..=i64::from(WORKERS_MAX)))]
-        workers: u16,
-        /// How long to retry if the server is unavailable at startup; once running, the trigger retries indefinitely
-        #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
-        retry_for: Duration,
-        #[command(flatten)]
-        recorder: RecorderArgs,
-    },
+    Run(RunArgs),
+    #[command(flatten)]
+    Stalls(super::stalls::Action),
+}
+
+#[derive(Debug, clap::Args)]
+struct RunArgs {
+    /// Paths of the trigger files
+    #[arg(required = true, value_name = "FILE")]
+    files: Vec<PathBuf>,
+    /// Exit when every queue or other source is empty, including locked messages, and nothing is in doubt on the
+    /// server or in the database
+    #[arg(long)]
+    until_empty: bool,
+    /// Number of concurrent transactions for each queue; more than one preserves order only within each key of a
+    /// keyed queue
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=i64::from(WORKERS_MAX)))]
+    workers: u16,
+    /// How long to retry if the server is unavailable at startup; once running, the trigger retries indefinitely
+    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
+    retry_for: Duration,
+    #[command(flatten)]
+    recorder: RecorderArgs,
 }
 
 impl Args {
     pub fn run(self, options: &Options) -> Result<Ended, CommandError> {
+        match self.action {
+            Action::Run(args) => args.run(options),
+            Action::Stalls(action) => options.block_on(action.run(options)),
+        }
+    }
+}
+
+impl RunArgs {
+    fn run(self, options: &Options) -> Result<Ended, CommandError> {
         let stopped = stop_signal().map_err(TriggerError::Signal)?;
-        let Action::Run { files, workers, .. } = &self.action;
-        if *workers > 1 || files.len() > 1 {
+        if self.workers > 1 || self.files.len() > 1 {
             return options.block_on(self.run_until(stopped, options));
         }
         let owned = options.clone();
@@ -114,7 +129,7 @@ impl Args {
     }
 
     async fn run_until(self, stopped: impl Future<Output = ()>, options: &Options) -> Result<Ended, CommandError> {
-        let Action::Run { files, until_empty, workers, retry_for, recorder } = self.action;
+        let RunArgs { files, until_empty, workers, retry_for, recorder } = self;
         let (settings, stop) = (Settings { until_empty, workers }, watch::Sender::new(false));
         let group = Group { files: read(&files, workers)?, settings, observer: recorder.observer()?, retry_for, stop };
         let stop_requested = async {

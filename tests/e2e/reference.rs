@@ -50,6 +50,11 @@ fn the_metrics_reference_is_current() {
     let machine = crate::directory::start("till");
     machine.run(&["directory", "join", &server.url(), "--site", "plant"]).done();
     until("the machine has series", || http_get(server.address(), "/metrics").contains("{machine="));
+    server.run(&["send", "orders", "tea"]).ok();
+    crate::connectors::support::with_client(&server, async |handfast| {
+        let first = handfast.peek("orders", None, 1, 0).await.unwrap().remove(0);
+        handfast.report_stall("orders", "", &[(first.message.id, first.place)], "".into()).await.unwrap();
+    });
     let scrape = http_get(server.address(), "/metrics");
     let lines = |prefix| scrape.lines().filter_map(move |line| line.strip_prefix(prefix)?.split_once(' '));
     let kinds: BTreeMap<&str, &str> = lines("# TYPE ").collect();

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use handfast_client::{
     AuditRecord, ConnectionView, DeadLetterGroup, GaugeView, MembersView, RemoteQueueView, RemoteView, ResourceView,
-    SubscriptionView, TransactionView,
+    Stall, SubscriptionView, TransactionView,
 };
 use handfast_protocol::{QueueName, Timestamp, show_byte_count};
 use handfast_queue::leader::limits::space_margin;
@@ -57,6 +57,7 @@ pub struct Observed {
     /// Queues without consumers, each with its message count and the age of its oldest message.
     pub unread: Vec<(QueueName, u64, Duration)>,
     pub full: Vec<QueueName>,
+    pub stalls: Vec<Stall>,
     /// The first connections that have held a message for [`LOCKED_FOR`], and the number of all.
     pub slow_consumers: (Vec<ConnectionView>, u64),
     /// The latest refused requests, the newest first.
@@ -127,6 +128,7 @@ pub fn alerts(seen: &Observed) -> Vec<Alert> {
     });
     alerts.extend(first_of(full, "queues are full", "queues?sort=messages"));
     alerts.extend(suspended(seen));
+    alerts.extend(first_of(seen.stalls.iter().map(stalled), "queues are stalled", "queues?sort=messages"));
     alerts.extend(slow_consumers(seen));
     alerts.extend(first_of(refusals(seen), "users were refused", "audit?action=access.refused"));
     alerts.extend(dead_letters(seen));
@@ -180,6 +182,20 @@ fn suspended(seen: &Observed) -> Option<Alert> {
     };
     let text = format!("{cause} Messages that are published meanwhile do not reach it later.");
     Some(Alert { urgency: Urgency::Now, title, text, remedy })
+}
+
+fn stalled(Stall { queue, error, messages, .. }: &Stall) -> Alert {
+    let messages = counted(messages.len() as u64, "message", "messages");
+    let cause = if error.is_empty() { String::new() } else { format!(" ({})", visible(error)) };
+    Alert {
+        urgency: Urgency::Now,
+        title: format!("{queue} is stalled"),
+        text: format!(
+            "Its trigger cannot pass on {messages}{cause}. Delivery resumes when the destination recovers. If the \
+             messages are at fault, dead-letter them."
+        ),
+        remedy: Remedy::Command(format!("handfast trigger reject {queue}")),
+    }
 }
 
 fn slow_consumers(seen: &Observed) -> impl Iterator<Item = Alert> {

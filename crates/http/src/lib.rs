@@ -42,6 +42,7 @@ mod search;
 mod session_permits;
 mod signing_keys;
 mod sites;
+mod stalls;
 mod subscriptions;
 mod transaction_table;
 mod transactions;
@@ -131,6 +132,8 @@ fn described_routes() -> OpenApiRouter<Gateway> {
         .routes(routes!(connections::held))
         .routes(routes!(search::find))
         .routes(routes!(search::remove))
+        .routes(routes!(stalls::list))
+        .routes(routes!(stalls::reject))
         .routes(routes!(messages::peek, messages::send))
         .routes(routes!(transactions::cancel))
         .routes(routes!(receive::receive))

@@ -7,6 +7,7 @@
 //!   [`QueuePurged`], [`QueueMovedRecord`] and [`OrderKeyRecord`]
 //! - Messages and dead letters: [`MessageRecord`], [`DeadLettersReturned`], [`DeadLettersDiscarded`],
 //!   [`DeadLetterGroupRecord`], [`FoundMessageRecord`], [`MessageRemoved`]
+//! - Stalled queues: [`StallRecord`], [`StalledRejected`]
 //! - Connections: [`ConnectionRecord`], [`ConnectionClosed`], [`HeldMessageRecord`]
 //! - Sending: [`MessageSent`], [`MessageCancelled`], [`MessagesImported`], [`ImportPreview`]
 //! - Topics: [`SubscriptionRecord`], [`SubscriptionChanged`]
@@ -38,6 +39,7 @@ mod remote;
 mod resource;
 mod sending;
 mod server;
+mod stall;
 mod subscription;
 mod transaction;
 mod user;
@@ -59,6 +61,7 @@ pub use remote::{RemoteChanged, RemoteRecord};
 pub use resource::{FindingRecord, ResourceChanged, ResourceRecord};
 pub use sending::{ImportPreview, MessageCancelled, MessageSent, MessagesImported, PreviewRecord, ReachRecord};
 pub use server::{BackupRecord, ClockChanged, ConsoleOpened, GaugeRecord, StatusRecord};
+pub use stall::{StallRecord, StalledRejected};
 pub use subscription::{SubscriptionChanged, SubscriptionRecord};
 pub use transaction::{TransactionOutcome, TransactionRecord, TransactionResolved};
 pub use user::{KeyRecord, RightsChanged, RightsRecord, UserChanged, UserKeyRecord, UserRecord};

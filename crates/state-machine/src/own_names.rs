@@ -74,12 +74,15 @@ impl OwnNames<'_> {
             | Request::ReceiveMany { queue, .. }
             | Request::ReceiveAt { queue, .. }
             | Request::ListKeys { queue, .. }
+            | Request::ListStalls { queue: Some(queue) }
+            | Request::RejectStalled { queue, .. }
             | Request::Cancel { queue, .. }
             | Request::Peek { queue, .. }
             | Request::PeekBack { queue, .. }
             | Request::PeekNext { queue, .. }
             | Request::OpenExclusive { queue, .. }
             | Request::CloseExclusive { queue } => self.resolve(queue),
+            Request::ReportStall(report) => self.resolve(&mut report.queue),
             Request::MoveQueue { name, to, .. } => {
                 self.resolve(name);
                 self.resolve(to);

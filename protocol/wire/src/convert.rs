@@ -32,6 +32,8 @@ pub enum Malformed {
     BeginInTransaction,
     #[error("a receive returns 1 to {max} messages, not {0}", max = handfast_protocol::limits::RECEIVE_MESSAGES_MAX)]
     ReceiveCount(usize),
+    #[error("a stall has at most 100 messages, and a checkpoint of at most 32 KiB")]
+    StallTooLarge,
     #[error("more ids than the {count} messages of a send")]
     TooManyIds { count: usize },
     #[error("an id for --once is 1 to 128 bytes without control characters; this one is not: {0:?}")]

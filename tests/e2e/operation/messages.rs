@@ -40,6 +40,23 @@ async fn find(handfast: &Handfast, mut search: MessageSearch) -> (Vec<String>, V
 }
 
 #[tokio::test]
+async fn a_stall_shows_its_error_only_to_those_who_may_peek_and_rejects_no_held_message() {
+    let (server, handfast) = with_orders(&["tea"]).await;
+    let (transaction, held) = handfast.begin_receive("orders", LONG).await.unwrap().unwrap();
+    handfast.report_stall("orders", "no tea", &[(held.id, held.place)], "".into()).await.unwrap();
+    let ann = user(&server, &handfast, "ann").await;
+    assert_eq!(ann.stalls().await.unwrap(), []);
+    for (rights, error) in [(Rights::GET_QUEUE_PROPERTIES, ""), (Rights::PEEK_MESSAGE, "no tea")] {
+        handfast.grant(Some("orders"), "ann", rights, Rights::NONE).await.unwrap();
+        assert_eq!(ann.stalls().await.unwrap()[0].error, error);
+        assert_eq!(code(ann.reject_stalled("orders").await), Some(RefusalCode::AccessDenied));
+    }
+    assert_eq!(code(handfast.reject_stalled("orders").await), Some(RefusalCode::SharingViolation));
+    transaction.commit().await.into_result().unwrap();
+    assert_eq!(handfast.stalls().await.unwrap(), []);
+}
+
+#[tokio::test]
 async fn a_search_finds_messages_wherever_the_user_may_peek() {
     let (server, handfast) = with_orders(&["another"]).await;
     fill(&server, &handfast, "shop").await;

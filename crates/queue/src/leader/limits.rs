@@ -160,6 +160,9 @@ pub const SWEEP_LOCKED_MAX: usize = 1_024;
 /// The maximum number of messages in one `Return`.
 pub const RETURN_BATCH: usize = 256;
 
+/// The reports of stalled queues that are kept, so that their list fits into one response. The oldest report gives way.
+pub const STALLS_MAX: usize = 256;
+
 /// The maximum number of bodies in one `Unstage`.
 pub const UNSTAGE_BATCH: usize = 1_024;
 

@@ -78,6 +78,7 @@ mod send_digests;
 mod sends;
 mod sizes;
 mod staging;
+mod stalls;
 mod step;
 mod subscriptions;
 mod temporary;
@@ -109,6 +110,7 @@ pub use request::{Deliver, NewBody, NewMessage, QueueView, Received, Request, Re
 pub use return_paths::SourceName;
 pub use search::{QueueOrder, QueueSearch};
 pub use sizes::Sizes;
+pub use stalls::{Stall, StallReport};
 pub use subscriptions::{SubscriptionChange, SubscriptionRequest};
 
 use crate::QueueId;
@@ -145,6 +147,7 @@ pub struct Manager {
     peeks: WaitingPeeks,
     reach_waits: ReachWaits,
     exclusive: ExclusiveReaders,
+    stalls: BTreeMap<QueueId, Stall>,
     /// Prepared branches whose commit has been proposed, though perhaps not yet applied (P23).
     committing: Vec<Xid>,
     /// The prepared branches of the local coordinator that have received a batch, until their outcome is proposed.
@@ -198,6 +201,7 @@ impl Manager {
             peeks: WaitingPeeks::default(),
             reach_waits: ReachWaits::default(),
             exclusive: ExclusiveReaders::default(),
+            stalls: BTreeMap::new(),
             committing: Vec::new(),
             prepared_batches: BTreeSet::new(),
             removals: Removals::default(),

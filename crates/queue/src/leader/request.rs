@@ -1,6 +1,6 @@
 //! The queue manager's requests and responses.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,6 +18,7 @@ use super::remotes::{Incoming, Taken};
 use super::replies::NewReply;
 use super::return_paths::SourceName;
 use super::search::QueueSearch;
+use super::stalls::{Stall, StallReport};
 use super::subscriptions::SubscriptionRequest;
 use crate::remote::Refusal;
 use crate::state::{DeadLetterGroup, ProducerPlace, Settled};
@@ -158,6 +159,17 @@ pub enum Request {
         blocked: bool,
         after: Option<u64>,
         limit: usize,
+    },
+    /// Replaces the report of a queue's consumer. -> [`Response::Stalls`] with that report
+    ReportStall(Box<StallReport>),
+    /// Lists the stalled queues, or returns one queue's report with its checkpoint. -> [`Response::Stalls`]
+    ListStalls {
+        queue: Option<QueueName>,
+    },
+    /// Dead-letters all of these stalled messages, or none.
+    RejectStalled {
+        queue: QueueName,
+        ids: BTreeSet<MessageId>,
     },
     /// Receives the message at this position (priority level and sequence).
     ReceiveAt {
@@ -400,6 +412,7 @@ pub enum Response {
         keys: Vec<KeyView>,
         next: Option<u64>,
     },
+    Stalls(Vec<Stall>),
     /// The wait ended without a message.
     NoMessage,
     Peeked(Vec<Received>),

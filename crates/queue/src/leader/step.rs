@@ -121,6 +121,9 @@ impl Manager {
             }
             Request::StopWaiting { request } => self.stop_waiting(cx, caller.connection, request),
             Request::ListKeys { queue, blocked, after, limit } => self.list_keys(cx, &queue, blocked, after, limit),
+            Request::ReportStall(report) => self.report_stall(cx, *report),
+            Request::ListStalls { queue } => self.list_stalls(cx, queue.as_ref()),
+            Request::RejectStalled { queue, ids } => self.reject_stalled(cx, caller, &queue, &ids),
             Request::ReceiveAt { xid, queue, place } => self.receive_at(cx, caller, &xid, &queue, place),
             Request::Cancel { xid, queue, id } => self.cancel(cx, caller, &xid, &queue, id),
             Request::MoveReceived { xid, id, from, way } => self.move_received(cx, caller, &xid, (id, from), way),

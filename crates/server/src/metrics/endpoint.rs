@@ -60,6 +60,7 @@ pub async fn render(stats: &ServerStats, role: Role, principal: &Principal) -> O
 async fn render_own_queues(core: &Core, user: UserId) -> Option<String> {
     let mut page = Page::default();
     write_busiest(&mut page, core, request_queues(core, user).await?).await?;
+    write_stalls(&mut page, core, user).await?;
     Some(page.into_text())
 }
 
@@ -74,6 +75,7 @@ async fn render_leader(core: &Core, role: Role) -> Option<String> {
         write_queues(&mut page, &queues);
         write_messages(&mut page, &messages);
         write_busiest(&mut page, core, queues).await?;
+        write_stalls(&mut page, core, UserId::ADMINISTRATOR).await?;
         let longest = "The longest time for which an active transaction has held a message; 0 if none holds one";
         page.single(MetricKind::Gauge, "handfast_locked_oldest_seconds", longest, ask_longest_hold(core).await?);
         write_foreign(&mut page, &ask_foreign(core).await?);
@@ -121,6 +123,17 @@ async fn request_queues(core: &Core, user: UserId) -> Option<Vec<QueueView>> {
         Ok(Ok(Response::Queue(QueueResponse::Queues(queues)))) => Some(queues),
         Ok(Ok(_) | Err(_)) | Err(_) => None,
     }
+}
+
+async fn write_stalls(page: &mut Page, core: &Core, user: UserId) -> Option<()> {
+    let listed = core.send_request_as(user, Request::Queue(QueueRequest::ListStalls { queue: None }), None).await;
+    let Ok(Ok(Response::Queue(QueueResponse::Stalls(stalls)))) = listed else { return None };
+    let name = "handfast_queue_stalled_messages";
+    page.head(MetricKind::Gauge, name, "Messages that the queue's trigger cannot pass on; only for a stalled queue");
+    for stall in stalls {
+        page.line(name, &[("queue", stall.report.queue.as_str())], stall.report.messages.len() as u64);
+    }
+    Some(())
 }
 
 fn write_server(page: &mut Page, stats: &ServerStats) {

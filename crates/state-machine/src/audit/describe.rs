@@ -75,6 +75,9 @@ fn of_queues(context: StepContext<'_>, request: &leader::Request) -> Result<Opti
         Request::ReturnDeadLetters { ids, to } => {
             Some(of_dead_letters(context, AuditAction::DeadLetterReturn, ids, to.as_ref())?)
         }
+        Request::RejectStalled { queue, ids } => {
+            on(AuditAction::QueuePurge, queue, format!("dead-letter; stalled messages: {}", ids.len()))
+        }
         Request::RemoveMessage { id, place: Some((name, _)) } if *name != QueueName::dead_letter() => {
             on(AuditAction::MessageRemove, name, format!("id: {id}"))
         }
@@ -103,6 +106,8 @@ fn of_queues(context: StepContext<'_>, request: &leader::Request) -> Result<Opti
         | Request::ReceiveMany { .. }
         | Request::StopWaiting { .. }
         | Request::ListKeys { .. }
+        | Request::ReportStall(_)
+        | Request::ListStalls { .. }
         | Request::ReceiveAt { .. }
         | Request::Cancel { .. }
         | Request::MoveReceived { .. }

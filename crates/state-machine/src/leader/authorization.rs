@@ -421,6 +421,18 @@ fn hide_queues(context: StepContext<'_>, caller: Caller, responses: &mut [Action
         {
             queues.retain(|view| may_look(context, caller.user, &view.name));
         }
+        if let Action::Response { request, response: Ok(Response::Queue(leader::Response::Stalls(stalls))) } = action
+            && *request == caller.request
+        {
+            stalls.retain_mut(|leader::Stall { report, .. }| {
+                if authorize_queue(context, caller.user, &report.queue, Rights::PEEK_MESSAGE, "peek into").is_ok() {
+                    return true;
+                }
+                // The error may quote a message.
+                report.error.clear();
+                may_look(context, caller.user, &report.queue)
+            });
+        }
     }
 }
 

@@ -29,6 +29,7 @@ pub fn requires_session(request: &Request) -> bool {
             | leader::Request::DeleteQueue { .. }
             | leader::Request::Purge { .. }
             | leader::Request::RemoveMessage { .. }
+            | leader::Request::RejectStalled { .. }
             | leader::Request::Subscription(_)
             | leader::Request::MoveQueue { .. }
             | leader::Request::MoveReceived { .. }
@@ -51,6 +52,8 @@ pub fn requires_session(request: &Request) -> bool {
             | leader::Request::PeekBack { .. }
             | leader::Request::TakeIn { .. }
             | leader::Request::ListKeys { .. }
+            | leader::Request::ReportStall(_)
+            | leader::Request::ListStalls { .. }
             | leader::Request::ListGroups
             | leader::Request::ReturnGroup { .. }
             | leader::Request::DiscardGroup { .. }

@@ -125,6 +125,8 @@ fn queue_effect(request: &leader::Request) -> Effect {
         | Request::PeekNext { .. }
         | Request::PeekDeadLettersOf { .. }
         | Request::ListKeys { .. }
+        | Request::ReportStall(_)
+        | Request::ListStalls { .. }
         | Request::ListGroups
         | Request::ShowDeadLetter { .. }
         | Request::OpenExclusive { .. }
@@ -136,6 +138,7 @@ fn queue_effect(request: &leader::Request) -> Effect {
         | Request::DeleteQueue { .. }
         | Request::Purge { .. }
         | Request::RemoveMessage { .. }
+        | Request::RejectStalled { .. }
         | Request::Subscription(_)
         | Request::MoveQueue { .. }
         | Request::Send { xid: None, .. }

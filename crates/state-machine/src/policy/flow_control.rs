@@ -28,6 +28,7 @@ pub(crate) fn holds_memory(request: &Request) -> bool {
             | leader::Request::DeleteQueue { .. }
             | leader::Request::Purge { .. }
             | leader::Request::RemoveMessage { .. }
+            | leader::Request::RejectStalled { .. }
             | leader::Request::Subscription(_)
             | leader::Request::MoveQueue { .. }
             | leader::Request::ListQueues
@@ -45,6 +46,8 @@ pub(crate) fn holds_memory(request: &Request) -> bool {
             | leader::Request::PeekBack { .. }
             | leader::Request::TakeIn { .. }
             | leader::Request::ListKeys { .. }
+            | leader::Request::ReportStall(_)
+            | leader::Request::ListStalls { .. }
             | leader::Request::ListGroups
             | leader::Request::ReturnGroup { .. }
             | leader::Request::DiscardGroup { .. }
@@ -148,6 +151,8 @@ pub fn response_size(request: &Request) -> ResponseSize {
             | leader::Request::PeekBack { .. }
             | leader::Request::ShowDeadLetter { .. }
             | leader::Request::ListKeys { .. }
+            | leader::Request::ReportStall(_)
+            | leader::Request::ListStalls { .. }
             | leader::Request::ListGroups
             | leader::Request::ListQueues
             | leader::Request::FindQueues(_)
@@ -157,6 +162,7 @@ pub fn response_size(request: &Request) -> ResponseSize {
             | leader::Request::DeleteQueue { .. }
             | leader::Request::Purge { .. }
             | leader::Request::RemoveMessage { .. }
+            | leader::Request::RejectStalled { .. }
             | leader::Request::Subscription(_)
             | leader::Request::MoveQueue { .. }
             | leader::Request::MoveReceived { .. }

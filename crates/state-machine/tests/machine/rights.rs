@@ -137,6 +137,24 @@ fn of_queues(things: &Things) -> Vec<Row> {
             Q::ListKeys { queue: orders(), blocked: false, after: None, limit: 1 },
             Q_ONLY,
         ),
+        ("list-stalls", Given::Queue(Rights::PEEK_MESSAGE), Q::ListStalls { queue: Some(orders()) }, Q_ONLY),
+        (
+            "reject-stalled",
+            Given::Queue(Rights::RECEIVE_MESSAGE),
+            Q::RejectStalled { queue: orders(), ids: [].into() },
+            Q_ONLY,
+        ),
+        (
+            "report-stall",
+            Given::Queue(Rights::RECEIVE_MESSAGE),
+            Q::ReportStall(Box::new(leader::StallReport {
+                queue: orders(),
+                error: String::new(),
+                messages: Vec::new(),
+                checkpoint: "".into(),
+            })),
+            Q_ONLY,
+        ),
         ("peek", Given::Queue(Rights::PEEK_MESSAGE), peek(orders()), Q_ONLY),
         ("peek-next", Given::Queue(Rights::PEEK_MESSAGE), peek_next(orders()), Q_ONLY),
         (

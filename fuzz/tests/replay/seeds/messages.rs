@@ -122,6 +122,7 @@ fn asks() -> Vec<(&'static str, Ask)> {
             }),
         ),
         ("keys", Ask::ListKeys(v1::ListKeys { queue: queue.clone(), blocked: true, after: Some(7), limit: 100 })),
+        ("stall", Ask::ReportStall(v1::ReportStall { queue: queue.clone(), ..Default::default() })),
         (
             "subscribe",
             Ask::Subscribe(v1::Subscribe {

@@ -151,6 +151,7 @@ impl World {
                 let batch: Vec<String> = batch.iter().map(|received| self.received(received)).collect();
                 format!("Received [{}]", batch.join(", "))
             }
+            Ok(Response::Stalls(stalls)) => format!("{} stalls", stalls.len()),
             Ok(Response::Keys { keys, next }) => {
                 let show = |key: &KeyView| {
                     let blocked = match &key.blocked {

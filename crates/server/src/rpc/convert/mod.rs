@@ -20,6 +20,7 @@ mod request;
 mod resources;
 mod response;
 mod sending;
+mod stalls;
 mod topics;
 mod transactions;
 

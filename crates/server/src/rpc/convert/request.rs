@@ -12,7 +12,7 @@ use handfast_wire::{Malformed, v1};
 use super::inspection::ConnectionRequest;
 use super::{
     access, audit, branches, dead_letters, deliveries, directory, inspection, queues, receiving, remotes, resources,
-    sending, topics, transactions,
+    sending, stalls, topics, transactions,
 };
 use crate::auth::keys::KeyRequest;
 use crate::machines::MembershipRequest;
@@ -122,6 +122,9 @@ pub fn request(wire: v1::Request) -> Result<Decoded, Malformed> {
         Ask::ReceiveMany(wire) => receiving::receive_many(wire)?,
         Ask::StopWaiting(wire) => return Ok(Decoded::StopWaiting { frame: wire.request }),
         Ask::ListKeys(wire) => Request::Queue(receiving::list_keys(wire)?),
+        Ask::ReportStall(wire) => Request::Queue(stalls::report(wire)?),
+        Ask::ListStalls(wire) => Request::Queue(stalls::list(wire)?),
+        Ask::RejectStalled(wire) => Request::Queue(stalls::reject(wire)?),
         Ask::ReceiveAt(wire) => Request::Queue(receiving::receive_at(wire)?),
         Ask::Peek(wire) => Request::Queue(receiving::peek(wire)?),
         Ask::PeekNext(wire) => Request::Queue(receiving::peek_next(wire)?),

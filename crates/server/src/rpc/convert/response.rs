@@ -10,6 +10,7 @@ use super::branches::encode_foreign;
 use super::dead_letters::encode_group;
 use super::queues::encode_queue;
 use super::receiving::{encode_batch, encode_key_view, encode_received};
+use super::stalls::encode_stall;
 use super::transactions::encode_begun;
 use super::{access, branches, deliveries, directory, inspection, remotes, sending, topics, transactions};
 
@@ -64,6 +65,7 @@ fn encode_queue_response(response: leader::Response) -> Wire {
         Response::UnknownProducer => Wire::Producer(v1::Producer::default()),
         Response::Received(message) => Wire::Received(Box::new(encode_received(*message))),
         Response::ReceivedMany(messages) => Wire::ReceivedMany(encode_batch(messages, None)),
+        Response::Stalls(stalls) => Wire::Stalls(v1::Stalls { stalls: stalls.into_iter().map(encode_stall).collect() }),
         Response::Keys { keys, next } => {
             Wire::Keys(v1::Keys { keys: keys.into_iter().map(encode_key_view).collect(), next })
         }

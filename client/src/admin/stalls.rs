@@ -1,0 +1,84 @@
+//! Stalled queues, whose trigger reports that it cannot pass their messages on.
+
+use bytes::Bytes;
+use handfast_protocol::{MessageId, Timestamp};
+use handfast_wire::{Malformed, v1};
+
+use super::or_older;
+use crate::error::RequestError;
+use crate::handfast::Handfast;
+use crate::names::translated;
+use crate::position::QueuePosition;
+use crate::session::{Ask, expect_response};
+
+/// The report of a queue's consumer.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Stall {
+    pub queue: String,
+    /// Empty for a user who may not peek into the queue.
+    pub error: String,
+    /// The reported messages that are still in the queue.
+    pub messages: Vec<(MessageId, QueuePosition)>,
+    /// What the consumer wants back after its restart. Empty in [`Handfast::stalls`].
+    pub checkpoint: Bytes,
+    pub since: Timestamp,
+}
+
+impl TryFrom<v1::Stall> for Stall {
+    type Error = Malformed;
+
+    fn try_from(wire: v1::Stall) -> Result<Stall, Malformed> {
+        let v1::Stall { queue, error, messages, checkpoint, since_ms } = wire;
+        let message = |v1::StalledMessage { id, place }| {
+            Ok((id.parse()?, QueuePosition(place.ok_or(Malformed::Missing("place"))?)))
+        };
+        let messages = messages.into_iter().map(message).collect::<Result<_, Malformed>>()?;
+        Ok(Stall { queue, error, messages, checkpoint, since: Timestamp(since_ms) })
+    }
+}
+
+impl Handfast {
+    /// Lists the stalled queues that the user may see.
+    pub async fn stalls(&self) -> Result<Vec<Stall>, RequestError> {
+        self.request_stalls(Ask::ListStalls(v1::ListStalls { queue: None })).await
+    }
+
+    /// Returns the last report for a queue. The queue is stalled only if the report has messages.
+    pub async fn stall(&self, queue: &str) -> Result<Option<Stall>, RequestError> {
+        Ok(self.request_stalls(Ask::ListStalls(v1::ListStalls { queue: Some(translated(queue)?) })).await?.pop())
+    }
+
+    /// Replaces the report for a queue, and returns it as [`Self::stall`] would. It takes up to 100 messages and a
+    /// checkpoint of 32 KiB. A restart or a failover of the server loses it, so repeat it while it holds.
+    pub async fn report_stall(
+        &self,
+        queue: &str,
+        error: &str,
+        messages: &[(MessageId, QueuePosition)],
+        checkpoint: Bytes,
+    ) -> Result<Option<Stall>, RequestError> {
+        let messages = messages
+            .iter()
+            .map(|(id, place)| v1::StalledMessage { id: id.to_string(), place: Some(place.0) })
+            .collect();
+        let report = v1::ReportStall { queue: translated(queue)?, error: error.to_owned(), messages, checkpoint };
+        Ok(self.request_stalls(Ask::ReportStall(report)).await?.pop())
+    }
+
+    /// Dead-letters the stalled messages of a queue, and returns their number. While the consumer tries one of them
+    /// again, this is refused with [`RefusalCode::SharingViolation`](crate::RefusalCode::SharingViolation).
+    pub async fn reject_stalled(&self, queue: &str) -> Result<u64, RequestError> {
+        let Some(Stall { queue, messages, .. }) = self.stall(queue).await? else { return Ok(0) };
+        let ids = messages.iter().map(|(id, _)| id.to_string()).collect();
+        self.done(Ask::RejectStalled(v1::RejectStalled { queue, ids })).await?;
+        Ok(messages.len() as u64)
+    }
+
+    async fn request_stalls(&self, ask: Ask) -> Result<Vec<Stall>, RequestError> {
+        let older = "this server is too old to know of stalled queues; upgrade the server";
+        let answer = self.session.send_request(ask).await.map_err(|error| or_older(error, older))?;
+        let stalls = expect_response!(self.session, answer, Stalls, "stalls")?.stalls.into_iter().map(Stall::try_from);
+        stalls.collect::<Result<_, _>>().map_err(|malformed| self.session.unreadable(malformed))
+    }
+}

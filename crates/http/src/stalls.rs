@@ -1,0 +1,30 @@
+//! The routes for queues whose trigger cannot pass its messages on.
+
+use axum::Json;
+use axum::response::{IntoResponse, Response};
+use handfast_json::{StallRecord, StalledRejected};
+
+use super::Problem;
+use super::caller::Caller;
+use super::openapi::ErrorResponses;
+use super::parameters::QueueInPath;
+
+/// Lists the queues whose trigger cannot pass its messages on.
+#[utoipa::path(
+    get, path = "/stalls", tag = "queues", operation_id = "listStalls",
+    responses((status = OK, description = "The stalled queues", body = Vec<StallRecord>), ErrorResponses),
+)]
+pub async fn list(caller: Caller) -> Result<Json<Vec<StallRecord>>, Problem> {
+    Ok(Json(caller.client().await?.stalls().await?.into_iter().map(StallRecord::from).collect()))
+}
+
+/// Dead-letters the stalled messages of a queue. This is refused while the trigger tries one of them again.
+#[utoipa::path(
+    post, path = "/queues/{queue}/reject-stalled", tag = "queues", operation_id = "rejectStalled",
+    params(QueueInPath),
+    responses((status = OK, description = "The messages were dead-lettered", body = StalledRejected), ErrorResponses),
+)]
+pub async fn reject(caller: Caller, QueueInPath(queue): QueueInPath) -> Result<Response, Problem> {
+    let dead_lettered = caller.client().await?.reject_stalled(queue.as_str()).await?;
+    Ok(Json(StalledRejected { queue: queue.as_str(), dead_lettered }).into_response())
+}
