@@ -38,8 +38,11 @@ impl Action for AmqpAction {
     }
 
     async fn perform(&self, delivery: Delivery<'_>) -> Outcome {
-        match self.send(delivery.message, Instant::now() + delivery.timeout).await {
+        let answer = self.send(delivery.message, Instant::now() + delivery.timeout).await;
+        let is_answered = answer.is_ok();
+        match answer.flatten() {
             Ok(()) => Outcome::Done,
+            Err(Failure::Unavailable(reason)) if is_answered => Outcome::Deferred(self.broker.loggable(&reason)),
             Err(Failure::Unavailable(reason)) => Outcome::Wait(self.broker.loggable(&reason)),
             Err(Failure::Refused(reason)) => Outcome::Stop(self.broker.loggable(&reason)),
             Err(Failure::Declined(reason)) => Outcome::Failed(self.broker.loggable(&reason)),
@@ -53,7 +56,8 @@ impl AmqpAction {
         AmqpAction { broker, idle: Mutex::default() }
     }
 
-    async fn send(&self, message: &Received, deadline: Instant) -> Result<(), Failure> {
+    /// Returns the message's outcome, or fails if the broker gives none.
+    async fn send(&self, message: &Received, deadline: Instant) -> Result<Result<(), Failure>, Failure> {
         let late = |what: &str| Failure::Unavailable(format!("the broker {what} within the trigger's timeout"));
         let mut publisher = match self.take_idle(message.id) {
             Some(publisher) => publisher,
@@ -62,7 +66,7 @@ impl AmqpAction {
         let outcome = timeout_at(deadline, publisher.publish(message)).await;
         publisher.awaited = publisher.link.has_begun().then_some(message.id);
         let (outcome, is_usable) = match outcome {
-            Ok(outcome) => (outcome?, publisher.awaited.is_none()),
+            Ok(outcome) => (Ok(outcome?), publisher.awaited.is_none()),
             Err(_) if publisher.link.has_unsent() => {
                 (Err(late("is full or has a resource alarm: it took no message")), true)
             }

@@ -33,21 +33,31 @@ pub struct Delivery<'d> {
     /// The trigger's `timeout`. The action enforces it, because only it knows whether the message was on its way. The
     /// trigger drops a future that takes 40 seconds more, and counts no attempt.
     pub timeout: Duration,
+    /// The other system may still be working on an earlier try.
+    pub is_repeat: bool,
 }
 
 /// The result of an action. Each text is a reason for the log or the dead letter, and holds no secret.
+///
+/// Failures are alike if their texts agree up to the first colon. So the other system's own words come after it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
     /// The other system has the message, so the transaction commits.
     Done,
     /// The other system is unavailable. The trigger tries again later, and counts no attempt.
     Wait(String),
-    /// This message has failed, which counts as an attempt.
+    /// Like `Wait`, but the cause may lie in this message. It counts only while other messages succeed.
+    Deferred(String),
+    /// This message has failed, which counts as an attempt unless all messages fail alike.
     Failed(String),
+    /// The other system refuses this message. It is dead-lettered unless all messages are refused alike.
+    Refused(String),
     /// This message can never succeed, and is dead-lettered at once.
     Rejected(String),
     /// No message can succeed until an operator acts. The trigger stops, and the message stays in its queue.
     Stop(String),
+    /// A failure after which the other system wants no message for this long.
+    RetryAfter(Duration, Box<Outcome>),
 }
 
 /// The start of another system's answer as one line without control characters, which is safe in a log.

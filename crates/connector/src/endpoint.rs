@@ -140,6 +140,14 @@ impl Endpoint {
         }
     }
 
+    /// Reads one more secret for this endpoint from the environment.
+    pub fn secret(&self, variable: &Spanned<String>) -> Result<Secret, SettingError> {
+        if self.security == Security::Plain && !self.url.host_str().is_some_and(is_local_host) {
+            return Err(SettingError::at(variable, format!("{self} would get this secret unencrypted; use TLS")));
+        }
+        Secret::from_variable(variable)
+    }
+
     /// Reads a `token_file` at each call, because another program renews it.
     pub async fn token(&self) -> io::Result<Option<Secret>> {
         match &self.credential {

@@ -33,6 +33,9 @@ pub const CONDITIONS_MAX: usize = 8;
 /// A webhook's connection is not used again after this time, because a firewall may have forgotten it silently.
 pub const CONNECTION_IDLE_MAX: Duration = Duration::from_secs(30);
 
+/// A webhook's own headers. Many servers refuse a request with more than 100.
+pub const HEADERS_MAX: usize = 64;
+
 /// A segment of a webhook's path, or a value in its query, of this length is taken for a secret even when an answer
 /// repeats it alone. Shorter ones are often ordinary words.
 pub const URL_SECRET_BYTES_MIN: usize = 16;

@@ -8,6 +8,7 @@ mod pipelining;
 mod rules;
 pub mod shop;
 mod srmp;
+mod stalls;
 pub mod support;
 pub mod table;
 mod webhook;

@@ -21,6 +21,8 @@ impl Request {
 
 pub enum Answer {
     Status(u16, String),
+    /// 429 with this `Retry-After`.
+    RetryAfter(&'static str),
     /// Closes the connection without a response.
     Close,
     /// Keeps the connection open without a response.
@@ -90,6 +92,9 @@ fn serve(stream: impl Read + Write, requests: &Mutex<Vec<Request>>, script: Scri
             Answer::Status(status, text) => {
                 let response = format!("HTTP/1.1 {status} \r\ncontent-length: {}\r\n\r\n{text}", text.len());
                 stream.get_mut().write_all(response.as_bytes()).ok()?;
+            }
+            Answer::RetryAfter(value) => {
+                write!(stream.get_mut(), "HTTP/1.1 429 \r\nretry-after: {value}\r\ncontent-length: 0\r\n\r\n").ok()?;
             }
             Answer::Close => return None,
             Answer::Silence => {}

@@ -100,6 +100,60 @@ fn a_server_error_counts_an_attempt_and_a_client_error_dead_letters_at_once() {
 }
 
 #[test]
+fn a_conflict_is_retried_only_if_an_earlier_request_may_be_in_progress() {
+    let shop = Shop::start(|request, earlier| match (request.body.as_str(), earlier) {
+        ("slow", 0) => Answer::Silence,
+        ("proxied", 0) => Answer::Status(504, String::new()),
+        (_, 0..3) => Answer::Status(409, String::new()),
+        _ => accept_all(request, earlier),
+    });
+    let server = orders("5", &["slow", "proxied", "conflicting"]);
+    drain(trigger(&server, "out.toml", &format!("queue = 'orders'\ntimeout = '2s'\nwebhook.url = '{}'", shop.url())));
+    assert_eq!(server.bodies("dead-letter"), ["conflicting"]);
+}
+
+#[test]
+fn retry_after_holds_back_all_workers_and_the_next_run() {
+    let shop = Shop::start(|request, earlier| match earlier {
+        0 => Answer::RetryAfter("1"),
+        1 => Answer::RetryAfter("Fri, 01 Jan 2100 00:00:00 GMT"),
+        _ => accept_all(request, earlier),
+    });
+    let (server, began) = (orders("1", &["tea"]), std::time::Instant::now());
+    let mut command = webhook(&server, &shop.url(), "");
+    let mut first = Trigger::start(command.args(["--workers", "3"]));
+    first.until_logged("is stalled");
+    assert!(began.elapsed() >= Duration::from_secs(1));
+    first.terminate();
+    let mut second = Trigger::start(&mut command);
+    second.until_logged("has asked for a pause");
+    std::thread::sleep(Duration::from_millis(300));
+    assert_eq!(shop.count(), 2);
+}
+
+#[test]
+fn own_headers_are_sent_and_their_secrets_stay_out_of_the_log_and_the_dead_letter() {
+    let (server, shop) = (orders("1", &["tea"]), Shop::start(|_, _| Answer::Status(400, "not hunter2".to_owned())));
+    let run = |more| Run::of(webhook(&server, &shop.url(), more).arg("--until-empty").env("LOGIN", "Basic hunter2"));
+    for (more, expected) in [
+        ("headers.Content-Length = '1'", "is reserved"),
+        ("headers = { a = '1', A = '2' }", "is set twice"),
+        ("headers.'a b' = '1'", "is not the name of a header"),
+        ("headers.a = \"1\\r\\nEvil: 1\"", "has a line break"),
+        ("headers.Authorization = 'Basic hunter2'", "put this header into headers_env"),
+        ("headers_env.a = 'UNSET_VARIABLE'", "is not set"),
+        ("token_env = 'LOGIN'\nheaders_env.Authorization = 'LOGIN'", "remove one of the two"),
+    ] {
+        let refused = run(more);
+        assert!(refused.stderr.contains(expected) && !refused.stderr.contains("hunter2"), "{refused:?}");
+    }
+    let sent = run("headers.User-Agent = 'shop'\nheaders_env.Authorization = 'LOGIN'");
+    let request = &shop.requests()[0];
+    assert_eq!(["user-agent", "authorization"].map(|name| request.header(name).unwrap()), ["shop", "Basic hunter2"]);
+    assert!(!sent.stderr.contains("hunter2") && dead_letters(&server)[0].1.ends_with("not [secret]"), "{sent:?}");
+}
+
+#[test]
 fn a_timeout_counts_an_attempt() {
     let (server, shop) = (orders("2", &["tea"]), Shop::start(|_, _| Answer::Silence));
     let text = format!("queue = 'orders'\ntimeout = '100ms'\nwebhook.url = '{}'", shop.url());

@@ -13,9 +13,6 @@ use super::refusal::{Step, outcome, outcome_with};
 use crate::limits::{CHALLENGES_MAX, REPLY_BYTES_MAX};
 use crate::login::Login;
 
-/// A client that has no public name gives an address (RFC 5321, section 4.1.4).
-const HELLO: &str = "EHLO [127.0.0.1]";
-
 #[derive(Debug)]
 pub struct Connection {
     stream: BufReader<Box<dyn Stream>>,
@@ -24,14 +21,14 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Connects, starts TLS and logs in.
-    pub async fn open(endpoint: &Endpoint) -> Result<Connection, Outcome> {
+    /// Connects, starts TLS and logs in. `name` is the client's, for `EHLO`.
+    pub async fn open(endpoint: &Endpoint, name: &str) -> Result<Connection, Outcome> {
         let cannot_connect = |error: io::Error| Outcome::Wait(format!("cannot connect: {error}"));
         let login = Login::read(endpoint).await.map_err(|error| Outcome::Wait(error.to_string()))?;
         let stream = BufReader::new(endpoint.connect().await.map_err(cannot_connect)?);
         let mut connection = Connection { stream, extensions: Vec::new() };
         completed(Step::Session, connection.reply().await?)?;
-        connection.hello().await?;
+        connection.hello(name).await?;
         if endpoint.security() == Security::StartTls {
             if connection.extension("STARTTLS").is_none() {
                 return Err(Outcome::Stop("the server does not offer STARTTLS; use smtps://".to_owned()));
@@ -40,7 +37,7 @@ impl Connection {
             // This drops the buffer, so that nothing that arrived unencrypted is taken for a reply.
             let plain = connection.stream.into_inner();
             connection.stream = BufReader::new(endpoint.handshake(plain).await.map_err(cannot_connect)?);
-            connection.hello().await?;
+            connection.hello(name).await?;
         }
         if let Some(login) = login {
             connection.log_in(&login).await?;
@@ -48,8 +45,8 @@ impl Connection {
         Ok(connection)
     }
 
-    async fn hello(&mut self) -> Result<(), Outcome> {
-        let reply = completed(Step::Session, self.command(HELLO).await?)?;
+    async fn hello(&mut self, name: &str) -> Result<(), Outcome> {
+        let reply = completed(Step::Session, self.command(&format!("EHLO {name}")).await?)?;
         self.extensions = reply.message().skip(1).map(str::to_ascii_uppercase).collect();
         Ok(())
     }
@@ -93,7 +90,11 @@ impl Connection {
         }
         let written = self.write(&data(&mail.content)).await;
         // A server may refuse a mail and close the connection before it has read all of it.
-        completed(Step::Data, self.reply().await?)?;
+        let reply = self.reply().await.map_err(|lost| match lost {
+            Outcome::Wait(reason) => Outcome::Deferred(reason),
+            lost => lost,
+        });
+        completed(Step::Data, reply?)?;
         written
     }
 

@@ -2,6 +2,7 @@
 
 mod compose;
 mod connection;
+mod hello;
 mod refusal;
 mod section;
 
@@ -20,6 +21,7 @@ use connection::Connection;
 #[derive(Debug)]
 pub struct Mailer {
     endpoint: Endpoint,
+    hello: String,
     template: Template,
     idle: Mutex<Vec<Connection>>,
 }
@@ -42,14 +44,14 @@ impl Mailer {
         let connect = async {
             match self.reusable().await {
                 Some(connection) => Ok((connection, true)),
-                None => Connection::open(&self.endpoint).await.map(|connection| (connection, false)),
+                None => Connection::open(&self.endpoint, &self.hello).await.map(|connection| (connection, false)),
             }
         };
         let silent = |_| Outcome::Wait(format!("no session within {limit:?}"));
         let (mut connection, is_reused) = timeout_at(deadline, connect).await.map_err(silent)??;
         let late = |_| Outcome::Failed(format!("no answer within {limit:?}; the mail may have been sent"));
         match timeout_at(deadline, connection.send(&mail)).await.map_err(late)? {
-            result @ (Ok(()) | Err(Outcome::Rejected(_))) => {
+            result @ (Ok(()) | Err(Outcome::Rejected(_) | Outcome::Refused(_))) => {
                 self.idle().push(connection);
                 result
             }

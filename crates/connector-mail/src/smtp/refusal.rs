@@ -33,6 +33,22 @@ const SENDER_PHRASES: [&str; 6] = [
 /// An unknown mailbox, an unknown domain and a full mailbox (RFC 3463). They can last, and other mails could pass.
 const RECIPIENT_STATUSES: [&str; 3] = ["4.1.1", "4.1.2", "4.2.2"];
 
+/// An unknown mailbox or domain, a bad address, and a mailbox that has moved or is disabled (RFC 3463, RFC 7505).
+const UNKNOWN_STATUSES: [&str; 6] = ["5.1.1", "5.1.2", "5.1.3", "5.1.6", "5.1.10", "5.2.1"];
+
+/// The words for an unknown recipient of servers that give no such status.
+const UNKNOWN_PHRASES: [&str; 9] = [
+    "no such user",
+    "no such mailbox",
+    "no such recipient",
+    "user unknown",
+    "unknown user",
+    "unknown recipient",
+    "recipient unknown",
+    "user not found",
+    "unrouteable address",
+];
+
 /// Greylisting and the verification of an address end by themselves, whatever their status.
 const DELAY_PHRASES: [&str; 3] = ["greylist", "graylist", "in progress"];
 
@@ -56,9 +72,18 @@ pub fn outcome_with(step: Step, reply: &Response, printable: impl Fn(&str) -> St
         (Severity::TransientNegativeCompletion, Step::Recipient) if blames_recipient(reply, &text) => {
             Outcome::Failed(format!("the server defers {what}: {answer}"))
         }
+        // 421 ends the session, whatever the command was.
+        (Severity::TransientNegativeCompletion, Step::Recipient | Step::Data)
+            if !reply.has_code(421) && !says(&text, &DELAY_PHRASES) =>
+        {
+            Outcome::Deferred(format!("the server defers {what}: {answer}"))
+        }
         (Severity::TransientNegativeCompletion, _) => Outcome::Wait(format!("the server defers {what}: {answer}")),
         (Severity::PermanentNegativeCompletion, Step::Recipient | Step::Data) => {
-            Outcome::Rejected(format!("the server refuses {what}: {answer}"))
+            let is_unknown = reply.first_word().is_some_and(|status| UNKNOWN_STATUSES.contains(&status))
+                || step == Step::Recipient && says(&text, &UNKNOWN_PHRASES);
+            let outcome = if is_unknown { Outcome::Rejected } else { Outcome::Refused };
+            outcome(format!("the server refuses {what}: {answer}"))
         }
         (Severity::PermanentNegativeCompletion, _) => Outcome::Stop(format!("the server refuses {what}: {answer}")),
         _ => Outcome::Wait(format!("the server's answer to {what} is unexpected: {answer}")),
@@ -76,7 +101,10 @@ fn blames_sender(reply: &Response, text: &str) -> bool {
 }
 
 fn blames_recipient(reply: &Response, text: &str) -> bool {
+    reply.first_word().is_some_and(|status| RECIPIENT_STATUSES.contains(&status)) && !says(text, &DELAY_PHRASES)
+}
+
+fn says(text: &str, phrases: &[&str]) -> bool {
     let text = text.to_ascii_lowercase();
-    reply.first_word().is_some_and(|status| RECIPIENT_STATUSES.contains(&status))
-        && !DELAY_PHRASES.iter().any(|phrase| text.contains(phrase))
+    phrases.iter().any(|phrase| text.contains(phrase))
 }

@@ -19,6 +19,7 @@ pub struct ActionSection {
     password_env: Option<Spanned<String>>,
     token_file: Option<Spanned<String>>,
     ca_file: Option<Spanned<String>>,
+    hello: Option<Spanned<String>>,
     from: Spanned<String>,
     to: Spanned<String>,
     subject: Option<Spanned<String>>,
@@ -34,6 +35,7 @@ impl ActionSection {
             return Err(SettingError::at(&self.url, "the URL has a path, which has no meaning in SMTP; remove it"));
         }
         let from = parse_sender(self.from.get_ref()).map_err(|what| SettingError::at(&self.from, what))?;
+        let hello = super::hello::name(self.hello.as_ref(), from.email.domain())?;
         let mut fields = Vec::new();
         let to = value(&self.to, &mut fields)?;
         if let Value::Fixed(address) = &to {
@@ -41,7 +43,7 @@ impl ActionSection {
         }
         let subject = self.subject.as_ref().map(|text| value(text, &mut fields)).transpose()?;
         let text = self.text.as_ref().map(|text| value(text, &mut fields)).transpose()?;
-        Ok(Mailer { endpoint, template: Template { from, to, subject, text, fields }, idle: Mutex::default() })
+        Ok(Mailer { endpoint, hello, template: Template { from, to, subject, text, fields }, idle: Mutex::default() })
     }
 }
 

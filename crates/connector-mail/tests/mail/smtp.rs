@@ -73,7 +73,7 @@ fn received(label: &str, body: &[u8]) -> Received {
 }
 
 async fn perform(mailer: &Mailer, to: &str, message: &Received, timeout: Duration) -> Outcome {
-    mailer.perform(Delivery { message, values: &[to.to_owned()], timeout }).await
+    mailer.perform(Delivery { message, values: &[to.to_owned()], timeout, is_repeat: false }).await
 }
 
 async fn send(mailer: &Mailer, to: &str, label: &str, body: &[u8]) -> Outcome {
@@ -100,11 +100,16 @@ async fn the_outcome_depends_on_the_step_that_is_refused() {
         ("RCPT", "452 4.2.2 mailbox full", "Failed"),
         ("RCPT", "554 5.7.1 <a@example.org>: Relay access denied", "Stop(\"the server refuses the sender"),
         ("DATA", "250 not a prompt", "Wait"),
-        (".", "452 disk full", "Wait"),
-        (".", CLOSE, "Wait"),
+        (".", "452 disk full", "Deferred"),
+        (".", CLOSE, "Deferred"),
+        ("RCPT", "450 4.2.1 too much mail for this user", "Deferred"),
+        ("RCPT", "421 4.7.0 closing", "Wait"),
+        ("RCPT", "550 relay not permitted", "Refused"),
+        ("RCPT", "550 No such user here", "Rejected"),
+        ("DATA", "550 5.4.5 daily limit", "Refused"),
         ("RCPT", "550-5.1.1 no such\n550 5.1.1 user", "Rejected(\"the server refuses the recipient: 550 5.1.1 no such"),
-        ("DATA", "554 no", "Rejected(\"the server refuses the mail"),
-        (".", "554 spam", "Rejected(\"the server refuses the mail"),
+        ("DATA", "554 no", "Refused(\"the server refuses the mail"),
+        (".", "554 spam", "Refused(\"the server refuses the mail"),
         ("EHLO", "250-peer\n250-SIZE 10\n250 AUTH PLAIN", "Rejected(\"the mail has"),
         ("CONNECT", "554 no service", "Stop(\"the server refuses the session"),
         ("EHLO", "250-peer\n250 AUTH CRAM-MD5", "Stop(\"the server offers no login by PLAIN or LOGIN"),
@@ -118,6 +123,16 @@ async fn the_outcome_depends_on_the_step_that_is_refused() {
         let outcome = format!("{:?}", send_any(&mailer(&peer(&script).await)).await);
         assert!(outcome.starts_with(expected), "{start} {answer}: {outcome}");
     }
+}
+
+#[tokio::test]
+async fn the_greeting_has_a_qualified_name_or_the_setting() {
+    let peer = peer(&[]).await;
+    send_any(&mailer(&peer)).await;
+    send_any(&mailer_with(&peer, "password_env = 'PATH'\nhello = '[IPv6:::1]'", Path::new("."))).await;
+    let greetings = peer.heard("EHLO");
+    assert!(greetings[0].contains('.') && !greetings[0].contains('['), "{greetings:?}");
+    assert_eq!(greetings[1], "EHLO [IPv6:::1]");
 }
 
 #[tokio::test]
@@ -207,6 +222,7 @@ fn a_bad_section_is_refused() {
         ("url = 'smtp://localhost'\ntoken_file = '.'\nfrom = 'a@b.c'\nto = 'a@b.c'", "needs a user"),
         ("url = 'smtp://localhost/x'\nfrom = 'a@b.c'\nto = 'a@b.c'", "has a path"),
         ("url = 'smtp://localhost?tls=no'\nfrom = 'a@b.c'\nto = 'a@b.c'", "has a query"),
+        ("url = 'smtp://localhost'\nfrom = 'a@b.c'\nto = 'a@b.c'\nhello = 'a b'", "is not a name"),
         ("url = 'smtp://localhost'\nfrom = ':from'\nto = 'a@b.c'", "is not like help@example.org"),
         ("url = 'smtp://localhost'\nfrom = 'a@b.c'\nto = 'from'", "is not one mail address"),
         ("url = 'smtp://localhost'\nfrom = 'a@b.c'\nto = ':a'\ntext = ':b and :c'", "is not one field"),

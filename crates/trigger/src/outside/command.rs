@@ -23,6 +23,10 @@ use crate::limits::{ERROR_OUTPUT_BYTES_MAX, EXPLANATION_WITHIN};
 const EX_DATAERR: i32 = 65;
 const EX_TEMPFAIL: i32 = 75;
 
+/// The exit codes of `env` and of shells for a program that they cannot execute, or cannot find.
+const NOT_EXECUTABLE: i32 = 126;
+const NOT_FOUND: i32 = 127;
+
 /// The host is short of processes, memory or file descriptors, or the program is being replaced.
 const TEMPORARY: [Errno; 5] = [Errno::AGAIN, Errno::NOMEM, Errno::MFILE, Errno::NFILE, Errno::TXTBSY];
 
@@ -76,7 +80,7 @@ impl Action for Command {
         }
         let outcome: fn(String) -> Outcome = match exited.as_ref().map(|status| status.as_ref().map(ExitStatus::code)) {
             Ok(Ok(Some(0))) => return Outcome::Done,
-            Ok(Ok(Some(EX_TEMPFAIL))) => Outcome::Wait,
+            Ok(Ok(Some(EX_TEMPFAIL | NOT_EXECUTABLE | NOT_FOUND))) => Outcome::Deferred,
             Ok(Ok(Some(EX_DATAERR))) => Outcome::Rejected,
             _ => Outcome::Failed,
         };

@@ -2,6 +2,8 @@
 
 pub mod command;
 mod headers;
+mod own_headers;
+mod retry_after;
 pub mod webhook;
 
 use std::path::Path;

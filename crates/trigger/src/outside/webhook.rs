@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
 use handfast_client::Received;
@@ -22,6 +22,8 @@ use tokio::time::timeout;
 use toml::Spanned;
 
 use super::headers::message_headers;
+use super::own_headers::{OwnHeaders, Table};
+use super::retry_after::retry_after;
 use crate::limits::{CONNECTION_IDLE_MAX, EXPLANATION_WITHIN, URL_SECRET_BYTES_MIN};
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -32,6 +34,10 @@ pub struct Section {
     token_file: Option<Spanned<String>>,
     ca_file: Option<Spanned<String>>,
     content_type: Option<Spanned<String>>,
+    #[serde(default)]
+    headers: Table,
+    #[serde(default)]
+    headers_env: Table,
 }
 
 type Connection = SendRequest<Full<Bytes>>;
@@ -42,6 +48,7 @@ pub struct Webhook {
     target: Uri,
     /// The headers that every request has.
     headers: HeaderMap,
+    own: OwnHeaders,
     /// Each with the time of its last use. A worker takes one out while it uses it.
     idle: Mutex<Vec<(Connection, Instant)>>,
 }
@@ -67,12 +74,14 @@ impl Section {
             let value = HeaderValue::from_str(text.get_ref()).ok().filter(|_| text.get_ref().contains('/'));
             value.ok_or_else(|| SettingError::at(text, "this is not a content type such as text/plain"))
         });
-        let headers = HeaderMap::from_iter([
+        let mut headers = HeaderMap::from_iter([
             (HOST, HeaderValue::from_str(url.authority()).map_err(|_| invalid())?),
             (USER_AGENT, HeaderValue::from_static(concat!("handfast/", env!("CARGO_PKG_VERSION")))),
             (CONTENT_TYPE, content_type.transpose()?.unwrap_or(HeaderValue::from_static("application/json"))),
         ]);
-        Ok(Webhook { target: target.parse().map_err(|_| invalid())?, endpoint, headers, idle: Mutex::default() })
+        let own = OwnHeaders::new(&self.headers, &self.headers_env, &endpoint, token_env.or(token_file).is_some())?;
+        headers.extend(own.headers.clone());
+        Ok(Webhook { target: target.parse().map_err(|_| invalid())?, endpoint, headers, own, idle: Mutex::default() })
     }
 }
 
@@ -96,17 +105,17 @@ impl Action for Webhook {
         let (head, body) = match timeout(delivery.timeout, connection.send_request(request)).await {
             Ok(Ok(response)) => response.into_parts(),
             Ok(Err(error)) if error.is_parse() => return Outcome::Stop(format!("the response is not HTTP: {error}")),
-            Ok(Err(error)) => return Outcome::Wait(format!("the connection was lost: {error}")),
+            Ok(Err(error)) => return Outcome::Deferred(format!("the connection was lost: {error}")),
             Err(_) => return Outcome::Failed(format!("no response within the timeout of {:?}", delivery.timeout)),
         };
         let mut answer = Vec::new();
         if timeout(EXPLANATION_WITHIN, read_start(body, &mut answer)).await == Ok(true) {
             self.idle().push((connection, Instant::now()));
         }
-        outcome(head.status, || {
+        outcome(head.status, retry_after(&head.headers, SystemTime::now()), delivery.is_repeat, || {
             let answer = String::from_utf8_lossy(&answer);
             let answer = token.map_or_else(|| answer.to_string(), |token| token.redact(&answer));
-            excerpt(without_target(answer, &self.target).as_bytes())
+            excerpt(without_target(self.own.redact(answer), &self.target).as_bytes())
         })
     }
 }
@@ -169,14 +178,25 @@ fn without_target(answer: String, target: &Uri) -> String {
     secrets.fold(answer, |answer, secret| answer.replace(secret, "[secret]"))
 }
 
-fn outcome(status: StatusCode, answer: impl FnOnce() -> String) -> Outcome {
+fn outcome(status: StatusCode, wait: Option<Duration>, is_repeat: bool, answer: impl FnOnce() -> String) -> Outcome {
     let outcome = match status.as_u16() {
         200..300 => return Outcome::Done,
-        408 | 425 | 429 | 502..=504 => Outcome::Wait,
+        429 => Outcome::Wait,
+        // Some services report their rate limit with 403.
+        403 | 503 if wait.is_some() => Outcome::Wait,
+        408 | 425 | 502..=504 => Outcome::Deferred,
+        // A request with this `Idempotency-Key` is still in progress.
+        409 if is_repeat => Outcome::Deferred,
         300..400 | 401 | 403..=405 | 407 | 415 | 421 | 426 => Outcome::Stop,
-        400..500 => Outcome::Rejected,
+        400 | 422 => Outcome::Rejected,
+        400..500 if wait.is_some() => Outcome::Deferred,
+        400..500 => Outcome::Refused,
         _ => Outcome::Failed,
     };
     let advice = if status.is_redirection() { " (redirects are not followed)" } else { "" };
-    outcome(super::explained(format!("status {status}{advice}"), &answer()))
+    let outcome = outcome(super::explained(format!("status {status}{advice}"), &answer()));
+    match wait {
+        Some(wait) => Outcome::RetryAfter(wait, Box::new(outcome)),
+        None => outcome,
+    }
 }

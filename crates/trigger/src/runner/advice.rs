@@ -19,7 +19,7 @@ impl Runner {
     /// Says how several workers order the messages of a keyed queue.
     pub(super) fn explain_order(&self) {
         let (workers, queue) = (self.settings.workers, &self.routes.queue);
-        if workers > 1 && self.is_keyed {
+        if workers > 1 && self.order.is_keyed() {
             eprintln!("{workers} workers process {queue} in parallel; the messages of each key stay in order");
         }
     }

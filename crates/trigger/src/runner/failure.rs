@@ -24,7 +24,8 @@ pub enum FailureKind {
     Unusable { error: String },
     /// The work was interrupted. The first interruption may be transient, and does not count as an attempt (P22).
     Cut { error: String },
-    /// A shortcut has failed, and the work is repeated without it. This does not count as an attempt.
+    /// The work is repeated without a shortcut that has failed, or when the circuit breaker or the queue says so. This
+    /// does not count as an attempt.
     Shortcut,
     /// The server or the database is temporarily unavailable. This does not count as an attempt.
     Unavailable { at: Dependency, what: String },

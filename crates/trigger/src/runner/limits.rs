@@ -38,6 +38,33 @@ pub const ROLLBACK_WITHIN: Duration = Duration::from_secs(10);
 /// ones.
 pub const INTERRUPTIONS_MAX: usize = 1_000;
 
+/// The circuit breaker trips when this many messages have failed alike, and alerts after as many failed tries.
+pub const ALIKE: usize = 5;
+
+/// The first pause of a tripped breaker, which doubles with each round, and the later messages that a round tries.
+pub const ROUND_PAUSE_MIN: Duration = Duration::from_secs(1);
+pub const PROBES_PER_ROUND: usize = 4;
+
+/// A probe must follow a failure within this time. Otherwise its success may only mean that the destination recovered.
+pub const EVIDENCE_LASTS: Duration = Duration::from_secs(5);
+
+/// The pages of 100 messages that are searched for a probe, such as a message of another key.
+pub const PROBE_PAGES_MAX: usize = 100;
+
+/// The messages whose failures the breaker remembers, with about 100 bytes each.
+pub const HISTORIES_MAX: usize = 100_000;
+
+/// The failures since the last success that are compared, and the length of their causes. They fit into a checkpoint.
+pub const STREAK_MAX: usize = 100;
+pub const CAUSE_BYTES_MAX: usize = 64;
+
+/// A longer `Retry-After` is cut to this, so that one wrong header does not stop a queue for days.
+pub const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
+
+/// A pausing trigger repeats its report to the server, and its alert in the log, at these intervals.
+pub const REPORT_EVERY: Duration = Duration::from_secs(1);
+pub const ALERT_EVERY: Duration = Duration::from_secs(60);
+
 /// The maximum number of messages to remember from failed batches. Every worker can fail with a full one.
 pub const SUSPECTS_MAX: usize = 2 * WORKERS_MAX as usize * crate::limits::BATCH_MAX as usize;
 

@@ -11,10 +11,14 @@
 //! routes                    `opening`, and the rule that takes each message
 //! work                      what that rule does: `statements`, `reply`, `forward`, then `act`
 //! pace, suspects, memory    how many messages a transaction takes
+//! breaker, probing, stall   whether an action's failure is the fault of its message, and the alert if it is not
 //! ```
 
 mod act;
 mod advice;
+mod breaker;
+#[cfg(test)]
+mod breaker_test;
 mod commit;
 mod counters;
 mod error;
@@ -28,11 +32,13 @@ mod memory;
 mod observer;
 mod opening;
 mod pace;
+mod probing;
 mod process;
 mod receive;
 mod reply;
 mod routes;
 mod setup;
+mod stall;
 mod statements;
 mod suspects;
 mod work;

@@ -9,6 +9,7 @@ use handfast_client::{Blame, EnlistError, Received, RequestError, RollbackCause,
 use handfast_protocol::MessageId;
 use tokio::time::timeout;
 
+use crate::runner::act::Acted;
 use crate::runner::counters::count;
 use crate::runner::error::TriggerError;
 use crate::runner::failure::{Failure, FailureKind};
@@ -46,7 +47,7 @@ impl Runner {
         worker.returned.drain(..ids.len().min(worker.returned.len()));
         let is_expected_to_succeed = batch[0].attempts == 0 && !self.suspects().has_any(&ids);
         let overlaps = is_expected_to_succeed && self.pace().is_quick();
-        let plan = Plan { timeout: self.timeout, is_careful: false, overlaps };
+        let plan = Plan { timeout: self.timeout, is_careful: false, overlaps, is_repeat: false };
         match batch {
             [message] => self.process_alone(worker, transaction, message, plan).await,
             _ => self.process_together(worker, transaction, (batch, &ids), plan).await,
@@ -65,7 +66,8 @@ impl Runner {
         let began = Instant::now();
         transaction.count_no_attempts();
         let Failure { kind, message } = match self.work(&mut transaction, batch, plan, &worker.reporter).await {
-            Ok(()) => match self.commit(worker, transaction, batch).await {
+            // A file with an outside action has no batches.
+            Ok(_) => match self.commit(worker, transaction, batch).await {
                 Ok(()) => return Ok(()),
                 Err(RollbackCause::Statement { .. } | RollbackCause::Send { .. }) => FailureKind::Shortcut.into(),
                 Err(why) => self.rolled_back(&why).into(),
@@ -102,13 +104,20 @@ impl Runner {
         if last == Some(Last::Cut) {
             transaction.count_cuts();
         }
-        let plan = Plan { is_careful: last.is_some(), overlaps: plan.overlaps && last.is_none(), ..plan };
+        let is_repeat = message.attempts.max(message.abandoned) > 0 || self.breaker().may_be_in_progress(message.id);
+        let plan = Plan { is_careful: last.is_some(), overlaps: plan.overlaps && last.is_none(), is_repeat, ..plan };
         let batch = std::slice::from_ref(message);
-        if let Err(Failure { kind, .. }) = self.work(&mut transaction, batch, plan, &worker.reporter).await {
-            // The next attempt is made alone too, and takes no shortcuts.
-            self.suspects().narrow(&[message.id]);
-            let failure = self.classify_interruption(message, last, kind);
-            return Err(self.give_back(transaction, message, failure, &worker.reporter).await);
+        match self.work(&mut transaction, batch, plan, &worker.reporter).await {
+            Ok(None) => {}
+            Ok(Some(acted)) => {
+                transaction = Box::pin(self.judge_action(transaction, message, acted, &worker.reporter)).await?
+            }
+            Err(Failure { kind, .. }) => {
+                // The next attempt is made alone too, and takes no shortcuts.
+                self.suspects().narrow(&[message.id]);
+                let failure = self.classify_interruption(message, last, kind);
+                return Err(self.give_back(transaction, message, failure, &worker.reporter).await);
+            }
         }
         let began = Instant::now();
         let Err(why) = self.commit(worker, transaction, batch).await else { return Ok(()) };
@@ -145,7 +154,7 @@ impl Runner {
         batch: &[Received],
         plan: Plan,
         reporter: &Reporter,
-    ) -> Result<(), Failure> {
+    ) -> Result<Option<Acted>, Failure> {
         let (left, mut progress) = (transaction.time_left().saturating_sub(ROLLBACK_WITHIN), None);
         let done = timeout(left, self.routes.process(transaction, batch, plan, &mut progress, reporter)).await;
         if let Some(progress) = progress {
@@ -184,7 +193,7 @@ impl Runner {
     }
 
     /// Rolls back, and reports to the server whether the failure counts against the message.
-    async fn give_back(
+    pub(super) async fn give_back(
         &self,
         transaction: Transaction,
         message: &Received,

@@ -119,13 +119,13 @@ impl Runner {
         }
     }
 
-    fn began(&self, transaction: &Transaction, reporter: &Reporter) {
+    pub(super) fn began(&self, transaction: &Transaction, reporter: &Reporter) {
         self.in_doubt_check.begun(transaction.id());
         reporter.report(transaction.id(), WorkerStep::Began);
     }
 
     /// Ensures that this worker is the exclusive reader. Returns `false` if it was stopped first.
-    async fn hold(&self, Worker { reader, .. }: &mut Worker) -> Result<bool, FailureKind> {
+    pub(super) async fn hold(&self, Worker { reader, .. }: &mut Worker) -> Result<bool, FailureKind> {
         if reader.as_ref().is_none_or(|reader| !reader.is_held()) {
             *reader = None;
             let queue = self.routes.queue.as_str();

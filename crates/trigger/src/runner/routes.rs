@@ -7,6 +7,7 @@ use handfast_protocol::QueueName;
 use serde_json::value::RawValue;
 
 use crate::parameters::{is_about_signature, looks_like_xml};
+use crate::runner::act::Acted;
 use crate::runner::failure::{Failure, FailureKind};
 use crate::runner::observer::Reporter;
 use crate::runner::opening::{Opened, Opener, require_plaintext};
@@ -40,7 +41,7 @@ impl Routes {
         plan: Plan,
         progress: &mut Option<Progress>,
         reporter: &Reporter,
-    ) -> Result<(), Failure> {
+    ) -> Result<Option<Acted>, Failure> {
         if self.opener.decrypts() {
             transaction.hide_database_errors();
         }
@@ -53,23 +54,33 @@ impl Routes {
         };
         // A send that goes with the commit request would follow the sends and moves of later messages.
         let (plan, mut first) = (Plan { overlaps: plan.overlaps && runs.len() == 1, ..plan }, 0);
-        for (work, length) in runs {
+        let mut acted = None;
+        for (rule, length) in runs {
+            let work = &self.routes[rule].work;
             let run = (&messages[first..first + length], verified.get(first..first + length).unwrap_or_default());
             let done = Box::pin(work.process(transaction, run, plan, progress, reporter)).await;
-            done.map_err(|failure| Failure { message: failure.message.map(|index| first + index), ..failure })?;
+            acted =
+                done.map_err(|failure| Failure { message: failure.message.map(|index| first + index), ..failure })?;
+            acted.iter_mut().for_each(|acted| acted.tried.rule = rule);
             first += length;
         }
         progress.iter_mut().for_each(|progress| progress.messages = batch.len());
-        Ok(())
+        Ok(acted)
     }
 
-    /// Divides a batch into runs of messages that take the same route, and returns the work and the length of each.
-    fn runs(&self, batch: &[Received], verified: &[Box<RawValue>]) -> Result<Vec<(&Work, usize)>, Failure> {
+    /// The index of the route that takes a message, if any does.
+    pub async fn rule_of(&self, message: &Received) -> Option<usize> {
+        let Opened { messages, verified } = self.opener.open(std::slice::from_ref(message)).await.ok()?;
+        self.choose(&messages[0], verified.first().map(Box::as_ref)).ok()
+    }
+
+    /// Divides a batch into runs of messages that take the same route, and returns the route and the length of each.
+    fn runs(&self, batch: &[Received], verified: &[Box<RawValue>]) -> Result<Vec<(usize, usize)>, Failure> {
         let choose = |(index, message): (usize, &Received)| {
             self.choose(message, verified.get(index).map(Box::as_ref)).map_err(|kind| kind.at(index))
         };
         let chosen: Vec<usize> = batch.iter().enumerate().map(choose).collect::<Result<_, _>>()?;
-        Ok(chosen.chunk_by(usize::eq).map(|run| (&self.routes[run[0]].work, run.len())).collect())
+        Ok(chosen.chunk_by(usize::eq).map(|run| (run[0], run.len())).collect())
     }
 
     /// Returns the index of the first route whose conditions all hold. The body is parsed only if one needs it.

@@ -8,7 +8,7 @@ use handfast_db::Wanted;
 use serde_json::value::RawValue;
 
 use crate::parameters::is_about_signature;
-use crate::runner::act::act;
+use crate::runner::act::{Acted, act};
 use crate::runner::failure::{Failure, FailureKind};
 use crate::runner::forward::Targets;
 use crate::runner::observer::{Reporter, WorkerStep};
@@ -42,6 +42,8 @@ pub struct Plan {
     /// The work is expected to succeed quickly. The sends go with the commit request, and the server persists them while
     /// the statements run. Otherwise each step waits for the one before, so that a failure shows its exact cause.
     pub overlaps: bool,
+    /// The destination of an outside action may still be working on an earlier try.
+    pub is_repeat: bool,
 }
 
 /// How far the statements of a batch got.
@@ -53,7 +55,8 @@ pub struct Progress {
 }
 
 impl Work {
-    /// `verified` has the value of `:handfast` for each message, if the trigger verifies.
+    /// `verified` has the value of `:handfast` for each message, if the trigger verifies. An outside action is the last
+    /// step, and the caller judges its outcome.
     pub async fn process(
         &self,
         transaction: &mut Transaction,
@@ -61,7 +64,7 @@ impl Work {
         plan: Plan,
         progress: &mut Option<Progress>,
         reporter: &Reporter,
-    ) -> Result<(), Failure> {
+    ) -> Result<Option<Acted>, Failure> {
         let id = transaction.id();
         let fields = self.outside.as_ref().map_or(&[][..], |action| action.fields());
         let of_statements = self.database.iter().flat_map(Statements::parameters);
@@ -101,11 +104,9 @@ impl Work {
             }
             // The action cannot be undone, so it waits until the server has accepted everything else.
             forwarding.run(transaction, plan.overlaps && self.outside.is_none(), reporter).await?;
-            if let Some(action) = &self.outside {
-                act(action.as_ref(), (&batch[0], &values), plan.timeout, self.decrypts).await?;
-            }
             *progress = Some(Progress { messages: batch.len(), elapsed: Duration::ZERO });
-            return Ok(());
+            let Some(action) = &self.outside else { return Ok(None) };
+            return Ok(Some(act(action.as_ref(), &batch[0], &values, plan).await));
         };
         let resource = database.resource();
         let (mut later, mut is_delegated) = (Some(forwarding), false);
@@ -128,8 +129,8 @@ impl Work {
         };
         reporter.around(id, steps, running).await?;
         match later {
-            Some(forwarding) => forwarding.run(transaction, plan.overlaps, reporter).await,
-            None => Ok(()),
+            Some(forwarding) => forwarding.run(transaction, plan.overlaps, reporter).await.map(|()| None),
+            None => Ok(None),
         }
     }
 

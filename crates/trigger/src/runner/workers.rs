@@ -8,12 +8,13 @@ use std::time::{Duration, Instant};
 
 use handfast_client::{ExclusiveReader, Handfast};
 use handfast_connector::Backoff;
-use handfast_protocol::MessageId;
+use handfast_protocol::{MessageId, Order};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 use tracing::Instrument;
 
 use crate::TriggerFile;
+use crate::runner::breaker::Breaker;
 use crate::runner::counters::{Counters, Summary, show_progress};
 use crate::runner::error::TriggerError;
 use crate::runner::failure::FailureKind;
@@ -24,8 +25,10 @@ use crate::runner::limits::{PAUSE_MAX, PAUSE_MIN};
 use crate::runner::memory::Memory;
 use crate::runner::observer::{Observer, Reporter};
 use crate::runner::pace::Pace;
+use crate::runner::receive::release;
 use crate::runner::routes::Routes;
 use crate::runner::setup;
+use crate::runner::stall::Reported;
 use crate::runner::statements::Statements;
 use crate::runner::suspects::Suspects;
 
@@ -45,7 +48,9 @@ pub struct Runner {
     /// The time that the statements or the outside action of one message may take.
     pub(super) timeout: Duration,
     pub(super) max_attempts: u32,
-    pub(super) is_keyed: bool,
+    pub(super) order: Order,
+    /// The trigger keeps the order of the whole queue.
+    pub(super) is_strict: bool,
     /// The number of messages in the queue at startup, if the trigger file could set `batch` and does not.
     pub(super) unbatched_backlog: Option<u64>,
     pub(super) settings: Settings,
@@ -54,6 +59,12 @@ pub struct Runner {
     pub(super) health: HealthLog,
     pub(super) interruptions: Interruptions,
     pub(super) memory: Memory,
+    breaker: Mutex<Breaker>,
+    /// Locked by the worker that takes a step of the open breaker.
+    pub(super) probing: tokio::sync::Mutex<()>,
+    pub(super) reported: tokio::sync::Mutex<Reported>,
+    /// An outside action has run. Until then, the report of the previous run stands.
+    pub(super) has_acted: AtomicBool,
     pace: Mutex<Pace>,
     suspects: Mutex<Suspects>,
     stop: watch::Sender<bool>,
@@ -98,8 +109,10 @@ impl Worker {
 
 /// The result of one iteration of the worker loop.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Iteration {
+pub(super) enum Iteration {
     Done,
+    /// The circuit breaker let no message through.
+    Skipped,
     NoMessage,
 }
 
@@ -117,12 +130,14 @@ impl Runner {
         let routes = setup::routes(&handfast, file, &source).await?;
         let memory = Memory::new(routes.works().flat_map(|work| &work.database).map(Statements::size).sum());
         let batch = usize::from(batch.unwrap_or(1)).min(memory.batch_max());
-        Ok(Runner {
+        let is_strict = settings.workers == 1 && !source.settings.order.is_keyed();
+        let runner = Runner {
             handfast,
             routes,
             timeout,
             max_attempts: source.max_attempts,
-            is_keyed: source.settings.order.is_keyed(),
+            order: source.settings.order,
+            is_strict,
             unbatched_backlog: could_batch.then_some(source.messages),
             settings,
             counters: Counters::default(),
@@ -130,12 +145,20 @@ impl Runner {
             health: HealthLog::default(),
             interruptions: Interruptions::default(),
             memory,
+            breaker: Mutex::new(Breaker::new(is_strict, source.max_abandoned)),
+            probing: tokio::sync::Mutex::default(),
+            reported: tokio::sync::Mutex::default(),
+            has_acted: AtomicBool::new(false),
             pace: Mutex::new(Pace::new(batch, timeout, Instant::now())),
             suspects: Mutex::default(),
             stop: watch::Sender::new(false),
             is_drained: AtomicBool::new(false),
             observer,
-        })
+        };
+        if runner.routes.works().any(|work| work.outside.is_some()) {
+            runner.restore_breaker().await?;
+        }
+        Ok(runner)
     }
 
     /// Runs until `stopped` completes, a worker fails, or the queue is empty (with [`Settings::until_empty`]). Messages
@@ -199,12 +222,15 @@ impl Runner {
         let (mut pause, mut outside) = (PAUSE_MIN, Backoff::default());
         while !self.is_finished() {
             let iteration = self.iteration(worker).await;
+            if self.has_acted.load(Ordering::Relaxed) {
+                self.report_breaker().await;
+            }
             if let Ok(Iteration::Done) | Err(FailureKind::Message { .. } | FailureKind::Unusable { .. }) = iteration {
                 outside.succeeded();
             }
             let iteration = match iteration {
                 Ok(Iteration::NoMessage) if self.settings.until_empty && !self.is_finished() => self.is_empty().await,
-                Ok(Iteration::NoMessage | Iteration::Done) => Ok(false),
+                Ok(Iteration::NoMessage | Iteration::Done | Iteration::Skipped) => Ok(false),
                 Err(failure) => Err(failure),
             };
             match iteration {
@@ -253,13 +279,24 @@ impl Runner {
 
     /// Runs one transaction, from the receive to the outcome.
     async fn iteration(self: &Arc<Self>, worker: &mut Worker) -> Result<Iteration, FailureKind> {
+        if !self.breaker().is_closed(Instant::now()) {
+            return Box::pin(self.step_of_breaker(worker)).await;
+        }
         let size = self.pace().size();
         let max = if worker.returned.is_empty() { size } else { self.suspects().fitting(&worker.returned).min(size) };
         let Some((transaction, batch)) = self.receive(worker, max).await? else {
             worker.returned.clear();
             return Ok(Iteration::NoMessage);
         };
+        if !self.breaker().is_closed(Instant::now()) {
+            release(transaction, &worker.reporter).await;
+            return Ok(Iteration::Skipped);
+        }
         self.process(worker, transaction, &batch.messages).await.map(|()| Iteration::Done)
+    }
+
+    pub(super) fn breaker(&self) -> MutexGuard<'_, Breaker> {
+        self.breaker.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn pace(&self) -> MutexGuard<'_, Pace> {

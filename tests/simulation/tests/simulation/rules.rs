@@ -7,7 +7,7 @@ use std::fs;
 use handfast_simulation::plan::Mutant;
 
 /// The rule, the fault that it prevents, and the mutants that cause this fault, or tests as `FILE::FUNCTION`.
-const RULES: [(&str, &str, &[&str]); 111] = [
+const RULES: [(&str, &str, &[&str]); 113] = [
     ("P1", "a delayed message about an old transaction ends a new transaction", &["reuses-transaction-ids"]),
     (
         "P2",
@@ -123,6 +123,16 @@ const RULES: [(&str, &str, &[&str]); 111] = [
         "P103",
         "one message that its consumer cannot handle blocks the queue forever",
         &["ignores-unknown-causes", "forgives-prepared"],
+    ),
+    (
+        "P122",
+        "a daily limit dead-letters the whole queue",
+        &["crates/trigger/src/runner/breaker_test.rs::p122_an_outage_alerts_backs_off_and_dead_letters_nothing"],
+    ),
+    (
+        "P123",
+        "a destination that recovers gets the sixth message before the first",
+        &["crates/trigger/src/runner/breaker_test.rs::p123_no_answers_reorder_a_queue_or_stall_it_for_good"],
     ),
     (
         "P23",
