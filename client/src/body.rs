@@ -14,12 +14,17 @@ use crate::limits::{MAPPED_BODY_BYTES_MIN, READ_WINDOW};
 use crate::session::{Answer, Ask, Connection, Pending, Session, expect_response};
 
 /// Uploads a body in chunks, with at most the server's staging window in flight. Returns the body's id, which is valid
-/// only for a send on the same connection.
-pub async fn stage(session: &Session, connection: &Connection, mut body: Bytes) -> Result<u64, RequestError> {
+/// only for a send on the same connection. `rejected` says that the message has that delivery option.
+pub async fn stage(
+    session: &Session,
+    connection: &Connection,
+    mut body: Bytes,
+    rejected: bool,
+) -> Result<u64, RequestError> {
     let first = body.split_to(body.len().min(CHUNK_BYTES_MAX));
     let id = {
         let _permit = permit(session, connection).await?;
-        staged(session, start(session, connection, 0, first).await?.await)?
+        staged(session, start(session, connection, 0, first, rejected).await?.await)?
     };
     let mut unanswered = VecDeque::new();
     while !body.is_empty() {
@@ -33,7 +38,7 @@ pub async fn stage(session: &Session, connection: &Connection, mut body: Bytes) 
                 Err(_) => take_oldest(session, &mut unanswered).await?,
             }
         };
-        unanswered.push_back((start(session, connection, id, part).await?, permit));
+        unanswered.push_back((start(session, connection, id, part, rejected).await?, permit));
     }
     while !unanswered.is_empty() {
         take_oldest(session, &mut unanswered).await?;
@@ -58,8 +63,14 @@ async fn permit<'a>(
     connection.staging.acquire().await.map_err(lost)
 }
 
-async fn start(session: &Session, connection: &Connection, body: u64, bytes: Bytes) -> Result<Pending, RequestError> {
-    session.start_ask(Ask::StageBody(v1::StageBody { body, bytes }), Some(connection.generation)).await
+async fn start(
+    session: &Session,
+    connection: &Connection,
+    body: u64,
+    bytes: Bytes,
+    rejected: bool,
+) -> Result<Pending, RequestError> {
+    session.start_ask(Ask::StageBody(v1::StageBody { body, bytes, rejected }), Some(connection.generation)).await
 }
 
 fn staged(session: &Session, answer: Result<Answer, RequestError>) -> Result<u64, RequestError> {

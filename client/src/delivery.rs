@@ -59,7 +59,7 @@ impl DeliverySession {
 
     /// Uploads a large body, and returns the id by which a delivery on this connection refers to it.
     pub async fn stage(&self, body: Bytes) -> Result<u64, RequestError> {
-        body::stage(&self.session, &self.connection, body).await
+        body::stage(&self.session, &self.connection, body, false).await
     }
 
     /// Sends a batch of messages and returns a future for the response. Responses arrive in the order of the calls.

@@ -225,7 +225,8 @@ impl Outgoing {
         let Outgoing { mut wire, apart, .. } = self;
         let connection = session.connection().await?;
         for (index, body) in apart {
-            let staged = body::stage(session, &connection, body).await?;
+            let rejected = wire[index].options.as_ref().is_some_and(|options| options.rejected.is_some());
+            let staged = body::stage(session, &connection, body, rejected).await?;
             wire[index].content = Some(v1::new_message::Content::StagedBody(staged));
         }
         Ok((wire, Some(connection.generation)))

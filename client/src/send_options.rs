@@ -67,6 +67,11 @@ const OLDER_THAN_DELIVERY: &str =
 /// The first protocol version with delivery options. Older servers silently ignore them.
 const DELIVERY_SINCE: u32 = 10;
 
+const OLDER_THAN_REJECTED: &str = "this server is too old to take a message as a dead letter; upgrade the server";
+
+/// The first protocol version with [`SendOptions::rejected`]. Older servers would put the message into its queue.
+const REJECTED_SINCE: u32 = 13;
+
 impl SendOptions {
     pub fn new() -> SendOptions {
         SendOptions::default()
@@ -175,6 +180,16 @@ impl SendOptions {
     #[must_use]
     pub fn trace_to(mut self, to: QueueName) -> SendOptions {
         self.delivery.trace_to = Some(to);
+        self
+    }
+
+    /// Makes the messages dead letters of their queue at once, with this error. It is for programs that relay the
+    /// messages of another system, and must keep one that the queue cannot take.
+    ///
+    /// It needs the same permission as any send. Neither the queue's quota nor a `max-body` applies.
+    #[must_use]
+    pub fn rejected(mut self, error: impl Into<String>) -> SendOptions {
+        self.delivery.rejected = Some(error.into());
         self
     }
 
@@ -324,7 +339,9 @@ impl SendOptions {
     /// The first protocol version that has all of these options, and the error for an older server.
     #[inline]
     pub(crate) fn required_version(&self) -> Option<(u32, &'static str)> {
-        if self.is_traced() {
+        if self.delivery.rejected.is_some() || self.each_delivery.iter().flatten().any(|each| each.rejected.is_some()) {
+            Some((REJECTED_SINCE, OLDER_THAN_REJECTED))
+        } else if self.is_traced() {
             Some((DIRECTORY_SINCE, OLDER_THAN_DIRECTORY))
         } else if self.protection.is_some() && !self.once.is_empty() {
             Some((PROTECTION_SINCE, OLDER_THAN_PROTECTION))

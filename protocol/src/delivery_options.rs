@@ -7,8 +7,8 @@ use crate::{Acknowledge, MessageInvalid, QueueName};
 /// The most bytes that the stored tags of the options take, without the name of a queue.
 const TAGS_BYTES: usize = 48;
 
-/// The same for the tag of `trace_to`.
-const TRACE_TAG_BYTES: usize = 16;
+/// The same for the tag of `trace_to` or `rejected`.
+const TEXT_TAG_BYTES: usize = 16;
 
 /// What a sender asks the queue managers to report and keep. The options stay with the message when it is moved.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -27,6 +27,8 @@ pub struct DeliveryOptions {
     pub await_reached: bool,
     /// The queue to which each machine on the way to another machine of the directory reports the message.
     pub trace_to: Option<QueueName>,
+    /// The error with which the message becomes a dead letter instead of entering its queue. No stored message has it.
+    pub rejected: Option<String>,
 }
 
 impl DeliveryOptions {
@@ -47,7 +49,8 @@ impl DeliveryOptions {
     /// An upper bound for the bytes that the options add to a message in a request or a log entry.
     pub fn size(&self) -> usize {
         let name = self.acknowledge_to.as_ref().map_or(0, |name| name.as_str().len());
-        let trace = self.trace_to.as_ref().map_or(0, |name| TRACE_TAG_BYTES + name.as_str().len());
-        if self.is_empty() { 0 } else { TAGS_BYTES + name + trace }
+        let trace = self.trace_to.as_ref().map_or(0, |name| TEXT_TAG_BYTES + name.as_str().len());
+        let error = self.rejected.as_ref().map_or(0, |error| TEXT_TAG_BYTES + error.len());
+        if self.is_empty() { 0 } else { TAGS_BYTES + name + trace + error }
     }
 }

@@ -210,6 +210,8 @@ mutants! {
 
     /// A transaction is rolled back if it replies to a temporary queue that is gone (Q26).
     RefusesLateReplies = "refuses-late-replies",
+    /// A message that its sender has rejected is confirmed and dropped (P120).
+    DropsRejectedSends = "drops-rejected-sends",
     /// A reply to an ordinary queue that is gone or closed is dropped (Q26).
     DropsUndeliverableReplies = "drops-undeliverable-replies",
     /// A reply is sent although its requester may not send to the response queue (Q29).

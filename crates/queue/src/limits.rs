@@ -83,6 +83,9 @@ pub const SKIPPED_IDS_LEVEL: u16 = 13;
 /// fits into one envelope, which a router stores as one message.
 pub const ROUTED_BODIES_BYTES_MAX: u64 = 60 << 20;
 
+/// The first feature level at which a sender can reject its own message (P120).
+pub const REJECTED_SENDS_LEVEL: u16 = 14;
+
 /// The first feature level with the audit log and the setting `audit`.
 pub const AUDIT_LEVEL: u16 = 12;
 

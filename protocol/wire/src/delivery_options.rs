@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use handfast_protocol::limits::ERROR_TEXT_BYTES_MAX;
 use handfast_protocol::{Acknowledge, AcknowledgmentClass, DeliveryOptions, QueueName};
 
 use crate::{Malformed, v1};
@@ -19,6 +20,7 @@ impl TryFrom<v1::DeliveryOptions> for DeliveryOptions {
         options.dead_letter_at_source = wire.dead_letter_at_source;
         options.await_reached = wire.await_reached;
         options.trace_to = Some(wire.trace_to).filter(|name| !name.is_empty()).map(QueueName::new).transpose()?;
+        options.rejected = wire.rejected.map(|error| error[..error.floor_char_boundary(ERROR_TEXT_BYTES_MAX)].into());
         options.check()?;
         Ok(options)
     }
@@ -34,6 +36,7 @@ impl From<&DeliveryOptions> for v1::DeliveryOptions {
             journal: options.journal,
             dead_letter_at_source: options.dead_letter_at_source,
             await_reached: options.await_reached,
+            rejected: options.rejected.clone(),
             trace_to: options.trace_to.as_ref().map(QueueName::to_string).unwrap_or_default(),
         }
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use handfast_protocol::{Bqual, ConnectionId, Gtrid, MessageId, ProducerName, Properties, QueueName, RequestId};
-use handfast_protocol::{Settings, SettingsInForce, Timestamp, Xid};
+use handfast_protocol::{DeliveryOptions, Settings, SettingsInForce, Timestamp, Xid};
 use handfast_queue::Blame;
 use handfast_queue::leader::{self, Deliver, NewBody, NewMessage};
 use handfast_state_machine::{Clock, Event, Refusal, Request, Response};
@@ -63,7 +63,8 @@ pub fn play(seed: u64) -> Result<(), Violation> {
         world.step()?;
     }
     world.settle()?;
-    world.fail_without_cause()
+    world.fail_without_cause()?;
+    world.reject_over_crashes()
 }
 
 fn orders() -> QueueName {
@@ -328,6 +329,36 @@ impl Times {
             );
         }
         Ok(())
+    }
+
+    /// A source repeats a rejected send over crashes. It has to leave one dead letter, and no message (P120).
+    fn reject_over_crashes(&mut self) -> Result<(), Violation> {
+        let mut options = DeliveryOptions::default();
+        options.rejected = Some("unreadable".to_owned());
+        let message = NewMessage {
+            queue: orders(),
+            properties: Properties::default(),
+            body: NewBody::Inline(Bytes::from_static(b"odd")),
+            deliver: None,
+            order_key: None,
+            options: options.boxed(),
+            may_reply: false,
+            signature: Default::default(),
+        };
+        let id = ProducerName::new("odd").expect("it is a name");
+        let send = || leader::Request::SendOnce { id: id.clone(), line: 0, messages: vec![message.clone()] };
+        let before = self.server.messages("dead-letter").len();
+        for _ in 0..self.draw(3) {
+            let (now, more, kept) = (self.now(), self.draw(3) as usize, self.draw(20) as usize);
+            self.server.queues(now, send());
+            self.server.crash(now, more, kept);
+            while self.commit() {}
+        }
+        self.send_request(send());
+        match (self.server.messages("dead-letter").len() - before, self.server.messages("orders").len()) {
+            (1, 0) => Ok(()),
+            (dead, live) => violation("A47", format!("a rejected send left {dead} dead letters and {live} messages")),
+        }
     }
 
     fn new_xid(&mut self) -> Xid {

@@ -32,6 +32,7 @@ const TIME_TO_REACH_QUEUE: u32 = 17;
 const JOURNAL: u32 = 18;
 const DEAD_LETTER_AT_SOURCE: u32 = 19;
 const AWAIT_REACHED: u32 = 20;
+const REJECTED: u32 = 35;
 const MAY_REPLY: u32 = 21;
 const LETTER_ROUTE: u32 = 22;
 const RETURNED: u32 = 23;
@@ -94,6 +95,7 @@ fn add_options(pairs: &mut MorePairs, options: &DeliveryOptions) {
     add(pairs, JOURNAL, options.journal.then_some(&()));
     add(pairs, DEAD_LETTER_AT_SOURCE, options.dead_letter_at_source.then_some(&()));
     add(pairs, AWAIT_REACHED, options.await_reached.then_some(&()));
+    add(pairs, REJECTED, options.rejected.as_ref());
     add(pairs, TRACE_TO, options.trace_to.as_ref().map(QueueName::as_str).as_ref());
 }
 
@@ -134,6 +136,7 @@ pub(super) fn more_of(pairs: MorePairs) -> Result<Option<Box<More>>, Unreadable>
             TIME_TO_REACH_QUEUE => more.options.time_to_reach_queue = Some(read_form(&value)?),
             JOURNAL => more.options.journal = read_form(&value).map(|()| true)?,
             DEAD_LETTER_AT_SOURCE => more.options.dead_letter_at_source = read_form(&value).map(|()| true)?,
+            REJECTED => more.options.rejected = Some(read_form::<&str>(&value)?.to_owned()),
             AWAIT_REACHED => more.options.await_reached = read_form(&value).map(|()| true)?,
             TRACE_TO => more.options.trace_to = Some(queue_name(read_form(&value)?)?),
             TRACE_QUEUE => more.trace_queue = Some(QueueId(read_form(&value)?)),
@@ -195,6 +198,14 @@ mod tests {
         let mut more = More { trace_queue: Some(QueueId(3)), ..More::default() };
         more.options.trace_to = QueueName::new("r").ok();
         assert_eq!(more_pairs(&more), [(24, vec![1, b'r']), (25, vec![3])]);
+        assert_eq!(more_of(more_pairs(&more)), Ok(more.boxed()));
+    }
+
+    #[test]
+    fn the_stored_form_of_a_rejected_send_stays() {
+        let mut more = More::default();
+        more.options.rejected = Some("e".to_owned());
+        assert_eq!(more_pairs(&more), [(35, vec![1, b'e'])]);
         assert_eq!(more_of(more_pairs(&more)), Ok(more.boxed()));
     }
 

@@ -77,7 +77,7 @@ impl Manager {
             if bytes.len() <= INLINE_BODY_BYTES_MAX {
                 continue;
             }
-            match self.stage_piece(cx, caller, None, std::mem::take(bytes), None) {
+            match self.stage_piece(cx, caller, None, std::mem::take(bytes), false, None) {
                 Ok((body, _)) => {
                     staged.push(body);
                     message.body = NewBody::Staged(body);

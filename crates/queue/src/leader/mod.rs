@@ -66,6 +66,7 @@ mod ready;
 mod receive_at;
 mod receives;
 mod refusal;
+mod rejected_sends;
 mod remotes;
 mod removals;
 mod remove_message;

@@ -419,6 +419,7 @@ impl Manager {
         };
         let deliver_at = deliver_in.map(|duration| cx.now.after(duration));
         let mut options = options.map(|options| *options).unwrap_or_default();
+        options.rejected = None;
         // These options have served their purpose, and must not act again if the message is moved to a remote.
         (options.journal, options.await_reached, options.trace_to) = (false, false, None);
         options.time_to_reach_queue = options.time_to_reach_queue.filter(|_| path.returned.is_some());

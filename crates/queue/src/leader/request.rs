@@ -123,6 +123,8 @@ pub enum Request {
     StageBody {
         body: Option<BodyId>,
         bytes: Bytes,
+        /// The body is for a rejected send (P120).
+        rejected: bool,
     },
     /// Reads one part of a body that the connection has staged, so that the server can verify its signature. The last
     /// part is shorter than the others, and may be empty. -> [`Response::BodyPart`]

@@ -57,7 +57,7 @@ impl Target {
         Target { time_to_be_received: record.settings.ttbr, ..Target::to(record.id) }
     }
 
-    /// The target of a reply that its queue cannot take.
+    /// The target of a rejected send, or of a reply that its queue cannot take.
     pub(super) fn dead_letters(addressee: QueueName, reason: DeadLetterReason) -> Target {
         Target { addressee: Some(addressee), undeliverable: Some(reason), ..Target::to(QueueId::DEAD_LETTER) }
     }
@@ -252,7 +252,8 @@ impl Manager {
             validated => validated?,
         };
         if messages.is_empty() {
-            return Ok(Some(Response::Sent { ids: Vec::new(), repeated: false }));
+            let repeated = is_repeated && matches!(name, Some(SendName::Idempotent(_)));
+            return Ok(Some(Response::Sent { ids: Vec::new(), repeated }));
         }
         let digests = if matches!(name, Some(SendName::Idempotent(_))) {
             digests(&messages, cx.state.level())
@@ -354,10 +355,8 @@ impl Manager {
             {
                 return Err(RequestRefused::TimeAhead { seconds: self.time_ahead.as_secs() });
             }
+            self.validate_body_length(self.body_bytes(connection, &message.body) as usize, message.is_rejected())?;
             match &message.body {
-                NewBody::Inline(bytes) if bytes.len() > self.sizes.body_bytes_max => {
-                    return Err(RequestRefused::BodyTooLarge { bytes: bytes.len(), limit: self.sizes.body_bytes_max });
-                }
                 NewBody::Inline(_) => {}
                 NewBody::Staged(body) => {
                     let known = self.bodies.get(*body, connection).is_some();
@@ -419,6 +418,9 @@ impl Manager {
         message: &NewMessage,
         capacity: &mut Loads,
     ) -> Result<Target, RequestRefused> {
+        if message.is_rejected() {
+            return self.rejected_target(cx, origin, message, capacity);
+        }
         let (addressee, shared) = cx.state.remote_temporary(&message.queue).unzip();
         let name = shared.as_ref().unwrap_or(&message.queue);
         let record = cx.state.queue_named(name);

@@ -22,8 +22,9 @@ impl Manager {
         caller: &Caller,
         body: Option<BodyId>,
         bytes: Bytes,
+        rejected: bool,
     ) -> Reply {
-        let staged = self.stage_piece(cx, caller, body, bytes, Some(caller.request));
+        let staged = self.stage_piece(cx, caller, body, bytes, rejected, Some(caller.request));
         let (body, has_proposed) =
             staged.inspect_err(|_| self.forget_bodies(cx, caller.connection, body.as_slice()))?;
         Ok((!has_proposed).then_some(Response::Staged { body }))
@@ -37,6 +38,7 @@ impl Manager {
         caller: &Caller,
         body: Option<BodyId>,
         bytes: Bytes,
+        rejected: bool,
         request: Option<RequestId>,
     ) -> Result<(BodyId, bool), RequestRefused> {
         if self.space == Space::Low {
@@ -49,9 +51,7 @@ impl Manager {
             None => StagedBody::new(caller),
         };
         let length = begun.length + bytes.len();
-        if length > self.sizes.body_bytes_max {
-            return Err(RequestRefused::BodyTooLarge { bytes: length, limit: self.sizes.body_bytes_max });
-        }
+        self.validate_body_length(length, rejected)?;
         let id = match body {
             Some(id) => id,
             None => BodyId(self.ordinals.allocate()?),

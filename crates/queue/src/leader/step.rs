@@ -111,7 +111,7 @@ impl Manager {
             Request::SendExpress { messages } => self.send_express(cx, caller, messages),
             Request::ReserveCapacity { queue, load, wait } => self.wait_for_capacity(cx, caller, &queue, load, wait),
             Request::AwaitReached { id, wait } => self.await_reached(cx, caller, id, wait),
-            Request::StageBody { body, bytes } => self.stage_body(cx, caller, body, bytes),
+            Request::StageBody { body, bytes, rejected } => self.stage_body(cx, caller, body, bytes, rejected),
             Request::ReadStagedBody { body, part } => self.read_staged_body(cx, caller.connection, body, part),
             Request::ShowProducer { producer } => Ok(Some(Manager::show_producer(cx, caller, producer))),
 

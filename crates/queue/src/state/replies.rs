@@ -1,5 +1,5 @@
 //! Places the messages that their queue cannot take, and whose transaction commits all the same (Q26): a message for a
-//! temporary queue is dropped, and a reply to another queue is dead-lettered.
+//! temporary queue is dropped, and a reply to another queue is dead-lettered. So is a rejected send (P120).
 
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{DeadLetter, DeadLetterReason, Timestamp};
@@ -18,7 +18,9 @@ impl State {
         now: Timestamp,
         send: OutgoingMessage,
     ) -> Result<Option<MessageKey>, StoreError> {
-        if send.queue == QueueId::DEAD_LETTER && !is(Mutant::DropsUndeliverableReplies) {
+        let is_rejected = send.more.as_ref().is_some_and(|more| more.options.rejected.is_some());
+        let drops = if is_rejected { Mutant::DropsRejectedSends } else { Mutant::DropsUndeliverableReplies };
+        if send.queue == QueueId::DEAD_LETTER && !is(drops) {
             return self.place_undeliverable(overlay, now, send).map(Some);
         }
         if send.queue != QueueId::DEAD_LETTER && !self.is_gone_temporary(send.queue) {
@@ -51,21 +53,26 @@ impl State {
         let OutgoingMessage { id, properties, body, sent_at, more, .. } = send;
         let mut more = more.map(|more| *more).unwrap_or_default();
         let (queue, reason) = more.addressee.take().zip(more.undeliverable.take()).expect("the send was validated");
-        let error = error_of(reason);
+        let origin = more.options.rejected.as_ref().and_then(|_| self.queues.named(&queue));
+        let error = more.options.rejected.take().unwrap_or_else(|| error_of(reason).to_owned());
         let mut message = StoredMessage {
             id,
             properties,
             body: self.staging.settle(overlay, id, body, INLINE_BODY_BYTES_MAX),
             sent_at,
             arrived_at: now,
-            dead_letter: Some(DeadLetter { queue, reason, error: error.to_owned(), dead_at: now }),
+            dead_letter: None,
             dead_attempts: 0,
             dead_abandoned: 0,
             more: more.boxed(),
         };
-        message.group_by(self.grouping(), error);
-        self.queues.tally(QueueId::DEAD_LETTER).move_to_dead_letters(reason);
-        self.place(overlay, QueueId::DEAD_LETTER, &message)
+        // The queue's own dead-letter queue gets no message that lacks the protection which the queue requires.
+        let admitted = origin.filter(|_| reason == DeadLetterReason::Rejected);
+        let to = admitted.and_then(|origin| self.dead_letter_target(origin, &message));
+        message.group_by(self.grouping(), &error);
+        message.dead_letter = Some(DeadLetter { queue, reason, error, dead_at: now });
+        self.queues.tally(origin.unwrap_or(QueueId::DEAD_LETTER)).move_to_dead_letters(reason);
+        self.place(overlay, to.unwrap_or(QueueId::DEAD_LETTER), &message)
     }
 }
 

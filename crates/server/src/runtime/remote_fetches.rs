@@ -97,7 +97,12 @@ impl<'a> Fetcher<'a> {
         let mut body = None;
         while body.is_none() || !whole.is_empty() {
             let bytes = whole.split_to(whole.len().min(CHUNK_BYTES_MAX));
-            match self.submit(Request::Queue(leader::Request::StageBody { body, bytes })).await?.await.map_err(text)? {
+            match self
+                .submit(Request::Queue(leader::Request::StageBody { body, bytes, rejected: false }))
+                .await?
+                .await
+                .map_err(text)?
+            {
                 Ok(Response::Queue(leader::Response::Staged { body: staged })) => body = Some(staged),
                 Ok(other) => unreachable!("a part of a body answers Staged, not {other:?}"),
                 Err(Refusal::Queue(RequestRefused::BodyTooLarge { .. })) => return Ok(None),

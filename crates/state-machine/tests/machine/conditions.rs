@@ -51,7 +51,7 @@ fn bodies_have_the_limit_that_the_operator_sets() {
         assert!(world.queues(send(100)).is_ok());
         let refused = RequestRefused::BodyTooLarge { bytes: 101, limit: 100 };
         assert_eq!(world.queues(send(101)), Err(Refusal::Queue(refused)));
-        let stage = leader::Request::StageBody { body: None, bytes: Bytes::from(vec![b'x'; 200]) };
+        let stage = leader::Request::StageBody { body: None, bytes: Bytes::from(vec![b'x'; 200]), rejected: false };
         let refused = RequestRefused::BodyTooLarge { bytes: 200, limit: 100 };
         assert_eq!(world.queues(stage), Err(Refusal::Queue(refused)));
         world.lead();

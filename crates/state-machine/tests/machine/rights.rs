@@ -121,7 +121,7 @@ fn of_queues(things: &Things) -> Vec<Row> {
         ("send express", Given::Queue(Rights::WRITE_MESSAGE), express, Q_ONLY),
         ("ask-room", Given::Queue(Rights::WRITE_MESSAGE), room, Q_ONLY),
         ("send in a transaction", Given::Queue(Rights::WRITE_MESSAGE), send(Some(local_branch(things.id))), OWN),
-        ("stage-body", Given::Nothing, Q::StageBody { body: None, bytes: Default::default() }, ALL),
+        ("stage-body", Given::Nothing, Q::StageBody { body: None, bytes: Default::default(), rejected: false }, ALL),
         ("show-producer", Given::Nothing, Q::ShowProducer { producer: ProducerName::new("import").unwrap() }, ALL),
         ("receive", Given::Queue(Rights::RECEIVE_MESSAGE), receive(None), Q_ONLY),
         ("receive in a branch", Given::Queue(Rights::RECEIVE_MESSAGE), receive(Some(xid())), OWN),

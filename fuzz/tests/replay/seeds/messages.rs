@@ -102,7 +102,7 @@ fn asks() -> Vec<(&'static str, Ask)> {
         ("set", Ask::SetQueue(v1::SetQueue { name: queue.clone(), settings: vec![retry], create: true })),
         ("room", Ask::AskRoom(v1::AskRoom { queue: queue.clone(), messages: 2, bytes: 2_000, wait_ms: 5_000 })),
         ("send", Ask::Send(send())),
-        ("stage", Ask::StageBody(v1::StageBody { body: 9, bytes: Bytes::from_static(b"part") })),
+        ("stage", Ask::StageBody(v1::StageBody { body: 9, bytes: Bytes::from_static(b"part"), rejected: false })),
         (
             "receive",
             Ask::Receive(v1::Receive { transaction: in_other, queue: queue.clone(), wait_ms: 5_000, begin: None }),

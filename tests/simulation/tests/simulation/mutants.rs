@@ -174,6 +174,7 @@ const OF_OTHERS: &[&str] = &[
     "forgets-clock-at-restart",
     "ignores-clock-repair",
     "schedules-by-log-ahead",
+    "drops-rejected-sends",
     "admits-any-key",
     "admits-other-queues",
     "moves-into-signed",

@@ -7,7 +7,7 @@ use std::fs;
 use handfast_simulation::plan::Mutant;
 
 /// The rule, the fault that it prevents, and the mutants that cause this fault, or tests as `FILE::FUNCTION`.
-const RULES: [(&str, &str, &[&str]); 113] = [
+const RULES: [(&str, &str, &[&str]); 114] = [
     ("P1", "a delayed message about an old transaction ends a new transaction", &["reuses-transaction-ids"]),
     (
         "P2",
@@ -190,6 +190,7 @@ const RULES: [(&str, &str, &[&str]); 113] = [
          message exists",
         &["remembers-refusals"],
     ),
+    ("P120", "the source lets its broker delete a message that is stored nowhere", &["drops-rejected-sends"]),
     (
         "Q21",
         "readings 5 and 7 survive, and nobody notices that 6 is gone",

@@ -19,8 +19,12 @@ fn a_message_comes_once_not_early_and_not_after_its_cancel() {
 fn each_mutant_is_detected() {
     use handfast_mutants::{Mutant, choose};
 
-    let expected =
-        [(Mutant::DeliversCancelled, "A20"), (Mutant::RemembersRefusals, "A47"), (Mutant::IgnoresUnknownCauses, "A9")];
+    let expected = [
+        (Mutant::DeliversCancelled, "A20"),
+        (Mutant::RemembersRefusals, "A47"),
+        (Mutant::DropsRejectedSends, "A47"),
+        (Mutant::IgnoresUnknownCauses, "A9"),
+    ];
     for (mutant, property) in expected {
         choose(Some(mutant));
         let seen = (0..SEEDS).find(|seed| matches!(play(*seed), Err(violation) if violation.property == property));

@@ -274,11 +274,11 @@ fn purges_of_one_queue_are_bounded() {
 fn bodies_without_a_send_are_bounded() {
     let mut fixture = Fixture::new();
     let large = Bytes::from(vec![0; BODY_BYTES_DEFAULT + 1]);
-    let answered = fixture.send_request(Request::StageBody { body: None, bytes: large });
+    let answered = fixture.send_request(Request::StageBody { body: None, bytes: large, rejected: false });
     assert!(matches!(answered[..], [Err(RequestRefused::BodyTooLarge { .. })]), "{answered:?}");
     fixture.world.manager.check_idle().unwrap();
 
-    let begin = || Request::StageBody { body: None, bytes: Bytes::new() };
+    let begin = || Request::StageBody { body: None, bytes: Bytes::new(), rejected: false };
     for _ in 0..STAGED_BYTES_MAX / STAGED_RECORD_BYTES {
         assert!(matches!(fixture.send_request(begin())[..], [Ok(Response::Staged { .. })]));
     }
@@ -291,9 +291,10 @@ fn bodies_without_a_send_are_bounded() {
 #[test]
 fn a_body_that_lacks_a_piece_is_gone() {
     let mut fixture = Fixture::new();
-    let answered = fixture.send_request(Request::StageBody { body: None, bytes: Bytes::from_static(b"one") });
+    let answered =
+        fixture.send_request(Request::StageBody { body: None, bytes: Bytes::from_static(b"one"), rejected: false });
     let [Ok(Response::Staged { body })] = answered[..] else { panic!("{answered:?}") };
-    let piece = |bytes| Request::StageBody { body: Some(body), bytes };
+    let piece = |bytes| Request::StageBody { body: Some(body), bytes, rejected: false };
     let refused = fixture.send_request(piece(Bytes::from(vec![0; BODY_BYTES_DEFAULT])));
     assert!(matches!(refused[..], [Err(RequestRefused::BodyTooLarge { .. })]), "{refused:?}");
     let behind = fixture.send_request(piece(Bytes::from_static(b"three")));
@@ -308,7 +309,11 @@ fn a_refused_send_leaves_no_body() {
     fixture.start("t1");
     let nowhere = QueueName::new("nowhere").unwrap();
     for xid in [None, Some(xid("t1"))] {
-        let answered = fixture.send_request(Request::StageBody { body: None, bytes: Bytes::from_static(b"large") });
+        let answered = fixture.send_request(Request::StageBody {
+            body: None,
+            bytes: Bytes::from_static(b"large"),
+            rejected: false,
+        });
         let [Ok(Response::Staged { body })] = answered[..] else { panic!("{answered:?}") };
         let body = NewBody::Staged(body);
         let message = NewMessage {
@@ -334,11 +339,11 @@ fn a_refused_send_leaves_no_body() {
 fn a_body_that_no_send_names_is_forgotten() {
     let mut fixture = Fixture::new();
     let bytes = Bytes::from(vec![0; 300 << 10]);
-    fixture.send_request(Request::StageBody { body: None, bytes });
+    fixture.send_request(Request::StageBody { body: None, bytes, rejected: false });
     let answered = fixture.apply_all();
     let [Ok(Response::Staged { body })] = answered[..] else { panic!("{answered:?}") };
     fixture.pass(STAGED_BODY_TTL / 2);
-    fixture.send_request(Request::StageBody { body: Some(body), bytes: Bytes::from_static(b"more") });
+    fixture.send_request(Request::StageBody { body: Some(body), bytes: Bytes::from_static(b"more"), rejected: false });
     fixture.pass(STAGED_BODY_TTL / 2);
     assert!(fixture.world.manager.check_idle().is_err(), "its last piece came just now");
     fixture.pass(STAGED_BODY_TTL / 2);

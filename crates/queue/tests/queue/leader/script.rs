@@ -254,7 +254,7 @@ fn parse(words: &[&str]) -> Request {
         }
         "stage" => {
             let body = option("body").map(|ordinal| BodyId(1 << 40 | ordinal.parse::<u64>().unwrap()));
-            Request::StageBody { body, bytes: Bytes::from(vec![b'x'; words[1].parse().unwrap()]) }
+            Request::StageBody { body, bytes: Bytes::from(vec![b'x'; words[1].parse().unwrap()]), rejected: false }
         }
         "await" => Request::AwaitReached { id: message_id(words[1]), wait },
         "producer" => Request::ShowProducer { producer: ProducerName::new(words[1]).unwrap() },

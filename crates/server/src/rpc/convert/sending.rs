@@ -51,7 +51,8 @@ pub fn reply(wire: v1::SendReply) -> Result<leader::Request, Malformed> {
 }
 
 pub fn stage_body(wire: v1::StageBody) -> Result<leader::Request, Malformed> {
-    Ok(leader::Request::StageBody { body: (wire.body != 0).then_some(BodyId(wire.body)), bytes: chunk(wire.bytes)? })
+    let body = (wire.body != 0).then_some(BodyId(wire.body));
+    Ok(leader::Request::StageBody { body, bytes: chunk(wire.bytes)?, rejected: wire.rejected })
 }
 
 pub fn show_producer(wire: v1::ShowProducer) -> Result<leader::Request, Malformed> {

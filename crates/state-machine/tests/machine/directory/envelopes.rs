@@ -640,7 +640,8 @@ fn a_transaction_that_the_destination_could_never_log_does_not_hold_up_its_queue
     let mut network = routed();
     let id = network.server("a").begin();
     for _ in 0..100 {
-        let stage = leader::Request::StageBody { body: None, bytes: vec![7; INLINE_BODY_BYTES_MAX].into() };
+        let stage =
+            leader::Request::StageBody { body: None, bytes: vec![7; INLINE_BODY_BYTES_MAX].into(), rejected: false };
         let Ok(leader::Response::Staged { body }) = network.server("a").queues(stage) else { panic!("not staged") };
         let messages = vec![NewMessage { body: NewBody::Staged(body), ..message("orders@c", "") }];
         let send = leader::Request::Send { xid: Some(local_branch(id)), producer: None, messages };
