@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
 
-use handfast_client::{CommitOutcome, KnownOutcome, Message, RefusalCode, SendError};
+use handfast_client::{CommitOutcome, KnownOutcome, Message, RefusalCode, SendError, SendOptions};
 use handfast_connector::{SourceError, Tally};
 use handfast_protocol::{GlobalId, QueueName};
 use uuid::Uuid;
@@ -51,9 +51,18 @@ struct Arrival<'a> {
     envelope: &'a Envelope,
     queue: &'a QueueName,
     message: Message,
+    /// An expired message becomes a dead letter, so that a wrong clock destroys nothing.
+    is_expired: bool,
 }
 
 impl Arrival<'_> {
+    fn options(&self) -> SendOptions {
+        match self.envelope.expires_at.filter(|_| self.is_expired) {
+            Some(at) => SendOptions::new().rejected(format!("it expired at {at}, before it arrived")),
+            None => SendOptions::new(),
+        }
+    }
+
     fn receipt(&self, kind: ReceiptKind, path: ReceiptPath, seed: &str) -> Receipt {
         Receipt::new(kind, self.envelope, (&self.sender.endpoint.to_string(), path), seed, now())
     }
@@ -66,7 +75,8 @@ impl Receiver<'_> {
         let queue = self.queues.iter().find(|queue| Some(queue.folded()) == named.as_ref().map(QueueName::folded));
         let unknown = || Refusal::Unavailable(format!("the queue of {:?} is not in queues", envelope.to));
         let queue = queue.ok_or_else(unknown)?;
-        let arrival = Arrival { sender, envelope, queue, message: request.message(sender.host())? };
+        let is_expired = envelope.expires_at.is_some_and(|at| at < now());
+        let arrival = Arrival { sender, envelope, queue, message: request.message(sender.host())?, is_expired };
         let stored = match &envelope.stream {
             Some(position) => self.store_in_stream(&arrival, position).await,
             None => self.store_alone(&arrival, request.once_id(sender.host(), queue)).await,
@@ -82,15 +92,18 @@ impl Receiver<'_> {
     /// two, the sender repeats the request, and only the row is added.
     async fn store_alone(&self, arrival: &Arrival<'_>, once: Option<String>) -> Result<(), Refusal> {
         let (handfast, queue, message) = (self.database.handfast, arrival.queue.as_str(), arrival.message.clone());
-        let is_new = match &once {
-            None => handfast.send(queue, message).await.map(|_| true)?,
-            Some(once) => match handfast.send_once(queue, message, once).await {
-                Err(SendError::Request(error)) if error.code() == Some(RefusalCode::IdUsed) => false,
-                sent => !sent?.repeated,
-            },
+        let options = arrival.options().once(once.as_deref().unwrap_or_default());
+        let has_reached = match handfast.send_all(queue, vec![message], options).await {
+            // A message that expires between two requests is in its queue.
+            Err(SendError::Request(error)) if error.code() == Some(RefusalCode::IdUsed) => true,
+            sent => {
+                if !sent?.repeated {
+                    self.count(arrival);
+                }
+                !arrival.is_expired
+            }
         };
-        self.tally.add_committed(is_new.into());
-        if let Some(receipt) = self.delivery_receipt(arrival, &once.unwrap_or_else(unique)) {
+        if has_reached && let Some(receipt) = self.delivery_receipt(arrival, &once.unwrap_or_else(unique)) {
             let mut tables = self.database.begin().await?;
             tables.add_receipt(arrival.sender.host(), &receipt).await?;
             self.commit(tables).await?;
@@ -113,12 +126,13 @@ impl Receiver<'_> {
             let seed = format!("{} {stream} {current}", sender.host());
             let kind = ReceiptKind::Final { stream, ordinal: current };
             let finishing = arrival.envelope.dead_letter.then(|| arrival.receipt(kind, path.clone(), &seed));
-            for receipt in [self.delivery_receipt(arrival, &seed), finishing].into_iter().flatten() {
+            let receipts = [self.delivery_receipt(arrival, &seed), finishing].into_iter().flatten();
+            for receipt in receipts.filter(|_| !arrival.is_expired) {
                 tables.add_receipt(sender.host(), &receipt).await?;
             }
-            tables.transaction.send(arrival.queue.as_str(), arrival.message.clone()).await?;
+            tables.transaction.send_with(arrival.queue.as_str(), arrival.message.clone(), arrival.options()).await?;
             self.commit(tables).await?;
-            self.tally.add_committed(1);
+            self.count(arrival);
             remember(&mut completed, row.transaction);
             Some(current)
         } else {
@@ -156,6 +170,15 @@ impl Receiver<'_> {
                 }
                 _ => remember(completed, id),
             }
+        }
+    }
+
+    fn count(&self, arrival: &Arrival<'_>) {
+        if arrival.is_expired {
+            self.warnings.log(format!("{}: a message has expired, and is a dead letter", arrival.sender.host()));
+            self.tally.rejected.fetch_add(1, Ordering::Relaxed);
+        } else {
+            self.tally.add_committed(1);
         }
     }
 

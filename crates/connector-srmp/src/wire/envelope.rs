@@ -1,9 +1,10 @@
-//! The SOAP envelope of a message (2.2.4 to 2.2.6). Times, signatures and unknown elements are ignored.
+//! The SOAP envelope of a message (2.2.4 to 2.2.6). Signatures and unknown elements are ignored.
 
 use std::str::FromStr;
 
-use handfast_protocol::Priority;
+use handfast_protocol::{Priority, Timestamp};
 
+use super::receipt::NEVER;
 use super::xml::Element;
 use super::{MsmqId, Position, ReceiptPath, StreamId, Unreadable};
 use crate::limits::{ENVELOPE_BYTES_MAX, TEXT_BYTES_MAX};
@@ -20,6 +21,8 @@ pub struct Envelope {
     /// The address at which the sender wants a receipt for the message's arrival.
     pub delivery_receipt_to: Option<String>,
     pub stream: Option<Position>,
+    /// The time after which the message must not be delivered (2.2.5.1.1).
+    pub expires_at: Option<Timestamp>,
     /// Zero for an ordinary message, and else the kind of an acknowledgment.
     pub class: u32,
     pub priority: Priority,
@@ -46,6 +49,7 @@ impl Envelope {
             via: header.optional("path/rev/via", owned)?,
             delivery_receipt_to: header.optional("services/deliveryReceiptRequest/sendTo", owned)?,
             stream: header.has("stream").then(|| header.position()).transpose()?,
+            expires_at: header.text("properties/expiresAt")?.map(str::trim).and_then(time_limit),
             class: header.optional("Msmq/Class", number)?.unwrap_or(0),
             priority: header.optional("Msmq/Priority", |text| Priority::new(number(text)?))?.unwrap_or_default(),
             correlation: header.optional("Msmq/Correlation", MsmqId::from_base64)?.filter(|id| *id != MsmqId::ZERO),
@@ -99,6 +103,12 @@ impl Header<'_> {
 
 fn owned(text: &str) -> Option<String> {
     Some(text.to_owned())
+}
+
+/// Reads `20261226T235900`, in UTC. Any other form means no limit, because refusing it would hold up the sender.
+fn time_limit(text: &str) -> Option<Timestamp> {
+    let text = Some(text).filter(|text| text.len() == NEVER.len() && text.is_ascii() && *text != NEVER)?;
+    format!("{}-{}-{}:{}:{}Z", &text[..4], &text[4..6], &text[6..11], &text[11..13], &text[13..]).parse().ok()
 }
 
 fn number<T: FromStr>(text: &str) -> Option<T> {

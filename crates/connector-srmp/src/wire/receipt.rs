@@ -12,7 +12,7 @@ use super::{Envelope, MsmqId, ReceiptPath, StreamId};
 const STREAM_ACTION: &str = "MSMQ:QM Ordering Ack";
 
 /// The largest time that MSMQ has, which means "never".
-const NEVER: &str = "20380119T031407";
+pub(super) const NEVER: &str = "20380119T031407";
 
 /// MSMQ's default.
 const TIME_TO_REACH_QUEUE: Duration = Duration::from_secs(4 * 86_400);

@@ -9,7 +9,7 @@ use handfast_temp_postgres::{Options, PostgresServer};
 
 use super::Site;
 use super::machine::{GUID, Machine, POST, Post, RECEIPTS};
-use crate::connectors::support::{length, receive_all};
+use crate::connectors::support::{dead_letters, length, receive_all};
 use crate::harness::{free_port, sized, wait_for_stop};
 
 const LAST_IS_3: &str = "<lastOrdinal>3</lastOrdinal>";
@@ -113,7 +113,8 @@ fn with_mariadb() {
 #[test]
 fn with_the_examples_of_the_specification() {
     let Some(directory) = std::env::var_os("HANDFAST_SRMP_EXAMPLES").map(PathBuf::from) else { return };
-    let example = |name: &str| std::fs::read_to_string(directory.join(format!("{name}.http"))).unwrap();
+    let read = |name: &str| std::fs::read_to_string(directory.join(format!("{name}.http"))).unwrap();
+    let example = |name: &str| read(name).replace("<expiresAt>2007", "<expiresAt>2107");
     let site = Site::new(&["simpleq", "tsimpleq"], &["--sqlite", "srmp.db"]);
     let stream = ["4.4-stream-1", "4.4-stream-2", "4.4-stream-3"].map(example);
     let receipt = repeat_with_kills(&site, &example("4.2-order"), stream.each_ref().map(String::as_str));
@@ -164,6 +165,22 @@ fn a_message_keeps_its_properties_and_a_dead_letter_request_gets_its_final_recei
     }
     let log = trigger.terminate();
     assert!(log.contains("exactly once and in order for transactional messages"), "{log}");
+}
+
+#[test]
+fn an_expired_message_is_one_dead_letter_and_its_stream_goes_on() {
+    let site = Site::with_sqlite();
+    let expired = Post { header: "<properties><expiresAt>20200229T101530</expiresAt></properties>", ..POST };
+    let in_time = Post { header: "<properties><expiresAt>21200229T101530</expiresAt></properties>", ..POST };
+    for _ in 0..2 {
+        let mut trigger = site.start();
+        for request in [expired.text(), expired.in_stream(1), in_time.in_stream(2)] {
+            site.deliver(&mut trigger, &request);
+        }
+    }
+    assert_eq!(site.server.bodies("orders"), ["2"]);
+    let error = "it expired at 2020-02-29T10:15:30.000Z, before it arrived".to_owned();
+    assert_eq!(dead_letters(&site.server), vec![(0, error); 2]);
 }
 
 #[test]
