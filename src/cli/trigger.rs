@@ -65,7 +65,7 @@ In place of [database], a message can get one outside action, which is performed
 
   [webhook]  url = \"https://shop.example/orders\", token_env, content_type, headers, headers_env
   [command]  run = [\"./book.sh\", \"--all\"]; the body is its standard input
-  [amqp]     url = \"amqps://USER@HOST\", password_env, address
+  [amqp]     url = \"amqps://USER@HOST\", password_env, address, routing_key
   [mail]     url = \"smtps://USER@HOST\", password_env, from, to, subject, text, hello
 
 If five messages fail alike, the trigger keeps them in their queue, alerts and backs off; see `handfast trigger stalls`.

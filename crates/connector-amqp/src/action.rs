@@ -4,15 +4,17 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use fe2o3_amqp_types::definitions::Role;
 use handfast_client::Received;
-use handfast_connector::{Action, Delivery, Outcome, async_trait};
+use handfast_connector::{Action, Delivery, Field, Outcome, async_trait};
 use handfast_protocol::MessageId;
+use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 use tokio::time::{Instant, timeout_at};
 
-use crate::broker::Broker;
+use crate::broker::{Broker, Routing};
 use crate::connection::Connection;
 use crate::failure::Failure;
 use crate::handshake::attach;
-use crate::mapping::to_amqp;
+use crate::limits::ROUTING_KEY_BYTES_MAX;
+use crate::mapping::{routing_key, to_amqp};
 use crate::sending::Sending;
 
 #[derive(Debug)]
@@ -37,8 +39,15 @@ impl Action for AmqpAction {
         self.broker.to_string()
     }
 
+    fn fields(&self) -> &[Field] {
+        match &self.broker.routing {
+            Some(Routing::Field(field)) => std::slice::from_ref(field),
+            _ => &[],
+        }
+    }
+
     async fn perform(&self, delivery: Delivery<'_>) -> Outcome {
-        let answer = self.send(delivery.message, Instant::now() + delivery.timeout).await;
+        let answer = self.send(delivery).await;
         let is_answered = answer.is_ok();
         match answer.flatten() {
             Ok(()) => Outcome::Done,
@@ -56,14 +65,31 @@ impl AmqpAction {
         AmqpAction { broker, idle: Mutex::default() }
     }
 
+    /// The address with the message's routing key, unless the link has the address.
+    fn address_of(&self, delivery: Delivery<'_>) -> Result<Option<String>, Failure> {
+        let key = match &self.broker.routing {
+            None => return Ok(None),
+            Some(Routing::Kept) => routing_key(&delivery.message.properties),
+            Some(Routing::Field(_)) => delivery.values.first().map(String::as_bytes),
+        };
+        match key.unwrap_or_default() {
+            [] => Ok(Some(self.broker.address.clone())),
+            key if key.len() > ROUTING_KEY_BYTES_MAX => {
+                Err(Failure::Impossible(format!("its routing key has more than {ROUTING_KEY_BYTES_MAX} bytes")))
+            }
+            key => Ok(Some(format!("{}/{}", self.broker.address, percent_encode(key, NON_ALPHANUMERIC)))),
+        }
+    }
+
     /// Returns the message's outcome, or fails if the broker gives none.
-    async fn send(&self, message: &Received, deadline: Instant) -> Result<Result<(), Failure>, Failure> {
+    async fn send(&self, delivery: Delivery<'_>) -> Result<Result<(), Failure>, Failure> {
+        let (message, to, deadline) = (delivery.message, self.address_of(delivery)?, Instant::now() + delivery.timeout);
         let late = |what: &str| Failure::Unavailable(format!("the broker {what} within the trigger's timeout"));
         let mut publisher = match self.take_idle(message.id) {
             Some(publisher) => publisher,
             None => timeout_at(deadline, Publisher::open(&self.broker)).await.map_err(|_| late("did not answer"))??,
         };
-        let outcome = timeout_at(deadline, publisher.publish(message)).await;
+        let outcome = timeout_at(deadline, publisher.publish(message, to)).await;
         publisher.awaited = publisher.link.has_begun().then_some(message.id);
         let (outcome, is_usable) = match outcome {
             Ok(outcome) => (Ok(outcome?), publisher.awaited.is_none()),
@@ -94,7 +120,7 @@ impl AmqpAction {
 impl Publisher {
     async fn open(broker: &Broker) -> Result<Publisher, Failure> {
         let (connection, agreed) = attach(broker, Role::Sender).await?;
-        Ok(Publisher { connection, link: Sending::new(&agreed), awaited: None })
+        Ok(Publisher { connection, link: Sending::new(&agreed, broker.routing.is_some()), awaited: None })
     }
 
     /// Reads what arrived while the connection was idle, so that an old error is not blamed on the next message.
@@ -106,9 +132,9 @@ impl Publisher {
     }
 
     /// Returns the message's outcome, or fails if the connection is lost.
-    async fn publish(&mut self, message: &Received) -> Result<Result<(), Failure>, Failure> {
+    async fn publish(&mut self, message: &Received, to: Option<String>) -> Result<Result<(), Failure>, Failure> {
         if self.awaited.is_none() {
-            let encoded = to_amqp(message.id, &message.properties, message.order_key.as_deref(), &message.body);
+            let encoded = to_amqp(message.id, &message.properties, message.order_key.as_deref(), &message.body, to);
             let started =
                 encoded.map_err(|error| Failure::Impossible(error.0)).and_then(|bytes| self.link.start(bytes));
             if started.is_err() {

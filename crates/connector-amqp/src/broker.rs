@@ -2,16 +2,34 @@
 
 use std::fmt;
 
-use handfast_connector::{Endpoint, excerpt, once_id};
+use handfast_connector::{Endpoint, Field, excerpt, once_id};
 
 #[derive(Debug)]
 pub struct Broker {
     pub endpoint: Endpoint,
     pub virtual_host: Option<String>,
     pub address: String,
+    /// Set if each message has its own routing key. The address is then that of an exchange of RabbitMQ.
+    pub routing: Option<Routing>,
+}
+
+/// Where the routing key of a message comes from.
+#[derive(Debug)]
+pub enum Routing {
+    /// The one with which it came from RabbitMQ.
+    Kept,
+    Field(Field),
 }
 
 impl Broker {
+    /// The SASL mechanism and its response.
+    pub fn login(&self) -> (&'static str, String) {
+        match self.endpoint.user().zip(self.endpoint.password()) {
+            Some((user, password)) => ("PLAIN", format!("\0{user}\0{}", password.expose())),
+            None => ("ANONYMOUS", String::new()),
+        }
+    }
+
     /// Makes a reason safe for the log. It may quote the broker, which may quote the password.
     pub fn loggable(&self, reason: &str) -> String {
         let redacted = self.endpoint.password().map(|password| password.redact(reason));

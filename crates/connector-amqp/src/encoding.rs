@@ -8,8 +8,9 @@ use serde::de::DeserializeOwned;
 use crate::limits::DEPTH_MAX;
 
 const DESCRIBED: u8 = 0x00;
-const NULL: u8 = 0x40;
+pub const NULL: u8 = 0x40;
 pub const BINARY_32: u8 = 0xb0;
+pub const LIST_32: u8 = 0xd0;
 const MAP_8: u8 = 0xc1;
 const MAP_32: u8 = 0xd1;
 
@@ -69,6 +70,17 @@ pub fn binary(value: &[u8]) -> Option<&[u8]> {
 /// Returns the bytes of a string value.
 pub fn string(value: &[u8]) -> Option<&[u8]> {
     content_of(value, [0xa1, 0xb1])
+}
+
+/// Returns the bytes of a symbol.
+pub fn symbol(value: &[u8]) -> Option<&[u8]> {
+    content_of(value, [0xa3, 0xb3])
+}
+
+/// Returns the encoded elements of a list that is not empty.
+pub fn elements(list: &[u8]) -> Option<&[u8]> {
+    let mut content = content_of(list, [0xc0, LIST_32])?;
+    take_size(list[0], &mut content).ok().map(|_| content)
 }
 
 fn content_of(value: &[u8], codes: [u8; 2]) -> Option<&[u8]> {
@@ -162,7 +174,7 @@ fn take_size(code: u8, bytes: &mut &[u8]) -> Result<usize, Malformed> {
     Ok(take(bytes, width)?.iter().fold(0, |size, byte| (size << 8) | usize::from(*byte)))
 }
 
-fn take<'b>(bytes: &mut &'b [u8], count: usize) -> Result<&'b [u8], Malformed> {
+pub fn take<'b>(bytes: &mut &'b [u8], count: usize) -> Result<&'b [u8], Malformed> {
     bytes.split_off(..count).ok_or_else(|| Malformed::new("a value is cut off"))
 }
 

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use fe2o3_amqp_types::definitions::{Fields, Handle, ReceiverSettleMode, Role, SenderSettleMode};
-use fe2o3_amqp_types::messaging::{Outcome, Released, Source, Target};
+use fe2o3_amqp_types::messaging::{DistributionMode, Outcome, Released, Source, Target};
 use fe2o3_amqp_types::performatives::{Attach, Begin, ChannelMax, MaxFrameSize, Open, Performative};
 use fe2o3_amqp_types::primitives::{Array, Symbol};
 use fe2o3_amqp_types::sasl::{SaslCode, SaslInit, SaslMechanisms, SaslOutcome};
-use handfast_connector::{Endpoint, Stream};
+use handfast_connector::Stream;
 use serde_amqp::Value;
 use tokio::io::WriteHalf;
 use tokio::time::timeout;
@@ -28,6 +28,17 @@ pub struct Agreed {
     pub frame_bytes_max: usize,
     pub begin: Begin,
     pub attach: Attach,
+    pub is_rabbitmq: bool,
+}
+
+impl Agreed {
+    /// Whether the address is a stream of RabbitMQ, which offers filters for no other type of queue.
+    pub fn is_stream(&self) -> bool {
+        let mut capabilities = self.attach.offered_capabilities.iter().flat_map(|offered| offered.iter());
+        let mode = self.attach.source.as_ref().and_then(|source| source.distribution_mode.as_ref());
+        let is_copied = matches!(mode, Some(DistributionMode::Copy));
+        self.is_rabbitmq && (is_copied || capabilities.any(|name| name.as_str().starts_with("AMQP_FILTEX")))
+    }
 }
 
 /// `role` is that of our end of the link.
@@ -37,14 +48,15 @@ pub async fn attach(broker: &Broker, role: Role) -> Result<(Connection, Agreed),
     let attaching = async {
         let (reader, mut writer) = tokio::io::split(stream);
         let mut reader = Reader::new(reader);
-        log_in(&mut reader, &mut writer, &broker.endpoint).await?;
+        log_in(&mut reader, &mut writer, broker).await?;
         begin_layer(&mut reader, &mut writer, Layer::Amqp).await?;
         // Brokers tell links apart by the container's id and the link's name.
         let name = format!("handfast-{}", Uuid::now_v7().simple());
         write(&mut writer, &Layer::Amqp.frame(&open(broker, &name), &[])?).await?;
         let opened = answer(&mut reader).await.map_err(suspect_virtual_host)?;
         let Performative::Open(open) = opened else { return Err(unexpected()) };
-        check_address(open.properties.as_ref(), &broker.address)?;
+        let is_rabbitmq = is_rabbitmq(open.properties.as_ref());
+        check_address(is_rabbitmq, broker)?;
         let idle_timeout = open.idle_time_out.filter(|millis| *millis > 0).map(u64::from).map(Duration::from_millis);
         let mut connection = Connection::new(reader, writer, idle_timeout);
 
@@ -53,7 +65,7 @@ pub async fn attach(broker: &Broker, role: Role) -> Result<(Connection, Agreed),
         connection.send(&link(broker, name, role.clone()))?;
         let attach = attached(&mut connection.reader, &role).await?;
         let frame_bytes_max = (open.max_frame_size.0 as usize).clamp(FRAME_BYTES_MIN, FRAME_BYTES_MAX);
-        Ok((connection, Agreed { frame_bytes_max, begin, attach }))
+        Ok((connection, Agreed { frame_bytes_max, begin, attach, is_rabbitmq }))
     };
     let late = |_| Failure::Unavailable(format!("the broker has not accepted the connection within {ATTACH_WITHIN:?}"));
     timeout(ATTACH_WITHIN, attaching).await.map_err(late)?
@@ -70,11 +82,13 @@ async fn begin_layer(reader: &mut Reader, writer: &mut Writer, layer: Layer) -> 
     }
 }
 
-async fn log_in(reader: &mut Reader, writer: &mut Writer, endpoint: &Endpoint) -> Result<(), Failure> {
+async fn log_in(reader: &mut Reader, writer: &mut Writer, broker: &Broker) -> Result<(), Failure> {
     begin_layer(reader, writer, Layer::Sasl).await?;
-    let (mechanism, response, advice) = match endpoint.user().zip(endpoint.password()) {
-        Some((user, password)) => ("PLAIN", format!("\0{user}\0{}", password.expose()), "check the user and password"),
-        None => ("ANONYMOUS", String::new(), "put a user into the URL, and set password_env"),
+    let (mechanism, response) = broker.login();
+    let advice = if response.is_empty() {
+        "put a user into the URL, and set password_env"
+    } else {
+        "check the user and password"
     };
     let offered = reader.frame::<SaslMechanisms>().await?.body.sasl_server_mechanisms;
     let offered: Vec<_> = offered.iter().map(Symbol::as_str).collect();
@@ -85,7 +99,8 @@ async fn log_in(reader: &mut Reader, writer: &mut Writer, endpoint: &Endpoint) -
         )));
     }
     let initial_response = Some(response.into_bytes().into());
-    let init = SaslInit { mechanism: mechanism.into(), initial_response, hostname: Some(endpoint.host().to_owned()) };
+    let init =
+        SaslInit { mechanism: mechanism.into(), initial_response, hostname: Some(broker.endpoint.host().to_owned()) };
     write(writer, &Layer::Sasl.frame(&init, &[])?).await?;
     match reader.frame::<SaslOutcome>().await?.body.code {
         SaslCode::Ok => Ok(()),
@@ -127,10 +142,16 @@ fn suspect_virtual_host(failure: Failure) -> Failure {
     }
 }
 
-/// RabbitMQ takes an address of any other form for the name of a queue, and declares that queue, which is not durable.
-fn check_address(broker_properties: Option<&Fields>, address: &str) -> Result<(), Failure> {
+fn is_rabbitmq(broker_properties: Option<&Fields>) -> bool {
     let product = broker_properties.and_then(|properties| properties.get(&Symbol::from("product")));
-    let is_rabbitmq = matches!(product, Some(Value::String(name)) if name.contains("RabbitMQ"));
+    matches!(product, Some(Value::String(name)) if name.contains("RabbitMQ"))
+}
+
+/// RabbitMQ takes an address of any other form for the name of a queue, and declares that queue, which is not durable.
+fn check_address(is_rabbitmq: bool, Broker { address, routing, .. }: &Broker) -> Result<(), Failure> {
+    if !is_rabbitmq && routing.is_some() {
+        return Err(Failure::Refused("only RabbitMQ has routing keys; remove that setting".to_owned()));
+    }
     if is_rabbitmq && !address.starts_with("/queues/") && !address.starts_with("/exchanges/") {
         return Err(Failure::Refused("an address of RabbitMQ must begin with /queues/ or /exchanges/".to_owned()));
     }
@@ -172,7 +193,8 @@ fn begin() -> Begin {
 }
 
 fn link(broker: &Broker, name: String, role: Role) -> Attach {
-    let address = Some(broker.address.clone());
+    // On a link without an address, each message names its own.
+    let address = broker.routing.is_none().then(|| broker.address.clone());
     // Without this, Artemis makes an unknown address a topic, which accepts messages and drops them.
     let capabilities = Some(Array(vec![Symbol::from("queue")]));
     // Without this list, a broker may assume the default outcome for every message (AMQP 1.0, section 3.5.3).

@@ -10,6 +10,7 @@
 //! handshake, connection the login, and the socket with its heartbeats
 //! sending, receiving    the state of a link, without I/O
 //! mapping               AMQP messages as Handfast messages, and back
+//! legacy                fetches a message that RabbitMQ can deliver only with AMQP 0-9-1
 //! frame, encoding       bytes
 //! ```
 
@@ -20,6 +21,7 @@ mod encoding;
 mod failure;
 mod frame;
 mod handshake;
+mod legacy;
 mod limits;
 mod mapping;
 mod receiving;
@@ -30,6 +32,7 @@ mod source;
 pub use action::AmqpAction;
 pub use encoding::Malformed;
 pub use frame::{Frame, Layer};
-pub use mapping::{Inbound, from_amqp, to_amqp};
+pub use legacy::legacy_identity;
+pub use mapping::{Inbound, from_amqp, identity, to_amqp};
 pub use section::Section;
 pub use source::AmqpSource;

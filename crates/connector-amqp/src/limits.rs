@@ -22,6 +22,9 @@ pub const DEPTH_MAX: usize = 16;
 /// The messages that a broker may send ahead. They wait in the socket, so this number costs no memory.
 pub const CREDIT: u32 = 1_000;
 
+/// The most unsettled messages: a batch on its way to the queue, and the credit for the next.
+pub const UNSETTLED_MAX: u32 = 2 * CREDIT;
+
 /// The session window in frames. It never closes: credit and TCP do the flow control.
 pub const WINDOW: u32 = 1 << 30;
 
@@ -34,8 +37,12 @@ pub const END_WITHIN: Duration = Duration::from_secs(5);
 /// After this time without a message, a source asks the broker whether its queue is empty.
 pub const DRAIN_AFTER: Duration = Duration::from_millis(500);
 
-/// The part of a reason that goes to the broker. Its frame must fit into [`FRAME_BYTES_MIN`].
-pub const REASON_BYTES_MAX: usize = 400;
+/// The pause after the first link that broke before the broker confirmed any progress. It triples with each further
+/// one, so that years pass before 20 of them use up a delivery limit.
+pub const BROKEN_LINK_PAUSE: Duration = Duration::from_millis(50);
+
+/// The longest routing key of RabbitMQ.
+pub const ROUTING_KEY_BYTES_MAX: usize = 255;
 
 /// The longest address or virtual host. RabbitMQ's names have 255 bytes, which percent-encoding can triple.
 pub const NAME_BYTES_MAX: usize = 2 << 10;

@@ -1,15 +1,18 @@
 //! The state of a link that receives: credit, and messages that take several frames. It does no I/O.
+//!
+//! A link begins with credit for one message, and earns more with each that it settles. So a trigger that fails again
+//! and again uses up the broker's delivery limit for few messages.
 
 use bytes::Bytes;
 use fe2o3_amqp_types::definitions::{Handle, Role};
 use fe2o3_amqp_types::messaging::DeliveryState;
-use fe2o3_amqp_types::performatives::{Disposition, Flow, Performative, Transfer};
+use fe2o3_amqp_types::performatives::{Close, Disposition, End, Flow, Performative, Transfer};
 
 use crate::encoding::Malformed;
 use crate::failure::Failure;
 use crate::frame::Frame;
 use crate::handshake::Agreed;
-use crate::limits::{CREDIT, DELIVERY_BYTES_MAX, WINDOW};
+use crate::limits::{CREDIT, DELIVERY_BYTES_MAX, UNSETTLED_MAX, WINDOW};
 
 #[derive(Debug)]
 pub struct Receiving {
@@ -20,13 +23,20 @@ pub struct Receiving {
     limit: u32,
     is_draining: bool,
     partial: Option<Partial>,
+    /// The messages that are not settled, and how many may be.
+    unsettled: u32,
+    allowed: u32,
+    /// How many more messages are taken one at a time.
+    singly: u32,
+    /// Whether RabbitMQ's session has crashed, as it does at a message that it cannot convert.
+    pub has_crashed: bool,
 }
 
 #[derive(Debug)]
 struct Partial {
     id: u32,
-    size: usize,
-    /// Empty once the size is above the limit.
+    /// The pieces that were passed on already.
+    pieces: usize,
     bytes: Vec<u8>,
 }
 
@@ -34,20 +44,48 @@ struct Partial {
 #[derive(Debug, PartialEq, Eq)]
 pub struct Delivery {
     pub id: u32,
-    /// The encoded message, or only its size if that is above the limit.
-    pub content: Result<Bytes, usize>,
+    /// The encoded message, or a piece of it.
+    pub content: Bytes,
+    /// The number of the piece, from 1, if the message is too large to be kept in memory.
+    pub piece: Option<usize>,
+    pub is_complete: bool,
 }
 
 impl Receiving {
-    pub fn new(agreed: &Agreed) -> Receiving {
+    pub fn new(agreed: &Agreed, singly: u32) -> Receiving {
         let messages = agreed.attach.initial_delivery_count.unwrap_or(0);
         let frames = agreed.begin.next_outgoing_id;
-        Receiving { frames, messages, limit: messages, is_draining: false, partial: None }
+        Receiving {
+            frames,
+            messages,
+            limit: messages,
+            is_draining: false,
+            partial: None,
+            unsettled: 0,
+            allowed: 1,
+            singly,
+            has_crashed: false,
+        }
+    }
+
+    pub fn on_settled(&mut self) {
+        self.unsettled = self.unsettled.saturating_sub(1);
+        self.allowed = (self.allowed + u32::from(self.singly == 0)).min(UNSETTLED_MAX);
+        self.singly = self.singly.saturating_sub(1);
+    }
+
+    /// How many messages the next link must take one at a time, to find the one at which the broker has crashed.
+    pub fn suspects(&self) -> u32 {
+        if self.has_crashed { self.singly.max(self.allowed) } else { self.singly }
+    }
+
+    fn full_credit(&self) -> u32 {
+        self.allowed.saturating_sub(self.unsettled).min(CREDIT)
     }
 
     /// Returns a flow that renews the credit, if half of it is used.
     pub fn renew(&mut self) -> Option<Flow> {
-        (!self.is_draining && self.credit() <= CREDIT / 2).then(|| self.flow())
+        (!self.is_draining && self.credit() < self.full_credit().div_ceil(2)).then(|| self.flow())
     }
 
     /// Returns a flow that asks the broker to send what it has now, and to give up the rest of its credit.
@@ -66,7 +104,7 @@ impl Receiving {
     }
 
     fn flow(&mut self) -> Flow {
-        self.limit = self.messages.wrapping_add(CREDIT);
+        self.limit = self.messages.wrapping_add(self.full_credit());
         Flow {
             next_incoming_id: Some(self.frames),
             incoming_window: WINDOW,
@@ -74,7 +112,7 @@ impl Receiving {
             outgoing_window: WINDOW,
             handle: Some(Handle(0)),
             delivery_count: Some(self.messages),
-            link_credit: Some(CREDIT),
+            link_credit: Some(self.full_credit()),
             available: None,
             drain: self.is_draining,
             echo: false,
@@ -92,8 +130,11 @@ impl Receiving {
             }
             Performative::Disposition(_) => None,
             Performative::Detach(detach) => return Err(Failure::closed(detach.error.as_ref())),
-            Performative::End(end) => return Err(Failure::closed(end.error.as_ref())),
-            Performative::Close(close) => return Err(Failure::closed(close.error.as_ref())),
+            Performative::End(End { error }) | Performative::Close(Close { error }) => {
+                let description = error.as_ref().and_then(|error| error.description.as_deref());
+                self.has_crashed = description.is_some_and(|text| text.starts_with("Session error"));
+                return Err(Failure::closed(error.as_ref()));
+            }
             _ => return Err(Malformed::new("an unexpected frame arrived at a receiver").into()),
         };
         self.is_draining &= self.credit() > 0;
@@ -106,22 +147,24 @@ impl Receiving {
             (Some(partial), id) if id.is_none_or(|id| id == partial.id) => partial,
             (None, Some(id)) => {
                 self.messages = self.messages.wrapping_add(1);
-                Partial { id, size: 0, bytes: Vec::new() }
+                self.unsettled += 1;
+                Partial { id, pieces: 0, bytes: Vec::new() }
             }
             _ => return Err(Malformed::new("a transfer has no delivery id, or that of another message")),
         };
-        partial.size = partial.size.saturating_add(payload.len());
-        if partial.size <= DELIVERY_BYTES_MAX {
-            partial.bytes.extend_from_slice(payload);
-        } else {
-            partial.bytes = Vec::new();
-        }
-        if transfer.more && !transfer.aborted {
-            self.partial = Some(partial);
+        if transfer.aborted {
+            self.unsettled -= 1;
             return Ok(None);
         }
-        let content = if partial.size <= DELIVERY_BYTES_MAX { Ok(partial.bytes.into()) } else { Err(partial.size) };
-        Ok((!transfer.aborted).then_some(Delivery { id: partial.id, content }))
+        partial.bytes.extend_from_slice(payload);
+        let delivery = (!transfer.more || partial.bytes.len() > DELIVERY_BYTES_MAX).then(|| {
+            partial.pieces += 1;
+            let piece = (transfer.more || partial.pieces > 1).then_some(partial.pieces);
+            let content = std::mem::take(&mut partial.bytes).into();
+            Delivery { id: partial.id, content, piece, is_complete: !transfer.more }
+        });
+        self.partial = transfer.more.then_some(partial);
+        Ok(delivery)
     }
 }
 

@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
-use handfast_connector::{Endpoint, EndpointKeys, Schemes, SettingError, Spanned};
+use handfast_connector::{Endpoint, EndpointKeys, Schemes, SettingError, Spanned, parse_field};
 use percent_encoding::percent_decode_str;
 use serde::Deserialize;
 
 use crate::action::AmqpAction;
-use crate::broker::Broker;
+use crate::broker::{Broker, Routing};
 use crate::limits::NAME_BYTES_MAX;
 use crate::source::AmqpSource;
 
@@ -20,6 +20,7 @@ pub struct Section {
     address: Spanned<String>,
     password_env: Option<Spanned<String>>,
     ca_file: Option<Spanned<String>>,
+    routing_key: Option<Spanned<String>>,
 }
 
 impl Section {
@@ -30,6 +31,9 @@ impl Section {
 
     /// Like [`Self::action`].
     pub fn source(&self, directory: &Path) -> Result<AmqpSource, SettingError> {
+        if let Some(key) = &self.routing_key {
+            return Err(SettingError::at(key, "routing_key belongs to [amqp]; a source keeps each message's own"));
+        }
         self.broker(directory).map(AmqpSource::new)
     }
 
@@ -56,7 +60,20 @@ impl Section {
             let what = format!("address must be one line of 1 to {NAME_BYTES_MAX} bytes, such as \"/queues/orders\"");
             return Err(SettingError::at(&self.address, what));
         }
-        Ok(Broker { endpoint, virtual_host, address: self.address.get_ref().clone() })
+        let routing = self.routing_key.as_ref().map(|key| self.routing(key)).transpose()?;
+        Ok(Broker { endpoint, virtual_host, address: self.address.get_ref().clone(), routing })
+    }
+
+    fn routing(&self, key: &Spanned<String>) -> Result<Routing, SettingError> {
+        let exchange = self.address.get_ref().strip_prefix("/exchanges/");
+        if exchange.is_none_or(|name| name.is_empty() || name.contains('/')) {
+            return Err(SettingError::at(&self.address, "with routing_key, the address must be \"/exchanges/NAME\""));
+        }
+        let what = "routing_key must be \"keep\" or a field such as \":event\"; a fixed key belongs into address";
+        match key.get_ref().as_str() {
+            "keep" => Ok(Routing::Kept),
+            text => parse_field(text).map(Routing::Field).ok_or_else(|| SettingError::at(key, what)),
+        }
     }
 }
 
@@ -70,7 +87,7 @@ mod tests {
 
     fn broker(url: &str, address: &str) -> Result<Broker, SettingError> {
         let spanned = |text: &str| Spanned::new(0..0, text.to_owned());
-        Section { url: spanned(url), address: spanned(address), password_env: None, ca_file: None }
+        Section { url: spanned(url), address: spanned(address), password_env: None, ca_file: None, routing_key: None }
             .broker(Path::new(""))
     }
 

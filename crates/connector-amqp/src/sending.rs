@@ -29,6 +29,8 @@ pub struct Sending {
     /// The broker wants its unused credit back, as Artemis does when an address is full.
     is_draining: bool,
     next_id: u32,
+    /// Each message has its own routing key, so one that reaches no queue says nothing about the others.
+    is_routed: bool,
     current: Option<Delivery>,
 }
 
@@ -41,7 +43,7 @@ struct Delivery {
 }
 
 impl Sending {
-    pub fn new(agreed: &Agreed) -> Sending {
+    pub fn new(agreed: &Agreed, is_routed: bool) -> Sending {
         Sending {
             frame_bytes_max: agreed.frame_bytes_max,
             message_bytes_max: agreed.attach.max_message_size.filter(|max| *max > 0),
@@ -52,6 +54,7 @@ impl Sending {
             credit: 0,
             is_draining: false,
             next_id: 0,
+            is_routed,
             current: None,
         }
     }
@@ -169,6 +172,9 @@ impl Sending {
             }
             Some(DeliveryState::Rejected(rejected)) => {
                 Err(Failure::of_message("rejected the message", rejected.error.as_ref()))
+            }
+            Some(DeliveryState::Released(_)) if self.is_routed => {
+                Err(Failure::Declined("the broker has no queue for the message's routing key".to_owned()))
             }
             Some(DeliveryState::Released(_)) => {
                 Err(Failure::Unavailable("the broker released the message; it may have no queue for it".to_owned()))

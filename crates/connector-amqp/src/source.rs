@@ -1,35 +1,60 @@
-//! `[from.amqp]`: receives batches from a broker, and settles them when they are in their queue.
+//! `[from.amqp]`: receives batches from a broker, and settles them when they are in their queue or among its dead
+//! letters. It rejects none, because RabbitMQ would delete it.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
-use fe2o3_amqp_types::definitions::{AmqpError, Error, Role};
-use fe2o3_amqp_types::messaging::{Accepted, DeliveryState, Rejected};
+use fe2o3_amqp_types::definitions::Role;
+use fe2o3_amqp_types::messaging::{Accepted, DeliveryState, Released};
 use handfast_client::Message;
 use handfast_connector::limits::{FETCH_BYTES_MAX, FETCH_MESSAGES_MAX};
-use handfast_connector::{Guarantee, Incoming, Source, SourceError, Verdict, async_trait};
+use handfast_connector::{Guarantee, Incoming, Original, Source, SourceError, Verdict, async_trait};
 use handfast_protocol::limits::BODY_BYTES_MAX;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::broker::Broker;
 use crate::connection::Connection;
 use crate::failure::Failure;
 use crate::handshake::attach;
-use crate::limits::{DRAIN_AFTER, REASON_BYTES_MAX};
-use crate::mapping::{Inbound, from_amqp};
+use crate::legacy::Fetched;
+use crate::limits::{BROKEN_LINK_PAUSE, DRAIN_AFTER};
+use crate::mapping::{Inbound, from_amqp, identity};
 use crate::receiving::{Delivery, Receiving, dispositions};
 
 #[derive(Debug)]
 pub struct AmqpSource {
     broker: Broker,
     consumer: Option<Consumer>,
+    /// The unsettled message that was fetched with AMQP 0-9-1.
+    unconvertible: Option<Fetched>,
+    breaks: Option<Breaks>,
+    /// See [`Receiving::suspects`].
+    suspects: u32,
+}
+
+/// The links in a row that have broken before the broker confirmed any progress.
+#[derive(Debug)]
+struct Breaks {
+    count: u32,
+    last_at: Instant,
+    /// Whether RabbitMQ has crashed at the first message of the last link.
+    is_unconvertible: bool,
+}
+
+impl Breaks {
+    fn pause(&self) -> Duration {
+        BROKEN_LINK_PAUSE.saturating_mul(3_u32.saturating_pow(self.count - 1))
+    }
 }
 
 #[derive(Debug)]
 struct Consumer {
     connection: Connection,
     link: Receiving,
-    /// The delivery ids of the fetched messages, oldest first.
-    unsettled: VecDeque<u32>,
+    /// The delivery ids of the fetched messages, oldest first. Of a message in pieces, only the last has one.
+    unsettled: VecDeque<Option<u32>>,
+    has_settled: bool,
+    is_rabbitmq: bool,
 }
 
 #[async_trait]
@@ -42,19 +67,19 @@ impl Source for AmqpSource {
         Guarantee::DeduplicatedWithId
     }
 
+    fn has_delivery_limit(&self) -> bool {
+        true
+    }
+
     async fn fetch(&mut self) -> Result<Vec<Incoming>, SourceError> {
-        let fetching = async {
-            let consumer = match &mut self.consumer {
-                Some(consumer) => consumer,
-                none => none.insert(Consumer::open(&self.broker).await?),
-            };
-            consumer.fetch(&self.broker).await
-        };
-        fetching.await.map_err(|failure| self.disconnect(failure))
+        self.next_batch().await.map_err(|failure| self.disconnect(failure))
     }
 
     async fn settle(&mut self, verdicts: Vec<Verdict>) -> Result<(), SourceError> {
-        let settled = self.consumer.as_mut().map_or(Ok(()), |consumer| consumer.settle(verdicts));
+        let settled = match self.unconvertible.take().filter(|_| verdicts == [Verdict::Accept]) {
+            Some(fetched) => fetched.acknowledge().await.map(|()| self.breaks = None),
+            None => self.consumer.as_mut().map_or(Ok(()), |consumer| consumer.settle(&verdicts)),
+        };
         settled.map_err(|failure| self.disconnect(failure))
     }
 
@@ -67,11 +92,44 @@ impl Source for AmqpSource {
 
 impl AmqpSource {
     pub(crate) fn new(broker: Broker) -> AmqpSource {
-        AmqpSource { broker, consumer: None }
+        AmqpSource { broker, consumer: None, unconvertible: None, breaks: None, suspects: 0 }
+    }
+
+    async fn next_batch(&mut self) -> Result<Vec<Incoming>, Failure> {
+        if let Some(breaks) = &mut self.breaks {
+            let (count, pause) = (breaks.count, breaks.pause());
+            if breaks.last_at.elapsed() < pause {
+                return Err(Failure::Unavailable(format!(
+                    "{count} links in a row have broken; the next follows after {pause:?}, or a restart of the trigger"
+                )));
+            }
+            // A single crash may have another cause.
+            if count > 1 && std::mem::take(&mut breaks.is_unconvertible) {
+                (breaks.count, breaks.last_at) = (count + 1, Instant::now());
+                let (fetched, incoming) = Fetched::first_of(&self.broker).await?;
+                self.unconvertible = Some(fetched);
+                return Ok(vec![incoming]);
+            }
+        }
+        let consumer = match &mut self.consumer {
+            Some(consumer) => consumer,
+            none => none.insert(Consumer::open(&self.broker, self.suspects).await?),
+        };
+        let batch = consumer.fetch(&self.broker).await?;
+        // The credit for a link's second message follows the settlement of its first, so the broker has seen that.
+        if batch.is_empty() || consumer.has_settled {
+            self.breaks = None;
+        }
+        Ok(batch)
     }
 
     fn disconnect(&mut self, failure: Failure) -> SourceError {
-        self.consumer = None;
+        if let Some(Consumer { link, has_settled, is_rabbitmq, .. }) = self.consumer.take() {
+            let count = self.breaks.as_ref().map_or(0, |breaks| breaks.count) + 1;
+            let is_unconvertible = is_rabbitmq && link.has_crashed && !has_settled;
+            self.breaks = Some(Breaks { count, last_at: Instant::now(), is_unconvertible });
+            self.suspects = link.suspects();
+        }
         match failure {
             Failure::Unavailable(reason) => SourceError::Wait(self.broker.loggable(&reason)),
             Failure::Refused(reason) | Failure::Declined(reason) | Failure::Impossible(reason) => {
@@ -82,9 +140,15 @@ impl AmqpSource {
 }
 
 impl Consumer {
-    async fn open(broker: &Broker) -> Result<Consumer, Failure> {
+    async fn open(broker: &Broker, suspects: u32) -> Result<Consumer, Failure> {
         let (connection, agreed) = attach(broker, Role::Receiver).await?;
-        Ok(Consumer { connection, link: Receiving::new(&agreed), unsettled: VecDeque::new() })
+        if agreed.is_stream() {
+            let why = "it is a stream, which keeps no position for the trigger, so each restart would skip messages; \
+                       bind a quorum queue to the same exchange, and read that";
+            return Err(Failure::Refused(why.to_owned()));
+        }
+        let (link, is_rabbitmq) = (Receiving::new(&agreed, suspects), agreed.is_rabbitmq);
+        Ok(Consumer { connection, link, unsettled: VecDeque::new(), has_settled: false, is_rabbitmq })
     }
 
     async fn fetch(&mut self, broker: &Broker) -> Result<Vec<Incoming>, Failure> {
@@ -92,9 +156,9 @@ impl Consumer {
         let (mut batch, mut bytes) = (Vec::new(), 0);
         let mut next = self.first().await?;
         while let Some(delivery) = next {
-            bytes += delivery.content.as_ref().map_or(0, |content| content.len());
-            self.unsettled.push_back(delivery.id);
-            batch.push(incoming(broker, &delivery));
+            bytes += delivery.content.len();
+            self.unsettled.push_back(delivery.is_complete.then_some(delivery.id));
+            batch.push(incoming(broker, delivery));
             next = if batch.len() < FETCH_MESSAGES_MAX && bytes < FETCH_BYTES_MAX { self.arrived()? } else { None };
         }
         // The broker sends the next batch while this one goes to its queue.
@@ -135,31 +199,42 @@ impl Consumer {
         Ok(None)
     }
 
-    fn settle(&mut self, verdicts: Vec<Verdict>) -> Result<(), Failure> {
+    fn settle(&mut self, verdicts: &[Verdict]) -> Result<(), Failure> {
         let ids = self.unsettled.drain(..verdicts.len().min(self.unsettled.len()));
-        let outcomes: Vec<_> = ids.zip(verdicts.into_iter().map(outcome)).collect();
+        let outcomes: Vec<_> = ids.zip(verdicts).filter_map(|(id, verdict)| Some((id?, outcome(verdict)))).collect();
+        outcomes.iter().for_each(|_| self.link.on_settled());
+        self.has_settled |= !outcomes.is_empty();
         dispositions(&outcomes).try_for_each(|disposition| self.connection.send(&disposition))
     }
 }
 
-fn incoming(broker: &Broker, delivery: &Delivery) -> Incoming {
-    match delivery.content.as_ref().map(from_amqp) {
-        Ok(Ok(inbound)) => {
-            let once = inbound.id.as_ref().map(|id| broker.once_id(id, &inbound.content()));
-            let Inbound { properties, body, order_key, .. } = inbound;
-            Incoming::Message { message: Message { properties, body }, order_key, once }
+fn incoming(broker: &Broker, Delivery { content: bytes, piece, .. }: Delivery) -> Incoming {
+    let (fault, once) = match piece {
+        Some(number) => {
+            (format!("it has more than {BODY_BYTES_MAX} bytes; this is piece {number} of its encoding"), None)
         }
-        Ok(Err(error)) => Incoming::Unusable(broker.loggable(&format!("it is not a valid AMQP message: {error}"))),
-        Err(bytes) => Incoming::Unusable(format!("it has {bytes} bytes; a body has at most {BODY_BYTES_MAX}")),
-    }
+        None => match from_amqp(&bytes) {
+            Ok(inbound) => return mapped(broker, inbound, Original { bytes, ..Original::default() }),
+            Err(error) => {
+                let once = identity(&bytes).map(|parts| broker.once_id(&[], &parts));
+                (broker.loggable(&format!("it cannot be read as an AMQP message, and is still encoded: {error}")), once)
+            }
+        },
+    };
+    let message = Message { properties: Default::default(), body: bytes.clone() };
+    let original = Some(Original { bytes, fault: Some(fault), ..Original::default() });
+    Incoming::Message { message, order_key: None, once, original }
 }
 
-fn outcome(verdict: Verdict) -> DeliveryState {
-    match verdict {
-        Verdict::Accept => Accepted {}.into(),
-        Verdict::Reject(mut reason) => {
-            reason.truncate(reason.floor_char_boundary(REASON_BYTES_MAX));
-            Rejected { error: Some(Error::new(AmqpError::PreconditionFailed, reason, None)) }.into()
-        }
-    }
+fn mapped(broker: &Broker, inbound: Inbound, original: Original) -> Incoming {
+    let key = |content: &[&[u8]]| inbound.id.as_ref().map(|id| broker.once_id(id, content));
+    let once = key(&inbound.content());
+    let former_once = inbound.former_content().filter(|_| !inbound.is_first_delivery).and_then(|former| key(&former));
+    let Inbound { properties, body, order_key, deliveries, .. } = inbound;
+    let original = Some(Original { deliveries, former_once, ..original });
+    Incoming::Message { message: Message { properties, body }, order_key, once, original }
+}
+
+fn outcome(verdict: &Verdict) -> DeliveryState {
+    if *verdict == Verdict::Accept { Accepted {}.into() } else { Released {}.into() }
 }

@@ -30,5 +30,5 @@ pub use guarantee::Guarantee;
 pub use run::{Run, Tally};
 pub use secret::Secret;
 pub use setting::{Field, SettingError, parse_duration_up_to, parse_field, parse_interval, read_pem};
-pub use source::{Incoming, Source, SourceError, Stopped, TransactionalSource, Verdict, once_id};
+pub use source::{Incoming, Original, Source, SourceError, Stopped, TransactionalSource, Verdict, once_id};
 pub use toml::Spanned;

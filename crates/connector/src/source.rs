@@ -4,7 +4,7 @@ use std::fmt::{Debug, Write};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use handfast_client::Message;
+use handfast_client::{Bytes, Message};
 use sha2::{Digest, Sha256};
 
 use crate::guarantee::Guarantee;
@@ -26,8 +26,8 @@ pub trait Source: Debug + Send {
         Duration::ZERO
     }
 
-    /// Whether an operator can always get a rejected message back.
-    fn keeps_rejected(&self) -> bool {
+    /// Whether the other system may delete a message that was fetched too often without being settled.
+    fn has_delivery_limit(&self) -> bool {
         false
     }
 
@@ -54,14 +54,29 @@ pub enum Incoming {
         order_key: Option<String>,
         /// The result of [`once_id`], if the other system identifies the message.
         once: Option<String>,
+        /// Set if the other system would delete a rejected message. The trigger then makes a dead letter instead.
+        original: Option<Original>,
     },
-    /// It cannot become a message, for this reason. The trigger rejects it in its turn.
+    /// It cannot become a message, for this reason. The trigger rejects it, so the other system must keep it.
     Unusable(String),
+}
+
+/// A message as the other system has delivered it.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Original {
+    /// They become the body of the dead letter if the message's properties do not fit into one.
+    pub bytes: Bytes,
+    /// Why the message must not enter its queue.
+    pub fault: Option<String>,
+    /// How often it was delivered before.
+    pub deliveries: u32,
+    /// The idempotency key under which an older version of the trigger may have sent it.
+    pub former_once: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
-    /// The message is durable in its queue.
+    /// The message is durable in its queue, or as a dead letter.
     Accept,
     /// The queue can never take the message, for this reason.
     Reject(String),

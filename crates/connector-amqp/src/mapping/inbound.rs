@@ -1,4 +1,4 @@
-//! Converts a broker's message to a Handfast message. The result depends on nothing that a redelivery changes.
+//! Converts a broker's message to a Handfast message. Its properties depend on nothing that a redelivery changes.
 
 use std::time::Duration;
 
@@ -7,6 +7,7 @@ use fe2o3_amqp_types::messaging::{self, Header, MessageId};
 use handfast_protocol::limits::{CORRELATION_BYTES_MAX, LABEL_CHARS_MAX};
 use handfast_protocol::{Priority, Properties, QueueName, check_order_key};
 
+use super::annotations;
 use super::sections::{Body, Sections};
 use super::{BODY_HEADER, PRIORITY_OUT, REST_HEADER, TYPES_HEADER, id_bytes, id_of, is_reserved, priority_in, typed};
 use crate::encoding::{Entry, Malformed, decode, is_scalar};
@@ -19,15 +20,33 @@ pub struct Inbound {
     pub order_key: Option<String>,
     /// The encoded `message-id`, so that the number 1 and the string "1" differ.
     pub id: Option<Vec<u8>>,
+    /// How often it was delivered before, if the broker counts that.
+    pub deliveries: u32,
+    /// False also if the broker does not say.
+    pub is_first_delivery: bool,
+    /// The encoded annotations, and the fields and application properties that were not mapped in full.
+    details: Vec<u8>,
 }
 
 impl Inbound {
     /// What tells messages with one id apart. It leaves out the creation time, which a sender's retry may change.
     pub fn content(&self) -> Vec<&[u8]> {
+        let mut content = self.mapped_content();
+        content.extend(Some(&self.details[..]).filter(|details| !details.is_empty()));
+        content
+    }
+
+    /// What older versions compared, if that differs.
+    pub fn former_content(&self) -> Option<Vec<&[u8]>> {
+        (!self.details.is_empty()).then(|| self.mapped_content())
+    }
+
+    fn mapped_content(&self) -> Vec<&[u8]> {
         let Properties { label, correlation_id, extension, .. } = &self.properties;
         let key = self.order_key.as_deref().unwrap_or_default();
         let mut content = vec![&self.body[..], label.as_bytes(), &correlation_id[..], key.as_bytes()];
-        let headers = extension.iter().filter(|(name, _)| name != REST_HEADER);
+        // The headers of annotations follow that of the body.
+        let headers = extension.split_inclusive(|(name, _)| name == BODY_HEADER).take(1).flatten();
         content.extend(headers.flat_map(|(name, value)| [name.as_bytes(), &value[..]]));
         content
     }
@@ -62,11 +81,24 @@ pub fn from_amqp(message: &Bytes) -> Result<Inbound, Malformed> {
         extension: take_headers(&mut rest.application),
     };
     properties.extension.push((BODY_HEADER.to_owned(), kind.into()));
+    let deliveries = annotations::deliveries(&rest.annotations).max(header.delivery_count);
+    annotations::retain_stable(&mut rest.annotations);
+    let details = details(&rest)?;
+    if !annotations::is_signed(&properties) {
+        annotations::add_headers(&mut rest.annotations, &mut properties);
+    }
     let rest = rest.encode()?;
     if !rest.is_empty() {
         properties.extension.push((REST_HEADER.to_owned(), rest.into()));
     }
-    Ok(Inbound { properties, body, order_key, id })
+    Ok(Inbound { properties, body, order_key, id, deliveries, is_first_delivery: header.first_acquirer, details })
+}
+
+fn details(rest: &Sections<'_>) -> Result<Vec<u8>, Malformed> {
+    let messaging::Properties { to, subject, correlation_id, group_id, .. } = rest.properties.clone();
+    let properties = messaging::Properties { to, subject, correlation_id, group_id, ..Default::default() };
+    let (annotations, application) = (rest.annotations.clone(), rest.application.clone());
+    Sections { annotations, properties, application, ..Sections::default() }.encode()
 }
 
 fn take_label(fields: &mut messaging::Properties) -> String {

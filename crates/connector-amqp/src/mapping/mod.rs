@@ -1,5 +1,6 @@
 //! Converts between AMQP messages and Handfast's. The JMS provider uses the same headers and priorities.
 
+mod annotations;
 mod inbound;
 mod outbound;
 mod sections;
@@ -8,8 +9,10 @@ mod typed;
 use fe2o3_amqp_types::messaging::MessageId;
 use handfast_protocol::{ENCRYPTION_HEADER, SIGNATURE_HEADER};
 
+pub use annotations::{ROUTING_KEY, routing_key};
 pub use inbound::{Inbound, from_amqp};
 pub use outbound::to_amqp;
+pub use sections::identity;
 
 /// Says how the body was sent: `text`, `bytes`, or `amqp` if it is still encoded.
 const BODY_HEADER: &str = "handfast-body";

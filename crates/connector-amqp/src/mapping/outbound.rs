@@ -7,12 +7,20 @@ use fe2o3_amqp_types::messaging::{self, Header};
 use handfast_protocol::limits::LABEL_CHARS_MAX;
 use handfast_protocol::{MessageId, Properties};
 
+use super::annotations;
 use super::sections::{Sections, put_data};
 use super::{BODY_HEADER, PRIORITY_OUT, REST_HEADER, TYPES_HEADER, id_bytes, id_of, is_reserved, priority_in, typed};
-use crate::encoding::{Malformed, string};
+use crate::encoding::{Entry, Malformed, NULL, string};
 
-/// Encodes a message. Fails if its header `handfast-amqp` is not valid AMQP.
-pub fn to_amqp(id: MessageId, properties: &Properties, key: Option<&str>, body: &[u8]) -> Result<Bytes, Malformed> {
+/// Encodes a message for the address `to`, or for that of its link.
+/// Fails if its header `handfast-amqp` is not valid AMQP.
+pub fn to_amqp(
+    id: MessageId,
+    properties: &Properties,
+    key: Option<&str>,
+    body: &[u8],
+    to: Option<String>,
+) -> Result<Bytes, Malformed> {
     let header = |name: &str| properties.extension.iter().rfind(|(own, _)| own == name).map(|(_, value)| &value[..]);
     let mut sections = Sections::parse(header(REST_HEADER).unwrap_or_default())
         .map_err(|error| Malformed(format!("the header {REST_HEADER} is not valid AMQP: {error}")))?;
@@ -21,6 +29,7 @@ pub fn to_amqp(id: MessageId, properties: &Properties, key: Option<&str>, body: 
     set_fields(fields, properties);
     fields.message_id.get_or_insert_with(|| format!("ID:{id}").into());
     fields.group_id = key.map(str::to_owned).or(fields.group_id.take());
+    fields.to = to.or(fields.to.take());
     // RabbitMQ refuses a message that names another user than the connection's.
     fields.user_id = None;
 
@@ -30,12 +39,15 @@ pub fn to_amqp(id: MessageId, properties: &Properties, key: Option<&str>, body: 
         fields.content_type.get_or_insert_with(|| "text/plain; charset=utf-8".into());
     }
     let types = header(TYPES_HEADER).and_then(|json| serde_json::from_slice(json).ok()).unwrap_or_default();
-    let entries = entries(properties, &types)?;
+    let mut entries = entries(properties, &types)?;
+    let restored = take_annotations(&sections.annotations, &mut entries, annotations::is_signed(properties));
+    let annotations = restored.iter().map(|(key, value)| (*key, &value[..])).collect();
     let mut application: Vec<_> = entries.values().map(|(name, value)| (&name[..], &value[..])).collect();
     let is_replaced = |name: &[u8]| string(name).is_some_and(|name| entries.contains_key(name));
     application.extend(sections.application.iter().filter(|(name, _)| !is_replaced(name)));
 
-    let mut message = Sections { application, body: if is_encoded { body } else { &[] }, ..sections }.encode()?;
+    let mut message =
+        Sections { annotations, application, body: if is_encoded { body } else { &[] }, ..sections }.encode()?;
     // AMQP 0-9-1 programs would get any other section with its encoding in front.
     if !is_encoded {
         put_data(&mut message, body);
@@ -81,6 +93,20 @@ fn entries<'p>(properties: &'p Properties, types: &BTreeMap<String, String>) -> 
         entries.insert(name.as_bytes(), (serde_amqp::to_vec(name)?, serde_amqp::to_vec(&value)?));
     }
     Ok(entries)
+}
+
+/// Turns the headers that came from annotations back into those. A signed message also keeps the headers.
+fn take_annotations<'m>(kept: &[Entry<'m>], entries: &mut Entries<'_>, is_signed: bool) -> Vec<(&'m [u8], Vec<u8>)> {
+    let restore = |&(key, value): &Entry<'m>| {
+        let name = annotations::name(key)?.as_bytes();
+        let header = entries.get(name).map(|(_, header)| &header[..]);
+        let value = if value == [NULL] { header? } else { value }.to_vec();
+        if !is_signed && header.is_some_and(|header| annotations::text(header) == annotations::text(&value)) {
+            entries.remove(name);
+        }
+        Some((key, value))
+    };
+    kept.iter().filter_map(restore).collect()
 }
 
 /// Whether `bytes` are the sections of a body and nothing else.

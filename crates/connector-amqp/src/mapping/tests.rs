@@ -46,7 +46,7 @@ fn inbound(message: &Amqp) -> Inbound {
 }
 
 fn outbound(properties: &handfast_protocol::Properties, key: Option<&str>, body: &[u8]) -> Amqp {
-    serde_amqp::from_slice::<Deserializable<Amqp>>(&to_amqp(ID, properties, key, body).unwrap()).unwrap().0
+    serde_amqp::from_slice::<Deserializable<Amqp>>(&to_amqp(ID, properties, key, body, None).unwrap()).unwrap().0
 }
 
 /// Asserts that the message comes back as it went in, and returns what it was in between.
@@ -162,7 +162,31 @@ fn a_redelivery_is_the_same_message() {
         message_annotations: Some(MessageAnnotations::builder().insert("x-delivery-count", 3).build()),
         ..plain()
     };
-    assert_eq!(inbound(&again), inbound(&plain()));
+    let (again, first) = (inbound(&again), inbound(&plain()));
+    assert_eq!((&again.properties, again.content(), again.deliveries), (&first.properties, first.content(), 3));
+}
+
+#[test]
+fn annotations_become_headers_and_tell_messages_apart() {
+    let routed = |key: &str| {
+        let annotations = MessageAnnotations::builder().insert("x-level", 3).insert(ROUTING_KEY, key).build();
+        round_trip(&Message { message_annotations: Some(annotations), ..plain() })
+    };
+    let (paid, cancelled) = (routed("paid"), routed("cancelled"));
+    assert_eq!([header(&paid, ROUTING_KEY), routing_key(&paid.properties)], [Some(&b"paid"[..]); 2]);
+    assert_eq!(header(&paid, "x-level"), Some(&b"3"[..]));
+    assert_ne!(paid.content(), cancelled.content());
+    assert_eq!(paid.former_content().unwrap(), ["lamp", "", "", "", BODY_HEADER, "bytes"].map(str::as_bytes));
+}
+
+#[test]
+fn strings_that_are_not_utf8_keep_their_bytes() {
+    let text = || "~~".to_owned();
+    let fields = Properties::builder().message_id(text()).correlation_id(text()).group_id(text()).build();
+    let encoded = serde_amqp::to_vec(&Serializable(with(fields))).unwrap();
+    let mapped = from_amqp(&encoded.iter().map(|byte| if *byte == b'~' { 0xfe } else { *byte }).collect()).unwrap();
+    assert_eq!(mapped.properties.correlation_id, &b"\xfe\xfe"[..]);
+    assert_eq!((mapped.id.unwrap(), mapped.order_key.unwrap()), (b"\xa0\x02\xfe\xfe".into(), "%FE%FE".into()));
 }
 
 #[test]
@@ -183,7 +207,7 @@ fn malformed_messages_are_refused() {
         assert!(from_amqp(&bytes.into()).is_err(), "{bytes:x?}");
     }
     let extension = vec![(REST_HEADER.to_owned(), Bytes::from("lamp"))];
-    assert!(to_amqp(ID, &handfast_protocol::Properties { extension, ..Default::default() }, None, b"").is_err());
+    assert!(to_amqp(ID, &handfast_protocol::Properties { extension, ..Default::default() }, None, b"", None).is_err());
 }
 
 #[test]

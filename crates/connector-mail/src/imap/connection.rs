@@ -19,6 +19,10 @@ use crate::login::{Login, Mechanism};
 /// The response codes of RFC 5530 that mean that a later try may succeed.
 const TEMPORARY: [&str; 4] = ["[UNAVAILABLE]", "[INUSE]", "[LIMIT]", "[SERVERBUG]"];
 
+/// The response codes that mean that an operator must act, although the settings have worked before.
+const PERMANENT: [&str; 6] =
+    ["[AUTHENTICATIONFAILED]", "[AUTHORIZATIONFAILED]", "[EXPIRED]", "[NOPERM]", "[CANNOT]", "[NONEXISTENT]"];
+
 #[derive(Debug)]
 pub enum Failure {
     /// The server has answered `NO` or `BAD`, with this text.
@@ -30,7 +34,9 @@ pub enum Failure {
 impl Failure {
     /// Whether the server has refused the command without saying that a later try may succeed.
     pub fn may_last(&self) -> bool {
-        matches!(self, Failure::Refused(text) if !TEMPORARY.iter().any(|code| text.starts_with(code)))
+        let Failure::Refused(text) = self else { return false };
+        // Microsoft 365 says so only in words.
+        !TEMPORARY.iter().any(|code| text.starts_with(code)) && !text.to_ascii_lowercase().contains("throttled")
     }
 
     /// For a command that may fail at any time. `doing` completes "cannot".
@@ -39,10 +45,11 @@ impl Failure {
         SourceError::Wait(format!("cannot {doing}: {}", excerpt(text.as_bytes())))
     }
 
-    /// For a command whose refusal means a wrong setting, unless the server says otherwise.
-    pub fn stop(self, doing: &str) -> SourceError {
+    /// For a command whose refusal means a wrong setting, unless the server says otherwise or the mailbox has worked.
+    pub fn stop(self, doing: &str, has_worked: bool) -> SourceError {
+        let is_final = |text: &str| !has_worked || PERMANENT.iter().any(|code| text.starts_with(code));
         match &self {
-            Failure::Refused(text) if self.may_last() => {
+            Failure::Refused(text) if self.may_last() && is_final(text) => {
                 SourceError::Stop(format!("cannot {doing}: {}", excerpt(text.as_bytes())))
             }
             _ => self.wait(doing),
@@ -62,18 +69,20 @@ impl From<io::Error> for Failure {
 pub struct Connection {
     client: Client<Box<dyn Stream>>,
     commands: u64,
+    /// Whether an earlier connection has listed the folder.
+    pub has_worked: bool,
 }
 
 impl Connection {
     /// Connects, starts TLS and logs in.
-    pub async fn open(endpoint: &Endpoint) -> Result<Connection, SourceError> {
+    pub async fn open(endpoint: &Endpoint, has_worked: bool) -> Result<Connection, SourceError> {
         let cannot_connect = |error: io::Error| Failure::from(error).wait("connect");
         let login = Login::read(endpoint).await.map_err(|error| SourceError::Wait(error.to_string()))?;
         let client = Client::new(endpoint.connect().await.map_err(cannot_connect)?);
-        let mut connection = Connection { client, commands: 0 };
+        let mut connection = Connection { client, commands: 0, has_worked };
         within(COMMAND_WITHIN, connection.greeting()).await.map_err(|failure| failure.wait("connect"))?;
         if endpoint.security() == Security::StartTls {
-            connection.run("STARTTLS", |_| ()).await.map_err(|failure| failure.stop("start TLS"))?;
+            connection.run("STARTTLS", |_| ()).await.map_err(|failure| failure.stop("start TLS", has_worked))?;
             // This drops the buffer, so that nothing that arrived unencrypted is taken for a response.
             let plain = connection.client.into_inner();
             connection.client = Client::new(endpoint.handshake(plain).await.map_err(cannot_connect)?);
@@ -123,7 +132,7 @@ impl Connection {
             (format!("LOGIN {} {}", quoted(&login.user), quoted(login.secret.expose())), Vec::new())
         };
         within(COMMAND_WITHIN, self.exchange(&command, responses, |_| ())).await.map_err(|failure| match failure {
-            Failure::Refused(text) => Failure::Refused(login.redact(&text)).stop("log in"),
+            Failure::Refused(text) => Failure::Refused(login.redact(&text)).stop("log in", self.has_worked),
             Failure::Lost(text) => Failure::Lost(login.redact(&text)).wait("log in"),
         })
     }

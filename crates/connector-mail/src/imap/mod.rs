@@ -72,7 +72,7 @@ impl Mailbox {
         {
             return Ok((session, listing));
         }
-        let mut session = Session::open(&self.settings).await?;
+        let mut session = Session::open(&self.settings, self.validity.is_some()).await?;
         let listing = session.list(&self.settings.folder).await?;
         Ok((session, listing))
     }
@@ -112,10 +112,6 @@ impl Source for Mailbox {
 
     fn interval(&self) -> Duration {
         self.settings.interval
-    }
-
-    fn keeps_rejected(&self) -> bool {
-        true
     }
 
     async fn fetch(&mut self) -> Result<Vec<Incoming>, SourceError> {
@@ -184,7 +180,7 @@ impl Source for Mailbox {
 /// Converts a mail on another thread, where a large one delays nothing and a panic fails only that mail.
 async fn incoming(raw: Vec<u8>, once: String) -> Incoming {
     match spawn_blocking(move || mail_to_message(&raw)).await {
-        Ok(Ok(message)) => Incoming::Message { message, once: Some(once), order_key: None },
+        Ok(Ok(message)) => Incoming::Message { message, once: Some(once), order_key: None, original: None },
         Ok(Err(error)) => Incoming::Unusable(error.to_string()),
         Err(_) => Incoming::Unusable("it cannot be parsed".to_owned()),
     }

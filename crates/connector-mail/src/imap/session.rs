@@ -31,15 +31,18 @@ pub struct Session {
 
 impl Session {
     /// Logs in, and creates the folders that the mails will be moved to.
-    pub async fn open(settings: &Settings) -> Result<Session, SourceError> {
-        let mut session = Session { connection: Connection::open(&settings.endpoint).await? };
+    pub async fn open(settings: &Settings, has_worked: bool) -> Result<Session, SourceError> {
+        let mut session = Session { connection: Connection::open(&settings.endpoint, has_worked).await? };
         if !session.connection.offers("MOVE").await? {
             return Err(SourceError::Stop("the server lacks the IMAP extension MOVE".to_owned()));
         }
         // A wrong source folder must stop the trigger before it has created anything.
         session.select(&settings.folder).await?;
         for folder in [&settings.done, &settings.failed] {
-            session.create(folder).await.map_err(|failure| failure.stop(&format!("create the folder {folder}")))?;
+            session
+                .create(folder)
+                .await
+                .map_err(|failure| failure.stop(&format!("create the folder {folder}"), has_worked))?;
         }
         Ok(session)
     }
@@ -78,7 +81,7 @@ impl Session {
             },
             _ => {}
         });
-        selected.await.map_err(|failure| failure.stop("open the folder"))?;
+        selected.await.map_err(|failure| failure.stop("open the folder", self.connection.has_worked))?;
         match (validity, count) {
             _ if is_read_only => Err(SourceError::Stop("the folder is read-only, so no mail can be moved".to_owned())),
             (Some(validity), Some(count)) => Ok(Listing { validity, count, sizes: BTreeMap::new() }),
@@ -136,7 +139,7 @@ impl Session {
         let doing = format!("move mails to {folder}");
         self.connection.run(&command, |_| ()).await.map_err(|failure| match &failure {
             Failure::Refused(text) if text.starts_with("[NOPERM]") || text.starts_with("[CANNOT]") => {
-                failure.stop(&doing)
+                failure.stop(&doing, true)
             }
             _ => failure.wait(&doing),
         })

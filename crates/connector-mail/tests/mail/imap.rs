@@ -60,6 +60,7 @@ async fn no_failure_looks_like_an_empty_folder() {
         ("CONNECT", "* BYE busy", "Wait"),
         ("LOGIN", "TAG NO [UNAVAILABLE] later", "Wait"),
         ("SELECT", CLOSE, "Wait"),
+        ("SELECT", "TAG BAD Request is throttled.", "Wait"),
         ("SELECT", "TAG NO [INUSE] later", "Wait"),
         ("FETCH", "TAG NO broken", "Wait(\"cannot list the mails: broken"),
         ("FETCH", "TAG OK nothing", "Wait"),
@@ -77,6 +78,19 @@ async fn no_failure_looks_like_an_empty_folder() {
         let error = format!("{:?}", mailbox(&peer(&[(start, answer)]).await).fetch().await.unwrap_err());
         assert!(error.starts_with(expected), "{start} {answer}: {error}");
     }
+}
+
+#[tokio::test]
+async fn a_mailbox_that_has_worked_waits_after_a_refusal_without_a_code() {
+    let peer = peer(&[]).await;
+    let mut mailbox = mailbox(&peer);
+    mailbox.fetch().await.unwrap();
+    for refusal in [("SELECT", "TAG BAD User is authenticated but not connected."), ("LOGIN", "TAG NO failed")] {
+        peer.prefer(&[refusal]);
+        assert!(matches!(mailbox.fetch().await, Err(SourceError::Wait(_))), "{refusal:?}");
+    }
+    peer.prefer(&[("LOGIN", "TAG NO [AUTHENTICATIONFAILED] wrong")]);
+    assert!(matches!(mailbox.fetch().await, Err(SourceError::Stop(_))));
 }
 
 #[tokio::test]

@@ -6,7 +6,7 @@ use handfast_connector::Field;
 use crate::runner::{TriggerError, protection};
 use crate::{ParameterError, Parameters, SendTo};
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct Destination {
     /// The name of a queue, or a list of them.
     pub queues: String,

@@ -4,8 +4,10 @@
 //! section      the kinds of source
 //! destination  their `[send]`
 //! transfer     sends the messages of a source that takes no part in transactions
+//! batch        decides what becomes of each of them
 //! ```
 
+mod batch;
 mod destination;
 mod section;
 mod transfer;

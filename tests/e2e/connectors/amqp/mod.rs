@@ -1,6 +1,7 @@
-//! Tests of `[amqp]` and `[from.amqp]`. CI runs one, with RabbitMQ; the others belong to the nightly run.
+//! Tests of `[amqp]` and `[from.amqp]`. CI starts RabbitMQ once; its other tests belong to the nightly run.
 
 mod artemis;
+mod keeping;
 mod kills;
 pub mod peer;
 pub mod rabbitmq;

@@ -8,7 +8,7 @@ use handfast_client::Message;
 
 use super::peer::{self, Amqp, Peer, message, with_ids};
 use super::rabbitmq::{MESSAGE_BYTES_MAX, Rabbitmq};
-use super::{assert_stops, assert_unblamed, impatient, inbound, numbered, outbound, texts};
+use super::{assert_stops, assert_unblamed, impatient, inbound, keeping, numbered, outbound, texts};
 use crate::connectors::support::{Trigger, dead_letters, drain, length, receive_all, send_all};
 use crate::harness::Server;
 
@@ -19,9 +19,6 @@ fn messages_pass_to_and_from_rabbitmq() {
     let server = Server::start().with_queues(&["orders", "inbox"]);
     messages_go_out(&server, &rabbitmq);
     messages_come_in_once(&server, rabbitmq.peer(), &rabbitmq.keys("/queues/in"), "/queues/in");
-    // The peer cannot decode the annotations of RabbitMQ's dead letters, so a trigger looks for it.
-    Trigger::start(&mut inbound(&server, &rabbitmq.keys("/queues/rejected")))
-        .until_logged("the extension headers have");
     a_message_comes_back_as_it_went_in(&server, rabbitmq.peer(), &rabbitmq.keys("/queues/out"), "/queues/out");
 
     rabbitmq.peer().publish("/queues/full", [message(None, "first")]);
@@ -36,16 +33,35 @@ fn messages_pass_to_and_from_rabbitmq() {
     assert_stops(outbound(&server, &rabbitmq.keys("missing")), "must begin with /queues/");
     assert_stops(inbound(&server, &rabbitmq.keys("/queues/secret")), "amqp:unauthorized-access");
     assert_unblamed(&server, 1);
-    a_misspelt_key_takes_no_message(&server, &rabbitmq);
+    assert_stops(inbound(&server, &rabbitmq.keys("/queues/stream")), "it is a stream");
+    keeping::odd_messages_become_dead_letters(&rabbitmq);
+    keeping::restarts_do_not_use_up_the_delivery_limit(&rabbitmq);
+    routing_keys_are_kept(&rabbitmq);
 }
 
-fn a_misspelt_key_takes_no_message(server: &Server, rabbitmq: &Rabbitmq) {
-    rabbitmq.peer().publish("/queues/in", [message(None, r#"{"account": 1}"#)]);
-    let command = inbound(server, &rabbitmq.keys("/queues/in"));
-    let text = std::fs::read_to_string(server.path("in.toml")).unwrap();
-    std::fs::write(server.path("in.toml"), format!("{text}\nkey = ':acount'")).unwrap();
-    assert_stops(command, "check the key of [send]");
-    assert_eq!(rabbitmq.peer().take_all("/queues/in").len(), 1);
+fn routing_keys_are_kept(rabbitmq: &Rabbitmq) {
+    let server = Server::start().with_queues(&["inbox"]);
+    server.run_all(&["queue create orders --max-attempts 1"]);
+    let pass = |key: &str| {
+        drain(outbound(&server, &format!("{}routing_key = '{key}'", rabbitmq.keys("/exchanges/events"))));
+        drain(inbound(&server, &rabbitmq.keys("/queues/in")));
+    };
+    for key in ["order.paid", "order.a%2Fb", "order.paid"] {
+        rabbitmq.peer().publish(&format!("/exchanges/events/{key}"), [message(Some(7), "the same")]);
+    }
+    send_all(&server, "orders", [r#"{"event": "unbound"}"#, r#"{"event": "order.new"}"#].map(Message::text));
+    pass(":event");
+    assert!(dead_letters(&server)[0].1.contains("no queue for the message's routing key"));
+    let relay = || {
+        let arrived = receive_all(&server, "inbox");
+        let headers = arrived.iter().flat_map(|message| &message.properties.extension);
+        let keys: Vec<_> = headers.filter(|(name, _)| name == "x-routing-key").map(|(_, key)| key.clone()).collect();
+        assert_eq!(keys, ["order.paid", "order.a/b", "order.new"]);
+        arrived.into_iter().map(|old| Message { properties: old.message.properties, body: "relayed".into() })
+    };
+    send_all(&server, "orders", relay());
+    pass("keep");
+    assert_eq!(relay().len(), 3);
 }
 
 fn messages_go_out(server: &Server, rabbitmq: &Rabbitmq) {
@@ -61,7 +77,7 @@ fn messages_go_out(server: &Server, rabbitmq: &Rabbitmq) {
     assert!(letters.len() == 1 && letters[0].1.contains("the broker takes at most 200000"), "{letters:?}");
 }
 
-/// The broker's queue is empty afterwards. The message `headers` is rejected.
+/// The broker's queue is empty afterwards. The message `headers` becomes a dead letter.
 pub fn messages_come_in_once(server: &Server, peer: Peer, keys: &str, address: &str) {
     let headers = ApplicationProperties::builder().insert("note", "x".repeat(40_000)).build();
     let large = "y".repeat(150_000);
@@ -79,6 +95,7 @@ pub fn messages_come_in_once(server: &Server, peer: Peer, keys: &str, address: &
     let arrived = texts(&receive_all(server, "inbox"));
     assert!(arrived == ["first", "the same id", "no id", "no id", large.as_str()], "{}", arrived.len());
     assert_eq!(peer.take_all(address), []);
+    assert!(receive_all(server, "dead-letter").last().unwrap().body.ends_with(b"headers"));
 }
 
 pub fn a_message_comes_back_as_it_went_in(server: &Server, peer: Peer, keys: &str, address: &str) {

@@ -16,7 +16,7 @@ fn rejected(condition: AmqpError, description: &str) -> Rejected {
 }
 
 /// An encoded message with one `data` section.
-fn data(body: &[u8]) -> Vec<u8> {
+pub fn data(body: &[u8]) -> Vec<u8> {
     [&[0x00, 0x53, 0x75, 0xb0][..], &u32::try_from(body.len()).unwrap().to_be_bytes(), body].concat()
 }
 
@@ -108,7 +108,7 @@ fn nightly_a_silent_broker_is_left_in_both_directions() {
 
 #[test]
 #[ignore = "nightly: CI runs one test for each connector"]
-fn nightly_messages_that_no_queue_can_take_are_rejected_and_the_next_one_passes() {
+fn nightly_messages_that_no_queue_can_take_are_dead_letters_and_the_next_one_passes() {
     let (server, broker) = (Server::start().with_queues(&["inbox"]), Broker::listen());
     let _trigger = Trigger::start(&mut inbound(&server, &broker.keys()));
     let mut link = broker.attach();
@@ -119,9 +119,8 @@ fn nightly_messages_that_no_queue_can_take_are_rejected_and_the_next_one_passes(
     link.deliver(2, b"not AMQP", false);
     link.deliver(3, &data(&vec![0; 100_000]), true);
     link.deliver(4, &data(b"lamp"), false);
-    let outcomes = link.outcomes(4);
-    let rejected = outcomes.iter().filter(|(_, state)| matches!(state, DeliveryState::Rejected(_)));
-    assert!(rejected.map(|(id, _)| *id).eq([0, 1, 2]), "{outcomes:?}");
-    assert_eq!(outcomes[3], (4, Accepted {}.into()));
+    assert_eq!(link.outcomes(4), [0, 1, 2, 4].map(|id| (id, Accepted {}.into())));
+    let sizes: Vec<_> = receive_all(&server, "dead-letter").iter().map(|letter| letter.body.len()).collect();
+    assert_eq!((sizes[..3].iter().sum::<usize>(), &sizes[3..]), ((70 << 20) + 8, &[5 << 20, 8][..]));
     assert_eq!(texts(&receive_all(&server, "inbox")), ["lamp"]);
 }
