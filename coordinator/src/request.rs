@@ -77,6 +77,10 @@ pub enum Request {
     ConfirmLoss {
         name: ResourceName,
     },
+    /// Like [`Request::ListResources`], with at most this resource in the list.
+    ShowResource {
+        name: ResourceName,
+    },
     /// Accepts a database that was last used by an unknown coordinator, or by a later state of this one (P3).
     Adopt {
         name: ResourceName,

@@ -199,7 +199,8 @@ async fn list(output: OutputFormat, mut letters: DeadLetterPages<'_>) -> Result<
 
 /// Returns the dead letters page by page, each page in one transaction.
 async fn return_all(mut letters: DeadLetterPages<'_>, to: Option<&str>) -> Result<u64, CommandError> {
-    let progress = Progress::of_messages(letters.handfast.queue(letters.rest_in).await?.messages);
+    // Counting all dead letters needs a permission that returning some of them does not.
+    let progress = Progress::of_messages(letters.handfast.queue(letters.rest_in).await.map_or(0, |all| all.messages));
     let mut returned = 0;
     while let Some(found) = letters.next().await? {
         if !found.is_empty() {

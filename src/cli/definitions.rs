@@ -9,6 +9,7 @@ use handfast_json::DefinitionsApplied;
 use handfast_protocol::AuditAction;
 
 use super::output::{counted, print_done, print_list, print_note, print_one};
+use super::subscriptions::warn_of_suspended;
 use super::{CommandError, Ended, Options, OutputFormat};
 
 #[derive(Debug, clap::Args)]
@@ -58,6 +59,7 @@ impl Args {
         let plan = Plan::new(&handfast, &bytes).await.map_err(|error| failed(error, Some(&file)))?;
         if !dry_run {
             plan.apply(&handfast).await.map_err(|error| failed(error, None))?;
+            warn_of_suspended(&handfast).await;
         }
         let applied = DefinitionsApplied { dry_run, changes: plan.changes() };
         let sentence = match (applied.changes.len() as u64, dry_run) {

@@ -6,6 +6,7 @@ use handfast_protocol::QueueName;
 
 use super::output::{print_done, print_list, print_one, print_pairs};
 use super::queue::queue_name;
+use super::subscriptions::warn_of_suspended;
 use super::{CommandError, OutputFormat};
 
 /// The permission subcommands of `handfast queue`.
@@ -93,6 +94,9 @@ pub async fn change(
     let all = |rights: &[Rights]| rights.iter().fold(Rights::NONE, |all, one| all | *one);
     let (give, take, queue) = (all(give), all(take), queue.map(QueueName::as_str));
     handfast.grant(queue, user, give, take).await?;
+    if !take.is_empty() {
+        warn_of_suspended(handfast).await;
+    }
     let on = kind(queue.is_some());
     match output {
         OutputFormat::Text => Ok(()),

@@ -5,7 +5,7 @@ use handfast_json::{SubscriptionChanged, SubscriptionRecord};
 use handfast_protocol::{Filter, FilterInvalid, QueueName};
 use serde_json::json;
 
-use super::output::{print_done, print_list};
+use super::output::{counted, print_done, print_list, print_note};
 use super::queue::queue_name;
 use super::{CommandError, Ended, Options, OutputFormat};
 
@@ -109,4 +109,15 @@ pub async fn list(handfast: &Handfast, output: OutputFormat, queue: &QueueName) 
     };
     let rows: Vec<_> = views.iter().map(row).collect();
     Ok(print_list(output, &rows, &["topic", "queue", "user", "state", "filters"])?)
+}
+
+/// Follows a change that may have taken a permission away. A user who may not see the server's status gets no warning.
+pub async fn warn_of_suspended(handfast: &Handfast) {
+    let gauges = handfast.status().await.unwrap_or_default();
+    if let Some(gauge) = gauges.iter().find(|gauge| gauge.name == "subscriptions_suspended" && gauge.value > 0) {
+        print_note(&format!(
+            "warning: the server has {}, whose copies become dead letters; see: handfast queue subscriptions TOPIC",
+            counted(gauge.value, "suspended subscription")
+        ));
+    }
 }

@@ -9,6 +9,7 @@ use handfast_tls::canonical_subject;
 
 use super::escape::one_line;
 use super::output::{print_done, print_list, print_note, print_one, print_pairs};
+use super::subscriptions::warn_of_suspended;
 use super::{CommandError, Ended, Options, OutputFormat, parse_duration, rights, signing_keys};
 
 #[derive(Debug, clap::Args)]
@@ -50,7 +51,7 @@ enum Action {
     Remove {
         /// Name of the user or group
         name: String,
-        /// User or group that takes over ownership of its queues
+        /// User or group that takes over its queues, subscriptions and dead-letter settings
         #[arg(long, value_name = "NAME")]
         heir: Option<String>,
     },
@@ -175,6 +176,7 @@ async fn change(handfast: &Handfast, output: OutputFormat, action: Action) -> Re
         }
         Action::Remove { name, heir } => {
             handfast.remove_user(&name, heir.as_deref()).await?;
+            warn_of_suspended(handfast).await;
             let sentence = format!("{name} removed");
             (name, "removed", sentence)
         }
@@ -190,6 +192,7 @@ async fn change(handfast: &Handfast, output: OutputFormat, action: Action) -> Re
         }
         Action::Leave { name, group } => {
             handfast.leave_group(&name, &group).await?;
+            warn_of_suspended(handfast).await;
             let sentence = format!("{name} removed from group {group}");
             (name, "left", sentence)
         }

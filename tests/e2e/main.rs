@@ -20,6 +20,7 @@ mod harness;
 mod http;
 mod in_process;
 mod operation;
+mod passing_on;
 mod pressure;
 mod protection;
 mod reference;

@@ -9,6 +9,8 @@ use crate::new_resource::NewResource;
 use crate::session::{Ask, expect_response};
 use crate::view::{Finding, ResourceView};
 
+const SHOW_RESOURCE_SINCE: u32 = 13;
+
 impl Handfast {
     /// Registers a resource and creates its tables. The address must not contain a password.
     pub async fn add_resource(&self, name: &str, kind: ResourceKind, address: &str) -> Result<(), RequestError> {
@@ -41,7 +43,19 @@ impl Handfast {
 
     /// Like [`Self::resources`], each with the commits that it has lost, unless an operator has confirmed the loss.
     pub async fn resources_with_losses(&self) -> Result<Vec<(ResourceView, Option<LostCommits>)>, RequestError> {
-        let answer = self.session.send_request(Ask::ListResources(v1::ListResources {})).await?;
+        self.ask_resources(Ask::ListResources(v1::ListResources {})).await
+    }
+
+    /// Looks up one resource. Unlike [`Self::resources`], this needs no permission, except at an older server.
+    pub async fn resource(&self, name: &str) -> Result<Option<ResourceView>, RequestError> {
+        if self.session.connection().await?.version < SHOW_RESOURCE_SINCE {
+            return Ok(self.resources().await?.into_iter().find(|view| view.resource.name.as_str() == name));
+        }
+        Ok(self.ask_resources(Ask::ShowResource(v1::ShowResource { name: name.to_owned() })).await?.pop())
+    }
+
+    async fn ask_resources(&self, ask: Ask) -> Result<Vec<ResourceView>, RequestError> {
+        let answer = self.session.send_request(ask).await?;
         let found = expect_response!(self.session, answer, Resources, "list resources")?;
         let read = |wire: v1::ResourceState| {
             let lost = wire.lost.map(|lost| LostCommits {

@@ -259,7 +259,8 @@ impl Coordinator {
             Request::Outcome { id, wait } => self.outcome_requested(cx, request, id, wait)?,
             Request::AddResource { resource } => self.add_resource(cx, request, resource),
             Request::RemoveResource { name } => self.remove_resource(cx, request, name),
-            Request::ListResources => self.list_resources(cx, request),
+            Request::ListResources => self.list_resources(cx, request, None),
+            Request::ShowResource { name } => self.list_resources(cx, request, Some(&name)),
             Request::Adopt { name } => self.adopt(cx, request, &name),
             Request::ListTransactions { in_doubt, after, limit } => {
                 self.list_transactions(cx, request, in_doubt, after, limit);

@@ -12,7 +12,7 @@ use crate::state::{self, Recorded};
 use crate::{BranchView, ResourceView, Response, TransactionState, TransactionStep, TransactionView};
 
 impl Coordinator {
-    pub(super) fn list_resources(&mut self, cx: &mut Context<'_>, request: RequestId) {
+    pub(super) fn list_resources(&mut self, cx: &mut Context<'_>, request: RequestId, only: Option<&ResourceName>) {
         let view = |resource: &crate::Resource| {
             let attachment = self.attachments.get(&resource.name);
             ResourceView {
@@ -26,7 +26,7 @@ impl Coordinator {
                 lost: cx.state.loss(&resource.name).map(|loss| loss.commits),
             }
         };
-        let views = cx.state.resources().map(view).collect();
+        let views = cx.state.resources().filter(|it| only.is_none_or(|name| it.name == *name)).map(view).collect();
         self.respond(cx, request, Ok(Response::Resources(views)));
     }
 

@@ -180,7 +180,8 @@ fn suspended(seen: &Observed) -> Option<Alert> {
             page("queues", "", "View queues"),
         ),
     };
-    let text = format!("{cause} Messages that are published meanwhile do not reach it later.");
+    let text =
+        format!("{cause} The copies become dead letters until the permission is granted or the subscription ends.");
     Some(Alert { urgency: Urgency::Now, title, text, remedy })
 }
 

@@ -239,9 +239,11 @@ async fn refusals(console: &Console, user: &ConsoleUser) -> Result<Option<Vec<Au
     Ok(found.map(|found| found.records))
 }
 
-/// Looks for a suspended subscription in the first topics.
+/// Looks for a suspended subscription in the first topics and outgoing queues.
 async fn find_suspended(user: &ConsoleUser, queues: &[QueueView]) -> Result<Option<SubscriptionView>, PageError> {
-    let topics: Vec<&QueueView> = queues.iter().filter(|queue| queue.settings.topic).take(TOPIC_LOOKUPS_MAX).collect();
+    let of_remotes = queues.iter().filter(|queue| queue.name.at_remote().is_some());
+    let topics: Vec<&QueueView> =
+        queues.iter().filter(|queue| queue.settings.topic).chain(of_remotes).take(TOPIC_LOOKUPS_MAX).collect();
     for topic in topics {
         let views = if_allowed(user.client.subscriptions(topic.name.as_str()).await)?;
         if let Some(view) = views.into_iter().flatten().find(is_suspended) {

@@ -66,6 +66,18 @@ mutants! {
     MovesIntoSigned = "moves-into-signed",
     /// The first sender to a queue of a remote becomes the owner of the outgoing queue (S25).
     GivesOutgoingToSender = "gives-outgoing-to-sender",
+    /// A message that another user has passed on is authorized for its sender (S26).
+    AuthorizesFirstSender = "authorizes-first-sender",
+    /// The response queue of a forwarded request is authorized for the user who has forwarded it (S27).
+    AuthorizesForwarder = "authorizes-forwarder",
+    /// The permission to subscribe to a topic also allows removing its messages (S28).
+    LetsSubscribersRemove = "lets-subscribers-remove",
+    /// A subscription to the topic of a remote is never suspended (S29).
+    KeepsRemoteSubscriptions = "keeps-remote-subscriptions",
+    /// The copies for a suspended subscription are dropped (S29).
+    DropsWithheldCopies = "drops-withheld-copies",
+    /// Dead letters enter the queue that a setting names after its user has lost the permission there (S30).
+    KeepsDeadLetterSetting = "keeps-dead-letter-setting",
     /// A foreign transaction manager may end the branches of Handfast's coordinators (P100).
     EndsForAnybody = "ends-for-anybody",
 

@@ -12,6 +12,7 @@ use handfast_protocol::{
 };
 use std::sync::Arc;
 
+use crate::limits::ACTORS_LEVEL;
 use crate::remote::{Arrived, RemoteCommand};
 use crate::topic::{TopicCommand, TopicRefused};
 use crate::{BodyId, GroupId, MessageKey, More, QueueId, SettingsInForce, StageId};
@@ -98,6 +99,27 @@ pub enum Command {
     Topic(TopicCommand),
     /// The branches of other coordinators.
     Foreign(ForeignCommand),
+    /// A move, a return of dead letters or a change of settings, with the user who has requested it (S26, S30). On its
+    /// own, such a command is the local administrator's.
+    By { user: UserId, command: Box<Command> },
+}
+
+impl Command {
+    /// Names the user in the command, if the feature level allows that.
+    pub(crate) fn by(self, user: UserId, level: u16) -> Command {
+        match user == UserId::ADMINISTRATOR || level < ACTORS_LEVEL {
+            true => self,
+            false => Command::By { user, command: Box::new(self) },
+        }
+    }
+
+    /// Returns the user and the command inside [`Command::By`].
+    pub fn requested(&self) -> (UserId, &Command) {
+        match self {
+            Command::By { user, command } => (*user, command),
+            command => (UserId::ADMINISTRATOR, command),
+        }
+    }
 }
 
 /// A change to a branch of another coordinator.
@@ -151,6 +173,8 @@ pub struct Moved {
     pub size: u64,
     /// Set if the consumer rejected the message, which is then dead-lettered with this error.
     pub rejected: Option<String>,
+    /// The user who moves the message to an outgoing queue (S26).
+    pub by: Option<UserId>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -72,6 +72,9 @@ pub const PROTECTION_LEVEL: u16 = 12;
 /// The first feature level with remotes for machines, transit queues, tracing and the setting `public`.
 pub const MACHINES_LEVEL: u16 = 13;
 
+/// The first feature level that records who has passed a message on, and keeps the copies for suspended subscriptions.
+pub const ACTORS_LEVEL: u16 = 14;
+
 /// The most message ids that an epoch skips at its start (P1). It is a quarter of those that its leader has, and the
 /// skips of all epochs together use a quarter of those that apply makes.
 pub const SKIPPED_IDS_MAX: u64 = (1 << 38) - 1;

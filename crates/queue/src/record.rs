@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use handfast_protocol::{
     AcknowledgmentClass, DeadLetter, DeadLetterReason, DeliveryOptions, MessageId, Order, Properties, QueueName,
-    SettingsInForce, Timestamp,
+    SettingsInForce, Timestamp, UserId,
 };
 
 use crate::command::RemovalFate;
@@ -101,7 +101,7 @@ pub struct More {
     /// The queue that the message was sent to, if it is placed elsewhere: a temporary queue of a remote, or the response
     /// queue of an undeliverable reply.
     pub addressee: Option<QueueName>,
-    /// Why a reply becomes a dead letter when its transaction commits (Q26, Q29). No stored message has it.
+    /// Why a reply or a delivered copy becomes a dead letter (Q26, Q29, S29). No stored message has it.
     pub undeliverable: Option<DeadLetterReason>,
     pub options: DeliveryOptions,
     /// The queue that `options.acknowledge_to` named when the message was accepted. A later queue of that name may have
@@ -113,10 +113,26 @@ pub struct More {
     pub class: Option<AcknowledgmentClass>,
     /// The sender had the permission WriteMessage on the response queue (P87, Q29).
     pub may_reply: bool,
+    /// The sender of the first message that named this response queue of a remote, if another user has forwarded it
+    /// (S27). The local administrator has an empty name.
+    pub requester: Option<String>,
+    /// For whom the message has last entered an outgoing queue, if not for its sender (S26).
+    pub actor: Option<Actor>,
+    /// The user who has since returned it to that queue, from the dead letters or the journal.
+    pub returned_by: Option<UserId>,
     /// Set on a delivered message whose dead letter returns to its source.
     pub letter_route: Option<Box<LetterRoute>>,
     /// Set on such a dead letter in the command with which it arrives at its source. It is never stored in a queue.
     pub returned: Option<Box<ReturnedLetter>>,
+}
+
+/// The user whose permissions a message has at another machine (S26).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Actor {
+    /// The user has moved the message, subscribed, or chosen the dead-letter queue.
+    User(UserId),
+    /// The message is a reply. See [`More::requester`].
+    Requester(String),
 }
 
 /// Which parts of a dead letter's error text are ignored for grouping.
@@ -227,9 +243,11 @@ impl StoredMessage {
 
 impl StoredMessage {
     /// Whether this is a dead letter from the queue, rather than from an earlier queue with the same name (S12). A
-    /// message that was sent before the queue was created came from another queue.
+    /// message that was sent before the queue was created came from another queue. A withheld copy was never in it.
     pub fn dead_lettered_from(&self, queue: &QueueName, created_at: Timestamp) -> bool {
-        self.sent_at > created_at && self.dead_letter.as_ref().is_some_and(|dead_letter| dead_letter.queue == *queue)
+        self.sent_at > created_at
+            && !self.is_withheld()
+            && self.dead_letter.as_ref().is_some_and(|dead_letter| dead_letter.queue == *queue)
     }
 
     /// Like `dead_lettered_from`, for several queues with their creation times.

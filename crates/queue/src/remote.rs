@@ -42,7 +42,7 @@ impl Remote {
     }
 }
 
-/// What a forwarded message says about its return queues, apart from their names.
+/// What a forwarded message says about its return queues apart from their names, and about whose permissions it has.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ReturnPath {
     /// The response queue is a queue of the source, and the destination completes its name.
@@ -52,6 +52,10 @@ pub struct ReturnPath {
     /// The queue for acknowledgments is a queue of the destination. Otherwise it is one of the source.
     pub acknowledge_at_destination: bool,
     pub letter: Option<Box<ReturnedLetter>>,
+    /// See [`crate::More::requester`].
+    pub requester: Option<String>,
+    /// The name of [`crate::More::actor`].
+    pub actor: Option<String>,
 }
 
 /// The history of a dead letter that travels back to its source.

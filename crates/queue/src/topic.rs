@@ -87,6 +87,8 @@ pub enum TopicRole {
     #[default]
     None,
     Copy(Box<Copied>),
+    /// A copy for a subscription that the destination has suspended (S29).
+    WithheldCopy(Box<Copied>),
     /// A request to subscribe. The destination replaces this with one of the following roles.
     Request,
     PermittedRequest(UserId),
@@ -95,7 +97,7 @@ pub enum TopicRole {
 
 impl TopicRole {
     pub fn is_request(&self) -> bool {
-        !matches!(self, TopicRole::None | TopicRole::Copy(_))
+        !matches!(self, TopicRole::None | TopicRole::Copy(_) | TopicRole::WithheldCopy(_))
     }
 }
 
@@ -124,6 +126,8 @@ pub struct Recipients {
     pub accepting: Vec<QueueId>,
     /// The subscribers that are full or closed (Q24).
     pub refusing: Vec<QueueId>,
+    /// The subscribers whose subscriptions are suspended (S29).
+    pub suspended: Vec<QueueId>,
 }
 
 /// The reason why a request or command about a topic was refused.

@@ -42,6 +42,7 @@ mod received_messages;
 mod remotes;
 mod request;
 mod sizes;
+mod standing_permissions;
 mod state;
 mod step_context;
 

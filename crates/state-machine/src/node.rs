@@ -163,7 +163,7 @@ impl<S: Store> Node<S> {
         let scarce = Gauge::new("disk_refuses_remote_messages", scarce, u64::from(self.space != Space::Ample));
         let (subscriptions, bytes) = self.state.queue.subscription_usage();
         let subscriptions = Gauge::new("subscriptions", "Subscriptions to topics", subscriptions).of(SUBSCRIPTIONS_MAX);
-        let suspended = "Subscriptions that miss messages because their user lacks a permission";
+        let suspended = "Subscriptions whose copies are dead-lettered because their user lacks a permission";
         let suspended = Gauge::new("subscriptions_suspended", suspended, suspended_subscriptions(&self.state));
         let filters =
             Gauge::new("filter_bytes", "Memory used by the filters of subscriptions", bytes).of(FILTERS_BYTES_MAX);

@@ -156,7 +156,7 @@ pub struct SubscriptionView {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SubscriptionState {
     Active,
-    /// The user lacks a permission, so the subscriber gets no copies.
+    /// The user lacks a permission, so the copies are dead-lettered.
     Suspended,
     /// The topic is on a remote, which evaluates the subscription.
     Remote,

@@ -13,6 +13,7 @@ use handfast_queue as queue;
 use handfast_queue::MessageKey;
 use handfast_queue::remote::RemoteCommand;
 use handfast_queue::state::Promoted;
+use handfast_queue::topic::TopicCommand;
 use handfast_store::{Family, Overlay, Store, StoreError, WriteBatch};
 use uuid::Uuid;
 
@@ -27,6 +28,7 @@ use crate::identity::Identity;
 use crate::limits::FEATURE_LEVEL;
 use crate::lost_commits;
 use crate::received_messages::ReceivedMessages;
+use crate::standing_permissions::SettingChange;
 
 /// This crate's own keys in `Family::State`. The cores use other prefixes.
 const IDENTITY_KEY: &[u8] = &[0xF0];
@@ -228,7 +230,7 @@ impl State {
             Command::Attach { coordinator_identity, approach } => {
                 Applied::Attach(self.attachments.attach(overlay, coordinator_identity, approach))
             }
-            Command::Access(command) => Applied::Access(self.access.apply(overlay, now, command)),
+            Command::Access(command) => Applied::Access(self.apply_access(overlay, now, command)?),
             Command::Directory(command) => {
                 Applied::Directory { has_effect: self.apply_directory(overlay, now, *command) }
             }
@@ -251,13 +253,20 @@ impl State {
         now: Timestamp,
         command: queue::Command,
     ) -> Result<Result<queue::Done, queue::Refused>, StoreError> {
-        let (creator, deleted) = match &command {
+        let (creator, deleted) = match command.requested().1 {
             queue::Command::CreateQueue { principal, .. } | queue::Command::CreateTemporaryQueue { principal, .. } => {
                 (principal.parse().ok().map(UserId), None)
             }
             queue::Command::Remote(RemoteCommand::Open { principal, .. }) => (principal.parse().ok().map(UserId), None),
             queue::Command::DeleteQueue { queue, .. } => (None, Some(*queue)),
             queue::Command::SetQueue { .. } => (None, None),
+            &queue::Command::Topic(TopicCommand::Unsubscribe { id, .. })
+                if self.queue.subscription(id).is_some_and(|it| !self.is_permitted(id, it)) =>
+            {
+                let result = self.queue.apply(overlay, now, command)?;
+                self.queue.close_subscriber(overlay, id);
+                return Ok(result);
+            }
             // The name of a machine gets a new remote.
             queue::Command::Remote(RemoteCommand::Remove { .. }) if self.directory.get().is_some() => {
                 let result = self.queue.apply(overlay, now, command)?;
@@ -269,6 +278,7 @@ impl State {
         let is_temporary = matches!(command, queue::Command::CreateTemporaryQueue { .. })
             || deleted.is_some_and(queue::QueueId::is_temporary);
         self.queue_changes += u64::from(!is_temporary);
+        let change = SettingChange::of(&command, creator);
         let result = self.queue.apply(overlay, now, command)?;
         let administrators_own = self.identity.is_some_and(|identity| identity.level >= OUTGOING_UNOWNED_LEVEL)
             && !is(Mutant::GivesOutgoingToSender);
@@ -285,6 +295,9 @@ impl State {
             (Ok(_), _, Some(queue)) if queue.is_temporary() => self.access.remove_grants(overlay, On(queue.0)),
             (Ok(_), _, Some(queue)) => self.access.queue_deleted(overlay, On(queue.0)),
             _ => {}
+        }
+        if let (Some(change), Ok(done)) = (&change, &result) {
+            self.follow_setting(overlay, change, done);
         }
         Ok(result)
     }

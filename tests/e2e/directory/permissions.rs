@@ -46,6 +46,24 @@ fn p91_only_granted_users_of_present_machines_deliver() {
 }
 
 #[test]
+fn s26_a_moved_message_keeps_its_sender_and_has_the_permissions_of_its_mover() {
+    let machines = Machines::line();
+    let [shop, clerk] = ["shop", "clerk"].map(|name| machines["a"].add_user(&[name]));
+    let run = |key: &str, args: &[&str]| Run::of(machines["a"].command(args).env("HANDFAST_KEY", key));
+    machines["a"].run_all(&[
+        "queue create inbox",
+        "queue grant inbox everyone FullControl",
+        "queue grant orders@c everyone WriteMessage",
+    ]);
+    machines["c"].run_all(&["user add guest", "queue grant orders clerk@a WriteMessage"]);
+    for (sender, mover) in [(&clerk, &shop), (&shop, &clerk)] {
+        run(sender, &["send", "inbox", "note"]).done();
+        run(mover, &["queue", "move", "inbox", "orders@c"]).done();
+    }
+    assert_eq!(machines["c"].arrived("orders", 1)[0]["headers"][0]["value"], "shop@a");
+}
+
+#[test]
 fn a_machine_verifies_the_signatures_of_another_ones_users_and_publishes_its_recipients() {
     let machines = Machines::line();
     for (machine, name) in [("a", "shop"), ("a", "thief"), ("c", "payroll")] {

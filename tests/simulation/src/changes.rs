@@ -27,7 +27,7 @@ pub fn in_entry(entry: u64, commands: &[Command], results: &[Applied]) -> Vec<Fi
 /// knows which of their steps is the first.
 fn action(command: &Command, result: &Applied) -> Option<&'static str> {
     match (command, result) {
-        (Command::Queue(command), Applied::Queue(Ok(_))) => match command {
+        (Command::Queue(command), Applied::Queue(Ok(_))) => match command.requested().1 {
             queue::Command::CreateQueue { .. } => Some("queue.create"),
             queue::Command::SetQueue { queue, .. } if !queue.is_temporary() => Some("queue.set"),
             queue::Command::DeleteQueue { queue, .. } if !queue.is_temporary() && queue.part().is_none() => {

@@ -215,6 +215,7 @@ fn of_queue(command: &queue::Command) -> Option<(String, Stage)> {
         | queue::Command::Due { .. }
         | queue::Command::SetAside { .. }
         | queue::Command::SendOnce { .. }
+        | queue::Command::By { .. }
         | queue::Command::Foreign(_)
         | queue::Command::Topic(_)
         | queue::Command::Remote(_) => None,

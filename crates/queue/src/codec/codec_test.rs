@@ -69,7 +69,7 @@ fn work() -> Work {
 /// Work that moves one message and rejects another.
 fn moving() -> Work {
     let moved = |from, rejected: Option<&str>| {
-        let moved = Some(Box::new(Moved { from, size: 300, rejected: rejected.map(str::to_owned) }));
+        let moved = Some(Box::new(Moved { from, size: 300, rejected: rejected.map(str::to_owned), by: None }));
         OutgoingMessage { properties: Properties::default(), moved, ..send(Body::Inline(Bytes::new())) }
     };
     Work { sends: vec![moved(key(1), None), moved(key(300), Some("error"))], ..work() }

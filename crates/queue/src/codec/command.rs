@@ -1,11 +1,10 @@
 //! Serialization of [`Command`] for the log.
 
 use bytes::Bytes;
-use handfast_protocol::{ProducerName, ProducerSequence};
+use handfast_protocol::{ProducerName, ProducerSequence, UserId};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-use super::Unreadable;
 use super::foreign::ForeignCommandRecord;
 use super::parts::{
     FateRecord, KeyRecord, Octets, OutgoingRecord, SettingPairs, SettingsRecord, WorkRecord, XidRecord, key_records,
@@ -13,6 +12,7 @@ use super::parts::{
 };
 use super::remote::RemoteRecord;
 use super::topic::TopicRecord;
+use super::{Unreadable, read, write};
 use crate::{Blame, BodyId, Command, Once, QueueId, StageId};
 
 /// A variant is stored by its index, so new variants go at the end.
@@ -125,6 +125,11 @@ pub(super) enum CommandRecord<'a> {
     },
     Foreign(#[serde(borrow)] ForeignCommandRecord<'a>),
     Topic(#[serde(borrow)] TopicRecord<'a>),
+    /// `command` is another encoded command, which is no `By`.
+    By {
+        user: u32,
+        command: Vec<u8>,
+    },
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -234,6 +239,7 @@ impl<'a> From<&'a Command> for CommandRecord<'a> {
             },
             Command::Foreign(command) => R::Foreign(command.into()),
             Command::Topic(command) => R::Topic(command.into()),
+            Command::By { user, command } => R::By { user: user.0, command: write(&R::from(&**command), 0).into() },
         }
     }
 }
@@ -304,6 +310,16 @@ impl CommandRecord<'_> {
             R::Remote(record) => Command::Remote(record.into_command(source)?),
             R::Foreign(record) => Command::Foreign(record.into_command(source)?),
             R::Topic(record) => Command::Topic(record.into_command()?),
+            R::By { user, command } => {
+                Command::By { user: UserId(user), command: Box::new(inner_command(&command.into())?) }
+            }
         })
+    }
+}
+
+fn inner_command(source: &Bytes) -> Result<Command, Unreadable> {
+    match read(source)? {
+        CommandRecord::By { .. } => Err(Unreadable::malformed("a command names two users")),
+        record => record.into_command(source),
     }
 }

@@ -5,6 +5,7 @@
 //! version next to the old one. The order of enum variants and fields is part of the format, and the fixtures in
 //! `codec_test.rs` detect any change.
 
+mod actors;
 mod command;
 mod foreign;
 mod more;
@@ -22,6 +23,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Command;
 
+pub(crate) use actors::{decode_choice, encode_choice};
 pub(crate) use foreign::{decode_foreign, encode_foreign};
 pub(crate) use order::{KeyRecord, decode_held_keys, decode_key_record, encode_held_keys, encode_key_record};
 pub(crate) use remote::{

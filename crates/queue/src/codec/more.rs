@@ -9,7 +9,7 @@ use super::parts::{ReasonRecord, queue_name};
 use super::{Unreadable, read_form};
 use crate::remote::{Departure, LetterRoute, ReturnedLetter};
 use crate::topic::{Copied, RequestMark};
-use crate::{Grouping, More, QueueId};
+use crate::{Actor, Grouping, More, QueueId};
 
 pub(super) type MorePairs = Vec<(u32, Vec<u8>)>;
 
@@ -38,6 +38,10 @@ const LETTER_ROUTE: u32 = 22;
 const RETURNED: u32 = 23;
 const TRACE_TO: u32 = 24;
 const TRACE_QUEUE: u32 = 25;
+const REQUESTER: u32 = 26;
+const ACTING_USER: u32 = 27;
+const ACTING_REQUESTER: u32 = 28;
+const RETURNED_BY: u32 = 29;
 
 pub(super) fn more_pairs(more: &More) -> MorePairs {
     let More {
@@ -55,6 +59,9 @@ pub(super) fn more_pairs(more: &More) -> MorePairs {
         trace_queue,
         class,
         may_reply,
+        requester,
+        actor,
+        returned_by,
         letter_route,
         returned,
         addressee,
@@ -85,6 +92,13 @@ pub(super) fn more_pairs(more: &More) -> MorePairs {
     });
     add(&mut pairs, RETURNED, returned.as_ref());
     add(&mut pairs, TRACE_QUEUE, trace_queue.map(|queue| queue.0).as_ref());
+    add(&mut pairs, REQUESTER, requester.as_ref());
+    match actor {
+        Some(Actor::User(user)) => add(&mut pairs, ACTING_USER, Some(&user.0)),
+        Some(Actor::Requester(name)) => add(&mut pairs, ACTING_REQUESTER, Some(name)),
+        None => {}
+    }
+    add(&mut pairs, RETURNED_BY, returned_by.map(|user| user.0).as_ref());
     pairs
 }
 
@@ -141,6 +155,10 @@ pub(super) fn more_of(pairs: MorePairs) -> Result<Option<Box<More>>, Unreadable>
             TRACE_TO => more.options.trace_to = Some(queue_name(read_form(&value)?)?),
             TRACE_QUEUE => more.trace_queue = Some(QueueId(read_form(&value)?)),
             MAY_REPLY => more.may_reply = read_form(&value).map(|()| true)?,
+            REQUESTER => more.requester = Some(read_form::<&str>(&value)?.to_owned()),
+            ACTING_USER => more.actor = Some(Actor::User(UserId(read_form(&value)?))),
+            ACTING_REQUESTER => more.actor = Some(Actor::Requester(read_form::<&str>(&value)?.to_owned())),
+            RETURNED_BY => more.returned_by = Some(UserId(read_form(&value)?)),
             LETTER_ROUTE => {
                 let (outgoing, first_queue, time_to_reach_queue): (u32, &str, _) = read_form(&value)?;
                 let route = LetterRoute {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use handfast_protocol::limits::BODY_BYTES_MAX;
 use handfast_protocol::{
-    Bqual, DeadLetterReason, Gtrid, MessageId, Priority, Properties, QueueName, Settings, Timestamp, Xid,
+    Bqual, DeadLetterReason, Gtrid, MessageId, Priority, Properties, QueueName, Settings, Timestamp, UserId, Xid,
 };
 use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -164,12 +164,21 @@ pub(super) enum BodyRecord<'a> {
         body: u64,
         length: u64,
     },
+    /// Like `Moved`, with the user who moves the message.
+    MovedBy {
+        from: KeyRecord,
+        size: u64,
+        user: u32,
+    },
 }
 
 impl<'a> From<&'a Moved> for BodyRecord<'a> {
     fn from(moved: &'a Moved) -> BodyRecord<'a> {
-        let Moved { from, size, rejected } = moved;
-        BodyRecord::Moved { from: from.into(), size: *size, rejected: rejected.as_deref() }
+        let Moved { from, size, rejected, by } = moved;
+        match by {
+            None => BodyRecord::Moved { from: from.into(), size: *size, rejected: rejected.as_deref() },
+            Some(user) => BodyRecord::MovedBy { from: from.into(), size: *size, user: user.0 },
+        }
     }
 }
 
@@ -187,7 +196,10 @@ impl<'a> BodyRecord<'a> {
     /// Rejects a stored body length that the server could never have written.
     pub(super) fn check(&self) -> Result<(), Unreadable> {
         match self {
-            BodyRecord::Inline(_) | BodyRecord::InlineWith(..) | BodyRecord::Moved { .. } => Ok(()),
+            BodyRecord::Inline(_)
+            | BodyRecord::InlineWith(..)
+            | BodyRecord::Moved { .. }
+            | BodyRecord::MovedBy { .. } => Ok(()),
             BodyRecord::Apart { length, .. } | BodyRecord::ApartWith { length, .. } => check_length(*length),
         }
     }
@@ -201,7 +213,7 @@ impl<'a> BodyRecord<'a> {
             BodyRecord::ApartWith { more, body, length } => {
                 Ok((Body::Apart { body: BodyId(body), length }, more_of(more)?))
             }
-            BodyRecord::Moved { .. } => {
+            BodyRecord::Moved { .. } | BodyRecord::MovedBy { .. } => {
                 Err(Unreadable::malformed("a moved message is only valid in the work of a branch"))
             }
         }
@@ -263,7 +275,11 @@ pub(super) fn outgoing_messages(
     let message = |record: OutgoingRecord<'_>| {
         let (body, more, moved) = match record.body {
             BodyRecord::Moved { from, size, rejected } => {
-                let moved = Moved { from: from.into(), size, rejected: rejected.map(str::to_owned) };
+                let moved = Moved { from: from.into(), size, rejected: rejected.map(str::to_owned), by: None };
+                (Body::Inline(Bytes::new()), None, Some(Box::new(moved)))
+            }
+            BodyRecord::MovedBy { from, size, user } => {
+                let moved = Moved { from: from.into(), size, rejected: None, by: Some(UserId(user)) };
                 (Body::Inline(Bytes::new()), None, Some(Box::new(moved)))
             }
             body => {

@@ -31,6 +31,12 @@ pub(super) enum TopicRecord<'a> {
         /// Each message with its accepting and its refusing subscribers.
         messages: Vec<(KeyRecord, Vec<u32>, Vec<u32>)>,
     },
+    /// Like `Distribute`, with the suspended subscribers as the third list.
+    DistributeWithheld {
+        #[serde(borrow)]
+        xid: XidRecord<'a>,
+        messages: Vec<(KeyRecord, [Vec<u32>; 3])>,
+    },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -72,10 +78,14 @@ impl<'a> From<&'a TopicCommand> for TopicRecord<'a> {
             },
             TopicCommand::Distribute { xid, messages } => {
                 let numbers = |queues: &[QueueId]| queues.iter().map(|queue| queue.0).collect();
-                let record = |Recipients { message, accepting, refusing }: &Recipients| {
-                    (KeyRecord::from(message), numbers(accepting), numbers(refusing))
-                };
-                TopicRecord::Distribute { xid: xid.into(), messages: messages.iter().map(record).collect() }
+                let records = messages.iter().map(|Recipients { message, accepting, refusing, suspended }| {
+                    (KeyRecord::from(message), [numbers(accepting), numbers(refusing), numbers(suspended)])
+                });
+                if messages.iter().any(|recipients| !recipients.suspended.is_empty()) {
+                    return TopicRecord::DistributeWithheld { xid: xid.into(), messages: records.collect() };
+                }
+                let messages = records.map(|(key, [accepting, refusing, _])| (key, accepting, refusing)).collect();
+                TopicRecord::Distribute { xid: xid.into(), messages }
             }
         }
     }
@@ -95,19 +105,21 @@ impl TopicRecord<'_> {
                 filter: filter.as_deref().map(filter_of).transpose()?,
             },
             TopicRecord::Distribute { xid, messages } => {
-                let queues = |numbers: Vec<u32>| numbers.into_iter().map(QueueId).collect();
-                let recipients = |(key, accepting, refusing): (KeyRecord, _, _)| Recipients {
-                    message: key.into(),
-                    accepting: queues(accepting),
-                    refusing: queues(refusing),
-                };
-                TopicCommand::Distribute {
-                    xid: xid.into_xid()?,
-                    messages: messages.into_iter().map(recipients).collect(),
-                }
+                let records =
+                    messages.into_iter().map(|(key, accepting, refusing)| (key, [accepting, refusing, Vec::new()]));
+                TopicCommand::Distribute { xid: xid.into_xid()?, messages: records.map(recipients).collect() }
             }
+            TopicRecord::DistributeWithheld { xid, messages } => TopicCommand::Distribute {
+                xid: xid.into_xid()?,
+                messages: messages.into_iter().map(recipients).collect(),
+            },
         })
     }
+}
+
+fn recipients((key, subscribers): (KeyRecord, [Vec<u32>; 3])) -> Recipients {
+    let [accepting, refusing, suspended] = subscribers.map(|numbers| numbers.into_iter().map(QueueId).collect());
+    Recipients { message: key.into(), accepting, refusing, suspended }
 }
 
 pub(crate) fn encode_subscription(Subscription { alternatives, user, kind }: &Subscription) -> Bytes {
@@ -162,7 +174,12 @@ mod tests {
         let id = SubscriptionId { topic: QueueId(2), queue: QueueId(3) };
         let xid = Xid { format_id: 9, gtrid: Gtrid::new(vec![5]).unwrap(), bqual: Bqual::new(vec![6]).unwrap() };
         let message = MessageKey { queue: QueueId(2), priority_level: 4, sequence: 7 };
-        let messages = vec![Recipients { message, accepting: vec![QueueId(3)], refusing: vec![QueueId(8)] }];
+        let messages = vec![Recipients {
+            message,
+            accepting: vec![QueueId(3)],
+            refusing: vec![QueueId(8)],
+            suspended: Vec::new(),
+        }];
         let commands: [(TopicCommand, &[u8]); 3] = [
             (
                 TopicCommand::Subscribe { id, filter: Some(filter), user: UserId(16) },

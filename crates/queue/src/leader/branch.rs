@@ -3,13 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use handfast_protocol::{ConnectionId, QueueName, Timestamp, UserId, Xid};
+use handfast_protocol::{ConnectionId, Timestamp, UserId, Xid};
 
 use super::keyed::BranchKeys;
 use super::limits::{
     ACKNOWLEDGMENT_BYTES, BRANCH_BYTES, HEADER_BYTES_MIN, PART_SLACK_BYTES, RECEIVE_ENCODED_BYTES, SEND_BYTES,
     STAGED_RECORD_BYTES, TRANSACTION_BYTES_MAX, WORK_BYTES_MAX,
 };
+use super::reply_marks::ReplyMarks;
 use super::waiting::WaitId;
 use crate::limits::INLINE_BODY_BYTES_MAX;
 use crate::{Body, BodyId, Load, Loads, MessageKey, OutgoingMessage, QueueId, StageId, Work};
@@ -65,8 +66,7 @@ pub(super) struct LiveBranch {
     pub taken: Loads,
     /// The branch's sends to the queues of remotes.
     pub outgoing_load: Loads,
-    /// The response queues of the marked messages that it has received (Q29).
-    pub marked: BTreeSet<QueueName>,
+    pub marks: ReplyMarks,
     /// Received messages that the branch moves to other queues (Q9).
     pub moved: BTreeSet<MessageKey>,
     sends: Vec<OutgoingMessage>,
@@ -121,7 +121,7 @@ impl LiveBranch {
             sent: Loads::default(),
             taken: Loads::default(),
             outgoing_load: Loads::default(),
-            marked: BTreeSet::new(),
+            marks: ReplyMarks::default(),
             moved: BTreeSet::new(),
             sends: Vec::new(),
             sends_bytes: 0,

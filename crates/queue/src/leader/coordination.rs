@@ -70,7 +70,7 @@ impl Manager {
     ) -> Result<Result<(), RequestRefused>, StoreError> {
         let mut cx = StepContext { state, store, now, out };
         self.resume_deletes(&mut cx);
-        let sent = self.send_in_branch(&mut cx, caller, xid, messages, SendKind::Plain);
+        let sent = self.send_in_branch(&mut cx, caller, xid, messages, SendKind::Plain, None);
         self.finish_step(&mut cx)?;
         Ok(sent.map(drop))
     }

@@ -8,7 +8,7 @@ use super::limits::REQUEST_MESSAGES_MAX;
 use super::locks::Owner;
 use super::purge::occupied_ranges;
 use super::queues::{named, received};
-use super::removals::{Kind, Removal};
+use super::removals::Removal;
 use super::window::Reading;
 use super::{Manager, RequestRefused, Response};
 use crate::command::RemovalFate;
@@ -68,7 +68,7 @@ impl Manager {
             self.ready.touch(key.queue, |window| window.forget(key));
             self.locks.lock(*key, Owner::Command);
         }
-        let command = Command::ReturnDeadLetters { messages: messages.clone(), to };
+        let command = Command::ReturnDeadLetters { messages: messages.clone(), to }.by(caller.user, cx.state.level());
         let continuation = Continuation::ReturnDeadLetters { request: caller.request, messages };
         self.in_flight.propose(cx.out, command, continuation);
         Ok(None)
@@ -123,7 +123,7 @@ impl Manager {
             return Err(RequestRefused::GroupNotFound { group }.into());
         };
         let record = cx.state.queue(*rests_in).expect("the letters of a group rest in a queue");
-        let removal = Removal::new(Kind::Move, caller.request, fate, occupied_ranges(record));
+        let removal = Removal::move_for(caller, fate, occupied_ranges(record));
         self.enqueue_removal(cx, &record.name, record.id, removal)
     }
 }

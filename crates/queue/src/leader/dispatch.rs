@@ -284,7 +284,7 @@ impl Manager {
         if reading.message.more.as_ref().is_some_and(|more| more.acknowledge_queue.is_some()) {
             branch.will_acknowledge();
         }
-        branch.note_mark(&reading.message);
+        branch.marks.note(&reading.message);
         if self.has_limits(queue) {
             self.credit_receive(cx, id, key.queue, Load::of(reading.message.size()));
         }

@@ -15,7 +15,7 @@ use super::limits::{DISTRIBUTION_COST_MAX, DISTRIBUTION_COST_PER_MS, DISTRIBUTIO
 use super::locks::Owner;
 use super::queues::has_expired;
 use super::{Action, Manager, Space};
-use crate::limits::{COPIED_INLINE_BYTES_MAX, TOPICS_PASSED_MAX};
+use crate::limits::{ACTORS_LEVEL, COPIED_INLINE_BYTES_MAX, TOPICS_PASSED_MAX};
 use crate::state::State;
 use crate::topic::{Recipients, Subscription, SubscriptionId, TopicCommand};
 use crate::{Body, Command, Done, Load, Loads, MessageKey, OutgoingMessage, QueueId, Refused, StoredMessage};
@@ -127,8 +127,10 @@ impl Manager {
     ) -> Result<(), StoreError> {
         let Ok(xid) = self.ordinals.allocate_xid() else { return Ok(()) };
         let (state, store) = (cx.state, cx.store);
-        let subscribers: Vec<_> = state.subscribers(topic).filter(|(id, found)| is_active(*id, found)).collect();
-        let filters: usize = subscribers.iter().map(|(_, subscription)| subscription.alternatives.len()).sum();
+        let subscribers = state.subscribers(topic).map(|(id, found)| (id, found, is_active(id, found)));
+        let subscribers: Vec<_> =
+            subscribers.filter(|(.., is_active)| *is_active || state.level() >= ACTORS_LEVEL).collect();
+        let filters: usize = subscribers.iter().map(|(_, subscription, _)| subscription.alternatives.len()).sum();
         let (mut step, mut messages, mut expired) = (Step::default(), Vec::new(), Vec::new());
         let mut from = Some(None);
         while let Some(after) = from.take() {
@@ -164,18 +166,23 @@ impl Manager {
     fn recipients(
         &mut self,
         cx: &StepContext<'_>,
-        subscribers: &[(SubscriptionId, &Subscription)],
+        subscribers: &[(SubscriptionId, &Subscription, bool)],
         (key, message): (MessageKey, &StoredMessage),
         step: &mut Step,
     ) -> Recipients {
-        let mut recipients = Recipients { message: key, accepting: Vec::new(), refusing: Vec::new() };
+        let mut recipients =
+            Recipients { message: key, accepting: Vec::new(), refusing: Vec::new(), suspended: Vec::new() };
         step.messages.push(key);
         if message.topics_passed() >= TOPICS_PASSED_MAX {
             step.has_dead_letters = true;
             return recipients;
         }
         let (input, load) = (FilterInput::from(&message.properties), Load::of(message.size()));
-        for (id, _) in subscribers.iter().filter(|(_, subscription)| subscription.wants(&key, &input)) {
+        for (id, _, is_active) in subscribers.iter().filter(|(_, subscription, _)| subscription.wants(&key, &input)) {
+            if !is_active {
+                recipients.suspended.push(id.queue);
+                continue;
+            }
             let record = cx.state.queue(id.queue).expect("a subscription ends with its queue");
             if record.settings.may_refuse_sends() {
                 if !self.accepts_copy(cx, record, message.body.len(), load) || record.admit_stored(message).is_err() {
@@ -190,12 +197,12 @@ impl Manager {
         if is(Mutant::DistributesInTwo) {
             self.postpone_half(message, &mut recipients.accepting, step);
         }
-        let copies = recipients.accepting.len() + recipients.refusing.len();
+        let copies = recipients.accepting.len() + recipients.refusing.len() + recipients.suspended.len();
         let body = Some(inline_bytes(message)).filter(|bytes| *bytes <= COPIED_INLINE_BYTES_MAX).unwrap_or(0);
         let bytes = copies * (body + usize::try_from(message.properties.size()).unwrap_or(0));
         step.cost += copies + bytes / COPIED_INLINE_BYTES_MAX;
         step.has_expiring |= message.expires_at().is_some();
-        step.has_dead_letters |= !recipients.refusing.is_empty();
+        step.has_dead_letters |= copies > recipients.accepting.len();
         recipients
     }
 

@@ -239,5 +239,5 @@ const _: () = assert!(SWEEP_LOCKED_MAX >= REMOVE_BATCH && SWEEP_LOCKED_MAX >= MO
 /// How often the delete of a temporary queue checks whether its last messages are still in doubt. Nobody waits for it.
 pub const DELETE_RECHECK: Duration = Duration::from_secs(1);
 
-/// The most response queues whose marks one transaction passes on (Q29). It covers a full batch.
+/// The most requests and response queues whose verdicts one transaction passes on (S27). It covers a full batch.
 pub const MARKS_MAX: usize = 1_000;

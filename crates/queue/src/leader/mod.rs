@@ -71,6 +71,7 @@ mod remotes;
 mod removals;
 mod remove_message;
 mod replies;
+mod reply_marks;
 pub mod request;
 mod return_paths;
 mod scheduled;

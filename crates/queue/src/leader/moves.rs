@@ -11,9 +11,10 @@ use super::context::{Reply, StepContext};
 use super::limits::TRANSACTION_BYTES_MAX;
 use super::purge::occupied_ranges;
 use super::queues::named;
-use super::removals::{Kind, Removal};
+use super::removals::Removal;
 use super::{Manager, RequestRefused, Space};
 use crate::command::RemovalFate;
+use crate::limits::ACTORS_LEVEL;
 use crate::{Body, Load, Loads, MessageKey, Moved, OutgoingMessage, QueueId, QueueRecord, Refused, Unprotected};
 
 /// Where a received message goes when its transaction commits, instead of being consumed.
@@ -75,7 +76,8 @@ impl Manager {
                 (record.id, None)
             }
         };
-        let moved = Some(Box::new(Moved { from, size, rejected }));
+        let by = (queue.is_outgoing() && cx.state.level() >= ACTORS_LEVEL).then_some(caller.user);
+        let moved = Some(Box::new(Moved { from, size, rejected, by }));
         let (properties, body, sent_at) = (Properties::default(), Body::Inline(Bytes::new()), message.sent_at);
         let message = OutgoingMessage { queue, id, properties, body, sent_at, moved, more: None };
         let bytes = send_bytes(&message);
@@ -137,8 +139,7 @@ impl Manager {
             self.find_capacity(cx, target.id, load)?;
         }
         let (queue, fate) = (record.id, RemovalFate::MoveTo(target.id));
-        let moves =
-            Removal { left: count.unwrap_or(u64::MAX), ..Removal::new(Kind::Move, caller.request, fate, ranges) };
+        let moves = Removal { left: count.unwrap_or(u64::MAX), ..Removal::move_for(caller, fate, ranges) };
         self.enqueue_removal(cx, name, queue, moves)
     }
 }

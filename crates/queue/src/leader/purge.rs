@@ -161,7 +161,7 @@ impl Manager {
     /// Proposes the next step of the running removal, or finishes it.
     fn next_sweep(&mut self, cx: &mut StepContext<'_>, queue: QueueId) {
         let first = self.removals.first_mut(queue).expect("the removal that steps is first in line");
-        let (kind, fate, left) = (first.kind, first.fate, first.left);
+        let (kind, fate, left, user) = (first.kind, first.fate, first.left, first.user);
         let Some((from, through)) = first.ranges.front().copied().filter(|_| left > 0) else {
             let response = match (kind, first.refused.take()) {
                 (Kind::Move, Some(refused)) => Err(refused.into()),
@@ -201,6 +201,7 @@ impl Manager {
         let batch = if kind == Kind::Move { MOVE_BATCH } else { REMOVE_BATCH };
         let limit = u32::try_from(left.min(batch as u64)).expect("a batch is small");
         let command = Command::Sweep { queue: from.queue, from, through, limit, locked: locked.clone(), fate };
+        let command = command.by(user, cx.state.level());
         self.in_flight.propose(cx.out, command, Continuation::Sweep { queue, through, locked });
     }
 

@@ -99,7 +99,8 @@ impl Manager {
             None => changes.completed(&SettingsInForce::default()),
         };
         let continuation = Continuation::SetQueue { request: caller.request, queue };
-        self.in_flight.propose(cx.out, Command::SetQueue { queue, changes }, continuation);
+        let command = Command::SetQueue { queue, changes }.by(caller.user, cx.state.level());
+        self.in_flight.propose(cx.out, command, continuation);
         Ok(None)
     }
 

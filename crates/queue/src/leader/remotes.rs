@@ -413,7 +413,9 @@ impl Manager {
     ) -> OutgoingMessage {
         let path = self.open_return_path(cx, (queue, source), &mut message);
         let IncomingMessage { id, properties, body, age, deliver_in, order_key, options, class, topic, .. } = message;
+        let undeliverable = matches!(topic, TopicRole::WithheldCopy(_)).then_some(DeadLetterReason::AccessDenied);
         let copied = match topic {
+            TopicRole::WithheldCopy(copied) => Some(copied),
             TopicRole::Copy(copied) if cx.state.level() >= TOPICS_LEVEL => Some(copied),
             _ => None,
         };
@@ -423,7 +425,7 @@ impl Manager {
         // These options have served their purpose, and must not act again if the message is moved to a remote.
         (options.journal, options.await_reached, options.trace_to) = (false, false, None);
         options.time_to_reach_queue = options.time_to_reach_queue.filter(|_| path.returned.is_some());
-        let more = More { deliver_at, order_key, options, class, copied, ..path }.boxed();
+        let more = More { deliver_at, order_key, options, class, copied, undeliverable, ..path }.boxed();
         let age = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
         let sent_at = Timestamp(cx.now.0.saturating_sub(age));
         let body = match body {

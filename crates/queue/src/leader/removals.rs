@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use handfast_protocol::RequestId;
+use handfast_protocol::{Caller, RequestId, UserId};
 
 use super::limits::REMOVALS_PER_QUEUE_MAX;
 use crate::command::RemovalFate;
@@ -22,6 +22,8 @@ pub(super) struct Removal {
     /// `None` for a delete that an earlier leader started.
     pub request: Option<RequestId>,
     pub fate: RemovalFate,
+    /// The user for whom messages are moved (S26).
+    pub user: UserId,
     /// The inclusive ranges that remain to be swept. A purge or move covers the messages that existed when it was
     /// requested, one range per priority level. A delete covers the whole queue.
     pub ranges: VecDeque<(MessageKey, MessageKey)>,
@@ -45,11 +47,16 @@ impl Removal {
         Removal { request: Some(request), ..Removal::internal(kind, fate, ranges) }
     }
 
+    pub fn move_for(caller: &Caller, fate: RemovalFate, ranges: VecDeque<(MessageKey, MessageKey)>) -> Removal {
+        Removal { user: caller.user, ..Removal::new(Kind::Move, caller.request, fate, ranges) }
+    }
+
     /// A removal that the leader starts itself, with no request to respond to.
     pub fn internal(kind: Kind, fate: RemovalFate, ranges: VecDeque<(MessageKey, MessageKey)>) -> Removal {
         Removal {
             kind,
             request: None,
+            user: UserId::ADMINISTRATOR,
             fate,
             ranges,
             removed: 0,

@@ -4,14 +4,13 @@ use bytes::Bytes;
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{Caller, ConnectionId, DeadLetterReason, MessageId, QueueName, Xid};
 
-use super::branch::LiveBranch;
 use super::context::{Reply, StepContext, Stop};
-use super::limits::MARKS_MAX;
 use super::remotes::IncomingMessage;
+use super::reply_marks::requester;
 use super::sends::{Origin, Target, staged_bodies};
 use super::{Manager, NewMessage, RequestRefused, Response};
-use crate::limits::ACKNOWLEDGMENTS_LEVEL;
-use crate::{Loads, MessageKey, QueueId, QueueRecord, SignatureCheck, StoredMessage};
+use crate::limits::{ACKNOWLEDGMENTS_LEVEL, ACTORS_LEVEL};
+use crate::{Actor, Loads, MessageKey, QueueId, QueueRecord, SignatureCheck, StoredMessage};
 
 /// A reply as submitted by its responder.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,26 +30,6 @@ pub(super) enum SendKind {
     Reply { is_allowed: bool },
 }
 
-impl LiveBranch {
-    /// Remembers the mark of a received message. A temporary queue needs none.
-    pub(super) fn note_mark(&mut self, message: &StoredMessage) {
-        let is_marked = message.more.as_ref().is_some_and(|more| more.may_reply);
-        let Some(queue) = message.properties.response_queue.as_ref().filter(|_| is_marked) else { return };
-        let is_temporary = queue.at_remote().map_or(queue.looks_temporary(), |(there, _)| there.looks_temporary());
-        if !is_temporary && self.marked.len() < MARKS_MAX {
-            self.marked.insert(queue.clone());
-        }
-    }
-
-    /// Marks the messages that pass on the response queue of a marked message, so that a later step can reply (Q29).
-    pub(super) fn pass_on_marks(&self, messages: &mut [NewMessage]) {
-        for message in messages {
-            message.may_reply |=
-                message.properties.response_queue.as_ref().is_some_and(|queue| self.marked.contains(queue));
-        }
-    }
-}
-
 impl Manager {
     pub(super) fn send_reply(&mut self, cx: &mut StepContext<'_>, caller: &Caller, reply: NewReply) -> Reply {
         let NewReply { xid, request, mut message, needs_mark } = reply;
@@ -60,7 +39,10 @@ impl Manager {
             self.forget_bodies(cx, caller.connection, &staged_bodies(&[message]));
             return request.map(|_| Some(Response::Sent { ids: Vec::new(), repeated: false }));
         };
-        let StoredMessage { id, properties, more, .. } = request?;
+        let request = request?;
+        let is_checked_again = cx.state.is_of_machine(&queue) && cx.state.level() >= ACTORS_LEVEL;
+        let actor = is_checked_again.then(|| Actor::Requester(requester(&request)));
+        let StoredMessage { id, properties, more, .. } = request;
         let correlation_id = Some(properties.correlation_id).filter(|id| !id.is_empty());
         // A copy, because a slice would keep the whole request in memory.
         let correlation_id: Bytes = correlation_id.map_or(id.to_string().into(), |id| id.to_vec().into());
@@ -71,7 +53,14 @@ impl Manager {
         }
         message.queue = queue;
         let is_allowed = more.is_some_and(|more| more.may_reply) || !needs_mark || is(Mutant::RepliesAnywhere);
-        Ok(Some(self.send_in_branch(cx, caller, &xid, vec![message], SendKind::Reply { is_allowed })?))
+        Ok(Some(self.send_in_branch(
+            cx,
+            caller,
+            &xid,
+            vec![message],
+            SendKind::Reply { is_allowed },
+            actor.as_ref(),
+        )?))
     }
 
     fn replied_message(

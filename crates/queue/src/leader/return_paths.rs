@@ -6,7 +6,7 @@ use handfast_protocol::{DeadLetterReason, QueueName, RemoteName, UserId};
 use super::context::StepContext;
 use super::remotes::IncomingMessage;
 use super::{Manager, RequestRefused};
-use crate::limits::{QUEUES_MAX, WAY_BACK_LEVEL};
+use crate::limits::{ACTORS_LEVEL, QUEUES_MAX, WAY_BACK_LEVEL};
 use crate::remote::{LetterRoute, Refusal, ReturnedLetter};
 use crate::topic::{RequestMark, TopicRole};
 use crate::{More, QueueId, Refused};
@@ -75,6 +75,7 @@ impl Manager {
         let complete = |name: &QueueName| name.at(source?);
         let mut more =
             More { may_reply: message.path.may_reply && cx.state.level() >= WAY_BACK_LEVEL, ..More::default() };
+        more.requester = message.path.requester.take().filter(|_| cx.state.level() >= ACTORS_LEVEL);
         if let TopicRole::PermittedRequest(user) = message.topic
             && let Some(subscriber) = message.properties.response_queue.as_ref().and_then(complete)
         {

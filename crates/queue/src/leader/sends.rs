@@ -25,7 +25,7 @@ use super::send_digests::{Digests, digests};
 use super::{Deliver, Manager, NewBody, NewMessage, RequestRefused, Response, Space, bodies};
 use crate::limits::{ACKNOWLEDGMENTS_LEVEL, INLINE_BODY_BYTES_MAX, MACHINES_LEVEL, ROUTED_BODIES_BYTES_MAX};
 use crate::{
-    Body, BodyId, Command, Load, Loads, More, Once, OutgoingMessage, QueueId, QueueRecord, Refused, Unprotected,
+    Actor, Body, BodyId, Command, Load, Loads, More, Once, OutgoingMessage, QueueId, QueueRecord, Refused, Unprotected,
 };
 
 /// The user, connection and branch that a send comes from.
@@ -85,7 +85,7 @@ impl Manager {
     ) -> Reply {
         match (xid, producer) {
             (Some(xid), Some(_)) => Err(RequestRefused::ProducerInTransaction { xid }.into()),
-            (Some(xid), None) => Ok(Some(self.send_in_branch(cx, caller, &xid, messages, SendKind::Plain)?)),
+            (Some(xid), None) => Ok(Some(self.send_in_branch(cx, caller, &xid, messages, SendKind::Plain, None)?)),
             (None, producer) => {
                 let own = |at: ProducerSequence| ProducerSequence { producer: at.producer.of(caller.user), ..at };
                 self.send_outside(cx, caller, producer.map(|at| SendName::Producer(own(at))), messages)
@@ -158,9 +158,10 @@ impl Manager {
         xid: &Xid,
         messages: Vec<NewMessage>,
         kind: SendKind,
+        actor: Option<&Actor>,
     ) -> Result<Response, RequestRefused> {
         let bodies = staged_bodies(&messages);
-        let sent = self.add_to_branch(cx, caller, xid, messages, kind);
+        let sent = self.add_to_branch(cx, caller, xid, messages, kind, actor);
         if let Err(refused) = &sent {
             self.forget_bodies(cx, caller.connection, &bodies);
             self.capacity.refused += u64::from(refused.is_full());
@@ -174,11 +175,11 @@ impl Manager {
         cx: &mut StepContext<'_>,
         caller: &Caller,
         xid: &Xid,
-        mut messages: Vec<NewMessage>,
+        messages: Vec<NewMessage>,
         kind: SendKind,
+        actor: Option<&Actor>,
     ) -> Result<Response, RequestRefused> {
-        let (id, branch) = self.branches.active(xid)?;
-        branch.pass_on_marks(&mut messages);
+        let (id, _) = self.branches.active(xid)?;
         if messages.iter().any(is_awaited) {
             return Err(RequestRefused::AwaitCombined);
         }
@@ -205,7 +206,13 @@ impl Manager {
         branch.expires = earlier(branch.expires, outgoing.expires);
         branch.bodies.append(&mut outgoing.bodies);
         assert_eq!(bytes, outgoing.messages.iter().map(send_bytes).sum::<usize>(), "what is kept is what was charged");
-        outgoing.messages.into_iter().for_each(|message| branch.add_send(message));
+        for mut message in outgoing.messages {
+            branch.marks.pass_on(&mut message, cx.state.level());
+            if let Some(actor) = actor {
+                message.more.get_or_insert_default().actor = Some(actor.clone());
+            }
+            branch.add_send(message);
+        }
         self.stage_excess_work(cx, id);
         Ok(Response::Sent { ids, repeated: false })
     }

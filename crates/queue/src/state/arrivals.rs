@@ -178,8 +178,13 @@ impl State {
                             self.drop_body_of(overlay, &message);
                             continue;
                         }
+                        let is_withheld = message.more.as_mut().and_then(|more| more.undeliverable.take()).is_some();
                         arrived.places.extend(match message.more.as_mut().and_then(|more| more.returned.take()) {
                             None if queue == QueueId::NOWHERE => self.place_or_drop(overlay, now, message)?,
+                            None if is_withheld => {
+                                let copy = self.stored_form(overlay, now, message);
+                                self.withhold(overlay, queue, copy)?
+                            }
                             None => Some(self.place_send(overlay, now, OutgoingMessage { queue, ..message })?),
                             Some(letter) => Some(self.place_returned(overlay, now, message, *letter)?),
                         });

@@ -2,15 +2,18 @@
 //! copies (Q23), and copies share a large body.
 
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::{DeadLetterReason, Timestamp, Xid};
+use handfast_protocol::{DeadLetter, DeadLetterReason, Timestamp, UserId, Xid};
 use handfast_store::{Overlay, StoreError};
 
 use super::keys::Key;
 use super::staging::delete_body;
 use super::{State, records};
 use crate::limits::{COPIED_INLINE_BYTES_MAX, TOPICS_PASSED_MAX};
-use crate::topic::{Copied, Recipients};
+use crate::topic::{Copied, Recipients, SubscriptionId, SubscriptionKind};
 use crate::{Body, BodyId, Done, MessageKey, More, QueueId, Status, StoredMessage, codec};
+
+/// This text is stored, so all members of a cluster must have the same one (P31).
+const WITHHELD: &str = "the subscription was suspended, because its user lacked a permission";
 
 impl State {
     /// Skips messages that no longer exist or have a holder, and subscribers that are being deleted.
@@ -54,24 +57,26 @@ impl State {
         overlay: &mut Overlay<'_>,
         now: Timestamp,
         mut copy: StoredMessage,
-        Recipients { message: original, mut accepting, mut refusing }: Recipients,
+        Recipients { message: original, mut accepting, mut refusing, mut suspended }: Recipients,
     ) -> Result<(), StoreError> {
         accepting.retain(|queue| self.queues.open_for_use(*queue).is_some());
         refusing.retain(|queue| self.queues.open_for_use(*queue).is_some());
-        self.queues.tally(original.queue).unmatched += u64::from(accepting.is_empty() && refusing.is_empty());
+        suspended.retain(|queue| self.queues.open_for_use(*queue).is_some());
+        self.queues.tally(original.queue).unmatched +=
+            u64::from(accepting.is_empty() && refusing.is_empty() && suspended.is_empty());
         // A refused acknowledgment is no dead letter (P45).
         if copy.properties.drop_expired || copy.class().is_some() || is(Mutant::DropsRefusedCopies) {
             refusing.drain(..).for_each(|_| self.queues.count_dropped());
         }
-        copy.body = self.share_body(overlay, copy.body, (accepting.len() + refusing.len()) as u64)?;
+        copy.body = self.share_body(overlay, copy.body, (accepting.len() + refusing.len() + suspended.len()) as u64)?;
         for queue in accepting {
-            let key = self.place_copy(overlay, queue, &mut copy)?;
+            let key = self.place_copy(overlay, original.queue, queue, &mut copy)?;
             self.queues.tally(queue).sent += 1;
             self.promoted.placed.push(key);
         }
         for queue in refusing {
             // The copy passes through the subscriber, whose settings say where its dead letters go.
-            let key = self.place_copy(overlay, queue, &mut copy)?;
+            let key = self.place_copy(overlay, original.queue, queue, &mut copy)?;
             // These texts are stored, so all members of a cluster must have the same ones (P31).
             let (reason, error) = match self.queue(queue).and_then(|record| record.admit_stored(&copy).err()) {
                 Some(unprotected) => (unprotected.reason(), "the copy lacks what the subscriber's --require demands"),
@@ -84,19 +89,55 @@ impl State {
             let stored = records::must_get(overlay, &Key::Message(key), codec::decode_message)?;
             self.move_to_dead_letters(overlay, now, &key, stored, reason, status)?;
         }
+        for queue in suspended {
+            self.address_copy(original.queue, queue, &mut copy);
+            self.withhold(overlay, queue, copy.clone())?;
+        }
         Ok(())
     }
 
     fn place_copy(
         &mut self,
         overlay: &mut Overlay<'_>,
+        topic: QueueId,
         queue: QueueId,
         copy: &mut StoredMessage,
     ) -> Result<MessageKey, StoreError> {
+        self.address_copy(topic, queue, copy);
+        self.place(overlay, queue, copy)
+    }
+
+    /// Gives the copy its id and its actor. A subscriber that its own server has named needs no user here (P87).
+    fn address_copy(&mut self, topic: QueueId, queue: QueueId, copy: &mut StoredMessage) {
         if !is(Mutant::CopiesKeepId) {
             copy.id = self.generated_id();
         }
-        self.place(overlay, queue, copy)
+        copy.more.iter_mut().for_each(|more| more.actor = None);
+        if queue.is_outgoing() {
+            let local =
+                self.subscription(SubscriptionId { topic, queue }).filter(|it| it.kind == SubscriptionKind::Local);
+            self.set_actor(copy, queue, local.map_or(UserId::ADMINISTRATOR, |subscription| subscription.user));
+        }
+    }
+
+    /// Dead-letters a copy for a suspended subscription (S29). It bypasses the subscriber's own dead-letter queue,
+    /// where the subscription's user could read it. Returns `None` if the copy is dropped as in Q24.
+    pub(super) fn withhold(
+        &mut self,
+        overlay: &mut Overlay<'_>,
+        subscriber: QueueId,
+        mut copy: StoredMessage,
+    ) -> Result<Option<MessageKey>, StoreError> {
+        if subscriber.is_temporary() || copy.properties.drop_expired || is(Mutant::DropsWithheldCopies) {
+            self.queues.count_dropped();
+            return release_body(overlay, &copy.body).map(|()| None);
+        }
+        let queue = self.queue(subscriber).expect("the caller has looked it up").name.clone();
+        let reason = DeadLetterReason::AccessDenied;
+        copy.group_by(self.grouping(), WITHHELD);
+        copy.dead_letter = Some(DeadLetter { queue, reason, error: WITHHELD.to_owned(), dead_at: copy.arrived_at });
+        self.queues.tally(QueueId::DEAD_LETTER).move_to_dead_letters(reason);
+        self.place(overlay, QueueId::DEAD_LETTER, &copy).map(Some)
     }
 
     /// Returns the body for this number of copies, and counts them as its owners if it is stored out of line.
@@ -124,21 +165,35 @@ impl State {
 }
 
 impl StoredMessage {
+    /// Whether this is a dead letter of a copy that its subscriber was not permitted to get (S29).
+    pub(crate) fn is_withheld(&self) -> bool {
+        self.dead_letter.as_ref().is_some_and(|letter| letter.reason == DeadLetterReason::AccessDenied)
+            && self.more.as_ref().is_some_and(|more| more.copied.is_some())
+    }
+
     pub(crate) fn topics_passed(&self) -> u8 {
         self.more.as_ref().and_then(|more| more.copied.as_ref()).map_or(0, |copied| copied.passed)
     }
 
     /// A copy has none of the original's delivery options. It keeps the delivery time, from which it expires (Q12).
     fn into_copy(mut self, now: Timestamp, copied: Copied) -> StoredMessage {
-        let More { deliver_at, order_key, class, may_reply, options, .. } =
+        let More { deliver_at, order_key, class, may_reply, requester, options, .. } =
             self.more.map(|more| *more).unwrap_or_default();
         // A requester waits for replies under the original's id, and never learns that of a copy.
         let is_request = options.acknowledge_to.is_some() && options.acknowledge_to == self.properties.response_queue;
         if is_request && self.properties.correlation_id.is_empty() {
             self.properties.correlation_id = self.id.to_string().into();
         }
-        let more =
-            More { deliver_at, order_key, class, may_reply, copied: Some(Box::new(copied)), ..More::default() }.boxed();
+        let more = More {
+            deliver_at,
+            order_key,
+            class,
+            may_reply,
+            requester,
+            copied: Some(Box::new(copied)),
+            ..More::default()
+        }
+        .boxed();
         StoredMessage { arrived_at: now, dead_letter: None, dead_attempts: 0, dead_abandoned: 0, more, ..self }
     }
 }

@@ -363,6 +363,8 @@ impl Contents {
             // These records are checked by `Mirror`, `Producers` and `Groups`.
             Key::Leadership
             | Key::Remote(_)
+            | Key::DeadLetterChoice(_)
+            | Key::RemoteTopic(_)
             | Key::Outgoing(_)
             | Key::Stream(_)
             | Key::Refusal(..)

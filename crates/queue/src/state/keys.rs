@@ -33,6 +33,8 @@
 //! | State | 3d OnceTime | time u64, name | - | as Once |
 //! | State | 3e Subscription | topic u32, subscriber u32 | filters with their first sequences, user | until it ends, or either queue is deleted |
 //! | State | 3f References | body u64 | the number of messages that share the body | while there are several |
+//! | State | 40 DeadLetterChoice | queue u32 | user, dead-letter queue, whether permitted | with the setting (S30) |
+//! | State | 41 RemoteTopic | queue u32 | - | from the first subscription on, with its outgoing queue (S28) |
 //! | State | 50 Foreign | as Branch | user, an operator's decision | from prepare to phase two, or until forgotten (P104, P105) |
 //! | State | 2b ProducerResult | name with length byte, first sequence u64 | count, result | the window of its producer (P24) |
 //!
@@ -84,6 +86,8 @@ pub(crate) enum Key {
     IdempotencyTime(Timestamp, ProducerName),
     Subscription(SubscriptionId),
     References(BodyId),
+    DeadLetterChoice(QueueId),
+    RemoteTopic(QueueId),
     Foreign(Xid),
 }
 
@@ -118,6 +122,8 @@ pub(crate) enum KeyKind {
     IdempotencyTime = 0x3d,
     Subscription = 0x3e,
     References = 0x3f,
+    DeadLetterChoice = 0x40,
+    RemoteTopic = 0x41,
     Foreign = 0x50,
 }
 
@@ -150,6 +156,8 @@ impl KeyKind {
         KeyKind::IdempotencyTime,
         KeyKind::Subscription,
         KeyKind::References,
+        KeyKind::DeadLetterChoice,
+        KeyKind::RemoteTopic,
         KeyKind::Foreign,
     ];
 
@@ -193,6 +201,8 @@ impl Key {
             | Key::First(..)
             | Key::Subscription(_)
             | Key::References(_)
+            | Key::DeadLetterChoice(_)
+            | Key::RemoteTopic(_)
             | Key::Idempotency(_)
             | Key::IdempotencyTime(..) => Family::State,
         }
@@ -269,6 +279,8 @@ impl Key {
                 put(&mut bytes, KeyKind::Subscription, &id.topic.0.to_be_bytes());
                 bytes.put_u32(id.queue.0);
             }
+            Key::DeadLetterChoice(queue) => put(&mut bytes, KeyKind::DeadLetterChoice, &queue.0.to_be_bytes()),
+            Key::RemoteTopic(queue) => put(&mut bytes, KeyKind::RemoteTopic, &queue.0.to_be_bytes()),
             Key::References(body) => put(&mut bytes, KeyKind::References, &body.0.to_be_bytes()),
             Key::Idempotency(id) => put(&mut bytes, KeyKind::Idempotency, id.as_str().as_bytes()),
             Key::IdempotencyTime(time, id) => {
@@ -329,6 +341,8 @@ fn decode_state(rest: &mut Rest<'_>) -> Option<Key> {
         KeyKind::Subscription => {
             Key::Subscription(SubscriptionId { topic: QueueId(rest.u32()?), queue: QueueId(rest.u32()?) })
         }
+        KeyKind::DeadLetterChoice => Key::DeadLetterChoice(QueueId(rest.u32()?)),
+        KeyKind::RemoteTopic => Key::RemoteTopic(QueueId(rest.u32()?)),
         KeyKind::References => Key::References(BodyId(rest.u64()?)),
         KeyKind::Idempotency => Key::Idempotency(producer_name(rest.take(rest.0.len())?)?),
         KeyKind::IdempotencyTime => {
@@ -511,6 +525,8 @@ mod tests {
             any::<[u32; 2]>()
                 .prop_map(|ids| Key::Subscription(SubscriptionId { topic: QueueId(ids[0]), queue: QueueId(ids[1]) })),
             any::<u64>().prop_map(|body| Key::References(BodyId(body))),
+            any::<u32>().prop_map(|queue| Key::DeadLetterChoice(QueueId(queue))),
+            any::<u32>().prop_map(|queue| Key::RemoteTopic(QueueId(queue))),
             names().prop_map(Key::Idempotency),
             (any::<u64>(), names()).prop_map(|(time, id)| Key::IdempotencyTime(Timestamp(time), id)),
         ]

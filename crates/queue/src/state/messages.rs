@@ -1,7 +1,7 @@
 //! Adds messages to queues and removes them. This is the only module that writes `Messages` and its indexes.
 
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::{DeadLetter, DeadLetterReason, MessageId, Order, Priority, QueuePart, Timestamp};
+use handfast_protocol::{DeadLetter, DeadLetterReason, MessageId, Order, Priority, QueuePart, Timestamp, UserId};
 use handfast_store::{Overlay, StoreError};
 
 use super::State;
@@ -60,9 +60,25 @@ impl State {
         now: Timestamp,
         send: OutgoingMessage,
     ) -> Result<MessageKey, StoreError> {
-        let OutgoingMessage { queue, id, properties, body, sent_at, moved: _, more } = send;
+        let (queue, message) = (send.queue, self.stored_form(overlay, now, send));
+        self.queues.tally(queue).sent += 1;
+        // A scheduled message for a remote waits at the remote.
+        let waits = message.deliver_at().is_some_and(|at| at > now) && !queue.is_outgoing();
+        let queue = if waits { self.queues.part(overlay, now, queue, QueuePart::Later) } else { queue };
+        self.place(overlay, queue, &message)
+    }
+
+    /// Takes over the body of a send.
+    #[inline]
+    pub(super) fn stored_form(
+        &mut self,
+        overlay: &mut Overlay<'_>,
+        now: Timestamp,
+        send: OutgoingMessage,
+    ) -> StoredMessage {
+        let OutgoingMessage { queue: _, id, properties, body, sent_at, moved: _, more } = send;
         let body = self.staging.settle(overlay, id, body, INLINE_BODY_BYTES_MAX);
-        let message = StoredMessage {
+        StoredMessage {
             id,
             properties,
             body,
@@ -72,12 +88,7 @@ impl State {
             dead_attempts: 0,
             dead_abandoned: 0,
             more,
-        };
-        self.queues.tally(queue).sent += 1;
-        // A scheduled message for a remote waits at the remote.
-        let waits = message.deliver_at().is_some_and(|at| at > now) && !queue.is_outgoing();
-        let queue = if waits { self.queues.part(overlay, now, queue, QueuePart::Later) } else { queue };
-        self.place(overlay, queue, &message)
+        }
     }
 
     pub(super) fn place_sends(
@@ -103,13 +114,14 @@ impl State {
         queue: QueueId,
         moved: Moved,
     ) -> Result<Option<MessageKey>, StoreError> {
-        let Moved { from, size: _, rejected } = moved;
-        let message = records::must_get(overlay, &Key::Message(from), codec::decode_message)?;
+        let Moved { from, size: _, rejected, by } = moved;
+        let mut message = records::must_get(overlay, &Key::Message(from), codec::decode_message)?;
         let Some(error) = rejected else {
             if self.is_gone_temporary(queue) {
                 self.acknowledge_failure(now, &from, &message, DeadLetterReason::QueueDeleted, "");
                 return self.drop_message(overlay, &from, &message).map(|()| None);
             }
+            self.set_mover(&mut message, &from, queue, by.unwrap_or(UserId::ADMINISTRATOR));
             return self.shift(overlay, &from, message, queue, |message| message.reset_as_new(now)).map(Some);
         };
         let mut status = self.read_status(overlay, &from)?;
@@ -233,7 +245,7 @@ impl State {
         overlay: &mut Overlay<'_>,
         now: Timestamp,
         key: &MessageKey,
-        message: StoredMessage,
+        mut message: StoredMessage,
         reason: DeadLetterReason,
         status: Status,
     ) -> Result<Option<MessageKey>, StoreError> {
@@ -245,7 +257,7 @@ impl State {
         self.queues.tally(key.queue).move_to_dead_letters(reason);
         let entry = self.queues.get(key.queue).expect("the message was counted in it just above");
         let queue = entry.record.name.whole().into_owned();
-        let to = self.route_to_source(&message).or_else(|| self.dead_letter_target(key.queue, &message));
+        let to = self.route_to_source(&message).or_else(|| self.dead_letter_target(key.queue, &mut message));
         let grouping = self.grouping();
         let dead_letter_key = self.shift(overlay, key, message, to.unwrap_or(QueueId::DEAD_LETTER), |message| {
             if message.dead_letter.is_none() {
@@ -269,7 +281,8 @@ impl State {
 
     /// The dead-letter queue for a message in `queue`, or `None` if the configured one is gone or does not take it. In
     /// that case, and when a message is dead-lettered a second time, the default dead-letter queue is used (Q10).
-    pub(super) fn dead_letter_target(&mut self, queue: QueueId, message: &StoredMessage) -> Option<QueueId> {
+    /// The message enters the configured one for the user who has chosen it (S30).
+    pub(super) fn dead_letter_target(&mut self, queue: QueueId, message: &mut StoredMessage) -> Option<QueueId> {
         let settings = self.queues.settings_of(queue).expect("a message dies in a queue that is there");
         if settings.dead_letter.is_none() || message.dead_letter.is_some() {
             return Some(QueueId::DEAD_LETTER);
@@ -278,6 +291,7 @@ impl State {
         // Otherwise a user could put any message into a queue that requires signatures, by rejecting it (S22).
         let takes = |record: &QueueRecord| !record.is_topic() && record.admit_stored(message).is_ok();
         let named = named.filter(|named| *named != queue.whole() && self.queue(*named).is_some_and(takes))?;
+        self.set_actor(message, named, self.dead_letter_actor(queue)?);
         self.dead_letter_queues.0.insert(named);
         Some(named)
     }

@@ -10,6 +10,7 @@
 //! the process (D12).
 
 mod acknowledgments;
+mod actors;
 mod arrivals;
 mod branches;
 mod confirmations;
@@ -50,13 +51,14 @@ mod times;
 mod work;
 
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::{Aside, QueueName, Settings, SettingsInForce, Timestamp, Xid};
+use handfast_protocol::{Aside, QueueName, Settings, SettingsInForce, Timestamp, UserId, Xid};
 use handfast_store::{Overlay, Store, StoreError};
 use std::cell::Cell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub use acknowledgments::Settled;
+pub use actors::DeadLetterChoice;
 pub use branches::PreparedBranch;
 pub use foreign::Forced;
 pub(crate) use foreign::ForeignRecord;
@@ -107,6 +109,7 @@ pub struct State {
     outgoing: OutgoingQueues,
     arrivals: Arrivals,
     return_queues: ReturnQueues,
+    dead_letter_choices: BTreeMap<QueueId, DeadLetterChoice>,
     recent: Recent,
     subscriptions: Subscriptions,
     has_distributed: Aside<bool>,
@@ -143,6 +146,7 @@ impl State {
             outgoing,
             arrivals,
             return_queues: ReturnQueues::open(&overlay)?,
+            dead_letter_choices: actors::open_choices(&overlay)?,
             recent,
             subscriptions: Subscriptions::open(&overlay)?,
             has_distributed: Aside::default(),
@@ -193,7 +197,7 @@ impl State {
         if is(Mutant::AcknowledgesInTwo) {
             self.place_pending(overlay)?;
         }
-        let result = self.execute(overlay, now, command);
+        let result = self.execute(overlay, now, UserId::ADMINISTRATOR, command);
         self.generate_requests(overlay, now);
         if self.generated.has_pending() {
             self.place_generated(overlay)?;
@@ -205,9 +209,11 @@ impl State {
         &mut self,
         overlay: &mut Overlay<'_>,
         now: Timestamp,
+        user: UserId,
         command: Command,
     ) -> Result<Result<Done, Refused>, StoreError> {
         match command {
+            Command::By { user, command } => self.execute(overlay, now, user, *command),
             Command::CreateQueue { name, settings, principal } => {
                 let validated = self.validate_create_queue(&name);
                 Ok(validated.map(|()| Done::Created(self.queues.create(overlay, now, name, settings, principal))))
@@ -219,7 +225,7 @@ impl State {
             Command::DeleteQueue { queue, fate } => Ok(self.apply_delete_queue(overlay, queue, fate)),
             Command::Sweep { queue, from, through, limit, locked, fate } => {
                 let locked = locked.into_iter().collect();
-                self.apply_sweep(overlay, now, Step { queue, from, through, limit, locked, fate })
+                self.apply_sweep(overlay, now, Step { queue, from, through, limit, locked, fate, user })
             }
             Command::Expire { messages } => self.apply_expire(overlay, now, &messages).map(Ok),
             Command::Send { producer, sends } => self.apply_send(overlay, now, producer.as_ref(), sends),
@@ -232,7 +238,9 @@ impl State {
             Command::RollbackPrepared { xid } => self.apply_rollback_prepared(overlay, now, &xid),
             Command::Release { xid } => self.apply_release(overlay, now, &xid).map(Ok),
             Command::Return { messages, blame } => self.apply_return(overlay, now, &messages, &blame).map(Ok),
-            Command::ReturnDeadLetters { messages, to } => self.apply_return_dead_letters(overlay, now, &messages, to),
+            Command::ReturnDeadLetters { messages, to } => {
+                self.apply_return_dead_letters(overlay, now, &messages, to, user)
+            }
             Command::Due { messages } => self.apply_due(overlay, now, &messages).map(Ok),
             Command::SetAside { messages } => self.apply_defer_retries(overlay, now, &messages).map(Ok),
             Command::SendOnce { once, sends } => self.apply_idempotent_send(overlay, now, &once, sends),
@@ -280,6 +288,7 @@ impl State {
             Command::CreateQueue { name, .. } | Command::CreateTemporaryQueue { name, .. } => {
                 self.validate_create_queue(name)
             }
+            Command::By { command, .. } => self.check(overlay, command)?,
             Command::SetQueue { queue, changes } => self.validate_set_queue(*queue, changes),
             Command::DeleteQueue { queue, .. } => self.validate_delete_queue(*queue),
             Command::Sweep { queue, fate, .. } => self.validate_sweep(*queue, *fate),

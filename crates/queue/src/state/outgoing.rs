@@ -309,7 +309,7 @@ impl State {
             self.end_subscriptions(overlay, id);
             self.queues.begin_delete(overlay, id, crate::command::RemovalFate::Discard);
             for emptied in self.queues.parts_of(id).chain([id]).collect::<Vec<_>>() {
-                self.queues.remove(overlay, emptied);
+                self.remove_queue(overlay, emptied);
             }
             self.outgoing.queues.remove(&id);
             self.close_return_queue(overlay, id);

@@ -8,11 +8,12 @@ use bytes::Bytes;
 use handfast_protocol::{DeadLetterReason, Filter, Properties, QueueName, Timestamp, UserId};
 use handfast_store::Overlay;
 
-use super::State;
-use crate::limits::{FILTERS_MAX, REMOTE_FILTERS_BYTES_MAX};
+use super::keys::Key;
+use super::{State, records};
+use crate::limits::{ACTORS_LEVEL, FILTERS_MAX, REMOTE_FILTERS_BYTES_MAX};
 use crate::remote::Refusal;
 use crate::topic::{Alternative, RequestMark, Subscription, SubscriptionId, SubscriptionKind, TopicRefused};
-use crate::{Body, Done, More, OutgoingMessage, QueueId, Refused, StoredMessage};
+use crate::{Body, Done, More, OutgoingMessage, QueueId, Refused, StoredMessage, codec};
 
 /// A header of the first name begins a filter. Each header of the second name adds a condition to it.
 const FILTER: &str = "filter";
@@ -64,10 +65,12 @@ impl State {
         filters
     }
 
-    /// Notes a change that the topic's server has to learn, if that is a remote.
+    /// Notes a change that the topic's server has to learn, if that is a remote. The subscription must still exist.
     pub(super) fn request_later(&mut self, id: SubscriptionId) {
-        if let Some(queue) = self.queue(id.queue).filter(|_| id.topic.is_outgoing()) {
-            self.subscriptions.unsent.push((id.topic, queue.name.clone()));
+        if let Some(queue) = self.queue(id.queue).filter(|_| id.topic.is_outgoing())
+            && let Some(subscription) = self.subscription(id)
+        {
+            self.subscriptions.unsent.push((id.topic, queue.name.clone(), subscription.user));
         }
     }
 
@@ -91,8 +94,12 @@ impl State {
             }
         }
         self.subscriptions.changed.clear();
-        for (topic, queue) in std::mem::take(&mut self.subscriptions.unsent) {
-            let request = self.new_request(now, topic, queue);
+        for (topic, queue, user) in std::mem::take(&mut self.subscriptions.unsent) {
+            if self.level >= ACTORS_LEVEL && self.subscriptions.remote_topics.insert(topic) {
+                records::put(overlay, &Key::RemoteTopic(topic), codec::presence());
+            }
+            let mut request = self.new_request(now, topic, queue);
+            self.set_actor(&mut request, topic, user);
             self.generate(topic, request);
         }
     }
@@ -127,6 +134,9 @@ impl State {
         request.properties.extension =
             subscription.into_iter().flat_map(Subscription::filters).flat_map(headers).collect();
         request.change_more(|more| more.may_reply = subscription.is_some());
+        if let Some(subscription) = subscription {
+            self.set_actor(&mut request, outgoing, subscription.user);
+        }
         Some(request)
     }
 

@@ -8,6 +8,7 @@ use handfast_store::{Overlay, StoreError};
 
 use super::keys::{Key, KeyKind};
 use super::{State, records};
+use crate::topic::SubscriptionId;
 use crate::{QueueId, StoredMessage, codec};
 
 /// The mirror of the records: for each return queue, the remotes to which it is open.
@@ -56,6 +57,22 @@ impl State {
     pub(super) fn close_return_queue(&mut self, overlay: &mut Overlay<'_>, queue: QueueId) {
         for remote in self.return_queues.0.remove(&queue).unwrap_or_default() {
             records::delete(overlay, &Key::ReturnQueue(queue, remote));
+        }
+    }
+
+    /// Refuses the copies that are still on their way when a suspended subscription has ended (S29). The queue stays
+    /// open while it has a subscription at the same remote.
+    pub fn close_subscriber(&mut self, overlay: &mut Overlay<'_>, ended: SubscriptionId) {
+        let remote_of = |id: SubscriptionId| self.outgoing(id.topic).map(|queue| &queue.remote);
+        let is_in_use = self.subscribed_to(ended.queue).any(|(id, _)| remote_of(id) == remote_of(ended));
+        let Some(remote) = remote_of(ended).filter(|_| !is_in_use).cloned() else { return };
+        if let Some(remotes) = self.return_queues.0.get_mut(&ended.queue)
+            && remotes.remove(&remote)
+        {
+            if remotes.is_empty() {
+                self.return_queues.0.remove(&ended.queue);
+            }
+            records::delete(overlay, &Key::ReturnQueue(ended.queue, remote));
         }
     }
 

@@ -39,7 +39,7 @@ impl State {
             dead_abandoned: abandoned,
             more: more.and_then(|more| more.boxed()),
         };
-        let to = self.queues.named(&queue).and_then(|outgoing| self.dead_letter_target(outgoing, &message));
+        let to = self.queues.named(&queue).and_then(|outgoing| self.dead_letter_target(outgoing, &mut message));
         message.group_by(self.grouping(), &error);
         message.dead_letter = Some(DeadLetter { queue, reason, error, dead_at: now });
         self.place(overlay, to.unwrap_or(QueueId::DEAD_LETTER), &message)

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::limits::ERROR_TEXT_BYTES_MAX;
-use handfast_protocol::{DeadLetterReason, QueueName, QueuePart, Timestamp};
+use handfast_protocol::{DeadLetterReason, QueueName, QueuePart, Timestamp, UserId};
 use handfast_store::{Overlay, StoreError};
 
 use super::State;
@@ -106,13 +106,15 @@ impl State {
         now: Timestamp,
         keys: &[MessageKey],
         to: Option<QueueId>,
+        user: UserId,
     ) -> Result<Result<Done, Refused>, StoreError> {
         let letters = match self.validate_return_dead_letters(overlay, keys, to)? {
             Ok(letters) => letters,
             Err(refused) => return Ok(Err(refused)),
         };
         let mut places = Vec::with_capacity(letters.len());
-        for (key, (message, queue)) in keys.iter().zip(letters) {
+        for (key, (mut message, queue)) in keys.iter().zip(letters) {
+            self.set_mover(&mut message, key, queue, user);
             places.push(self.shift(overlay, key, message, queue, |message| message.reset_as_new(now))?);
         }
         Ok(Ok(Done::Committed(places)))

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use handfast_protocol::{Filter, QueueName, UserId};
+use handfast_protocol::{Filter, QueueName, Timestamp, UserId};
 use handfast_store::{Overlay, StoreError};
 
 use super::keys::{Key, KeyKind};
@@ -20,8 +20,10 @@ pub(super) struct Subscriptions {
     bytes: usize,
     /// The topics whose subscriptions the current command has changed.
     pub(super) changed: BTreeSet<QueueId>,
-    /// The remotes' topics and the subscribers for which the current command has to send a request.
-    pub(super) unsent: Vec<(QueueId, QueueName)>,
+    /// The remotes' topics, the subscribers and the users for which the current command has to send a request.
+    pub(super) unsent: Vec<(QueueId, QueueName, UserId)>,
+    /// The outgoing queues that have had a subscription, and therefore lead to topics (S28).
+    pub(super) remote_topics: BTreeSet<QueueId>,
 }
 
 impl Subscriptions {
@@ -31,6 +33,10 @@ impl Subscriptions {
             let subscription = codec::decode_subscription(&value).map_err(|cause| records::unreadable(&key, &cause))?;
             let Key::Subscription(id) = key else { unreachable!("the range holds only keys of its kind") };
             subscriptions.insert(id, subscription);
+        }
+        for (key, _) in records::all(overlay, KeyKind::RemoteTopic)? {
+            let Key::RemoteTopic(queue) = key else { unreachable!("the range holds only keys of its kind") };
+            subscriptions.remote_topics.insert(queue);
         }
         Ok(subscriptions)
     }
@@ -64,6 +70,35 @@ impl Subscriptions {
 impl State {
     pub fn subscription(&self, id: SubscriptionId) -> Option<&Subscription> {
         self.subscriptions.by_topic.get(&id)
+    }
+
+    pub fn all_subscriptions(&self) -> impl Iterator<Item = (SubscriptionId, &Subscription)> {
+        self.subscriptions.by_topic.iter().map(|(id, subscription)| (*id, subscription))
+    }
+
+    /// Whether the queue is a topic, or an outgoing queue that is known to lead to one.
+    pub fn holds_publications(&self, queue: QueueId) -> bool {
+        self.topics().contains(&queue)
+            || self.subscriptions.remote_topics.contains(&queue)
+            || self.subscribers(queue).next().is_some()
+    }
+
+    /// Gives subscriptions to the heir of their user, and requests those to remotes' topics again (S29).
+    pub fn transfer_subscriptions(
+        &mut self,
+        overlay: &mut Overlay<'_>,
+        now: Timestamp,
+        ids: &[SubscriptionId],
+        heir: UserId,
+    ) -> Result<(), StoreError> {
+        for id in ids {
+            if let Some(before) = self.subscription(*id).cloned() {
+                self.subscriptions.put(overlay, *id, Subscription { user: heir, ..before });
+                self.request_later(*id);
+            }
+        }
+        self.generate_requests(overlay, now);
+        self.place_generated(overlay).map(drop)
     }
 
     /// The number of subscriptions, and the size of their filters.
@@ -193,12 +228,12 @@ impl State {
                 None => return Err(TopicRefused::NoFilter { queue, filter }.into()),
             },
         }
+        self.request_later(id);
         if subscription.alternatives.is_empty() {
             self.subscriptions.remove(overlay, id);
         } else {
             self.subscriptions.put(overlay, id, subscription);
         }
-        self.request_later(id);
         Ok(Done::Set)
     }
 
@@ -206,10 +241,10 @@ impl State {
     pub(super) fn end_subscriptions(&mut self, overlay: &mut Overlay<'_>, queue: QueueId) {
         let ended: Vec<_> = self.subscribers(queue).chain(self.subscribed_to(queue)).map(|(id, _)| id).collect();
         for id in ended {
-            self.subscriptions.remove(overlay, id);
             if id.queue == queue {
                 self.request_later(id);
             }
+            self.subscriptions.remove(overlay, id);
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::Timestamp;
+use handfast_protocol::{Timestamp, UserId};
 use handfast_store::{Overlay, StoreError};
 
 use super::State;
@@ -26,6 +26,7 @@ pub(super) struct Step {
     /// cannot commit.
     pub locked: BTreeSet<MessageKey>,
     pub fate: RemovalFate,
+    pub user: UserId,
 }
 
 #[derive(Default)]
@@ -78,7 +79,7 @@ impl State {
         let (removed, next) = self.sweep(overlay, now, &step)?;
         let is_empty = self.queues.get(step.queue).is_some_and(|entry| entry.record.messages == 0);
         if deleting.is_some() && is_empty {
-            self.queues.remove(overlay, step.queue);
+            self.remove_queue(overlay, step.queue);
         }
         Ok(Ok(Done::Swept { removed, next: next.filter(|_| !is_empty) }))
     }
@@ -120,7 +121,7 @@ impl State {
         now: Timestamp,
         step: &Step,
         key: &MessageKey,
-        message: StoredMessage,
+        mut message: StoredMessage,
     ) -> Result<bool, StoreError> {
         let Some(fate) = self.fate_of(key, &message, step.fate) else { return Ok(false) };
         if self.is_in_flight(key) {
@@ -131,6 +132,9 @@ impl State {
         }
         let is_free = self.branches.holder(key).is_none() && !step.locked.contains(key);
         if is_free || (is(Mutant::MovesHeld) && matches!(fate, RemovalFate::MoveTo(_))) {
+            if let RemovalFate::MoveTo(to) = fate {
+                self.set_mover(&mut message, key, to, step.user);
+            }
             self.remove_swept(overlay, now, key, message, fate)?;
             return Ok(true);
         }

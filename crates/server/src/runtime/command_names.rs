@@ -37,6 +37,7 @@ fn of_queue(command: &queue::Command) -> &'static str {
     match command {
         Command::CreateQueue { .. } => "create-queue",
         Command::CreateTemporaryQueue { .. } => "create-temporary-queue",
+        Command::By { command, .. } => of_queue(command),
         Command::SetQueue { .. } => "set-queue",
         Command::DeleteQueue { .. } => "delete-queue",
         Command::Sweep { .. } => "sweep",

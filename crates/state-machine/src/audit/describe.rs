@@ -228,6 +228,7 @@ fn of_coordinator(context: StepContext<'_>, request: &coordinator::Request) -> O
         | Request::EnlistAs { .. }
         | Request::Finish { .. }
         | Request::ListResources
+        | Request::ShowResource { .. }
         | Request::ListTransactions { .. }
         | Request::ShowTransaction { .. } => None,
     }

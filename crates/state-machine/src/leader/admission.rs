@@ -13,7 +13,7 @@ use handfast_protocol::{
 use handfast_queue::leader::{self, Incoming, IncomingBundle, IncomingMessage, Obstacle, RequestRefused};
 use handfast_queue::limits::ROUTED_BODIES_BYTES_MAX;
 use handfast_queue::remote::Refusal as DeliveryRefusal;
-use handfast_queue::topic::TopicRole;
+use handfast_queue::topic::{SubscriptionKind, TopicRole};
 use handfast_queue::{QueueId, SignatureCheck};
 use handfast_store::StoreError;
 use uuid::Uuid;
@@ -22,6 +22,7 @@ use super::Leader;
 use super::authorization::{authorize_queue, cause, confirm_signer};
 use super::remotes::shortened;
 use super::sources::speaks_for;
+use super::topics::{subscription_named, withhold_copies};
 use crate::attachment::{Approach, Attached};
 use crate::event::Action;
 use crate::remotes::Probed;
@@ -70,11 +71,13 @@ impl Leader {
             if let Some(user) = sender.user {
                 confirm_signer(context, user, &message.properties, &mut message.signature);
             }
-            let is_exempt = sender.admit(context, (&incoming.queue, is_older), name.as_deref(), message);
+            sender.restrict_return_path(context, message, None, is_older);
+            let is_exempt = sender.admit(context, &incoming.queue, name.as_deref(), message);
             let is_permitted = denied.is_none() || is_exempt || matches!(message.topic, TopicRole::PermittedRequest(_));
             needs_name |= message.needs_source_name() && is_permitted;
             is_refused |= !is_permitted;
         }
+        withhold_copies(context.state, fetched_from.or(queues.remote_of(incoming.source)), &mut incoming);
         match sender.user {
             Some(user) if is_refused => {
                 self.record_refusal(context, user, &incoming.queue, || cause("deliver to", Rights::WRITE_MESSAGE));
@@ -93,7 +96,7 @@ impl Leader {
         self.submit_to_queues(context, caller, req, out)
     }
 
-    /// Authorizes a delivery that `machine` has signed. Each message has the permissions of its own sender there (P91).
+    /// Authorizes a delivery that `machine` has signed. Each message has the permissions of its own actor there (S26).
     pub(super) fn take_from_machine(
         &mut self,
         context: StepContext<'_>,
@@ -103,26 +106,34 @@ impl Leader {
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         let (remote, queue) = (remote_for(context, machine, incoming.source), &incoming.queue);
-        let (mut senders, mut needs_name, is_open) = (BTreeMap::new(), false, self.is_open_to_machines(context));
+        let (mut actors, mut needs_name, is_open) = (BTreeMap::new(), false, self.is_open_to_machines(context));
         for IncomingBundle { messages, denied, .. } in &mut incoming.bundles {
             *denied = messages.is_empty().then(too_large);
             for message in messages {
                 let user = user_at_source(message);
-                let (sender, refusal) = senders.entry(user.clone()).or_insert_with(|| {
-                    let sender = Sender::of_machine(context, (machine, remote), &user, is_open);
-                    let refusal = sender.refusal(context, queue);
-                    (sender, refusal)
-                });
+                let of = |user: &str| Sender::of_machine(context, (machine, remote), user, is_open);
+                let actor = message.path.actor.as_deref().filter(|_| !is(Mutant::AuthorizesFirstSender));
+                let (actor, refusal) =
+                    actors.entry(actor.map_or_else(|| user.clone(), valid_name)).or_insert_with_key(|name| {
+                        let actor = of(name);
+                        let refusal = actor.refusal(context, queue);
+                        (actor, refusal)
+                    });
+                let sender = message.path.actor.as_ref().map(|_| of(&user));
+                let sender = sender.as_ref().unwrap_or(actor);
+                let requester = message.path.requester.as_deref().map(|name| of(&valid_name(name)));
                 confirm_foreign_signer(context, (machine, &user), message);
-                let is_exempt = sender.admit(context, (queue, false), sender.foreign.as_deref(), message);
+                sender.restrict_return_path(context, message, requester.as_ref(), false);
+                let is_exempt = actor.admit(context, queue, sender.foreign.as_deref(), message);
                 if let Some(refusal) = refusal.as_ref().filter(|_| !is_exempt && !message.topic.is_request()) {
                     denied.get_or_insert_with(|| refusal.clone());
                     let cause = || format!("{} at {machine}", cause("deliver to", Rights::WRITE_MESSAGE));
-                    self.record_refusal(context, sender.user.unwrap_or(UserId::MACHINES), queue, cause);
+                    self.record_refusal(context, actor.user.unwrap_or(UserId::MACHINES), queue, cause);
                 }
                 needs_name |= message.needs_source_name();
             }
         }
+        withhold_copies(context.state, remote, &mut incoming);
         self.record_unprotected_delivery(context, UserId::MACHINES, &incoming);
         let unnamed = || format!("the name {machine} stands for another queue manager here; see: handfast remote list");
         let source_name = needs_name.then(|| remote.cloned().ok_or_else(unnamed));
@@ -190,21 +201,20 @@ impl<'a> Sender<'a> {
         Sender { user: Some(principal), remote, foreign: Some(format!("{user}@{machine}")) }
     }
 
-    /// Sets a message's sender header to `name`, and restricts what the message may ask for. Returns whether it is for
+    /// Sets a message's sender header to `name`, and authorizes a request to subscribe. Returns whether it is for
     /// a temporary queue, which needs no permission.
     fn admit(
         &self,
         context: StepContext<'_>,
-        (queue, is_older): (&QueueName, bool),
+        queue: &QueueName,
         name: Option<&str>,
         message: &mut IncomingMessage,
     ) -> bool {
         let headers = &mut message.properties.extension;
         headers.retain(|(header, _)| header != SENDER_HEADER);
         headers.extend(name.map(|name| (SENDER_HEADER.to_owned(), name.to_owned().into())));
-        self.restrict_return_path(context, message, is_older);
         if message.topic.is_request() {
-            message.topic = self.judge_request(context, queue);
+            message.topic = self.judge_request(context, queue, message);
         }
         let addressee = message.addressee.as_ref().filter(|_| queue.is_all_temporary());
         addressee.and_then(|name| context.state.queue.queue_named(name)).is_some_and(|record| record.id.is_temporary())
@@ -237,7 +247,12 @@ impl<'a> Sender<'a> {
     }
 
     /// A subscription needs ReceiveMessage in place of WriteMessage. That the topic is a return queue does not help.
-    fn judge_request(&self, context: StepContext<'_>, topic: &QueueName) -> TopicRole {
+    /// A remote can always change or end its own subscription, which is suspended if its new user lacks the permission.
+    /// Otherwise it would go on with the permission of its former user (S29).
+    fn judge_request(&self, context: StepContext<'_>, topic: &QueueName, request: &IncomingMessage) -> TopicRole {
+        let subscriber = request.properties.response_queue.as_ref().and_then(|queue| queue.at(self.remote?));
+        let known = subscriber.and_then(|queue| subscription_named(context.state, topic, &queue));
+        let is_own = known.is_some_and(|(_, known)| known.kind == SubscriptionKind::Requested);
         let access = &context.state.access;
         let may = |user| {
             access.is_administrator(user)
@@ -246,7 +261,7 @@ impl<'a> Sender<'a> {
         };
         // One text serves for a missing topic and a missing permission (S7).
         let text = match self.user {
-            Some(user) if may(user) => return TopicRole::PermittedRequest(user),
+            Some(user) if is_own || may(user) => return TopicRole::PermittedRequest(user),
             Some(user) => {
                 let user = self.foreign.clone().unwrap_or_else(|| access.name_of(user).to_string());
                 format!(
@@ -273,12 +288,21 @@ impl<'a> Sender<'a> {
 
     /// Keeps a message from directing replies and acknowledgments to a queue of this server to which its sender could
     /// not deliver. An older source marks no message, and has completed the name of its response queue itself.
-    fn restrict_return_path(&self, context: StepContext<'_>, message: &mut IncomingMessage, is_older: bool) {
+    /// `requester` has named the response queue, if the sender has only forwarded the request (S27).
+    fn restrict_return_path(
+        &self,
+        context: StepContext<'_>,
+        message: &mut IncomingMessage,
+        requester: Option<&Sender<'_>>,
+        is_older: bool,
+    ) {
         let path = &mut message.path;
+        path.requester = requester.and_then(|requester| requester.foreign.clone());
         path.may_reply = message.properties.response_queue.as_ref().is_some_and(|queue| {
             let is_own = || queue.at_remote().is_some_and(|(_, remote)| Some(&remote) == self.remote);
             let is_at_source = path.response_at_source || is_older && is_own();
-            (path.may_reply || is_older) && (is_at_source || self.refusal(context, queue).is_none())
+            (path.may_reply || is_older)
+                && (is_at_source || requester.unwrap_or(self).refusal(context, queue).is_none())
         });
         if let Some(options) = message.options.as_mut().filter(|_| path.acknowledge_at_destination)
             && options
@@ -300,8 +324,11 @@ fn remote_for<'a>(context: StepContext<'a>, machine: &'a MachineName, manager: U
 /// The name in a message's sender header, which its source vouches for. Empty if there is no valid one.
 fn user_at_source(message: &IncomingMessage) -> String {
     let sender = message.properties.extension.iter().find(|(header, _)| header == SENDER_HEADER);
-    let name = sender.and_then(|(_, name)| UserName::new(std::str::from_utf8(name).ok()?).ok());
-    name.map(|name| name.to_string()).unwrap_or_default()
+    sender.and_then(|(_, name)| std::str::from_utf8(name).ok()).map(valid_name).unwrap_or_default()
+}
+
+fn valid_name(name: &str) -> String {
+    UserName::new(name).map(|name| name.to_string()).unwrap_or_default()
 }
 
 /// Like [`confirm_signer`], with the keys that the machine has published. Its local administrator may use any of them.

@@ -8,17 +8,19 @@ use handfast_access::On;
 use handfast_coordinator as coordinator;
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{
-    Caller, CoordinatorId, GlobalId, MessageId, Properties, QueueName, QueuePart, Rights, RightsOn, SENDER_HEADER,
-    Timestamp, UserId, Xid,
+    Caller, CoordinatorId, DeadLetterReason, GlobalId, MessageId, Properties, QueueName, QueuePart, Rights, RightsOn,
+    SENDER_HEADER, Timestamp, UserId, Xid,
 };
 use handfast_queue::leader::SubscriptionChange::{End, Remove};
+use handfast_queue::leader::limits::REQUEST_MESSAGES_MAX;
 use handfast_queue::leader::{self, QueueSearch, RequestRefused};
 use handfast_queue::limits::WAY_BACK_LEVEL;
-use handfast_queue::{Blame, QueueId, QueueRecord, SignatureCheck};
+use handfast_queue::{Blame, GroupId, QueueId, QueueRecord, SignatureCheck};
 use handfast_store::StoreError;
 
 use super::Leader;
 use super::sources::is_other_machine;
+use super::topics::rights_to_remove;
 use crate::event::Action;
 use crate::policy::{Ownership, Permission, Requirements, holds_memory, required_permissions};
 use crate::remotes::RemoteRequest;
@@ -42,7 +44,11 @@ impl Leader {
             name_sender(context, caller.user, &mut req);
             return self.carry_out(context, caller, req, out);
         }
-        if let Err(refusal) = self.authorize(context, caller, &req)? {
+        let authorized = match self.authorize(context, caller, &req)? {
+            Ok(()) => authorize_return(context, caller.user, &req)?,
+            refused => refused,
+        };
+        if let Err(refusal) = authorized {
             if let Some((queue, verb, missing)) = lacking(context, &req, &refusal)? {
                 self.record_refusal(context, caller.user, queue, || cause(verb, missing));
             }
@@ -108,6 +114,7 @@ impl Leader {
             Permission::Authenticated => Ok(()),
             Permission::Queue { rights: Rights::RECEIVE_MESSAGE, .. } if is(Mutant::SkipsPermissionCheck) => Ok(()),
             Permission::Queue { name, rights, verb } => authorize_queue(context, caller.user, name, rights, verb),
+            Permission::Remove { name, verb } => authorize_removal(context, caller.user, name, verb),
             Permission::Send(messages) => messages.iter().try_for_each(|message| {
                 authorize_queue(context, caller.user, &message.queue, Rights::WRITE_MESSAGE, "send to")?;
                 let Some(options) = &message.options else { return Ok(()) };
@@ -133,15 +140,13 @@ impl Leader {
             }
             Permission::Move { from, to } => {
                 let taken = match from {
-                    Some(from) => authorize_queue(context, caller.user, from, Rights::RECEIVE_MESSAGE, "receive from"),
+                    Some(from) => authorize_removal(context, caller.user, from, "receive from"),
                     None => authorize_manager(context, caller.user, OF_DEAD_LETTERS, "take dead letters"),
                 };
                 taken.and_then(|()| authorize_target(context, caller.user, to))
             }
             Permission::Cancel { id, .. } if is_sender(context, caller.user, id)? => Ok(()),
-            Permission::Cancel { queue, .. } => {
-                authorize_queue(context, caller.user, queue, Rights::RECEIVE_MESSAGE, "cancel messages of")
-            }
+            Permission::Cancel { queue, .. } => authorize_removal(context, caller.user, queue, "cancel messages of"),
             Permission::Subscription(request) => super::topics::authorize_subscription(context, caller.user, request),
             Permission::Body(body) if self.shown.includes(caller, body) => Ok(()),
             Permission::Body(body) => Err(Refusal::Queue(RequestRefused::BodyNotStaged { body })),
@@ -272,6 +277,7 @@ fn lacking<'a>(
         Permission::Queue { name, rights, verb } if name == queue => (verb, rights),
         Permission::Settings { of, rights, .. } if of == Some(queue) => ("change the settings of", rights),
         Permission::Move { from, .. } if from == Some(queue) => ("receive from", Rights::RECEIVE_MESSAGE),
+        Permission::Remove { verb, .. } => (verb, Rights::RECEIVE_MESSAGE),
         Permission::Recipient(_) => ("see the recipient of", Rights::WRITE_MESSAGE),
         Permission::Cancel { .. } => ("cancel messages of", Rights::RECEIVE_MESSAGE),
         Permission::Subscription(request) if request.topic == *queue => ("subscribe to", Rights::RECEIVE_MESSAGE),
@@ -475,6 +481,49 @@ fn authorize_target(context: StepContext<'_>, user: UserId, to: Option<&QueueNam
     to.map_or(Ok(()), |to| authorize_queue(context, user, to, Rights::WRITE_MESSAGE, "send to"))
 }
 
+fn authorize_removal(
+    context: StepContext<'_>,
+    user: UserId,
+    name: &QueueName,
+    verb: &'static str,
+) -> Result<(), Refusal> {
+    authorize_queue(context, user, name, rights_to_remove(context, name), verb)
+}
+
+/// A dead letter that was denied its queue has no permission to enter it but that of the user who returns it (S26).
+fn authorize_return(context: StepContext<'_>, user: UserId, req: &Request) -> Result<Result<(), Refusal>, StoreError> {
+    let queues = &context.state.queue;
+    let check = |queue: &QueueName, reason| match reason {
+        // A reply has this reason too if its queue did not exist, and so could not be checked.
+        DeadLetterReason::BadDestinationQueue if !queues.is_of_remote(queue) => {
+            authorize_target(context, user, Some(queue))
+        }
+        DeadLetterReason::AccessDenied => authorize_target(context, user, Some(queue)),
+        _ => Ok(()),
+    };
+    match req {
+        Request::Queue(leader::Request::ReturnDeadLetters { ids, to: None }) => {
+            for id in ids.iter().take(REQUEST_MESSAGES_MAX) {
+                let Some(key) = queues.dead_letter_key(context.store, *id)? else { continue };
+                let letter = queues.message(context.store, &key)?.and_then(|message| message.dead_letter);
+                if let Some(Err(refusal)) = letter.map(|letter| check(&letter.queue, letter.reason)) {
+                    return Ok(Err(refusal));
+                }
+            }
+            Ok(Ok(()))
+        }
+        Request::Queue(leader::Request::ReturnGroup { group, to: None })
+            if !context.state.access.is_administrator(user) =>
+        {
+            Ok(match *group {
+                GroupId::OTHERS => Err(denied(context, user, "return a group of mixed causes", None, Rights::NONE)),
+                group => queues.group(group).map_or(Ok(()), |group| check(&group.queue, group.reason)),
+            })
+        }
+        _ => Ok(Ok(())),
+    }
+}
+
 /// Maps a permission to the one that a part of the queue requires. A journal has its own permission, because receiving
 /// from a queue must not reveal what other users received.
 pub(super) fn rights_on_part(part: Option<QueuePart>, rights: Rights) -> Rights {
@@ -537,6 +586,7 @@ fn authorize_dead_letters(
         if !has.include(Rights::PEEK_MESSAGE) {
             return Ok(Err(Refusal::Queue(RequestRefused::DeadLetterNotFound { id: *id })));
         }
+        let rights = if rights == Rights::RECEIVE_MESSAGE { rights_to_remove(context, &origin.name) } else { rights };
         if !has.include(rights) {
             return Ok(Err(denied(context, user, verb, Some(origin), rights & !has)));
         }

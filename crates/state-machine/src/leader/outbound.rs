@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use handfast_protocol::{Acknowledge, DeliveryOptions, QueueName, RemoteName};
+use handfast_protocol::{Acknowledge, DeliveryOptions, QueueName, RemoteName, UserId};
 use handfast_queue::remote::{Departure, OutgoingQueue, ReturnPath, ReturnedLetter};
 use handfast_queue::topic::TopicRole;
-use handfast_queue::{More, StoredMessage};
+use handfast_queue::{Actor, More, StoredMessage};
 
 use crate::limits::{KEYS_VERSION, WAY_BACK_VERSION};
 use crate::remotes::{OutboundBundle, OutboundMessage};
@@ -85,10 +85,12 @@ fn outbound_message(context: StepContext<'_>, outgoing: &OutgoingQueue, message:
     let age = context.now.since(begins);
     let deliver_in = deliver_at.map(|at| at.since(context.now)).filter(|span| !span.is_zero());
     let since_commit = message.reach_deadline().map_or(Duration::ZERO, |_| context.now.since(message.arrived_at));
+    let actor = message.more.as_deref().and_then(|more| actor_name(context, more));
     let StoredMessage { id, mut properties, body, more, dead_letter, dead_attempts, dead_abandoned, .. } = message;
-    let More { order_key, mut options, class, may_reply, letter_route, addressee, copied, subscription, .. } =
-        more.map(|more| *more).unwrap_or_default();
-    let mut path = ReturnPath { may_reply, ..ReturnPath::default() };
+    let More {
+        order_key, mut options, class, may_reply, requester, letter_route, addressee, copied, subscription, ..
+    } = more.map(|more| *more).unwrap_or_default();
+    let mut path = ReturnPath { may_reply, requester, actor, ..ReturnPath::default() };
     match (dead_letter, letter_route.filter(|_| outgoing.name == QueueName::dead_letter())) {
         (None, _) => {}
         (Some(letter), Some(route)) => {
@@ -130,6 +132,18 @@ fn outbound_message(context: StepContext<'_>, outgoing: &OutgoingQueue, message:
         addressee,
         topic,
     }
+}
+
+/// The user whose permissions the message has at a machine, if not its sender (S26). An administrator can act as any
+/// user, and returns a message for the one who first sent it there.
+fn actor_name(context: StepContext<'_>, more: &More) -> Option<String> {
+    let access = &context.state.access;
+    let returner = more.returned_by.filter(|user| !access.is_administrator(*user)).map(Actor::User);
+    Some(match returner.or_else(|| more.actor.clone())? {
+        Actor::User(UserId::ADMINISTRATOR) => String::new(),
+        Actor::User(user) => access.name_of(user).to_string(),
+        Actor::Requester(name) => name,
+    })
 }
 
 /// Turns `QUEUE@REMOTE` into `QUEUE`, and returns whether the name had that form.

@@ -1,9 +1,9 @@
 //! Topics in the leader: the permissions of subscriptions, the list of them, and the calls that distribute messages.
 
-use handfast_access::On;
-use handfast_protocol::{QueueName, Rights, UserId};
-use handfast_queue::leader::{self, RequestRefused, SubscriptionChange, SubscriptionRequest};
-use handfast_queue::topic::{Subscription, SubscriptionId, SubscriptionKind, TopicCommand};
+use handfast_mutants::{Mutant, is};
+use handfast_protocol::{QueueName, QueuePart, RemoteName, Rights, UserId};
+use handfast_queue::leader::{self, Incoming, RequestRefused, SubscriptionChange, SubscriptionRequest};
+use handfast_queue::topic::{Subscription, SubscriptionId, SubscriptionKind, TopicCommand, TopicRole};
 use handfast_queue::{Command, QueueId};
 use handfast_store::StoreError;
 
@@ -19,7 +19,7 @@ impl Leader {
     /// Proposes the next copies. A few copies that no receive waits for share the fsync of the publisher's next send.
     pub(super) fn distribute(&mut self, context: StepContext<'_>, out: &mut Vec<Action>) -> Result<(), StoreError> {
         let mut actions = Vec::new();
-        let is_active = |id, subscription: &Subscription| has_permissions(context.state, id, subscription);
+        let is_active = |id, subscription: &Subscription| context.state.is_permitted(id, subscription);
         self.manager.distribute(&context.state.queue, context.store, context.now, &is_active, &mut actions)?;
         if actions.is_empty() {
             return Ok(());
@@ -50,24 +50,50 @@ fn name_of(context: StepContext<'_>, queue: QueueId) -> &QueueName {
     &context.state.queue.queue(queue).expect("a subscription ends with its queues").name
 }
 
-/// The subscriber's own server has checked the permission on a subscriber that it has named (P87).
-fn has_permissions(state: &State, id: SubscriptionId, subscription: &Subscription) -> bool {
-    let may = |queue: QueueId, rights| state.access.rights(subscription.user, On(queue.0)).include(rights);
-    may(id.topic, Rights::RECEIVE_MESSAGE)
-        && (subscription.kind == SubscriptionKind::Requested || may(id.queue, Rights::WRITE_MESSAGE))
-}
-
 fn state_of(state: &State, id: SubscriptionId, subscription: &Subscription) -> SubscriptionState {
-    match id.topic.is_outgoing() {
-        true => SubscriptionState::Remote,
-        false if has_permissions(state, id, subscription) => SubscriptionState::Active,
+    match state.is_permitted(id, subscription) {
+        true if id.topic.is_outgoing() => SubscriptionState::Remote,
+        true => SubscriptionState::Active,
         false => SubscriptionState::Suspended,
     }
 }
 
 pub(crate) fn suspended_subscriptions(state: &State) -> usize {
-    let all = state.queue.topics().iter().flat_map(|topic| state.queue.subscribers(*topic));
-    all.filter(|(id, subscription)| state_of(state, *id, subscription) == SubscriptionState::Suspended).count()
+    state.queue.all_subscriptions().filter(|(id, subscription)| !state.is_permitted(*id, subscription)).count()
+}
+
+pub(super) fn subscription_named<'a>(
+    state: &'a State,
+    topic: &QueueName,
+    queue: &QueueName,
+) -> Option<(SubscriptionId, &'a Subscription)> {
+    let id = SubscriptionId { topic: state.queue.queue_named(topic)?.id, queue: state.queue.queue_named(queue)?.id };
+    Some((id, state.queue.subscription(id)?))
+}
+
+/// Marks the copies in a delivery of `remote` that belong to a suspended subscription of this server (S29).
+pub(super) fn withhold_copies(state: &State, remote: Option<&RemoteName>, incoming: &mut Incoming) {
+    for message in incoming.bundles.iter_mut().flat_map(|bundle| &mut bundle.messages) {
+        if let TopicRole::Copy(copied) = &message.topic
+            && let Some(topic) = remote.and_then(|remote| copied.topic.at(remote))
+            && let Some((id, subscription)) = subscription_named(state, &topic, &incoming.queue)
+            && id.topic.is_outgoing()
+            && !state.is_permitted(id, subscription)
+        {
+            message.topic = TopicRole::WithheldCopy(copied.clone());
+        }
+    }
+}
+
+/// The permissions that removing a message of the queue needs. Every subscriber of a topic has ReceiveMessage (S28).
+pub(super) fn rights_to_remove(context: StepContext<'_>, name: &QueueName) -> Rights {
+    let queues = &context.state.queue;
+    let is_shared = name.part() != Some(QueuePart::Journal)
+        && queues.queue_named(&name.whole()).is_some_and(|queue| queues.holds_publications(queue.id));
+    match is_shared && !is(Mutant::LetsSubscribersRemove) {
+        true => Rights::RECEIVE_MESSAGE | Rights::SET_QUEUE_PROPERTIES,
+        false => Rights::RECEIVE_MESSAGE,
+    }
 }
 
 /// Subscribing needs the permissions to receive from the topic and to send to the subscriber. Another user's
@@ -78,9 +104,8 @@ pub(super) fn authorize_subscription(
     SubscriptionRequest { topic, queue, change }: &SubscriptionRequest,
 ) -> Result<(), Refusal> {
     let queues = &context.state.queue;
-    let id = queues.queue_named(topic).zip(queues.queue_named(queue));
-    let known = id.and_then(|(topic, queue)| queues.subscription(SubscriptionId { topic: topic.id, queue: queue.id }));
-    let is_own = known.is_some_and(|known| known.user == user);
+    let known = subscription_named(context.state, topic, queue);
+    let is_own = known.is_some_and(|(_, known)| known.user == user);
     if matches!(change, SubscriptionChange::Add(_) | SubscriptionChange::OnDemand) {
         // Nobody has been granted anything on an outgoing queue that does not exist yet (S25).
         let rights = if queues.queue_named(topic).is_some() { Rights::RECEIVE_MESSAGE } else { Rights::FULL_CONTROL };
@@ -94,7 +119,7 @@ pub(super) fn authorize_subscription(
     if is_own || (known.is_some() && configures()) {
         return Ok(());
     }
-    authorize_queue(context, user, queue, Rights::RECEIVE_MESSAGE, "change the subscriptions of")
+    authorize_queue(context, user, queue, rights_to_remove(context, queue), "change the subscriptions of")
 }
 
 /// Returns one page. It omits other users' subscriptions between this queue and one that the user may not see (S7).

@@ -85,6 +85,7 @@ pub fn requires_session(request: &Request) -> bool {
             | coordinator::Request::ConfirmLoss { .. }
             | coordinator::Request::Adopt { .. }
             | coordinator::Request::ListResources
+            | coordinator::Request::ShowResource { .. }
             | coordinator::Request::ListTransactions { .. }
             | coordinator::Request::ShowTransaction { .. }
             | coordinator::Request::Resolve { .. }

@@ -33,6 +33,7 @@ pub(crate) fn effect(request: &Request) -> Effect {
             | coordinator::Request::Finish { .. } => Effect::InTransaction,
             coordinator::Request::Outcome { .. }
             | coordinator::Request::ListResources
+            | coordinator::Request::ShowResource { .. }
             | coordinator::Request::ListTransactions { .. }
             | coordinator::Request::ShowTransaction { .. } => Effect::None,
             coordinator::Request::Commit { .. }

@@ -83,6 +83,7 @@ pub(crate) fn holds_memory(request: &Request) -> bool {
             | coordinator::Request::ConfirmLoss { .. }
             | coordinator::Request::Adopt { .. }
             | coordinator::Request::ListResources
+            | coordinator::Request::ShowResource { .. }
             | coordinator::Request::ListTransactions { .. }
             | coordinator::Request::ShowTransaction { .. }
             | coordinator::Request::Resolve { .. }
@@ -197,7 +198,9 @@ pub fn response_size(request: &Request) -> ResponseSize {
             | leader::Request::ReturnDeadLetters { .. } => ResponseSize::Small,
         },
         Request::Coordinator(request) => match request {
-            coordinator::Request::ListTransactions { .. } | coordinator::Request::ListResources => ResponseSize::List,
+            coordinator::Request::ListTransactions { .. }
+            | coordinator::Request::ShowResource { .. }
+            | coordinator::Request::ListResources => ResponseSize::List,
             coordinator::Request::Begin { .. }
             | coordinator::Request::Export { .. }
             | coordinator::Request::Join { .. }

@@ -2,7 +2,7 @@
 
 use handfast_access as access;
 use handfast_coordinator as coordinator;
-use handfast_protocol::{CoordinatorId, GlobalId, MessageId, QueueName, Rights, Settings, Xid};
+use handfast_protocol::{CoordinatorId, GlobalId, MessageId, QueueName, QueuePart, Rights, Settings, Xid};
 use handfast_queue::BodyId;
 use handfast_queue::leader::{self, MessageSearch, MoveTarget, NewMessage, SubscriptionRequest};
 
@@ -26,6 +26,11 @@ pub(crate) enum Permission<'a> {
     Queue {
         name: &'a QueueName,
         rights: Rights,
+        verb: &'static str,
+    },
+    /// Permission to remove messages without receiving them from the queue itself (S28).
+    Remove {
+        name: &'a QueueName,
         verb: &'static str,
     },
     /// Permission to send to the queue of each message, and to the queue for its acknowledgments.
@@ -95,7 +100,15 @@ const ANY_USER: Requirements<'static> =
     Requirements { permission: Permission::Authenticated, ownership: Ownership::Nothing };
 
 fn queue<'a>(name: &'a QueueName, rights: Rights, verb: &'static str) -> Requirements<'a> {
+    // Receives from a topic are refused, but not those from its scheduled messages.
+    if rights == Rights::RECEIVE_MESSAGE && name.part() == Some(QueuePart::Later) {
+        return removes(name, verb);
+    }
     Requirements { permission: Permission::Queue { name, rights, verb }, ownership: Ownership::Nothing }
+}
+
+fn removes<'a>(name: &'a QueueName, verb: &'static str) -> Requirements<'a> {
+    Requirements { permission: Permission::Remove { name, verb }, ownership: Ownership::Nothing }
 }
 
 fn on_manager(rights: Rights, verb: &'static str) -> Requirements<'static> {
@@ -208,10 +221,8 @@ fn queue_permissions(request: &leader::Request) -> Requirements<'_> {
         Request::SetQueue { name, changes } => sets(Some(name), changes),
         Request::CreateTemporaryQueue { .. } => ANY_USER,
         Request::DeleteQueue { name, .. } => queue(name, Rights::DELETE_QUEUE, "delete"),
-        Request::Purge { name, .. } => queue(name, Rights::RECEIVE_MESSAGE, "purge"),
-        Request::RemoveMessage { place: Some((name, _)), .. } => {
-            queue(name, Rights::RECEIVE_MESSAGE, "remove messages of")
-        }
+        Request::Purge { name, .. } => removes(name, "purge"),
+        Request::RemoveMessage { place: Some((name, _)), .. } => removes(name, "remove messages of"),
         Request::RemoveMessage { id, place: None } => {
             let (ids, rights) = (std::slice::from_ref(id), Rights::RECEIVE_MESSAGE);
             let permission = Permission::DeadLetters { ids, rights, verb: "remove dead letters of", to: None };
@@ -327,6 +338,8 @@ fn coordinator_permissions(request: &coordinator::Request) -> Requirements<'_> {
         | Request::RemoveResource { .. }
         | Request::Adopt { .. }
         | Request::ConfirmLoss { .. } => on_manager(Rights::SET_PROPERTIES, "change resources"),
+        // Enlisting the resource tells every user as much.
+        Request::ShowResource { .. } => ANY_USER,
         Request::ListResources => on_manager(Rights::GET_PROPERTIES, "see resources"),
         Request::ListTransactions { .. } | Request::ShowTransaction { .. } => {
             on_manager(Rights::GET_PROPERTIES, "see transactions")

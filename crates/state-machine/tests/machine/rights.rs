@@ -237,6 +237,7 @@ fn of_coordinator(things: &Things) -> Vec<Row> {
         ),
         ("remove-resource", Given::Manager(Rights::SET_PROPERTIES), C::RemoveResource { name: name() }, GIVEN),
         ("list-resources", Given::Manager(Rights::GET_PROPERTIES), C::ListResources, GIVEN),
+        ("show-resource", Given::Nothing, C::ShowResource { name: name() }, ALL),
         ("adopt-resource", Given::Manager(Rights::SET_PROPERTIES), C::Adopt { name: name() }, GIVEN),
         ("confirm-loss", Given::Manager(Rights::SET_PROPERTIES), C::ConfirmLoss { name: name() }, GIVEN),
         (

@@ -4,7 +4,7 @@
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use handfast_client::{Handfast, RequestError, TransactionFilter};
+use handfast_client::{Handfast, RefusalCode, RequestError, TransactionFilter};
 use handfast_protocol::{GlobalId, ResourceName};
 
 /// The largest page size that the server returns.
@@ -48,8 +48,23 @@ impl InDoubtCheck {
         known.bound
     }
 
-    /// A transaction that is in doubt at the database, and was begun before the queue was found empty.
+    /// Describes a transaction that is in doubt at the database. A user who may not list transactions learns only their
+    /// number, and so also waits for later ones.
     pub async fn open(&self, handfast: &Handfast, database: &ResourceName) -> Result<Option<String>, RequestError> {
+        match self.earlier(handfast, database).await {
+            Err(error) if error.code() == Some(RefusalCode::AccessDenied) => {
+                let has_any = handfast.resource(database.as_str()).await?.is_some_and(|view| view.in_doubt > 0);
+                let advice = "see: handfast transaction list --in-doubt";
+                Ok(has_any.then(|| format!("a transaction is in doubt at {database}; {advice}")))
+            }
+            found => {
+                Ok(found?.map(|id| format!("{id} is in doubt at {database}; see: handfast transaction show {id}")))
+            }
+        }
+    }
+
+    /// A transaction that is in doubt at the database, and was begun before the queue was found empty.
+    async fn earlier(&self, handfast: &Handfast, database: &ResourceName) -> Result<Option<String>, RequestError> {
         let Some(last) = self.bound() else { return Ok(None) };
         let mut after = None;
         loop {

@@ -66,8 +66,7 @@ pub(crate) async fn check_queues(handfast: &Handfast, queues: &[QueueName]) -> R
 
 /// Fetches the resource's kind from the server, and parses the statements in that SQL dialect.
 async fn statements(handfast: &Handfast, database: Database) -> Result<Statements, TriggerError> {
-    let resources = handfast.resources().await?;
-    let Some(found) = resources.into_iter().find(|view| view.resource.name == database.resource) else {
+    let Some(found) = handfast.resource(database.resource.as_str()).await? else {
         return Err(TriggerError::NoResource { name: database.resource });
     };
     match handfast_drivers::databases::of(found.resource.kind) {

@@ -268,8 +268,7 @@ impl Runner {
         }
         for route in &self.routes.routes {
             let Some(resource) = route.work.database.as_ref().map(Statements::resource) else { continue };
-            if let Some(gtrid) = self.in_doubt_check.open(&self.handfast, resource).await? {
-                let what = format!("{gtrid} is in doubt at {resource}; see: handfast transaction show {gtrid}");
+            if let Some(what) = self.in_doubt_check.open(&self.handfast, resource).await? {
                 self.health.failed(Dependency::Database, &what);
                 return Ok(false);
             }

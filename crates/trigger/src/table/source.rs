@@ -222,9 +222,7 @@ impl TableSource {
     async fn require_none_in_doubt(&self, run: &Run) -> Result<(), Failure> {
         let resource = &self.outbox.resource.value;
         match self.in_doubt.open(&run.handfast, resource).await? {
-            Some(id) => {
-                Err(Failure::Wait(format!("{id} is in doubt at {resource}; see: handfast transaction show {id}")))
-            }
+            Some(text) => Err(Failure::Wait(text)),
             None => Ok(()),
         }
     }

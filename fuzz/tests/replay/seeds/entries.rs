@@ -124,7 +124,8 @@ fn queue_commands() -> Vec<queue::Command> {
     let producer = ProducerName::new("import").unwrap();
     let producer = Some(ProducerSequence { producer, epoch: 1, sequence: 2, mark: 3 });
     let (subscription, filter) = (SubscriptionId { topic: QueueId(1), queue: QueueId(2) }, Filter::new(&["a=b"]).ok());
-    let recipients = Recipients { message: key(7), accepting: vec![QueueId(2)], refusing: vec![QueueId(3)] };
+    let recipients =
+        Recipients { message: key(7), accepting: vec![QueueId(2)], refusing: vec![QueueId(3)], suspended: Vec::new() };
     vec![
         Command::CreateQueue { name, settings: Arc::default(), principal: "ann".to_owned() },
         Command::DeleteQueue { queue: QueueId(1), fate: RemovalFate::Discard },

@@ -71,6 +71,7 @@ impl World {
             }
             Command::Foreign(ForeignCommand::Force { xid, outcome }) => format!("Force {} {outcome}", show_xid(xid)),
             Command::Foreign(ForeignCommand::Forget { xid }) => format!("Forget {}", show_xid(xid)),
+            Command::By { command, .. } => self.show_command(command),
             Command::Topic(command) => self.show_topic_command(command),
         }
     }
@@ -88,7 +89,7 @@ impl World {
                 format!("Distribute {}", self.keys(&messages.iter().map(|to| to.message).collect::<Vec<_>>()))
             }
             TopicCommand::Distribute { messages, .. } => {
-                let show = |Recipients { message, accepting, refusing }: &Recipients| {
+                let show = |Recipients { message, accepting, refusing, .. }: &Recipients| {
                     let refused =
                         if refusing.is_empty() { String::new() } else { format!(" not [{}]", names(refusing)) };
                     format!("{} to [{}]{refused}", self.key(message), names(accepting))

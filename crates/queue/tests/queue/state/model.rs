@@ -126,6 +126,7 @@ impl Model {
             Command::SetAside { messages } => Ok(self.set_aside(&messages)),
             Command::SendOnce { once, sends } => self.send_once(once, sends),
             Command::CreateTemporaryQueue { name, .. } => unreachable!("the simulation of replies has {name}"),
+            Command::By { command, .. } => unreachable!("the simulation of users has {command:?}"),
             Command::Topic(command) => unreachable!("the simulation of topics has {command:?}"),
             Command::Remote(command) => unreachable!("the simulation of delivery has {command:?}"),
             Command::Foreign(command) => unreachable!("the simulation of transaction managers has {command:?}"),

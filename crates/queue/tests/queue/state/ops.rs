@@ -333,7 +333,7 @@ fn moved(model: &Model, from: &MessageKey, queue: QueueId, rejected: bool) -> Ou
     let stored = model.stored(from);
     let size = stored.map_or(0, |stored| stored.properties.size() + stored.body.len() as u64);
     let (properties, body) = (Properties::default(), Body::Inline(Bytes::new()));
-    let moved = Some(Box::new(Moved { from: *from, size, rejected }));
+    let moved = Some(Box::new(Moved { from: *from, size, rejected, by: None }));
     let id = stored.map_or(id(0), |stored| stored.id);
     OutgoingMessage { queue, id, properties, body, sent_at: Timestamp(0), moved, more: None }
 }

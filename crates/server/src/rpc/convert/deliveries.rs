@@ -223,21 +223,28 @@ fn encode_message(message: OutboundMessage) -> v1::DeliveredMessage {
 }
 
 fn return_path(wire: v1::ReturnPath) -> Result<ReturnPath, Malformed> {
-    let v1::ReturnPath { response_at_source, may_reply, acknowledge_at_destination, letter } = wire;
+    let v1::ReturnPath { response_at_source, may_reply, acknowledge_at_destination, requester, actor, letter } = wire;
     let letter = letter.map(|v1::ReturnedLetter { queue, reason, error, attempts, abandoned }| {
         let (queue, reason, error) = (QueueName::new(queue)?, reason.parse()?, shortened(error));
         Ok::<_, Malformed>(Box::new(ReturnedLetter { queue, reason, error, attempts, abandoned }))
     });
-    Ok(ReturnPath { response_at_source, may_reply, acknowledge_at_destination, letter: letter.transpose()? })
+    Ok(ReturnPath {
+        response_at_source,
+        may_reply,
+        acknowledge_at_destination,
+        requester,
+        actor,
+        letter: letter.transpose()?,
+    })
 }
 
 fn encode_return_path(path: ReturnPath) -> v1::ReturnPath {
-    let ReturnPath { response_at_source, may_reply, acknowledge_at_destination, letter } = path;
+    let ReturnPath { response_at_source, may_reply, acknowledge_at_destination, requester, actor, letter } = path;
     let letter = letter.map(|letter| {
         let ReturnedLetter { queue, reason, error, attempts, abandoned } = *letter;
         v1::ReturnedLetter { queue: queue.to_string(), reason: reason.to_string(), error, attempts, abandoned }
     });
-    v1::ReturnPath { response_at_source, may_reply, acknowledge_at_destination, letter }
+    v1::ReturnPath { response_at_source, may_reply, acknowledge_at_destination, requester, actor, letter }
 }
 
 pub fn answered(wire: v1::Delivered) -> Result<LinkEvent, Malformed> {

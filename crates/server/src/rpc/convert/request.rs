@@ -180,6 +180,7 @@ pub fn request(wire: v1::Request) -> Result<Decoded, Malformed> {
         Ask::RemoveResource(wire) => Request::Coordinator(resources::remove(wire)?),
         Ask::AdoptResource(wire) => Request::Coordinator(resources::adopt(wire)?),
         Ask::ConfirmLoss(wire) => Request::Coordinator(resources::confirm_loss(wire)?),
+        Ask::ShowResource(wire) => Request::Coordinator(resources::show(wire)?),
         Ask::ListResources(_) => Request::Coordinator(coordinator::Request::ListResources),
 
         Ask::AttachSource(wire) => Request::Remote(deliveries::attach(wire)?),

@@ -19,6 +19,10 @@ pub fn remove(wire: v1::RemoveResource) -> Result<coordinator::Request, Malforme
     Ok(coordinator::Request::RemoveResource { name: ResourceName::new(wire.name)? })
 }
 
+pub fn show(wire: v1::ShowResource) -> Result<coordinator::Request, Malformed> {
+    Ok(coordinator::Request::ShowResource { name: ResourceName::new(wire.name)? })
+}
+
 pub fn adopt(wire: v1::AdoptResource) -> Result<coordinator::Request, Malformed> {
     Ok(coordinator::Request::Adopt { name: ResourceName::new(wire.name)? })
 }
