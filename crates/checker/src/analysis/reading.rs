@@ -146,6 +146,8 @@ impl<'h> Analysis<'h> {
             | Fact::ReplySeen { .. }
             | Fact::Signed { .. }
             | Fact::Admitted { .. }
+            | Fact::Permission { .. }
+            | Fact::PassedOn { .. }
             | Fact::Subscription { .. }
             | Fact::Drained { .. }
             | Fact::Corrupted

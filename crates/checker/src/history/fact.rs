@@ -62,6 +62,11 @@ pub enum Fact {
     Signed { message: String, sender: Option<String>, signer: Option<String>, queue: String, intact: bool },
     /// The message was seen in a queue that has always required signatures.
     Admitted { message: String, queue: String },
+    /// The user has gained or lost a permission, which is named with its queue and server.
+    Permission { user: String, permission: String, held: bool },
+    /// The user has caused a move, a copy or a reply to `queue`, which `needs` these permissions. `found` lists the
+    /// queues that had the message when all servers were idle again.
+    PassedOn { message: String, user: String, queue: String, needs: Vec<String>, found: Vec<String> },
     /// A queue's subscription to those messages of a topic whose keys begin with `prefix` has reached this step.
     Subscription { topic: String, queue: String, prefix: String, step: SubscriptionStep },
     /// The topic had no message left to distribute.

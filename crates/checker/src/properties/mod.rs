@@ -36,6 +36,7 @@ mod a46_topics;
 mod a50_permissions;
 mod a51_audit;
 mod a52_signatures;
+mod a53_passing_on;
 mod substance;
 
 use crate::analysis::Analysis;
@@ -53,7 +54,7 @@ const fn property(id: &'static str, name: &'static str, check: fn(&Analysis<'_>,
     Property { id, name, check }
 }
 
-const PROPERTIES: [Property; 36] = [
+const PROPERTIES: [Property; 37] = [
     property("S", "substance", substance::check),
     property("A1", "atomicity", a01_atomicity::check),
     property("A2", "votes", a02_votes::check),
@@ -90,6 +91,7 @@ const PROPERTIES: [Property; 36] = [
     property("A50", "rights", a50_permissions::check),
     property("A51", "audit", a51_audit::check),
     property("A52", "signatures", a52_signatures::check),
+    property("A53", "passing on", a53_passing_on::check),
 ];
 
 /// Checks a history against all properties.

@@ -54,7 +54,7 @@ pub(crate) fn message(name: &str, number: u64) -> NewMessage {
     }
 }
 
-pub(super) fn xid(number: u64) -> Xid {
+pub(crate) fn xid(number: u64) -> Xid {
     let gtrid = Gtrid::new(number.to_be_bytes().to_vec()).expect("8 bytes");
     Xid { format_id: 9, gtrid, bqual: Bqual::new(vec![1]).expect("one byte") }
 }

@@ -8,6 +8,7 @@
 //! | `applications` | users, public queues, and a second source |
 //! | `faults`, `routers` | what goes wrong |
 //! | `checks` | the properties of a directory |
+//! | [`passing_on`] | users who move, copy and answer each other's messages |
 //! | [`scenarios`] | sequences that random faults rarely produce, and limits of time |
 
 mod applications;
@@ -16,6 +17,7 @@ mod faults;
 mod keys;
 mod maps;
 mod network;
+pub mod passing_on;
 mod routers;
 pub mod scenarios;
 mod servers;

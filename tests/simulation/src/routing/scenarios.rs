@@ -26,7 +26,7 @@ impl Machines {
         Ok(world)
     }
 
-    fn run_for(&mut self, time: Duration) -> Result<(), Violation> {
+    pub(super) fn run_for(&mut self, time: Duration) -> Result<(), Violation> {
         let end = self.ends.now.after(time);
         self.wait_for(time, |world| hold(world.ends.now >= end, "time", String::new))
     }

@@ -16,6 +16,7 @@ mod lost_commits;
 mod mutants;
 mod pairs;
 mod parties;
+mod passing_on;
 mod regressions;
 mod replies;
 mod routing;

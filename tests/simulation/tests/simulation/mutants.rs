@@ -178,6 +178,12 @@ const OF_OTHERS: &[&str] = &[
     "admits-any-key",
     "admits-other-queues",
     "moves-into-signed",
+    "authorizes-first-sender",
+    "authorizes-forwarder",
+    "lets-subscribers-remove",
+    "keeps-remote-subscriptions",
+    "drops-withheld-copies",
+    "keeps-dead-letter-setting",
 ];
 
 /// Returns a plan that detects the mutant for the expected reason.

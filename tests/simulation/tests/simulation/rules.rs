@@ -7,7 +7,7 @@ use std::fs;
 use handfast_simulation::plan::Mutant;
 
 /// The rule, the fault that it prevents, and the mutants that cause this fault, or tests as `FILE::FUNCTION`.
-const RULES: [(&str, &str, &[&str]); 114] = [
+const RULES: [(&str, &str, &[&str]); 120] = [
     ("P1", "a delayed message about an old transaction ends a new transaction", &["reuses-transaction-ids"]),
     (
         "P2",
@@ -448,6 +448,20 @@ const RULES: [(&str, &str, &[&str]); 114] = [
         "S25",
         "the first sender can read and purge everything that other users send to that queue",
         &["gives-outgoing-to-sender"],
+    ),
+    (
+        "S26",
+        "an intern moves the cashier's note to a queue that only the cashier may write to",
+        &["authorizes-first-sender"],
+    ),
+    ("S27", "a caller names `payouts`, and the first trigger of a chain permits the reply", &["authorizes-forwarder"]),
+    ("S28", "one subscriber purges the messages that all others wait for", &["lets-subscribers-remove"]),
+    ("S29", "a user goes on reading a remote's topic after the revocation", &["keeps-remote-subscriptions"]),
+    ("S29", "an administrator leaves, and committed messages vanish", &["drops-withheld-copies"]),
+    (
+        "S30",
+        "a user whose permission was revoked still writes there, by rejecting messages",
+        &["keeps-dead-letter-setting"],
     ),
     ("S15", "a crash keeps the change and loses the record", &["records-after-change"]),
     ("S18", "a signed order is sent again to another queue", &["admits-other-queues"]),
