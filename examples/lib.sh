@@ -21,7 +21,14 @@
 #   crash NAME                  Kills a server or a program with SIGKILL.
 #   finish NAME                 Waits until a program exits, which it must do with code 0.
 #   lock FILE                   Takes the write lock of a SQLite database, and holds it until `crash lock`.
-#   add_user NAME               Adds a user to the server, and prints the user's access key.
+#
+# Users
+#   add_user NAME               Adds a user to the server, and writes the user's access key to NAME.access.
+#   may_send USER QUEUE...      Grants WriteMessage.
+#   may_trigger USER QUEUE...   Grants what a trigger needs on its own queue.
+#   run_as USER PROGRAM...      Runs a program with the user's access key.
+#   start_as USER NAME PROG...  Likewise, as `start` does.
+#   connect FROM TO [URL]       Makes TO a remote of the server FROM, which logs in there as FROM. Then does `use TO`.
 #
 # Conditions
 #   wait_until COMMAND...       Repeats COMMAND until it succeeds, for at most two minutes.
@@ -77,7 +84,9 @@ serve() {
     address=$host:0
     [ ! -e "$server.url" ] || address=$(sed 's|.*//||; s|#.*||' "$server.url")
     : >"$server.log"
-    start "$server" handfast serve --name "$server" --data "$server.data" --listen "$address" "$@"
+    mkdir -p "$server.secrets"
+    start "$server" env HANDFAST_SECRETS="$work/$server.secrets" \
+        handfast serve --name "$server" --data "$server.data" --listen "$address" "$@"
     wait_until grep -q '^listening on ' "$server.log"
     sed -n 's/^listening on \([^ ]*\).*/\1/p' "$server.log" >"$server.url"
     use "$server"
@@ -120,7 +129,39 @@ lock() {
 }
 
 add_user() {
-    handfast user add "$1" --output json 2>>setup.log | jq --exit-status --raw-output .key
+    handfast user add "$1" --output json 2>>setup.log | jq --exit-status --raw-output .key >"$1.access"
+}
+
+may_send() (
+    user=$1
+    shift
+    for queue; do handfast queue grant "$queue" "$user" WriteMessage; done
+)
+
+may_trigger() (
+    user=$1
+    shift
+    for queue; do handfast queue grant "$queue" "$user" GetQueueProperties ReceiveMessage; done
+)
+
+run_as() {
+    access=$work/$1.access
+    shift
+    HANDFAST_KEY_FILE=$access "$@"
+}
+
+start_as() {
+    access=$work/$1.access process=$2
+    shift 2
+    start "$process" env HANDFAST_KEY_FILE="$access" "$@"
+}
+
+connect() {
+    use "$2"
+    add_user "$1"
+    address=${3:-$(url "$2")}
+    echo "${address%%//*}//:$(cat "$1.access")@${address#*//}" >"$1.secrets/$2"
+    handfast --server "$(url "$1")" remote add "$2" "$address"
 }
 
 has_exited() {
