@@ -125,7 +125,11 @@ impl Cause {
 }
 
 fn advice(cause: &Cause) -> &'static str {
-    if cause.suggests_no_server() { "; is it running? start it with: handfast serve --data DIR" } else { "" }
+    if cause.suggests_no_server() {
+        "; is it running? start it with: handfast serve --data DIR (or handfast-coordinator serve)"
+    } else {
+        ""
+    }
 }
 
 fn write_chain(f: &mut fmt::Formatter<'_>, error: &dyn Error) -> fmt::Result {

@@ -190,7 +190,7 @@ impl QueuesBranch {
         }
     }
 
-    /// Rolls the branch back with its blame. The coordinator rolls it back as well, but without a blame.
+    /// Rolls the branch back with its blame. The coordinator does so too, but an older one without the blame.
     pub(crate) async fn roll_back(self, blame: v1::Blame) {
         if let Err(error) = self.work.session.send_request(self.rollback_of(blame)).await {
             tracing::debug!(server = %self.work.session.server(), %error, "rollback not acknowledged");

@@ -92,6 +92,15 @@ fn decode_version<T: DeserializeOwned>(known: u8, bytes: &[u8]) -> Result<T, Rec
     }
 }
 
+/// `before_first` is the number after which the ids of an epoch begin (P115).
+pub(crate) fn encode_epoch(before_first: u64) -> Bytes {
+    encode_whole(&before_first)
+}
+
+pub(crate) fn decode_epoch(bytes: &[u8]) -> Result<u64, RecordUnreadable> {
+    decode(bytes)
+}
+
 /// The components of a gtrid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 struct IdForm {

@@ -12,6 +12,8 @@ pub enum Command {
     /// Registers a resource. An existing registration is replaced only if it has no in-doubt transactions (P3). ->
     /// [`Done::Recorded`]
     AddResource { resource: Resource },
+    /// Gives a registered resource a new address, even while transactions wait for it (P118). -> [`Done::Recorded`]
+    MoveResource { resource: Resource },
     /// Refused while the resource has in-doubt transactions. -> [`Done::Recorded`]
     RemoveResource { name: ResourceName },
     /// Delegates the decision to the last resource's marker row (P11). `branches` lists the prepared branches, which
@@ -23,6 +25,9 @@ pub enum Command {
     /// Records the outcome that the last resource decided (P12). With `forced`, an operator decided without the
     /// resource (P16). -> [`Done::Decided`]
     Conclude { id: GlobalId, outcome: Outcome, forced: bool },
+    /// Records an operator's decision for prepared branches whose outcome is not in the log (P115). ->
+    /// [`Done::Decided`]
+    Resolve { id: GlobalId, outcome: Outcome, branches: Vec<Branch> },
     /// Records that a branch applied the decision or completed heuristically. A heuristic outcome retains the
     /// transaction until [`Command::Forget`]. A transaction that has no record gets a new one. -> [`Done::Ended`] for
     /// the last open branch, otherwise [`Done::Recorded`]

@@ -124,6 +124,16 @@ pub const FORGETTING_PERIOD: Duration = Duration::from_secs(1);
 /// application requested needs no entry.
 pub const REASONS_KEPT_MAX: usize = 10_000;
 
+/// The number of unlogged rollbacks that an epoch is assumed not to exceed (P115). Beyond it, an operator resolves the
+/// epoch's orphaned branches. The random start of a lost epoch falls into this span once in 65,536 times.
+pub const UNLOGGED_IDS_MAX: u64 = 1 << 32;
+
+/// How long the response to a rollback waits at most for other queue managers to count it (P117).
+pub const ABORT_ANSWER_MAX: Duration = Duration::from_secs(2);
+
+/// The maximum number of transactions that the description of a resource's problem names.
+pub const NAMED_MAX: usize = 5;
+
 /// The maximum number of transactions in one response.
 pub const LISTED_MAX: usize = 1_000;
 

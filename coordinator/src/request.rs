@@ -282,6 +282,13 @@ pub enum RequestRefused {
     NotDelegated { id: GlobalId },
     #[error("transaction {id} is not in doubt and is waiting for its client; an operator can only roll it back")]
     NotInDoubt { id: GlobalId },
+    #[error(
+        "this server cannot know the outcome of transaction {id}, and the wrong one loses messages or processes them \
+         twice; find out what its other resources did, and add --force"
+    )]
+    NeedsForce { id: GlobalId },
+    #[error("resolving transaction {id} requires feature level 14; upgrade every member of the cluster first")]
+    NeedsLevel { id: GlobalId },
     #[error("resource {name} is being added or removed; try again in a moment")]
     BeingChanged { name: ResourceName },
     #[error("transaction {id} has reached the limit of {limit} resources")]

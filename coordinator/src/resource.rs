@@ -15,6 +15,11 @@ pub(crate) fn in_place_of(resource: Resource, registered: &Resource) -> Resource
     Resource { foreign_keys, passwords_bound: registered.passwords_bound, ..resource }
 }
 
+/// Whether `resource` is the registered one at another address (P118).
+pub(crate) fn has_moved(resource: &Resource, registered: &Resource) -> bool {
+    (resource.id, resource.kind) == (registered.id, registered.kind) && resource.address != registered.address
+}
+
 /// The registration of a last resource that a client cached from an earlier transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Remembered {

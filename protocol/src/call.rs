@@ -3,7 +3,8 @@
 use uuid::Uuid;
 
 use crate::{
-    CoordinatorId, GlobalId, Heuristic, Incarnation, MarkerCheck, MarkersFound, Outcome, PrepareVote, ResourceName, Xid,
+    AbortCause, CoordinatorId, GlobalId, Heuristic, Incarnation, MarkerCheck, MarkersFound, Outcome, PrepareVote,
+    ResourceName, Xid,
 };
 
 /// Identifies a coordinator to a resource. Each resource records the identity and compares it on the next attach, which
@@ -49,6 +50,8 @@ pub enum ResourceRequest {
     /// Rolls back a branch. An unknown branch counts as rolled back, not as a heuristic hazard. The response is
     /// [`ResourceResponse::Done`] or [`ResourceResponse::Heuristic`].
     Rollback { xid: Xid },
+    /// Like `Rollback`, for a gRPC service, which may be a queue manager and then needs the cause.
+    Abort { xid: Xid, cause: Box<AbortCause> },
     /// Reads the transaction's outcome or, if there is none, fences the transaction so that it can no longer commit.
     /// Both happen in one durable statement. The response is [`ResourceResponse::Fenced`].
     Fence { id: GlobalId },
@@ -79,6 +82,8 @@ pub enum ResourceResponse {
     UnknownCoordinator,
     Scanned(Vec<Xid>),
     Voted(PrepareVote),
+    /// A vote to roll back that is no objection to the work: the service has restarted, for example.
+    Unable,
     Done,
     Heuristic(Heuristic),
     Fenced(Outcome),

@@ -52,7 +52,7 @@ mod xid;
 pub use acknowledgment::{Acknowledge, AcknowledgmentClass, UnknownClass, UnknownEvent};
 pub use aside::Aside;
 pub use audit::{AuditAction, AuditFilter, AuditPage, AuditRecord};
-pub use blame::Blame;
+pub use blame::{AbortCause, Blame, CountedBlame};
 pub use byte_count::{ByteCountError, exact_byte_count, parse_byte_count, show_byte_count};
 #[allow(deprecated)]
 pub use call::{Ask, Told};

@@ -75,6 +75,8 @@ pub enum RollbackReason {
     Operator,
     /// The commit was requested although this dependent had not used its token, or had not finished.
     Unfinished { dependent: u32 },
+    /// Another coordinator rolled its branch back, for the given reason.
+    Coordinator { reason: String },
 }
 
 impl fmt::Display for RollbackReason {
@@ -89,6 +91,7 @@ impl fmt::Display for RollbackReason {
             RollbackReason::Conflict => f.write_str("a queue or message it used is gone"),
             RollbackReason::Fenced => f.write_str("it ended before its database had committed"),
             RollbackReason::Operator => f.write_str("an operator rolled it back"),
+            RollbackReason::Coordinator { reason } => f.write_str(reason),
             RollbackReason::Unfinished { dependent } => {
                 write!(f, "dependent {dependent} had not finished when the commit was requested")
             }

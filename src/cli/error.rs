@@ -118,7 +118,7 @@ pub enum CommandError {
 /// Suggests starting a server, unless the server is running but at its connection limit or without a leader.
 fn remedy(cause: &handfast_client::Cause) -> &'static str {
     let is_running = !cause.suggests_no_server() || cause.to_string().contains(TOO_MANY_CONNECTIONS);
-    if is_running { "" } else { "; start one with: handfast serve" }
+    if is_running { "" } else { "; start one with: handfast serve (or handfast-coordinator serve)" }
 }
 
 impl CommandError {

@@ -28,6 +28,8 @@ pub struct Args {
 #[derive(Debug, clap::Subcommand)]
 enum Action {
     /// Register a database or service, and create Handfast's tables in a database
+    ///
+    /// Run it again to give a resource a new address, also while transactions wait for that resource.
     Add {
         /// Name of the resource
         #[arg(value_parser = resource_name)]
@@ -124,6 +126,11 @@ impl Args {
             Action::Adopt { name } => {
                 handfast.adopt_resource(name.as_str()).await?;
                 done(&name, "adopted")?;
+                // The permission to adopt does not include the permission to list.
+                let views = handfast.resources().await.unwrap_or_default();
+                if let Some(view) = views.iter().find(|view| view.resource.name == name && !view.problem.is_empty()) {
+                    print_note(&format!("note: {}", view.problem));
+                }
             }
         }
         Ok(Ended::Done)

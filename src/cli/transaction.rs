@@ -36,6 +36,7 @@ enum Action {
     ///
     /// If a database determines the outcome, the server queries it first and refuses a decision that contradicts it.
     /// A branch that is prepared for an external transaction manager or another coordinator requires --force.
+    /// So does a transaction whose outcome a restored server cannot know.
     /// `forget` removes the record of a heuristic outcome after you have reviewed it.
     Resolve {
         /// Transaction ID, as shown by `handfast transaction list`

@@ -49,6 +49,8 @@ fn branches() -> impl Strategy<Value = Vec<Branch>> {
 fn commands() -> impl Strategy<Value = Command> {
     prop_oneof![
         resources().prop_map(|resource| Command::AddResource { resource }),
+        resources().prop_map(|resource| Command::MoveResource { resource }),
+        (ids(), outcomes(), branches()).prop_map(|(id, outcome, branches)| Command::Resolve { id, outcome, branches }),
         names().prop_map(|name| Command::RemoveResource { name }),
         (ids(), names(), branches()).prop_map(|(id, resource, branches)| Command::Delegate { id, resource, branches }),
         (ids(), branches()).prop_map(|(id, branches)| Command::Decide { id, branches }),

@@ -63,6 +63,17 @@ enum CommandForm {
         resource: String,
         loss: LossForm,
     },
+    /// Since feature level 14.
+    MoveResource {
+        name: String,
+        resource: ResourceRecordV2,
+    },
+    /// Since feature level 14.
+    Resolve {
+        id: IdForm,
+        outcome: u8,
+        branches: Vec<String>,
+    },
 }
 
 /// Appends the serialized form of `command`.
@@ -83,6 +94,13 @@ pub fn decode_command(bytes: &[u8]) -> Result<Command, CommandUnreadable> {
 fn to_form(command: &Command) -> CommandForm {
     match command {
         Command::AddResource { resource } => add_resource(resource),
+        Command::MoveResource { resource } => CommandForm::MoveResource {
+            name: resource.name.to_string(),
+            resource: ResourceRecordV2::new(resource, None),
+        },
+        Command::Resolve { id, outcome, branches } => {
+            CommandForm::Resolve { id: (*id).into(), outcome: outcome_number(*outcome), branches: names_of(branches) }
+        }
         Command::RemoveResource { name } => CommandForm::RemoveResource { name: name.to_string() },
         Command::Delegate { id, resource, branches } => {
             CommandForm::Delegate { id: (*id).into(), resource: resource.to_string(), branches: names_of(branches) }
@@ -115,6 +133,12 @@ fn from_form(form: CommandForm) -> Result<Command, RecordUnreadable> {
         }
         CommandForm::AddResourceV2 { name: text, resource } => {
             Command::AddResource { resource: resource.resource(name(text)?)? }
+        }
+        CommandForm::MoveResource { name: text, resource } => {
+            Command::MoveResource { resource: resource.resource(name(text)?)? }
+        }
+        CommandForm::Resolve { id, outcome: number, branches } => {
+            Command::Resolve { id: id.into(), outcome: outcome(number)?, branches: branches_named(branches)? }
         }
         CommandForm::RemoveResource { name: text } => Command::RemoveResource { name: name(text)? },
         CommandForm::Delegate { id, resource, branches } => {

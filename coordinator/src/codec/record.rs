@@ -85,11 +85,12 @@ impl ResourceRecordV2 {
 
     /// Returns `None` if the level 1 format is sufficient.
     pub fn if_needed(resource: &Resource, cleared: Option<GlobalId>) -> Option<ResourceRecordV2> {
+        (!resource.foreign_keys || resource.passwords_bound).then(|| ResourceRecordV2::new(resource, cleared))
+    }
+
+    pub fn new(resource: &Resource, cleared: Option<GlobalId>) -> ResourceRecordV2 {
         let Resource { foreign_keys, passwords_bound, .. } = *resource;
-        let is_needed = !foreign_keys || passwords_bound;
-        let record =
-            || ResourceRecordV2 { first: ResourceRecord::new(resource, cleared), foreign_keys, passwords_bound };
-        is_needed.then(record)
+        ResourceRecordV2 { first: ResourceRecord::new(resource, cleared), foreign_keys, passwords_bound }
     }
 
     pub fn resource(self, name: ResourceName) -> Result<Resource, RecordUnreadable> {

@@ -73,7 +73,7 @@ impl Coordinator {
         &mut self,
         cx: &mut Context<'_>,
         name: &ResourceName,
-        adopt: Option<RequestId>,
+        mut adopt: Option<RequestId>,
         result: Result<ResourceResponse, CallFailed>,
     ) {
         let attachment = self.attachments.get_mut(name).expect("the caller found it");
@@ -83,7 +83,9 @@ impl Coordinator {
             Ok(ResourceResponse::Attached { slots }) => {
                 attachment.slots = slots;
                 attachment.attach_state = AttachState::Attached;
-                attachment.adopted |= adopt.is_some();
+                if !was_attached && !attachment.resource.kind.is_last_resource() && attachment.sweep.adopter.is_none() {
+                    attachment.sweep.adopter = adopt.take();
+                }
                 attachment.attach_attempts = 0;
                 attachment.outage = None;
                 attachment.last_up = Some(cx.now);
@@ -95,7 +97,6 @@ impl Coordinator {
             Ok(_) if was_attached && adopt.is_none() => Ok(Response::Done),
             Ok(_) if is(Mutant::AdoptsWithoutOperator) => {
                 attachment.attach_state = AttachState::Attached;
-                attachment.adopted = true;
                 Ok(Response::Done)
             }
             Ok(reply) => {

@@ -8,7 +8,7 @@ use handfast_protocol::{GlobalId, RequestId, Timestamp, Xid};
 use super::calls::ResourceCall;
 use super::note::NoteTimes;
 use super::verification::Verification;
-use crate::limits::{IN_FLIGHT_MAX, SLOTS_RESERVED};
+use crate::limits::{IN_FLIGHT_MAX, NAMED_MAX, SLOTS_RESERVED};
 use crate::{CallFailed, CallId, Identity, Resource};
 
 #[derive(Debug, Clone)]
@@ -26,8 +26,6 @@ pub(super) struct Attachment {
     /// The time of the last successful attach or health check in this epoch.
     pub last_up: Option<Timestamp>,
     pub attach_attempts: u32,
-    /// Whether the operator confirmed in this epoch that no other data directory uses this database (P3).
-    pub adopted: bool,
     /// The transactions that currently use the resource. At a two-phase resource, each holds a slot.
     pub users: BTreeSet<GlobalId>,
     /// Enlist requests waiting for a slot, in arrival order.
@@ -76,10 +74,10 @@ pub(super) struct Sweep {
     pub ending: BTreeSet<Xid>,
     /// Whether some branches are waiting for a log barrier.
     pub at_barrier: bool,
-    /// Branches of other incarnations, never touched before `adopt` (P3).
-    pub foreign: usize,
-    /// Branches of later epochs, or of this epoch with ids that it has not issued (P1). They are never touched (P8).
-    pub future_epoch: usize,
+    /// Transactions in the last scan whose outcome is not in the log (P115), each with the time when it was first seen.
+    pub unknown: BTreeMap<GlobalId, Timestamp>,
+    /// An `adopt` that waits for the first scan, so that the operator then sees the unknown transactions.
+    pub adopter: Option<RequestId>,
 }
 
 /// The state of marker row deletion (P14).
@@ -107,7 +105,6 @@ impl Attachment {
             outage: None,
             last_up: None,
             attach_attempts: 0,
-            adopted: false,
             users: BTreeSet::new(),
             waiting: BTreeMap::new(),
             queue: VecDeque::new(),
@@ -125,7 +122,7 @@ impl Attachment {
     /// Whether one more branch may be in flight (P9). Branches that wait for the sweep hold slots as well.
     pub fn has_slot(&self) -> bool {
         let limit = self.slots.map_or(IN_FLIGHT_MAX, |slots| slots - SLOTS_RESERVED.min(slots / 2));
-        let orphans = self.sweep.seen.len() + self.sweep.foreign + self.sweep.future_epoch;
+        let orphans = self.sweep.seen.len() + self.sweep.unknown.len();
         self.users.len() + orphans < usize::try_from(limit).unwrap_or(usize::MAX)
     }
 
@@ -168,13 +165,14 @@ impl Attachment {
     }
 
     fn orphans_text(&self) -> Option<String> {
-        let Sweep { foreign, future_epoch, .. } = self.sweep;
-        let name = &self.resource.name;
-        (foreign + future_epoch > 0).then(|| {
+        let count = self.sweep.unknown.len();
+        (count > 0).then(|| {
+            let named: Vec<String> = self.sweep.unknown.keys().take(NAMED_MAX).map(GlobalId::to_string).collect();
             format!(
-                "{foreign} branches there were prepared by another incarnation of this coordinator, and {future_epoch} by a \
-         later or lost epoch; the server leaves them untouched. If no other copy of this data directory is \
-         running, run: handfast resource adopt {name}"
+                "prepared transactions whose outcome this server cannot know: {count} ({}{}); they stay locked until \
+                 you resolve them; see: handfast transaction list --in-doubt",
+                named.join(", "),
+                if count > NAMED_MAX { ", ..." } else { "" }
             )
         })
     }

@@ -197,6 +197,7 @@ impl Coordinator {
 
     /// Frees the slot that a transaction has at a resource.
     pub(super) fn leave(&mut self, cx: &mut Context<'_>, id: GlobalId, name: &ResourceName) {
+        self.aborted_at(cx, id, name);
         if let Some(attachment) = self.attachments.get_mut(name) {
             attachment.users.remove(&id);
             self.admit(cx, name);

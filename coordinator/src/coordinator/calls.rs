@@ -86,7 +86,6 @@ impl Coordinator {
 
     /// Starts a call immediately. The caller enforces the concurrency limit.
     pub(super) fn call(&mut self, out: &mut Vec<Action>, name: &ResourceName, purpose: ResourceCall) {
-        let attachment = self.attachments.get_mut(name).expect("only attached resources are called");
         let xid = |id: GlobalId| id.branch(name.bqual());
         let identity = self.identity;
         let request = match &purpose {
@@ -95,13 +94,13 @@ impl Coordinator {
             ResourceCall::Prepare { id } => ResourceRequest::Prepare { xid: xid(*id) },
             ResourceCall::Notify { id } => match self.transactions.get(id).map(|transaction| transaction.phase) {
                 Some(Phase::Ending { outcome: Outcome::Committed }) => ResourceRequest::Commit { xid: xid(*id) },
-                _ => ResourceRequest::Rollback { xid: xid(*id) },
+                _ => self.rollback_request(*id, name),
             },
             ResourceCall::Fence { id } => {
-                attachment.fencing.insert(*id);
+                self.attachments.get_mut(name).expect("only attached resources are called").fencing.insert(*id);
                 ResourceRequest::Fence { id: *id }
             }
-            ResourceCall::Undo { id } => ResourceRequest::Rollback { xid: xid(*id) },
+            ResourceCall::Undo { id } => self.rollback_request(*id, name),
             ResourceCall::Sweep { xid, outcome: Outcome::Committed } => ResourceRequest::Commit { xid: xid.clone() },
             ResourceCall::Sweep { xid, outcome: Outcome::RolledBack } => ResourceRequest::Rollback { xid: xid.clone() },
             ResourceCall::Clear { from, through } => ResourceRequest::ClearMarkers { from: *from, through: *through },
@@ -110,7 +109,7 @@ impl Coordinator {
         };
         self.last_call += 1;
         let call = CallId(self.last_call);
-        out.push(Action::Call { call, resource: attachment.resource.clone(), request });
+        out.push(Action::Call { call, resource: self.attachments[name].resource.clone(), request });
         self.calls.insert(call, (name.clone(), purpose));
     }
 
@@ -166,7 +165,7 @@ impl Coordinator {
         }
         match purpose {
             ResourceCall::Attach { adopt } => self.attach_completed(cx, &name, adopt, result),
-            ResourceCall::Scan => self.scanned(cx, &name, result),
+            ResourceCall::Scan => self.scanned(cx, &name, result)?,
             ResourceCall::Prepare { id } => self.voted(cx, id, &name, result)?,
             ResourceCall::Notify { id } => self.notified(cx, id, &name, result),
             ResourceCall::Fence { id } => self.fenced(cx, id, &name, result)?,
@@ -206,7 +205,7 @@ fn check_response_type(
             )
         }
         ResourceCall::Scan => matches!(reply, ResourceResponse::Scanned(_)),
-        ResourceCall::Prepare { .. } => matches!(reply, ResourceResponse::Voted(_)),
+        ResourceCall::Prepare { .. } => matches!(reply, ResourceResponse::Voted(_) | ResourceResponse::Unable),
         ResourceCall::Notify { .. } | ResourceCall::Undo { .. } | ResourceCall::Sweep { .. } => {
             matches!(reply, ResourceResponse::Done | ResourceResponse::Heuristic(_))
         }

@@ -40,7 +40,7 @@ impl Coordinator {
         let unfinished = self.transactions[&id].dependents.first_unfinished();
         if let Some(dependent) = unfinished.filter(|_| !is(Mutant::CommitsUnfinished)) {
             self.transactions.get_mut(&id).expect("it is active").committers.push(caller.request);
-            self.rollback(cx, id, RollbackReason::Unfinished { dependent });
+            self.rollback_abandoning(cx, id, RollbackReason::Unfinished { dependent });
             return Ok(());
         }
         if let Some(last) = votes.joining.filter(|_| !is(Mutant::CommitsUnjoined)) {
@@ -139,7 +139,9 @@ impl Coordinator {
         let preparing = self.transactions.get_mut(&id).filter(|found| found.phase == Phase::Preparing);
         let Some(transaction) = preparing else {
             match result {
-                Ok(ResourceResponse::Voted(PrepareVote::ReadOnly | PrepareVote::Rollback)) => self.leave(cx, id, name),
+                Ok(
+                    ResourceResponse::Voted(PrepareVote::ReadOnly | PrepareVote::Rollback) | ResourceResponse::Unable,
+                ) => self.leave(cx, id, name),
                 // The branch is or may be prepared.
                 _ => self.enqueue(cx, name, ResourceCall::Undo { id }),
             }
@@ -149,17 +151,23 @@ impl Coordinator {
         let participant = name.to_string();
         match result {
             Ok(ResourceResponse::Voted(PrepareVote::Commit)) => branch.phase = BranchPhase::Prepared,
-            Ok(ResourceResponse::Voted(PrepareVote::Rollback)) if is(Mutant::TakesRefusalForVote) => {
+            Ok(ResourceResponse::Voted(PrepareVote::Rollback) | ResourceResponse::Unable)
+                if is(Mutant::TakesRefusalForVote) =>
+            {
                 branch.phase = BranchPhase::Prepared
             }
             Ok(ResourceResponse::Voted(PrepareVote::ReadOnly)) => {
                 branch.phase = BranchPhase::ReadOnly;
                 self.leave(cx, id, name);
             }
-            Ok(_) => {
+            Ok(vote) => {
                 branch.phase = BranchPhase::Refused;
-                let reason = "it voted to roll back".to_owned();
-                self.rollback(cx, id, RollbackReason::Refused { participant, reason });
+                let reason = RollbackReason::Refused { participant, reason: "it voted to roll back".to_owned() };
+                if vote == ResourceResponse::Unable || is(Mutant::ForgivesVetoes) {
+                    self.rollback(cx, id, reason);
+                } else {
+                    self.rollback_abandoning(cx, id, reason);
+                }
                 return Ok(());
             }
             Err(_) if is(Mutant::TakesSilenceForVote) => branch.phase = BranchPhase::Prepared,

@@ -173,6 +173,9 @@ impl Coordinator {
         }
         let phase = self.transactions.get(&id).map(|transaction| transaction.phase);
         match (result, phase) {
+            (Ok(ResourceResponse::Fenced(Outcome::RolledBack)), Some(Phase::InDoubt)) if !self.identity.made(id) => {
+                self.marker_is_missing(cx, id, name);
+            }
             (Ok(ResourceResponse::Fenced(outcome)), Some(Phase::InDoubt)) => self.conclude(cx, id, outcome, false),
             (Ok(ResourceResponse::Fenced(reply)), Some(Phase::Concluding { outcome } | Phase::Ending { outcome })) => {
                 if reply != outcome {

@@ -2,7 +2,7 @@
 //! as a dependent, works, prepares its databases and finishes.
 
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::{Caller, ConnectionId, GlobalId, ResourceName, RollbackReason};
+use handfast_protocol::{Caller, ConnectionId, CountedBlame, GlobalId, ResourceName, RollbackReason};
 use handfast_store::StoreError;
 
 use super::{Context, Coordinator};
@@ -183,11 +183,17 @@ impl Coordinator {
     }
 
     /// Rolls back the transactions in which a lost connection had not finished.
-    pub(super) fn dependents_disconnected(&mut self, cx: &mut Context<'_>, connection: ConnectionId) {
+    pub(super) fn dependents_disconnected(
+        &mut self,
+        cx: &mut Context<'_>,
+        connection: ConnectionId,
+        has_vanished: bool,
+    ) {
         for id in self.shared.remove(&connection).unwrap_or_default() {
             let working = self.transactions.get(&id).and_then(|found| found.dependents.working_on(connection));
             if let Some(number) = working.filter(|_| self.is_active(id)) {
-                self.rollback(cx, id, refused_by(number, "its connection was lost before it had finished"));
+                let reason = refused_by(number, "its connection was lost before it had finished");
+                self.rollback_blaming(cx, id, reason, has_vanished.then_some(CountedBlame::Vanished));
             }
         }
     }

@@ -1,6 +1,6 @@
 //! The coordinator's inputs (events) and outputs (actions).
 
-use handfast_protocol::{Caller, ConnectionId, GlobalId, RequestId, RollbackReason};
+use handfast_protocol::{Caller, ConnectionId, CountedBlame, GlobalId, RequestId, RollbackReason};
 
 use super::note::Note;
 use crate::{
@@ -17,6 +17,12 @@ pub enum Event {
     Request {
         caller: Caller,
         request: Request,
+    },
+    /// [`Request::Rollback`] with what the client counts against the received messages (P22).
+    Rollback {
+        caller: Caller,
+        id: GlobalId,
+        blame: Option<CountedBlame>,
     },
     /// The command was applied. The state passed with this event includes its effects.
     Applied {
@@ -72,8 +78,7 @@ pub enum Action {
     RollbackLocal {
         id: GlobalId,
         reason: RollbackReason,
-        /// The client let the transaction time out, and no outage of a resource explains it (P103).
-        is_client_late: bool,
+        blame: Option<CountedBlame>,
     },
     /// A message for the server's log.
     Note(Note),

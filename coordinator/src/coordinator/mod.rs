@@ -4,6 +4,7 @@
 //!
 //! The response to a durable change is sent only after the event that reports the change as applied (D3).
 
+mod aborts;
 mod attaching;
 mod attachment;
 mod begin;
@@ -26,18 +27,20 @@ mod suggestion;
 mod sweep;
 mod timer;
 mod transaction;
+mod unknown;
 mod verification;
 mod views;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use handfast_protocol::{
-    Aside, Caller, ConnectionId, GlobalId, RequestId, ResourceName, RollbackReason, Timestamp, Xid,
+    Aside, Caller, ConnectionId, CountedBlame, GlobalId, RequestId, ResourceName, RollbackReason, Timestamp, Xid,
 };
 use handfast_store::{Store, StoreError};
 
 use crate::state::State;
 use crate::{CallId, Identity, Request, RequestRefused, Response, Votes};
+use aborts::Abort;
 use attachment::Attachment;
 use calls::ResourceCall;
 use dependents::OWNER;
@@ -49,6 +52,7 @@ use verification::Awaited;
 
 pub use event::{Action, Event, Proposal};
 pub use note::Note;
+pub use views::ended_view;
 
 /// The coordinator's in-memory state during one leadership.
 #[derive(Debug, Clone)]
@@ -80,6 +84,8 @@ pub struct Coordinator {
     last_wait_position: u64,
     /// Requests that have no response yet.
     open: BTreeSet<RequestId>,
+    /// Unlogged rollbacks that a service has yet to be told. Each holds a slot there (P9).
+    aborts: BTreeMap<GlobalId, Abort>,
     reasons: Reasons,
     timers: Timers,
     ended: Aside<Ended>,
@@ -133,6 +139,7 @@ impl Coordinator {
             last_barrier: numbers_before(identity),
             last_wait_position: 0,
             open: BTreeSet::new(),
+            aborts: BTreeMap::new(),
             reasons: Reasons::default(),
             timers: Timers::default(),
             ended: Aside::default(),
@@ -166,6 +173,10 @@ impl Coordinator {
         let mut cx = Context { state, store, now, out };
         match event {
             Event::Request { caller, request: req } => self.request(&mut cx, &caller, req),
+            Event::Rollback { caller, id, blame } => {
+                assert!(self.open.insert(caller.request), "a request id is drawn once");
+                self.rollback_requested(&mut cx, &caller, id, blame)
+            }
             Event::Applied { proposal, result } => self.applied(&mut cx, proposal, result),
             Event::Called { call, result } => self.called(&mut cx, call, result),
             Event::Replication { resource, has_standbys } => {
@@ -215,9 +226,9 @@ impl Coordinator {
         self.transactions.get(&id)?.connection
     }
 
-    /// Whether the client disconnected after it requested the commit and before it reported the result.
-    pub fn has_vanished(&self, id: GlobalId) -> bool {
-        self.transactions.get(&id).is_some_and(|transaction| transaction.has_vanished)
+    /// What counts against the messages of a delegated transaction if it rolls back (P22).
+    pub fn blame_of(&self, id: GlobalId) -> Option<CountedBlame> {
+        self.transactions.get(&id)?.blame.clone()
     }
 
     /// Rolls back a transaction whose id no client received, unless it has already ended.
@@ -255,9 +266,9 @@ impl Coordinator {
             Request::Finish { id, dependent, prepared } => self.finish(cx, caller, (id, dependent), &prepared)?,
             Request::Commit { id, votes } => self.commit(cx, caller, id, votes)?,
             Request::Report { id, report } => self.report(cx, caller, id, report)?,
-            Request::Rollback { id } => self.rollback_requested(cx, caller, id)?,
+            Request::Rollback { id } => self.rollback_requested(cx, caller, id, None)?,
             Request::Outcome { id, wait } => self.outcome_requested(cx, request, id, wait)?,
-            Request::AddResource { resource } => self.add_resource(cx, request, resource),
+            Request::AddResource { resource } => self.add_resource(cx, request, resource)?,
             Request::RemoveResource { name } => self.remove_resource(cx, request, name),
             Request::ListResources => self.list_resources(cx, request, None),
             Request::ShowResource { name } => self.list_resources(cx, request, Some(&name)),
@@ -281,6 +292,7 @@ impl Coordinator {
                 Timer::Fence(id) => self.query_marker(cx, id),
                 Timer::Notify(id, name) => self.retry_notify(cx, id, &name),
                 Timer::PhaseTwo(id) => self.phase_two_is_late(cx, id),
+                Timer::Abort(id) => self.respond_to_aborted(cx, id),
                 Timer::Resolvers(id) => self.respond_to_resolvers(cx, id),
                 Timer::Watch(id, request) => self.watch_passed(cx, id, request),
                 Timer::Attach(name) => self.attach_again(cx, &name),

@@ -23,6 +23,10 @@ pub enum Note {
     Forced { id: GlobalId, outcome: Outcome, resource: ResourceName },
     /// An operator completed a prepared branch of another coordinator (P104). The host writes this note.
     ForcedBranch { xid: Xid, outcome: Outcome },
+    /// Requires action: neither the log nor the resource has the outcome of a prepared transaction (P115).
+    Unknown { id: GlobalId, resource: ResourceName },
+    /// Requires action: another coordinator commits a branch that is not here (P116). The host writes this note.
+    LostBranch { xid: Xid },
     /// A resource that was given up on came back, and its branch was completed as decided.
     EndedLate { id: GlobalId, outcome: Outcome, resource: ResourceName },
 }
@@ -62,6 +66,16 @@ impl fmt::Display for Note {
                 f,
                 "an operator forced an outcome without its coordinator: transaction {xid} is {outcome} here. Reconcile \
                  the data manually; see: handfast transaction show {xid}"
+            ),
+            Note::Unknown { id, resource } => write!(
+                f,
+                "transaction {id} is in doubt at {resource}, and this server cannot know its outcome. It waits for an \
+                 operator; see: handfast transaction show {id}"
+            ),
+            Note::LostBranch { xid } => write!(
+                f,
+                "transaction {xid} has committed at its coordinator, but is neither prepared nor committed here, so a \
+                 restore has lost its work. Reconcile the data manually"
             ),
             Note::EndedLate { id, outcome, resource } => {
                 write!(

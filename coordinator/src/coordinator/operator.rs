@@ -23,6 +23,9 @@ impl Coordinator {
         force: bool,
     ) -> Result<(), StoreError> {
         let Some(transaction) = self.transactions.get_mut(&id) else {
+            if self.is_unknown(id) {
+                return self.resolve_unknown(cx, id, Resolver { request, outcome, force });
+            }
             let response = self.resolved_already(cx, id, outcome)?;
             self.respond(cx, request, response);
             return Ok(());

@@ -87,6 +87,7 @@ impl Coordinator {
                 Ok(KnownOutcome::RolledBack(RollbackReason::Fenced))
             }
             Recorded::Delegated => Ok(KnownOutcome::Undecided(crate::TransactionState::InDoubt)),
+            _ if self.is_unknown(id) => Ok(KnownOutcome::Undecided(crate::TransactionState::InDoubt)),
             Recorded::Forgotten => Ok(KnownOutcome::Forgotten),
             Recorded::Unknown if !self.has_issued(id) => Err(RequestRefused::NotActive { id }),
             Recorded::Unknown if id.epoch < self.identity.epoch => {

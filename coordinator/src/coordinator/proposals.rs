@@ -3,6 +3,7 @@
 use handfast_protocol::{GlobalId, Heuristic, Outcome, RequestId, ResourceName, Xid};
 use handfast_store::StoreError;
 
+use super::transaction::Resolver;
 use super::verification::Awaited;
 use super::{Action, Context, Coordinator, Proposal};
 use crate::{Command, Done, KnownOutcome, Refused, Response};
@@ -16,6 +17,10 @@ pub(super) enum Pending {
     Conclude {
         id: GlobalId,
         outcome: Outcome,
+    },
+    Resolve {
+        id: GlobalId,
+        resolver: Resolver,
     },
     /// `request` is set if an operator gave up on the branch.
     Acknowledge {
@@ -42,6 +47,10 @@ pub(super) enum Pending {
         name: ResourceName,
         request: RequestId,
     },
+    MoveResource {
+        name: ResourceName,
+        request: RequestId,
+    },
     RemoveResource {
         name: ResourceName,
         request: RequestId,
@@ -65,6 +74,8 @@ impl Coordinator {
             Pending::Forget { request, .. }
             | Pending::ConfirmLoss { request }
             | Pending::AddResource { request, .. }
+            | Pending::MoveResource { request, .. }
+            | Pending::Resolve { resolver: Resolver { request, .. }, .. }
             | Pending::RemoveResource { request, .. } => Some(*request),
             Pending::Conclude { id, outcome } => {
                 let agreeing = self.transactions.get(id)?.resolvers.iter().filter(|found| found.outcome == *outcome);
@@ -93,6 +104,7 @@ impl Coordinator {
         match pending {
             Pending::Record { id } => self.record_applied(cx, id, &result),
             Pending::Conclude { id, outcome } => self.concluded(cx, id, outcome, &result),
+            Pending::Resolve { id, resolver } => self.unknown_resolved(cx, id, resolver, result),
             Pending::Acknowledge { id, resource, request } => self.acknowledged(cx, id, &resource, request, &result),
             Pending::Contradiction { id, request } => self.contradicted(cx, id, request, result),
             Pending::Forget { request, services } => self.forgotten(cx, request, services, result),
@@ -102,6 +114,7 @@ impl Coordinator {
                 self.respond(cx, request, result.map(|_| Response::Done).map_err(Into::into))
             }
             Pending::AddResource { name, request } => self.resource_added(cx, request, &name, result),
+            Pending::MoveResource { name, request } => self.resource_moved(cx, request, &name, result)?,
             Pending::RemoveResource { name, request } => self.resource_removed(cx, request, &name, result),
             Pending::MarkersCleared { name } => self.markers_cleared(&name),
         }

@@ -15,7 +15,7 @@ pub(super) struct Reasons {
 
 impl Reasons {
     pub fn remember(&mut self, id: GlobalId, reason: RollbackReason) {
-        if reason == RollbackReason::Requested {
+        if self.has(id) {
             return;
         }
         if self.oldest_first.len() == REASONS_KEPT_MAX
@@ -23,9 +23,12 @@ impl Reasons {
         {
             self.by_id.remove(&oldest);
         }
-        if self.by_id.insert(id, reason).is_none() {
-            self.oldest_first.push_back(id);
-        }
+        self.by_id.insert(id, reason);
+        self.oldest_first.push_back(id);
+    }
+
+    pub fn has(&self, id: GlobalId) -> bool {
+        self.by_id.contains_key(&id)
     }
 
     pub fn of(&self, id: GlobalId) -> RollbackReason {

@@ -1,22 +1,41 @@
 //! Adds and removes resources. Both are refused while a transaction uses the resource, because recovery would look for
 //! its branches in the wrong database. A client may also use a resource before joining it; that join is refused if the
 //! registration changed in the meantime.
+//!
+//! A resource that keeps its identity can get a new address at any time (P118).
 
-use handfast_protocol::{RequestId, ResourceName};
+use handfast_mutants::{Mutant, is};
+use handfast_protocol::{GlobalId, RequestId, ResourceName, RollbackReason};
+use handfast_store::StoreError;
 
-use super::attachment::Attachment;
+use super::attachment::{AttachState, Attachment};
 use super::calls::ResourceCall;
 use super::proposals::Pending;
+use super::timer::{Timer, backoff};
+use super::transaction::Phase;
 use super::{Context, Coordinator};
 use crate::limits::TEXT_BYTES_MAX;
-use crate::resource::in_place_of;
-use crate::{Command, Done, Refused, RequestRefused, Resource, Response};
+use crate::resource::{has_moved, in_place_of};
+use crate::{CallFailed, CallId, Command, Done, Refused, RequestRefused, Resource, Response};
 
 impl Coordinator {
-    pub(super) fn add_resource(&mut self, cx: &mut Context<'_>, request: RequestId, resource: Resource) {
+    pub(super) fn add_resource(
+        &mut self,
+        cx: &mut Context<'_>,
+        request: RequestId,
+        resource: Resource,
+    ) -> Result<(), StoreError> {
         let name = resource.name.clone();
         if resource.address.len() > TEXT_BYTES_MAX || resource.schema.len() > TEXT_BYTES_MAX {
-            return self.respond(cx, request, Err(RequestRefused::TextTooLong { name, limit: TEXT_BYTES_MAX }));
+            self.respond(cx, request, Err(RequestRefused::TextTooLong { name, limit: TEXT_BYTES_MAX }));
+            return Ok(());
+        }
+        let is_move = cx.state.resource(&name).is_some_and(|registered| has_moved(&resource, registered))
+            && cx.state.has_recovery_level(cx.store)?
+            && !is(Mutant::PinsAddresses);
+        if is_move && self.changing.insert(name.clone()) {
+            self.propose(cx.out, Command::MoveResource { resource }, Pending::MoveResource { name, request });
+            return Ok(());
         }
         match self.may_change(&name) {
             Err(refused) => self.respond(cx, request, Err(refused)),
@@ -29,6 +48,7 @@ impl Coordinator {
                 self.propose(cx.out, Command::AddResource { resource }, Pending::AddResource { name, request });
             }
         }
+        Ok(())
     }
 
     pub(super) fn remove_resource(&mut self, cx: &mut Context<'_>, request: RequestId, name: ResourceName) {
@@ -51,7 +71,8 @@ impl Coordinator {
         let Some(attachment) = self.attachments.get(name) else {
             return Ok(());
         };
-        let count = attachment.users.len() + attachment.sweep.seen.len() + attachment.waiting.len();
+        let orphans = attachment.sweep.seen.len() + attachment.sweep.unknown.len();
+        let count = attachment.users.len() + orphans + attachment.waiting.len();
         match u64::try_from(count).unwrap_or(u64::MAX) {
             0 => Ok(()),
             count => Err(Refused::ResourceInDoubt { name: name.clone(), count }.into()),
@@ -77,6 +98,50 @@ impl Coordinator {
         self.respond(cx, request, Ok(Response::Done));
     }
 
+    /// Attaches the resource at its new address, where the waiting calls go on (P118).
+    pub(super) fn resource_moved(
+        &mut self,
+        cx: &mut Context<'_>,
+        request: RequestId,
+        name: &ResourceName,
+        result: Result<Done, Refused>,
+    ) -> Result<(), StoreError> {
+        self.changing.remove(name);
+        if let (Ok(_), Some(resource), Some(attachment)) =
+            (&result, cx.state.resource(name), self.attachments.get_mut(name))
+        {
+            (attachment.resource, attachment.attach_state) = (resource.clone(), AttachState::Attaching);
+            attachment.attach_attempts = 0;
+            self.leave_old_address(cx, name)?;
+            // The pause lets calls that were just issued start first: the latest call selects the host's driver.
+            self.timers.set(cx.now.after(backoff(1)), Timer::Attach(name.clone()));
+        }
+        self.respond(cx, request, result.map(|_| Response::Done).map_err(RequestRefused::from));
+        Ok(())
+    }
+
+    /// Rolls back the transactions whose clients still work at the old address, and fails the calls that went there.
+    fn leave_old_address(&mut self, cx: &mut Context<'_>, name: &ResourceName) -> Result<(), StoreError> {
+        let is_undecided = |id: &GlobalId| {
+            self.transactions.get(id).is_some_and(|live| matches!(live.phase, Phase::Active | Phase::Preparing))
+        };
+        let undecided: Vec<GlobalId> = self.attachments[name].users.iter().copied().filter(is_undecided).collect();
+        for id in undecided {
+            let reason = "its address has changed".to_owned();
+            self.rollback(cx, id, RollbackReason::Refused { participant: name.to_string(), reason });
+        }
+        // A timeout keeps the order of commits (P19), and permits no forced decision (P16).
+        for call in self.calls_to(name) {
+            self.called(cx, call, Err(CallFailed::TimedOut { resource: name.clone() }))?;
+        }
+        self.timers.cancel_recurring(name);
+        Ok(())
+    }
+
+    fn calls_to(&self, name: &ResourceName) -> Vec<CallId> {
+        self.calls.iter().filter(|(_, (of, _))| of == name).map(|(call, _)| *call).collect()
+    }
+
     pub(super) fn resource_removed(
         &mut self,
         cx: &mut Context<'_>,
@@ -93,9 +158,10 @@ impl Coordinator {
 
     /// Drops the old registration. Responses to its in-flight calls are ignored.
     fn detach(&mut self, cx: &mut Context<'_>, name: &ResourceName) {
-        self.attachments.remove(name);
-        let pending: Vec<_> = self.calls.iter().filter(|(_, (of, _))| of == name).map(|(call, _)| *call).collect();
-        for call in pending {
+        if let Some(request) = self.attachments.remove(name).and_then(|old| old.sweep.adopter) {
+            self.respond(cx, request, Ok(Response::Done));
+        }
+        for call in self.calls_to(name) {
             if let Some((_, ResourceCall::Attach { adopt: Some(request) })) = self.calls.remove(&call) {
                 self.respond(cx, request, Err(RequestRefused::UnknownResource { name: name.clone() }));
             }

@@ -3,7 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use handfast_protocol::{Caller, ConnectionId, GlobalId, Heuristic, Outcome, ResourceName, RollbackReason, Timestamp};
+use handfast_protocol::{
+    Caller, ConnectionId, CountedBlame, GlobalId, Heuristic, Outcome, ResourceName, RollbackReason, Timestamp,
+};
 use handfast_store::StoreError;
 
 use super::attachment::{AttachState, Attachment};
@@ -21,6 +23,7 @@ impl Coordinator {
         cx: &mut Context<'_>,
         caller: &Caller,
         id: GlobalId,
+        blame: Option<CountedBlame>,
     ) -> Result<(), StoreError> {
         if let Some(transaction) = self.transactions.get_mut(&id)
             && (transaction.phase, transaction.connection) == (Phase::Delegated, Some(caller.connection))
@@ -28,18 +31,18 @@ impl Coordinator {
             // The client received `go` but requests a rollback. It therefore has not committed and will not, so no
             // marker row will appear (P11).
             transaction.committers.push(caller.request);
+            transaction.blame = blame;
             self.conclude(cx, id, Outcome::RolledBack, false);
             return Ok(());
         }
         if self.is_active(id) {
-            let transaction = &self.transactions[&id];
+            let transaction = self.transactions.get_mut(&id).expect("it is active");
             let reason = match transaction.dependents.working_on(caller.connection) {
                 Some(dependent) if !transaction.is_led_by(caller.connection) => refused_by(dependent, "it rolled back"),
                 Some(_) | None => RollbackReason::Requested,
             };
-            self.rollback(cx, id, reason.clone());
-            let outcome = KnownOutcome::RolledBack(reason);
-            self.respond(cx, caller.request, Ok(Response::Outcome(outcome)));
+            transaction.committers.push(caller.request);
+            self.rollback_blaming(cx, id, reason, blame);
             return Ok(());
         }
         let response = match self.not_active(cx, id)? {
@@ -56,7 +59,8 @@ impl Coordinator {
     pub(super) fn deadline_passed(&mut self, cx: &mut Context<'_>, id: GlobalId) {
         let phase = self.transactions.get(&id).map(|transaction| transaction.phase);
         if let Some(Phase::Active | Phase::Preparing) = phase {
-            self.rollback(cx, id, RollbackReason::TimedOut);
+            let is_client_late = self.is_active(id) && !self.has_outage(cx.now, id);
+            self.rollback_blaming(cx, id, RollbackReason::TimedOut, is_client_late.then(CountedBlame::timed_out));
         }
     }
 
@@ -84,10 +88,14 @@ impl Coordinator {
     pub(super) fn disconnected(&mut self, cx: &mut Context<'_>, connection: ConnectionId, has_vanished: bool) {
         for id in self.led.remove(&connection).unwrap_or_default() {
             let transaction = self.transactions.get_mut(&id).expect("who leaves is taken out of the led ones");
-            (transaction.connection, transaction.has_vanished) = (None, has_vanished);
+            let blame = has_vanished.then_some(CountedBlame::Vanished);
+            transaction.connection = None;
+            transaction.blame = transaction.blame.take().or(blame.clone());
             match transaction.phase {
-                Phase::Active => self.rollback(cx, id, RollbackReason::Disconnected),
-                Phase::Preparing if transaction.last.is_some() => self.rollback(cx, id, RollbackReason::Disconnected),
+                Phase::Active => self.rollback_blaming(cx, id, RollbackReason::Disconnected, blame),
+                Phase::Preparing if transaction.last.is_some() => {
+                    self.rollback_blaming(cx, id, RollbackReason::Disconnected, blame)
+                }
                 Phase::Delegated => self.doubt(cx, id),
                 Phase::Preparing
                 | Phase::Deciding
@@ -97,23 +105,39 @@ impl Coordinator {
                 | Phase::Ending { .. } => {}
             }
         }
-        self.dependents_disconnected(cx, connection);
+        self.dependents_disconnected(cx, connection, has_vanished);
     }
 
     /// Rolls back a transaction that is not logged, or whose first record was refused.
     pub(super) fn rollback(&mut self, cx: &mut Context<'_>, id: GlobalId, reason: RollbackReason) {
+        self.rollback_blaming(cx, id, reason, None);
+    }
+
+    /// Like `rollback`, when a party has refused the work or left it undone. The owner cannot count that itself (P117).
+    pub(super) fn rollback_abandoning(&mut self, cx: &mut Context<'_>, id: GlobalId, reason: RollbackReason) {
+        let blame = CountedBlame::Unknown { error: reason.to_string() };
+        self.rollback_blaming(cx, id, reason, Some(blame));
+    }
+
+    /// Like `rollback`, and counts `blame` against the received messages at every queue manager (P117).
+    pub(super) fn rollback_blaming(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: GlobalId,
+        reason: RollbackReason,
+        blame: Option<CountedBlame>,
+    ) {
         assert!(self.unrecorded.contains(&id), "what the log knows is not rolled back without it (P11)");
         self.ended.0.rolled_back += 1;
-        let is_client_late = reason == RollbackReason::TimedOut && self.is_active(id) && !self.has_outage(cx.now, id);
-        cx.out.push(Action::RollbackLocal { id, reason: reason.clone(), is_client_late });
+        cx.out.push(Action::RollbackLocal { id, reason: reason.clone(), blame: blame.clone() });
         for waiting in self.leave_queues(id) {
             self.respond(cx, waiting, Err(RequestRefused::RolledBack { id, reason: reason.clone() }));
         }
         let transaction = self.take(id);
-        let outcome = Ok(Response::Outcome(KnownOutcome::RolledBack(reason.clone())));
-        self.respond_all(cx, transaction.committers, &outcome);
-        self.respond_all(cx, transaction.watchers, &outcome);
-        self.reasons.remember(id, reason);
+        if reason != RollbackReason::Requested {
+            self.reasons.remember(id, reason.clone());
+        }
+        self.begin_abort(cx, id, &transaction, reason, blame);
         for (name, branch) in &transaction.branches {
             match branch.phase {
                 // The client may have prepared the branch or be preparing it, or a service may hold its work.
@@ -167,6 +191,10 @@ impl Coordinator {
     ) {
         if let Ok(ResourceResponse::Heuristic(heuristic)) = result {
             self.ended_heuristically(cx, id, name, Outcome::RolledBack, *heuristic);
+        }
+        if result.is_err() {
+            // The resource may stay away until the id is below the horizon (P115).
+            self.reasons.remember(id, self.reasons.of(id));
         }
         self.leave(cx, id, name);
     }

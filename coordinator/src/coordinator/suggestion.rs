@@ -16,6 +16,8 @@ pub(super) enum Waits<'a> {
     ForRow(&'a ResourceName),
     /// The resource is being notified of the outcome.
     ForNotification(&'a ResourceName),
+    /// Neither the log nor a resource has the outcome (P115).
+    ForOperator,
     ForNothing,
 }
 
@@ -30,6 +32,12 @@ pub(super) fn suggestion(view: &TransactionView, waits: Waits<'_>) -> String {
          one that uses {name}, run: handfast resource adopt {name}; recovery then continues automatically. \
          Until then the server does not query or change {name}, and the transaction's messages stay locked. \
          If another server uses {name} with a copy of this data directory, stop one of the two servers first."
+        ),
+        _ if let Waits::ForOperator = waits => format!(
+            "Decide yourself: this server or a resource was restored, or the outcome has expired, so the transaction \
+             may have committed. Its messages and rows stay locked. If any of its resources has committed it, run: \
+             handfast transaction resolve {id} commit --force; otherwise use rollback --force. The wrong decision \
+             loses messages or processes them twice."
         ),
         (TransactionState::InDoubt, None) => undecided(waits),
         (TransactionState::InDoubt, Some(branch)) => format!(
@@ -83,7 +91,7 @@ fn undecided(waits: Waits<'_>) -> String {
          meantime."
             )
         }
-        Waits::Blocked(_) | Waits::ForNotification(_) | Waits::ForNothing => {
+        Waits::Blocked(_) | Waits::ForNotification(_) | Waits::ForOperator | Waits::ForNothing => {
             "Wait: the outcome is being written to the log.".to_owned()
         }
     }

@@ -15,7 +15,7 @@ use super::timer::Timer;
 use super::{Action, Context, Coordinator};
 use crate::limits::{SCAN_PERIOD, SCANNED_BRANCHES_MAX, SWEEP_AGE};
 use crate::state::Recorded;
-use crate::{CallFailed, ResourceResponse};
+use crate::{CallFailed, ResourceResponse, Response};
 
 /// The owner of a prepared branch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,10 +24,8 @@ enum Owner {
     Attended,
     /// An orphan: the branch belongs to a transaction of this coordinator that has ended.
     Nobody,
-    /// Another incarnation of this coordinator, which may be alive (P3).
-    OtherIncarnation,
-    /// A later epoch, or an id of this epoch that was not issued, so this leader's state is out of date.
-    FutureEpoch,
+    /// The transaction may have committed without a record in this log, so only an operator decides (P115).
+    Unknown(GlobalId),
     /// The branch belongs to another coordinator or resource, and is never touched (D9).
     Foreign,
 }
@@ -52,33 +50,42 @@ impl Coordinator {
         cx: &mut Context<'_>,
         name: &ResourceName,
         result: Result<ResourceResponse, CallFailed>,
-    ) {
+    ) -> Result<(), StoreError> {
         let sweep = &mut self.attachments.get_mut(name).expect("the caller found it").sweep;
         let started_at = sweep.scanning_since.take().unwrap_or(cx.now);
+        if let Some(request) = sweep.adopter.take() {
+            self.respond(cx, request, Ok(Response::Done));
+        }
         let found_nothing = matches!(&result, Ok(ResourceResponse::Scanned(xids)) if xids.is_empty());
         if !(found_nothing && is(Mutant::SweepsOnce)) {
             self.timers.set(cx.now.after(SCAN_PERIOD), Timer::Scan(name.clone()));
         }
         let Ok(ResourceResponse::Scanned(xids)) = result else {
-            return;
+            return Ok(());
         };
         let mut seen = BTreeMap::new();
-        let (mut foreign, mut future_epoch) = (0, 0);
+        let mut unknown = BTreeMap::new();
         for xid in xids.into_iter().take(SCANNED_BRANCHES_MAX) {
-            match self.owner(cx, name, &xid) {
+            match self.owner(cx, name, &xid)? {
                 Owner::Nobody => {
                     let first = self.attachments[name].sweep.seen.get(&xid).copied();
                     seen.insert(xid, first.unwrap_or(cx.now));
                 }
-                Owner::OtherIncarnation => foreign += 1,
-                Owner::FutureEpoch => future_epoch += 1,
+                Owner::Unknown(id) => {
+                    let first = self.attachments[name].sweep.unknown.get(&id).copied();
+                    if first.is_none() {
+                        cx.out.push(Action::Note(Note::Unknown { id, resource: name.clone() }));
+                    }
+                    unknown.insert(id, first.unwrap_or(cx.now));
+                }
                 Owner::Attended | Owner::Foreign => {}
             }
         }
         let sweep = &mut self.attachments.get_mut(name).expect("the caller found it").sweep;
-        (sweep.seen, sweep.foreign, sweep.future_epoch) = (seen, foreign, future_epoch);
+        (sweep.seen, sweep.unknown) = (seen, unknown);
         self.await_barrier(cx, name, started_at);
         self.admit(cx, name);
+        Ok(())
     }
 
     /// Requests a log barrier for branches that two scans saw far enough apart. The sweep may complete them only after
@@ -107,7 +114,7 @@ impl Coordinator {
         attachment.sweep.at_barrier = false;
         let is_service = attachment.resource.kind == ResourceKind::Service;
         for xid in eligible {
-            if self.owner(cx, &name, &xid) != Owner::Nobody {
+            if self.owner(cx, &name, &xid)? != Owner::Nobody {
                 continue;
             }
             let id = GlobalId::try_from(&xid).expect("only branches of our own are seen");
@@ -124,7 +131,7 @@ impl Coordinator {
                 Recorded::Unknown | Recorded::Forgotten if is(Mutant::PresumesCommit) => {
                     ResourceCall::Sweep { xid, outcome: Outcome::Committed }
                 }
-                // Presumed abort. A committed transaction is not forgotten before its branches have acknowledged.
+                // Presumed abort, which `owner` has found to apply.
                 Recorded::Unknown | Recorded::Forgotten => ResourceCall::Sweep { xid, outcome: Outcome::RolledBack },
             };
             if let (ResourceCall::Sweep { xid, .. } | ResourceCall::Forget { xid }, Some(attachment)) =
@@ -163,12 +170,12 @@ impl Coordinator {
         self.admit(cx, name);
     }
 
-    fn owner(&self, cx: &Context<'_>, name: &ResourceName, xid: &Xid) -> Owner {
+    fn owner(&self, cx: &Context<'_>, name: &ResourceName, xid: &Xid) -> Result<Owner, StoreError> {
         let Ok(id) = GlobalId::try_from(xid) else {
-            return Owner::Foreign;
+            return Ok(Owner::Foreign);
         };
         if id.coordinator != self.identity.coordinator || xid.bqual != name.bqual() {
-            return Owner::Foreign;
+            return Ok(Owner::Foreign);
         }
         // A heuristic outcome may have created a record for a transaction that had none. Such a record covers only the
         // branches that it lists, excluding those that were given up on.
@@ -178,14 +185,16 @@ impl Coordinator {
             && !is_given_up(cx, id, name);
         let is_attended = self.transactions.contains_key(&id) || is_recorded;
         if is_attended && !is(Mutant::SweepsLive) {
-            return Owner::Attended;
+            return Ok(Owner::Attended);
         }
-        let adopted = self.attachments.get(name).is_some_and(|attachment| attachment.adopted);
-        if id.incarnation != self.identity.incarnation {
-            return if adopted { Owner::Nobody } else { Owner::OtherIncarnation };
-        }
-        let is_lost = id.epoch == self.identity.epoch && adopted;
-        if self.has_issued(id) || is_lost { Owner::Nobody } else { Owner::FutureEpoch }
+        let is_known = match cx.state.outcome(cx.store, id)? {
+            Recorded::Decided { .. } | Recorded::Delegated => true,
+            Recorded::Unknown => self.has_issued(id),
+            // A restored resource can bring back a branch whose commit has expired here.
+            Recorded::Forgotten => self.reasons.has(id),
+        };
+        let presumes = is(Mutant::PresumesAbortAfterRestore) || is(Mutant::AdoptsWithoutOperator);
+        Ok(if is_known || presumes { Owner::Nobody } else { Owner::Unknown(id) })
     }
 }
 

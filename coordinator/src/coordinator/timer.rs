@@ -20,6 +20,8 @@ pub(super) enum Timer {
     Notify(GlobalId, ResourceName),
     /// The response to a commit stops waiting for services (P19).
     PhaseTwo(GlobalId),
+    /// The response to a rollback stops waiting for services (P117).
+    Abort(GlobalId),
     /// An operator's request stops waiting for branches to be notified.
     Resolvers(GlobalId),
     /// An outcome query stops waiting.
@@ -44,6 +46,13 @@ impl Timers {
     /// Cancels a timer. This is worthwhile for timers that almost every transaction sets and that rarely fire.
     pub fn cancel(&mut self, at: Timestamp, timer: Timer) {
         self.set.remove(&(at, timer));
+    }
+
+    /// Cancels the recurring timers of a resource, which its next attach starts again.
+    pub fn cancel_recurring(&mut self, name: &ResourceName) {
+        self.set.retain(
+            |(_, timer)| !matches!(timer, Timer::Attach(of) | Timer::Scan(of) | Timer::Markers(of) if of == name),
+        );
     }
 
     pub fn next(&self) -> Option<Timestamp> {

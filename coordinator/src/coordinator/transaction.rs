@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::{ConnectionId, Outcome, RequestId, ResourceKind, ResourceName, Timestamp};
+use handfast_protocol::{ConnectionId, CountedBlame, Outcome, RequestId, ResourceKind, ResourceName, Timestamp};
 
 use super::dependents::Dependents;
 use crate::{CallFailed, TransactionState};
@@ -43,8 +43,9 @@ pub(super) struct LiveTransaction {
     /// The connection that started the transaction and leads it (P11). `None` once the client has disconnected or
     /// reported an unknown result, or if the transaction is from an earlier leadership.
     pub connection: Option<ConnectionId>,
-    /// Whether the connection was lost while the decision was pending in the log or at the last resource.
-    pub has_vanished: bool,
+    /// What counts against the messages if the last resource does not commit: the failure that the client has reported,
+    /// or the loss of its connection (P22).
+    pub blame: Option<CountedBlame>,
     pub began_at: Timestamp,
     /// The deadline of the current phase. When it passes, an active or preparing transaction is rolled back (D6), the
     /// last resource of a delegated transaction is queried, and the client of an ending transaction is told that it is
@@ -97,6 +98,8 @@ pub(super) struct Resolver {
 pub(super) struct Fence {
     /// Whether the call is queued or in flight.
     pub in_flight: bool,
+    /// Whether the marker row is missing, but may have been deleted in a history that a restore has lost (P115).
+    pub is_inconclusive: bool,
     pub attempts: u32,
     pub failure: Option<CallFailed>,
 }
@@ -139,7 +142,7 @@ impl LiveTransaction {
     ) -> LiveTransaction {
         LiveTransaction {
             connection,
-            has_vanished: false,
+            blame: None,
             began_at,
             deadline,
             phase,

@@ -22,8 +22,10 @@ impl Coordinator {
                 problem: attachment
                     .and_then(super::Attachment::problem_text)
                     .or_else(|| attachment?.verification.as_ref()?.problem(cx.now)),
-                in_doubt: cx.state.in_doubt_of(&resource.name),
-                lost: cx.state.loss(&resource.name).map(|loss| loss.commits),
+                in_doubt: cx.state.in_doubt_of(&resource.name)
+                    + attachment.map_or(0, |found| found.sweep.unknown.len() as u64),
+                // Any user may look up one resource, and the alert about a loss names queues.
+                lost: cx.state.loss(&resource.name).filter(|_| only.is_none()).map(|loss| loss.commits),
             }
         };
         let views = cx.state.resources().filter(|it| only.is_none_or(|name| it.name == *name)).map(view).collect();
@@ -58,17 +60,21 @@ impl Coordinator {
         limit: usize,
     ) {
         let limit = limit.min(LISTED_MAX);
-        // In-doubt transactions are those with a record. All others exist only in memory.
+        // In-doubt transactions are those with a record, and those whose record is lost (P115).
         let recorded = cx.state.transactions_after(after).map(|record| record.id);
         let start = after.map_or(std::ops::Bound::Unbounded, std::ops::Bound::Excluded);
         let live = self.transactions.range((start, std::ops::Bound::Unbounded)).map(|(id, _)| *id);
         let mut ids: Vec<GlobalId> = recorded.take(limit).collect();
+        for attachment in self.attachments.values() {
+            let unknown = attachment.sweep.unknown.range((start, std::ops::Bound::Unbounded));
+            ids.extend(unknown.map(|(id, _)| *id).take(limit));
+        }
         if !in_doubt {
             ids.extend(live.take(limit));
-            ids.sort_unstable();
-            ids.dedup();
-            ids.truncate(limit);
         }
+        ids.sort_unstable();
+        ids.dedup();
+        ids.truncate(limit);
         let views = ids.into_iter().filter_map(|id| self.view(cx, id)).collect();
         self.respond(cx, request, Ok(Response::Transactions(views)));
     }
@@ -94,7 +100,7 @@ impl Coordinator {
         match (self.transactions.get(&id), cx.state.transaction(id)) {
             (Some(live), record) => Some(self.live_view(cx, id, live, record)),
             (None, Some(record)) => Some(forced_view(cx.now, record)),
-            (None, None) => None,
+            (None, None) => self.unknown_view(cx.now, id),
         }
     }
 
@@ -115,7 +121,7 @@ impl Coordinator {
         });
         let last = live.last.iter().map(|name| BranchView {
             resource: name.clone(),
-            state: last_state(live.phase).to_owned(),
+            state: last_state(live).to_owned(),
             error: live
                 .fence
                 .failure
@@ -157,6 +163,7 @@ impl Coordinator {
         }
         match (live.phase, &live.last, open.next()) {
             (Phase::Delegated, Some(name), _) => Waits::ForClient(name),
+            (Phase::InDoubt, ..) if live.fence.is_inconclusive => Waits::ForOperator,
             (Phase::InDoubt, Some(name), _) => Waits::ForRow(name),
             (_, _, Some(name)) => Waits::ForNotification(name),
             _ => Waits::ForNothing,
@@ -223,7 +230,7 @@ fn forced_view(now: Timestamp, record: &state::Transaction) -> TransactionView {
 }
 
 /// Builds the view of a finished transaction. Only its outcome is retained, so the view has no times.
-fn ended_view(id: GlobalId, outcome: Outcome) -> TransactionView {
+pub fn ended_view(id: GlobalId, outcome: Outcome) -> TransactionView {
     TransactionView {
         id,
         state: TransactionState::Ended,
@@ -251,10 +258,11 @@ fn branch_state(phase: Phase, branch: &LiveBranch) -> &'static str {
     }
 }
 
-fn last_state(phase: Phase) -> &'static str {
-    match phase {
+fn last_state(live: &LiveTransaction) -> &'static str {
+    match live.phase {
         Phase::Active | Phase::Preparing | Phase::Deciding | Phase::Delegating => "enlisted",
         Phase::Delegated => "decides: its client is committing",
+        Phase::InDoubt if live.fence.is_inconclusive => "no marker row, outcome unknown",
         Phase::InDoubt => "decides: it is being asked",
         Phase::Concluding { outcome: Outcome::Committed } | Phase::Ending { outcome: Outcome::Committed } => {
             "committed"

@@ -57,6 +57,13 @@ impl State {
                 self.discard_histories(overlay, None);
                 Done::Recorded
             }
+            Command::MoveResource { resource } => {
+                let registered = self.resources.get_mut(&resource.name).expect("the check found the resource");
+                let record = codec::encode_resource(&resource, registered.cleared);
+                overlay.put(Family::State, keys::resource(&resource.name), record);
+                registered.resource = resource;
+                Done::Recorded
+            }
             Command::RemoveResource { name } => {
                 overlay.delete(Family::State, keys::resource(&name));
                 self.resources.remove(&name);
@@ -64,14 +71,15 @@ impl State {
                 Done::Recorded
             }
             Command::Delegate { id, resource, branches } => self.delegate(overlay, now, id, resource, &branches),
-            Command::Decide { id, branches } => self.decide(overlay, now, id, &branches)?,
+            Command::Decide { id, branches } => self.decide(overlay, now, id, Outcome::Committed, &branches)?,
+            Command::Resolve { id, outcome, branches } => self.decide(overlay, now, id, outcome, &branches)?,
             Command::Conclude { id, outcome, forced } => self.conclude(overlay, now, id, outcome, forced),
             Command::Acknowledge { id, resource, heuristic } => {
                 self.acknowledge(overlay, now, id, resource, heuristic)?
             }
             Command::Forget { id } => self.forget(overlay, now, id),
             Command::ForgetOutcomes { before } => {
-                self.outcomes.forget(overlay, before)?;
+                self.outcomes.forget(overlay, before, self.lineage())?;
                 self.histories.delete_discarded(overlay);
                 Done::Recorded
             }
@@ -106,9 +114,9 @@ impl State {
         overlay: &mut Overlay<'_>,
         now: Timestamp,
         id: GlobalId,
+        outcome: Outcome,
         branches: &[Branch],
     ) -> Result<Done, StoreError> {
-        let outcome = Outcome::Committed;
         if self.decided_already(overlay, id)? {
             return Ok(Done::Decided(outcome));
         }

@@ -11,6 +11,7 @@
 //! | C5   |                       | horizon             | permanent; rewritten when outcomes expire (P20)        |
 //! | C6   | series                | commit history      | from a database's first transaction on (P111)          |
 //! | C7   | series, slot          | commit              | until the ring overwrites it, or its history is gone   |
+//! | C8   | epoch, big-endian     | start of its ids    | permanent; since feature level 14 (P115)               |
 
 use bytes::Bytes;
 use handfast_protocol::{GlobalId, ResourceName};
@@ -27,11 +28,12 @@ pub(super) enum KeyKind {
     Horizon = 0xC5,
     History = 0xC6,
     Commit = 0xC7,
+    Epoch = 0xC8,
 }
 
 impl KeyKind {
     #[cfg(test)]
-    pub const ALL: [KeyKind; 8] = [
+    pub const ALL: [KeyKind; 9] = [
         KeyKind::Identity,
         KeyKind::Resource,
         KeyKind::Transaction,
@@ -40,6 +42,7 @@ impl KeyKind {
         KeyKind::Horizon,
         KeyKind::History,
         KeyKind::Commit,
+        KeyKind::Epoch,
     ];
 
     fn key(self, rest: &[u8]) -> Bytes {
@@ -59,6 +62,10 @@ impl KeyKind {
 
 pub(super) fn identity() -> Bytes {
     KeyKind::Identity.start()
+}
+
+pub(super) fn epoch(epoch: u64) -> Bytes {
+    KeyKind::Epoch.key(&epoch.to_be_bytes())
 }
 
 pub(super) fn resource(name: &ResourceName) -> Bytes {

@@ -7,6 +7,7 @@
 
 mod apply;
 mod ended;
+mod epochs;
 mod history;
 mod invariants;
 mod keys;
@@ -179,7 +180,7 @@ impl State {
         if let Some(record) = self.outcomes.read(overlay, id)? {
             return Ok(Recorded::Decided { outcome: record.outcome, heuristic: record.heuristic });
         }
-        let ours = self.identity.is_some_and(|identity| identity.made(id));
+        let ours = self.lineage().includes(overlay, id)?;
         let below = self.outcomes.horizon.highest.is_some_and(|highest| id <= highest && same_maker(id, highest));
         // Another incarnation shares this one's history up to some point, but its later decisions are unknown (P3).
         Ok(if ours && !below { Recorded::Unknown } else { Recorded::Forgotten })

@@ -7,6 +7,7 @@ use handfast_protocol::{GlobalId, Heuristic, Outcome, ResourceName, Timestamp};
 use handfast_store::{Family, Overlay, Store, StoreError};
 
 use super::ended::OutcomeMarks;
+use super::epochs::Lineage;
 use super::{keys, unreadable};
 use crate::Identity;
 use crate::codec::{self, HorizonRecord, OrderRecord, OutcomeRecord};
@@ -92,7 +93,8 @@ impl Outcomes {
     }
 
     /// Expires a bounded number of outcomes that are older than `before` or exceed the retention limit.
-    pub fn forget(&mut self, overlay: &mut Overlay<'_>, before: Timestamp) -> Result<(), StoreError> {
+    pub fn forget(&mut self, overlay: &mut Overlay<'_>, before: Timestamp, lineage: Lineage) -> Result<(), StoreError> {
+        let has_lineage = lineage.is_recorded(overlay)?;
         for _ in 0..OUTCOMES_FORGOTTEN_AT_ONCE_MAX {
             let Some(oldest) = self.oldest(overlay)? else {
                 break;
@@ -104,7 +106,10 @@ impl Outcomes {
             // A transaction that a late heuristic outcome reopened has finished twice. Keep its later outcome.
             if read(overlay, oldest.id)?.is_some_and(|record| record.ordinal == self.horizon.oldest) {
                 overlay.delete(Family::State, keys::outcome(oldest.id));
-                self.raise(oldest.id);
+                // An id from a lost history says nothing about which outcomes of this one have expired (P115).
+                if !has_lineage || lineage.includes(overlay, oldest.id)? {
+                    self.raise(oldest.id);
+                }
             }
             self.horizon.oldest += 1;
         }

@@ -85,6 +85,6 @@ pub enum Recorded {
         heuristic: Option<Heuristic>,
     },
     /// There is no record, but one may have existed (P20): the id is below the horizon, or belongs to another
-    /// coordinator or incarnation.
+    /// coordinator, another incarnation or a lost epoch (P115).
     Forgotten,
 }

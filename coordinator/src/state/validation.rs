@@ -16,6 +16,8 @@ impl State {
     pub fn check(&self, overlay: &Overlay<'_>, command: &Command) -> CheckResult {
         match command {
             Command::AddResource { resource } => Ok(self.validate_add(&resource.name)),
+            Command::MoveResource { resource } => Ok(self.known(&resource.name)),
+            Command::Resolve { id, branches, .. } => self.validate_resolve(overlay, *id, branches),
             Command::RemoveResource { name } => Ok(self.validate_remove(name)),
             Command::Delegate { id, resource, branches } => self.validate_delegate(overlay, *id, resource, branches),
             Command::Decide { id, branches } => self.validate_decide(overlay, *id, branches),
@@ -77,6 +79,13 @@ impl State {
         }
     }
 
+    fn validate_resolve(&self, overlay: &Overlay<'_>, id: GlobalId, branches: &[Branch]) -> CheckResult {
+        Ok(match self.decided(overlay, id)? {
+            Some(outcome) => Err(Refused::OtherwiseDecided { id, outcome }),
+            None => self.not_delegated(id).and_then(|()| self.validate_branches(id, branches)),
+        })
+    }
+
     fn validate_conclude(&self, overlay: &Overlay<'_>, id: GlobalId, outcome: Outcome) -> CheckResult {
         Ok(match self.decided(overlay, id)? {
             Some(decided) if decided == outcome => Ok(()),
@@ -128,6 +137,10 @@ impl State {
         if !self.identity.is_some_and(is_ours) {
             return Err(Refused::EpochEnded { id, epoch });
         }
+        self.validate_branches(id, branches)
+    }
+
+    fn validate_branches(&self, id: GlobalId, branches: &[Branch]) -> Result<(), Refused> {
         if branches.len() > BRANCHES_MAX {
             return Err(Refused::TooManyBranches { id, count: branches.len() });
         }

@@ -21,6 +21,8 @@ pub enum Resolution {
     Wait,
     /// The branch is prepared for another coordinator. If that is lost, the operator decides.
     Elsewhere,
+    /// The server cannot know the outcome, so the operator decides.
+    Decide,
     /// The resource must become reachable again. Querying it then resolves the transaction, which the server also does
     /// automatically.
     Reconnect { resource: String, address: String, decided: Option<Outcome> },
@@ -75,6 +77,11 @@ impl Diagnosis {
                 let address = of_branch(branch).map_or_else(String::new, |found| found.resource.address.clone());
                 let title = format!("{resource} is not responding");
                 Diagnosis::new(title, text, Resolution::Reconnect { resource, address, decided })
+            }
+            ("in-doubt", None) if view.branches.iter().any(|branch| branch.state.ends_with("outcome unknown")) => {
+                let text = "This server or a resource was restored, or the outcome has expired, so the transaction may \
+                     have committed. Its messages and rows stay locked until you decide.";
+                Diagnosis::new("This server cannot know the outcome", text, Resolution::Decide)
             }
             ("forced", _) => {
                 let text = "Part of the transaction was resolved manually or by force. Compare the messages and rows, and \

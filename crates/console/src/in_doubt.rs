@@ -123,7 +123,14 @@ pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fie
     let resources = user.client.resources().await?;
     let diagnosis = Diagnosis::of(&view, &resources);
     let theirs = match name {
-        TransactionName::Handfast(id) if view.foreign.is_none() => look(&console, id, &view, &resources).await,
+        TransactionName::Handfast(id) if view.foreign.is_none() => {
+            let is_unknown = diagnosis.resolution == Resolution::Decide;
+            // Without a record of the transaction, any database may have taken part.
+            let is_party = |found: &&ResourceView| {
+                is_unknown || view.branches.iter().any(|branch| branch.resource == found.resource.name.as_str())
+            };
+            look(&console, id, resources.iter().filter(is_party).collect(), is_unknown).await
+        }
         _ => Vec::new(),
     };
     let branches = view.branches.iter().map(|branch| (visible(&branch.resource), visible(&branch.state)));
@@ -140,6 +147,7 @@ pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fie
             format!("Waiting for {resource} to respond")
         }
         Resolution::Forget => "Waiting for manual reconciliation".to_owned(),
+        Resolution::Decide => "Waiting for your decision".to_owned(),
         Resolution::Elsewhere => "Waiting for the decision of its coordinator".to_owned(),
         Resolution::Wait if view.state == "ended" && view.foreign.is_none() => String::new(),
         Resolution::Wait => "Waiting for the transaction to finish".to_owned(),
@@ -157,17 +165,15 @@ pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fie
 }
 
 /// Queries all databases of the transaction concurrently, without modifying them.
-async fn look(
-    console: &Console,
-    id: GlobalId,
-    view: &TransactionView,
-    resources: &[ResourceView],
-) -> Vec<DatabaseStatus> {
-    let of_view =
-        |found: &&ResourceView| view.branches.iter().any(|branch| branch.resource == found.resource.name.as_str());
-    let looks = resources.iter().filter(of_view).map(async |found| {
+async fn look(console: &Console, id: GlobalId, resources: Vec<&ResourceView>, is_unknown: bool) -> Vec<DatabaseStatus> {
+    let looks = resources.into_iter().map(async |found| {
         let seen = console.sessions.resources.branch_status(&found.resource, id).await?;
-        let (headline, means) = describe_status(&seen);
+        let (headline, means) = match &seen {
+            Ok(status) if is_unknown && !status.is_prepared && status.marker != Some(Outcome::Committed) => {
+                ("No record of a commit".to_owned(), "The marker row may have been deleted, so check the data.")
+            }
+            _ => describe_status(&seen),
+        };
         let means = seen.as_ref().err().map_or_else(|| means.to_owned(), |failed| visible(&failed.to_string()));
         Some(DatabaseStatus { resource: found.resource.name.to_string(), headline, means, is_silent: seen.is_err() })
     });

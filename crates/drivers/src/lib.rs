@@ -16,6 +16,7 @@ pub mod participant;
 mod pool;
 mod registration;
 mod service;
+mod votes;
 
 use std::sync::Arc;
 

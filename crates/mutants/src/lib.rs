@@ -100,6 +100,18 @@ mutants! {
     CommitsForAnybody = "commits-for-anybody",
     /// A transaction commits although a dependent has not finished (P106).
     CommitsUnfinished = "commits-unfinished",
+    /// A restored coordinator rolls back the branches of which it has no record (P115).
+    PresumesAbortAfterRestore = "presumes-abort-after-restore",
+    /// Every id with the number of an earlier epoch is taken for one of this log (P115).
+    TrustsEpochNumbers = "trusts-epoch-numbers",
+    /// A queue manager confirms the commit of any branch that it does not have (P116).
+    ConfirmsUnknownCommits = "confirms-unknown-commits",
+    /// A participant's veto does not count against the messages (P117).
+    ForgivesVetoes = "forgives-vetoes",
+    /// Other queue managers are not told the cause of a rollback (P117).
+    WithholdsBlame = "withholds-blame",
+    /// A resource cannot get a new address while a transaction waits for it (P118).
+    PinsAddresses = "pins-addresses",
     /// A token admits a second dependent (P106).
     ReusesTokens = "reuses-tokens",
     /// The coordinator believes a report from any session (P11).

@@ -5,7 +5,7 @@
 //! may take many commands.
 
 use bytes::Bytes;
-use handfast_protocol::limits::ERROR_TEXT_BYTES_MAX;
+pub use handfast_protocol::CountedBlame as Blame;
 use handfast_protocol::{
     DeadLetterReason, MessageId, Outcome, ProducerName, ProducerSequence, Properties, QueueName, RemoteName, Settings,
     Timestamp, UserId, Xid,
@@ -201,41 +201,6 @@ pub enum RemovalFate {
     },
     /// Discard the dead letters of this group. Other messages are unaffected.
     DiscardGroup(GroupId),
-}
-
-/// The cause of a rolled-back receive, as far as it counts against the message (P22).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Blame {
-    /// The message caused the failure. Counts in `attempts`, and the error text is stored with the message.
-    Message { error: String },
-    /// The consumer rejected the message, which is dead-lettered immediately.
-    Reject { error: String },
-    /// The consumer disconnected: counts in `abandoned`.
-    Vanished,
-    /// The consumer failed or timed out, and it is unknown whether the message was the cause. Counts in `abandoned`.
-    /// From the second such failure on, the message is delayed as after a failed attempt (P103).
-    Unknown { error: String },
-}
-
-impl Blame {
-    /// Returns the blame for a transaction that timed out.
-    pub fn timed_out() -> Blame {
-        Blame::Unknown { error: "the transaction timed out before the consumer finished it".to_owned() }
-    }
-
-    /// Truncates the error text to the limit, at a character boundary.
-    pub fn shortened(self) -> Blame {
-        let cut = |mut error: String| {
-            error.truncate(error.floor_char_boundary(ERROR_TEXT_BYTES_MAX));
-            error
-        };
-        match self {
-            Blame::Message { error } => Blame::Message { error: cut(error) },
-            Blame::Reject { error } => Blame::Reject { error: cut(error) },
-            Blame::Vanished => Blame::Vanished,
-            Blame::Unknown { error } => Blame::Unknown { error: cut(error) },
-        }
-    }
 }
 
 /// The result of a command that was applied.

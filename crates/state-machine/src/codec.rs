@@ -384,6 +384,16 @@ pub(crate) fn decode_received_messages(bytes: &Bytes) -> Result<(Vec<(MessageId,
     Ok((named.into_iter().map(message).collect(), more))
 }
 
+pub(crate) fn encode_number(number: u64) -> Bytes {
+    let mut bytes = vec![VERSION];
+    put(&mut bytes, &number);
+    bytes.into()
+}
+
+pub(crate) fn decode_number(bytes: &Bytes) -> Result<u64, BatchUnreadable> {
+    Ok(take(&versioned(bytes)?)?.0)
+}
+
 pub(crate) fn encode_attachment(attachment: &Attachment) -> Bytes {
     let mut bytes = vec![VERSION];
     put(&mut bytes, &AttachmentV1 { incarnation: attachment.incarnation.0, epoch: attachment.epoch });

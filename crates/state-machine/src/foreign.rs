@@ -32,7 +32,10 @@ impl State {
             | Request::End { xid }
             | Request::Resolve { xid, .. } => (xid, false),
             Request::Rollback { xid, .. } => (xid, self.queue.is_prepared(xid) || manager.is_deciding(xid)),
-            Request::Prepare { xid } | Request::Commit { xid, .. } | Request::Forget { xid } => (xid, true),
+            Request::Prepare { xid }
+            | Request::Abort { xid, .. }
+            | Request::Commit { xid, .. }
+            | Request::Forget { xid } => (xid, true),
             _ => return None,
         };
         let is_handfasts = xid.format_id == Xid::FORMAT_HANDFAST;
@@ -52,6 +55,12 @@ impl State {
         };
         let found = self.queue.recoverable_after(Some(&after)).take_while(of_it);
         found.filter(|xid| GlobalId::try_from(*xid).is_ok()).take(limit.min(FOREIGN_PAGE_MAX)).cloned().collect()
+    }
+
+    /// Whether the transaction has a prepared or forced branch here.
+    pub(crate) fn has_recoverable(&self, id: GlobalId) -> bool {
+        let before = id.branch(Bqual::new(Bytes::new()).expect("no bytes are below the limit"));
+        self.queue.recoverable_after(Some(&before)).next().is_some_and(|xid| GlobalId::try_from(xid) == Ok(id))
     }
 
     /// Returns one page of the foreign branches that are prepared or forced. With `unprepared`, the leader's memory,

@@ -4,6 +4,13 @@ use handfast_coordinator as coordinator;
 use handfast_protocol::{CoordinatorId, Incarnation, Timestamp};
 use uuid::Uuid;
 
+use crate::limits::ID_START_MAX;
+
+/// Returns the random number after which the transaction ids of a leadership begin (P1).
+pub(crate) fn before_first_id(leadership: Uuid) -> u64 {
+    leadership.as_u128() as u64 & ID_START_MAX
+}
+
 /// The identity of this queue manager, with its epoch and its time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Identity {

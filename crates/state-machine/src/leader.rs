@@ -8,9 +8,7 @@ use std::time::Duration;
 
 use handfast_coordinator as coordinator;
 use handfast_forwarder::Forwarder;
-use handfast_protocol::{
-    Caller, ConnectionId, Gauge, GlobalId, Outcome, RemoteName, RequestId, RollbackReason, Timestamp, UserId,
-};
+use handfast_protocol::{Caller, ConnectionId, Gauge, GlobalId, Outcome, RemoteName, RequestId, Timestamp, UserId};
 use handfast_queue as queue;
 use handfast_queue::QueueId;
 use handfast_queue::leader::{self, Manager, Resolved, Space};
@@ -20,9 +18,10 @@ use uuid::Uuid;
 
 use crate::attachment::{Approach, Attached};
 use crate::command::{Applied, Command};
+use crate::committed_branches;
 use crate::event::{Action, Recovery};
 use crate::foreign::Via;
-use crate::limits::ID_START_MAX;
+use crate::identity::before_first_id;
 use crate::local;
 use crate::readable_bodies::ReadableBodies;
 use crate::remotes::LinkAction;
@@ -70,8 +69,6 @@ pub(crate) struct Leader {
     manager: Manager,
     coordinator: coordinator::Coordinator,
     entries: Entries,
-    /// Whether the failure that is being handled is attributed to the received messages (P22).
-    blame: Option<queue::Blame>,
     /// The user of the coordinator request that is being handled. A new transaction belongs to this user (S8).
     user: UserId,
     /// The client of the current request does not wait for the response, so its commands may linger for batching.
@@ -106,7 +103,7 @@ impl Leader {
         out: &mut Vec<Action>,
     ) -> Result<Leader, StoreError> {
         let identity = context.state.identity.expect("an epoch has begun, so the identity is known");
-        let before_first = leadership.as_u128() as u64 & ID_START_MAX;
+        let before_first = before_first_id(leadership);
         let mut leader = Leader {
             epoch: identity.epoch,
             sizes,
@@ -114,7 +111,6 @@ impl Leader {
             manager: Manager::new(identity.manager_id, identity.epoch, sizes.queues).skipping_ids(leadership),
             coordinator: coordinator::Coordinator::new(identity.coordinator(), before_first),
             entries: Entries::new(),
-            blame: None,
             user: UserId::ADMINISTRATOR,
             lingers: false,
             lingering_queues: BTreeSet::new(),
@@ -285,6 +281,14 @@ impl Leader {
             });
             return Ok(());
         }
+        if let leader::Request::Commit { xid, one_phase: false } = &req
+            && !self.manager.knows(xid)
+            && context.state.has_lost(context.store, xid)?
+        {
+            let response = Err(Refusal::Queue(leader::RequestRefused::BranchLost { xid: xid.clone() }));
+            out.push(Action::Response { request: caller.request, response });
+            return Leader::note(context, coordinator::Note::LostBranch { xid: xid.clone() }, out);
+        }
         self.submit_to_queues(context, caller, req, out)
     }
 
@@ -305,6 +309,15 @@ impl Leader {
         req: coordinator::Request,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
+        // The operator of a restored coordinator asks its queue managers what they did (P115).
+        if let coordinator::Request::ShowTransaction { id } = req
+            && !context.state.has_recoverable(id)
+            && committed_branches::has_transaction(context.store, id)?
+        {
+            let view = coordinator::Response::Transaction(coordinator::ended_view(id, Outcome::Committed));
+            out.push(Action::Response { request: caller.request, response: Ok(Response::Coordinator(view)) });
+            return Ok(());
+        }
         self.user = caller.user;
         self.step_coordinator(context, coordinator::Event::Request { caller, request: req }, out)
     }
@@ -323,10 +336,7 @@ impl Leader {
         } else {
             (coordinator::Event::Interrupted { connection }, leader::Event::Interrupted { connection })
         };
-        self.blame = has_vanished.then_some(queue::Blame::Vanished);
-        let result = self.step_coordinator(context, for_coordinator, out);
-        self.blame = None;
-        result?;
+        self.step_coordinator(context, for_coordinator, out)?;
         self.shown.disconnected(connection);
         self.detach_sources(context, connection, out);
         self.step_manager(context, for_queues, out)
@@ -525,6 +535,7 @@ impl Leader {
         actions: Vec<coordinator::Action>,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
+        let mut count = None;
         for action in actions {
             match action {
                 coordinator::Action::Propose { proposal, command } => {
@@ -535,21 +546,17 @@ impl Leader {
                         Ok(response) => self.answer_of_coordinator(context, response, out)?,
                         Err(refused) => Err(refused.into()),
                     };
-                    out.push(Action::Response { request, response });
+                    self.rollbacks.respond(count, request, response, out);
                 }
                 coordinator::Action::Call { call, resource, request: req } => {
                     out.push(Action::Call { call, resource, request: req })
                 }
                 coordinator::Action::Barrier { barrier } => out.push(Action::Barrier { barrier }),
                 coordinator::Action::Note(note) => Leader::note(context, note, out)?,
-                coordinator::Action::RollbackLocal { id, reason, is_client_late } => {
-                    let blame = match &reason {
-                        _ if is_client_late => Some(queue::Blame::timed_out()),
-                        // The owner has no way to count this rollback (P103).
-                        RollbackReason::Unfinished { .. } => Some(queue::Blame::Unknown { error: reason.to_string() }),
-                        _ => self.blame.clone(),
-                    };
+                coordinator::Action::RollbackLocal { id, reason, blame } => {
+                    self.rollbacks.count = None;
                     self.rollback_local(context, id, reason, blame, out)?;
+                    count = self.rollbacks.count;
                 }
             }
         }

@@ -22,6 +22,7 @@ mod audit;
 mod clock;
 mod codec;
 mod command;
+mod committed_branches;
 mod envelopes;
 mod event;
 mod fatal;

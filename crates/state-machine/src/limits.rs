@@ -92,6 +92,10 @@ pub const LINGER: Duration = Duration::from_millis(2);
 /// overlap, and 18 quintillion ids remain above it.
 pub const ID_START_MAX: u64 = (1 << 48) - 1;
 
+/// The number of committed branches that are remembered for each attached coordinator, and for all external transaction
+/// managers together (P116). No coordinator has more unfinished transactions. Each takes about 170 bytes in the store.
+pub const COMMITTED_BRANCHES_KEPT: u64 = handfast_coordinator::limits::OPEN_TRANSACTIONS_MAX as u64;
+
 /// Far above the size of this crate's own records. It limits the allocation that a corrupt length can cause.
 pub const RECORD_BYTES_MAX: usize = 64 << 10;
 

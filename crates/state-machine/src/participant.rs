@@ -30,8 +30,8 @@ pub fn prepare_refused(refused: &RequestRefused) -> NoVote {
 #[must_use]
 pub fn ended_before(told: Outcome, refused: &RequestRefused) -> Option<Result<(), Heuristic>> {
     match (told, refused) {
-        // Completed foreign branches are not remembered (P1). A prepared branch never disappears by itself, so an
-        // unknown branch has already committed.
+        (_, RequestRefused::BranchLost { .. }) => Some(Err(Heuristic::Hazard)),
+        // A branch that is neither prepared nor lost (P116) has already committed.
         (Outcome::Committed, RequestRefused::TransactionNotActive { .. }) => Some(Ok(())),
         // The branch was never prepared, and its work is lost (G6).
         (Outcome::Committed, RequestRefused::RolledBack { .. }) => Some(Err(Heuristic::Rollback)),

@@ -22,9 +22,10 @@ use crate::audit;
 use crate::clock::Calendar;
 use crate::codec::{decode_batch_knowing, decode_identity, encode_identity};
 use crate::command::{Applied, Batch, Command};
+use crate::committed_branches;
 use crate::event::Entry;
 use crate::fatal::{Fatal, unreadable};
-use crate::identity::Identity;
+use crate::identity::{Identity, before_first_id};
 use crate::limits::FEATURE_LEVEL;
 use crate::lost_commits;
 use crate::received_messages::ReceivedMessages;
@@ -253,6 +254,7 @@ impl State {
         now: Timestamp,
         command: queue::Command,
     ) -> Result<Result<queue::Done, queue::Refused>, StoreError> {
+        self.remember_commit(overlay, &command)?;
         let (creator, deleted) = match command.requested().1 {
             queue::Command::CreateQueue { principal, .. } | queue::Command::CreateTemporaryQueue { principal, .. } => {
                 (principal.parse().ok().map(UserId), None)
@@ -322,6 +324,10 @@ impl State {
     /// Begins an epoch. The queue manager keeps the id from its first epoch.
     fn begin_epoch(&mut self, overlay: &mut Overlay<'_>, leadership: Uuid, given: Identity) -> Result<(), StoreError> {
         let identity = Identity { manager_id: self.manager_id().unwrap_or(given.manager_id), ..given };
+        committed_branches::begin_epoch(overlay, self.identity, identity);
+        if identity.level >= coordinator::state::State::RECOVERY_LEVEL {
+            coordinator::state::State::record_epoch(overlay, identity.epoch, before_first_id(leadership));
+        }
         self.identity = Some(identity);
         self.queue.set_level(identity.level);
         self.coordinator.set_level(identity.level);
@@ -447,9 +453,11 @@ fn transaction_of(command: &coordinator::Command) -> Option<GlobalId> {
         Command::Delegate { id, .. }
         | Command::Decide { id, .. }
         | Command::Conclude { id, .. }
+        | Command::Resolve { id, .. }
         | Command::Acknowledge { id, .. }
         | Command::Forget { id } => Some(*id),
         Command::AddResource { .. }
+        | Command::MoveResource { .. }
         | Command::RemoveResource { .. }
         | Command::ForgetOutcomes { .. }
         | Command::CommitsLost { .. }

@@ -18,6 +18,7 @@ mod delimited;
 mod delivery_options;
 mod directory;
 mod entry;
+pub mod rollback_headers;
 mod sent;
 
 /// The highest protocol version that this crate supports. A client sends its version in `Hello`, and the server

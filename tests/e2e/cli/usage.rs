@@ -84,7 +84,7 @@ fn a_server_that_is_not_there_is_named_with_the_remedy() {
         let refused = run(&[command, &["--server", &server]].concat());
         let refusal = refused.refused(1);
         assert!(refusal.starts_with(&format!("error: cannot reach {server}: ")), "{refusal}");
-        assert!(refusal.ends_with("; start one with: handfast serve\n"), "{refusal}");
+        assert!(refusal.ends_with("; start one with: handfast serve (or handfast-coordinator serve)\n"), "{refusal}");
         assert_eq!(refusal.lines().count(), 1, "{refusal}");
     }
     let refused = run(&["queue", "list", "--server", "not a url"]);

@@ -5,4 +5,5 @@ mod copies;
 mod kills;
 mod outcomes;
 mod participant;
+mod recovery;
 mod world;

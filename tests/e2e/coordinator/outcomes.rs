@@ -8,7 +8,7 @@ use crate::coordinator::world::World;
 use crate::harness::{Run, Server, handfast, handfast_coordinator, http_get, until};
 
 /// Receive in the north, a row in the ledger, send in the south.
-async fn ship(handfast: &Handfast) -> handfast_client::Transaction {
+pub async fn ship(handfast: &Handfast) -> handfast_client::Transaction {
     let mut tx = handfast.begin().await.unwrap();
     let order = tx.queues("north").await.unwrap().receive("orders").await.unwrap();
     let body = order.text().unwrap().to_owned();

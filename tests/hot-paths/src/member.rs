@@ -98,6 +98,7 @@ impl Member {
                 }
                 ResourceRequest::Commit { .. }
                 | ResourceRequest::Rollback { .. }
+                | ResourceRequest::Abort { .. }
                 | ResourceRequest::ClearMarkers { .. }
                 | ResourceRequest::Forget { .. } => ResourceResponse::Done,
             };

@@ -42,6 +42,7 @@ pub mod probes;
 pub mod reduce;
 mod replicated_log;
 pub mod replies;
+pub mod restores;
 pub mod routing;
 mod server;
 pub mod signatures;

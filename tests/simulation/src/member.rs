@@ -31,6 +31,7 @@ pub struct Member {
     pub for_machines: Vec<Action>,
     /// The calls to resources, and the barriers of a single server.
     pub for_resources: Vec<Action>,
+    pub incarnation: Incarnation,
     pub id: u128,
     leaderships: u128,
     next_request: u64,
@@ -54,6 +55,7 @@ impl Member {
             orders,
             for_machines: Vec::new(),
             for_resources: Vec::new(),
+            incarnation: Incarnation(1),
             id,
             leaderships: id << 32,
             next_request: 1,
@@ -68,7 +70,7 @@ impl Member {
             Event::Lead {
                 leadership,
                 manager_id,
-                incarnation: Incarnation(1),
+                incarnation: self.incarnation,
                 level: handfast_state_machine::limits::FEATURE_LEVEL,
             },
         );
@@ -138,6 +140,11 @@ impl Member {
         let leaderships = self.leaderships;
         *self = Member { leaderships, next_request: self.next_request, ..earlier.clone() };
         self.crash(now, 0, usize::MAX);
+    }
+
+    /// Lets the ids of the next leadership start far from the earlier ones, as random numbers do (P1).
+    pub fn skip_ids(&mut self) {
+        self.leaderships += 1 << 40;
     }
 
     /// Flushes the store, so that a crash keeps all of it.

@@ -89,11 +89,11 @@ pub fn play(seed: u64) -> Result<(), Violation> {
     world.refuse_after_prepare()
 }
 
-fn orders() -> QueueName {
+pub(crate) fn orders() -> QueueName {
     QueueName::new("orders").expect("it is a name")
 }
 
-fn violation(property: &'static str, fact: String) -> Result<(), Violation> {
+pub(crate) fn violation(property: &'static str, fact: String) -> Result<(), Violation> {
     Err(Violation { property, fact })
 }
 
@@ -105,7 +105,7 @@ fn foreign_xid(number: usize) -> Xid {
     }
 }
 
-fn send(xid: Option<Xid>, body: String) -> leader::Request {
+pub(crate) fn send(xid: Option<Xid>, body: String) -> leader::Request {
     let (properties, body) = (Properties::default(), NewBody::Inline(Bytes::from(body)));
     let messages = vec![NewMessage {
         queue: orders(),

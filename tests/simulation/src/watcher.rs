@@ -254,6 +254,8 @@ fn of_coordinator(
         )
         | (
             coordinator::Command::AddResource { .. }
+            | coordinator::Command::MoveResource { .. }
+            | coordinator::Command::Resolve { .. }
             | coordinator::Command::RemoveResource { .. }
             | coordinator::Command::Forget { .. }
             | coordinator::Command::ForgetOutcomes { .. }

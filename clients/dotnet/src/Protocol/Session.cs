@@ -77,7 +77,7 @@ internal sealed class Session : IDisposable
             {
                 throw end as RequestException ?? new UnreachableException(
                     $"{server} cannot be reached: {Link.Reason(end)}; is it running? "
-                    + "start it with: handfast serve --data DIR",
+                    + "start it with: handfast serve --data DIR (or handfast-coordinator serve)",
                     end);
             }
             var hello = new Proto().Number(1, VersionMax).Text(2, Client);

@@ -121,7 +121,7 @@ export class Server {
       }
       const problem = NOT_TLS.test(textOf(cause))
         ? "it does not speak TLS; check the port, or use http://"
-        : `${textOf(cause)}; is it running? start it with: handfast serve --data DIR`;
+        : `${textOf(cause)}; is it running? start it with: handfast serve --data DIR (or handfast-coordinator serve)`;
       throw new Unreachable(`${this.url} cannot be reached: ${problem}`, { cause });
     }
   }

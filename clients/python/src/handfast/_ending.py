@@ -337,7 +337,7 @@ class Ending:
         if told.kind != wire.Blame.NONE and not is_for_all and await self._has_worked_elsewhere():
             told = wire.Blame()
         self.is_counted = told.kind != wire.Blame.NONE
-        # The coordinator's rollback of these branches has no blame. Once it is asked to commit, it alone decides them.
+        # An older coordinator's rollback of these branches has no blame. Once asked to commit, it alone decides them.
         if not self._request:
             await self._roll_back_remotes(told)
         if self._session and self._id:

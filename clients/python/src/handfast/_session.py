@@ -234,7 +234,7 @@ class Server:
                 trust.forget_authority()
             raise Refused(f"{self.url} is not believed: {error}", ACCESS_DENIED) from error
         except OSError as error:
-            remedy = "is it running? start it with: handfast serve --data DIR"
+            remedy = "is it running? start it with: handfast serve --data DIR (or handfast-coordinator serve)"
             raise Unreachable(f"{self.url} cannot be reached: {error}; {remedy}") from error
         session = Session(self, address, stream)
         try:

@@ -20,6 +20,10 @@ pub fn action(action: &Action) -> String {
 fn command_text(command: &Command) -> String {
     match command {
         Command::AddResource { resource } => format!("add {}", resource.name),
+        Command::MoveResource { resource } => format!("move {} to {}", resource.name, resource.address),
+        Command::Resolve { id, outcome, branches } => {
+            format!("resolve {} {outcome}, branches [{}]", id_text(*id), names(branches))
+        }
         Command::RemoveResource { name } => format!("remove {name}"),
         Command::Delegate { id, resource, branches } => {
             format!("delegate {} to {resource}, branches [{}]", id_text(*id), names(branches))
@@ -55,6 +59,10 @@ fn call_text(request: &ResourceRequest) -> String {
         ResourceRequest::Prepare { xid } => format!("prepare {}", xid_text(xid)),
         ResourceRequest::Commit { xid } => format!("commit {}", xid_text(xid)),
         ResourceRequest::Rollback { xid } => format!("rollback {}", xid_text(xid)),
+        ResourceRequest::Abort { xid, cause } => match &cause.blame {
+            Some(blame) => format!("rollback {}, counting {blame:?}", xid_text(xid)),
+            None => format!("rollback {}", xid_text(xid)),
+        },
         ResourceRequest::Fence { id } => format!("fence {}", id_text(*id)),
         ResourceRequest::CheckMarkers(check) => format!("check {} markers", check.ids.len()),
         ResourceRequest::ClearMarkers { from, through } => {

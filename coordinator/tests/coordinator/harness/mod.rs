@@ -65,6 +65,7 @@ fn lead(store: &mut MemStore, state: &mut State, epoch: u64, before_first: u64) 
     let identity = Identity { coordinator: COORDINATOR, incarnation: INCARNATION, epoch };
     let mut overlay = Overlay::new(store);
     state.begin_epoch(&mut overlay, identity).unwrap();
+    State::record_epoch(&mut overlay, epoch, before_first);
     let batch = overlay.into_batch();
     store.write(batch).unwrap();
     Coordinator::new(identity, before_first)

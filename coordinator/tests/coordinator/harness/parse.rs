@@ -33,6 +33,9 @@ pub fn request(words: &[&str]) -> Option<Request> {
         ["outcome", transaction] => Request::Outcome { id: id(transaction), wait: Duration::ZERO },
         ["outcome", transaction, "wait", wait] => Request::Outcome { id: id(transaction), wait: duration(wait) },
         ["add", resource, kind] => Request::AddResource { resource: resource_of(resource, kind) },
+        ["add", resource, kind, "at", address] => Request::AddResource {
+            resource: Resource { address: (*address).to_owned(), ..resource_of(resource, kind) },
+        },
         ["remove", resource] => Request::RemoveResource { name: name(resource) },
         ["resources"] => Request::ListResources,
         ["adopt", resource] => Request::Adopt { name: name(resource) },
@@ -75,7 +78,7 @@ pub fn fits(req: &ResourceRequest, response: &str) -> bool {
         }
         ResourceRequest::Scan { .. } => response == "scanned",
         ResourceRequest::Prepare { .. } => matches!(response, "voted" | "unreachable" | "timed-out" | "refused"),
-        ResourceRequest::Commit { .. } | ResourceRequest::Rollback { .. } => {
+        ResourceRequest::Commit { .. } | ResourceRequest::Rollback { .. } | ResourceRequest::Abort { .. } => {
             matches!(response, "done" | "heuristic" | "unreachable" | "timed-out" | "refused")
         }
         ResourceRequest::Fence { .. } => {
@@ -93,6 +96,7 @@ pub fn is_about(req: &ResourceRequest, transaction: &str) -> bool {
         ResourceRequest::Prepare { xid }
         | ResourceRequest::Commit { xid }
         | ResourceRequest::Rollback { xid }
+        | ResourceRequest::Abort { xid, .. }
         | ResourceRequest::Forget { xid } => of(xid),
         ResourceRequest::Fence { id: fenced } => *fenced == id(transaction),
         ResourceRequest::Attach { .. }
@@ -119,6 +123,7 @@ pub fn told(resource: &ResourceName, words: &[&str]) -> Result<ResourceResponse,
         ["voted", "commit"] => ResourceResponse::Voted(PrepareVote::Commit),
         ["voted", "read-only"] => ResourceResponse::Voted(PrepareVote::ReadOnly),
         ["voted", "rollback"] => ResourceResponse::Voted(PrepareVote::Rollback),
+        ["voted", "unable"] => ResourceResponse::Unable,
         ["done"] => ResourceResponse::Done,
         ["fenced", to] => ResourceResponse::Fenced(outcome(to)),
         ["heuristic", "commit"] => ResourceResponse::Heuristic(Heuristic::Commit),

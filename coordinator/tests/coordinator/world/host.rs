@@ -99,7 +99,7 @@ impl World {
         let held = database.prepared();
         let result = database.execute(request);
         let cleared = std::mem::take(&mut database.cleared);
-        if let ResourceRequest::Rollback { xid } = request
+        if let ResourceRequest::Rollback { xid } | ResourceRequest::Abort { xid, .. } = request
             && database.prepared() < held
             && self.prepared_late.remove(xid)
         {

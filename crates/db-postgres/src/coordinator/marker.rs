@@ -70,6 +70,7 @@ impl PostgresMarker {
             ResourceRequest::Prepare { .. } => unsupported("prepare"),
             ResourceRequest::Commit { .. } => unsupported("commit of a prepared branch"),
             ResourceRequest::Rollback { .. } => unsupported("rollback of a prepared branch"),
+            ResourceRequest::Abort { .. } => unsupported("rollback with a cause"),
             ResourceRequest::Forget { .. } => unsupported("forget"),
         }
     }

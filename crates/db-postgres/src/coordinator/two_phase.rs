@@ -56,7 +56,9 @@ impl PostgresTwoPhase {
                 Ok(ResourceResponse::Scanned(xids))
             }
             ResourceRequest::Commit { xid } => self.finish(xid, Outcome::Committed).await,
-            ResourceRequest::Rollback { xid } => self.finish(xid, Outcome::RolledBack).await,
+            ResourceRequest::Rollback { xid } | ResourceRequest::Abort { xid, .. } => {
+                self.finish(xid, Outcome::RolledBack).await
+            }
             ResourceRequest::CheckMarkers(check) => {
                 let lease = self.sessions.take().await?;
                 let found = check_markers(&lease.session, &self.resource, &check).await?;

@@ -54,6 +54,7 @@ impl SqliteMarker {
             ResourceRequest::Prepare { .. } => unsupported("prepare"),
             ResourceRequest::Commit { .. } => unsupported("commit of a prepared branch"),
             ResourceRequest::Rollback { .. } => unsupported("rollback of a prepared branch"),
+            ResourceRequest::Abort { .. } => unsupported("rollback with a cause"),
             ResourceRequest::Forget { .. } => unsupported("forget"),
         }
     }

@@ -20,12 +20,14 @@ use super::attachment;
 use super::connection::Connection;
 use super::failure::Failure;
 use crate::limits::PARTICIPANT_BRANCHES_MAX;
+use crate::votes::{Votes, unless_lost};
 
 pub struct Participant {
     resource: Resource,
     secrets: Secrets,
     /// Never locked across an await.
     state: Mutex<State>,
+    votes: Votes,
 }
 
 #[derive(Default)]
@@ -37,7 +39,12 @@ struct State {
 
 impl Participant {
     pub fn new(resource: &Resource, secrets: &Secrets) -> Participant {
-        Participant { resource: resource.clone(), secrets: secrets.clone(), state: Mutex::default() }
+        Participant {
+            resource: resource.clone(),
+            secrets: secrets.clone(),
+            state: Mutex::default(),
+            votes: Votes::default(),
+        }
     }
 
     async fn respond(&self, request: &ResourceRequest) -> Result<ResourceResponse, Failure> {
@@ -86,9 +93,12 @@ impl Participant {
             }
             ResourceRequest::Commit { xid } => {
                 let name = named(&mut connection, xid).await?;
-                finish(&mut connection, &name, Outcome::Committed).await?
+                let list =
+                    async { prepared(&mut connection).await.map(|all| all.iter().map(PreparedName::xid).collect()) };
+                let is_lost = self.votes.is_lost(xid, list).await?;
+                unless_lost(finish(&mut connection, &name, Outcome::Committed).await?, is_lost)
             }
-            ResourceRequest::Rollback { xid } => {
+            ResourceRequest::Rollback { xid } | ResourceRequest::Abort { xid, .. } => {
                 let name = named(&mut connection, xid).await?;
                 finish(&mut connection, &name, Outcome::RolledBack).await?
             }
@@ -162,7 +172,9 @@ impl Participant {
 #[async_trait]
 impl Driver for Participant {
     async fn call(&self, request: ResourceRequest) -> Result<ResourceResponse, CallFailed> {
-        self.within_time(self.respond(&request)).await
+        let result = self.within_time(self.respond(&request)).await;
+        self.votes.observe(&request, result.as_ref().ok());
+        result
     }
 
     async fn stand_by(&self, identity: Identity) -> Result<ResourceResponse, CallFailed> {

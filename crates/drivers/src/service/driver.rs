@@ -4,11 +4,11 @@ use async_trait::async_trait;
 use handfast_db::limits::{CALL_TIMEOUT, SCAN_BRANCHES};
 use handfast_db::{CallError, Class, Driver, Secrets};
 use handfast_protocol::{
-    CallFailed, CoordinatorId, GlobalId, Heuristic, Identity, Incarnation, PrepareVote, Resource, ResourceRequest,
-    ResourceResponse, Xid,
+    AbortCause, CallFailed, CoordinatorId, GlobalId, Heuristic, Identity, Incarnation, PrepareVote, Resource,
+    ResourceRequest, ResourceResponse, Xid,
 };
 use handfast_wire::v1::attach_reply::Kind;
-use handfast_wire::{Malformed, v1};
+use handfast_wire::{Malformed, rollback_headers, v1};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 use tracing::info;
@@ -16,6 +16,7 @@ use tracing::info;
 use super::connection::{Approach, Client, attach, connect, resource_id};
 use super::failure::Failure;
 use crate::limits::SCAN_PAGE;
+use crate::votes::{Votes, unless_lost};
 
 #[derive(Debug)]
 pub struct Service {
@@ -25,6 +26,7 @@ pub struct Service {
     /// Held while connecting, so that calls which find no connection wait for one instead of each making its own. Never held
     /// during a call.
     link: Mutex<Link>,
+    votes: Votes,
 }
 
 #[derive(Debug, Default)]
@@ -39,7 +41,12 @@ struct Link {
 
 impl Service {
     pub fn new(resource: &Resource, secrets: &Secrets) -> Service {
-        Service { resource: resource.clone(), secrets: secrets.clone(), link: Mutex::new(Link::default()) }
+        Service {
+            resource: resource.clone(),
+            secrets: secrets.clone(),
+            link: Mutex::default(),
+            votes: Votes::default(),
+        }
     }
 
     async fn connect(&self) -> Result<Client, Failure> {
@@ -50,10 +57,13 @@ impl Service {
         let unsupported = |request| Err(Failure::Unsupported { kind: self.resource.kind, request });
         match request {
             ResourceRequest::Attach { identity, adopt } => self.attach(identity, adopt).await,
-            ResourceRequest::Scan { coordinator } => self.over(|client| scan(client, coordinator)).await,
+            ResourceRequest::Scan { coordinator } => {
+                self.over(|client| scan(client, coordinator)).await.map(ResourceResponse::Scanned)
+            }
             ResourceRequest::Prepare { xid } => self.over(|client| prepare(client, xid)).await,
-            ResourceRequest::Commit { xid } => self.over(|client| commit(client, xid)).await,
-            ResourceRequest::Rollback { xid } => self.over(|client| rollback(client, xid)).await,
+            ResourceRequest::Commit { xid } => self.over(|client| commit(client, xid, &self.votes)).await,
+            ResourceRequest::Rollback { xid } => self.over(|client| rollback(client, xid, None)).await,
+            ResourceRequest::Abort { xid, cause } => self.over(|client| rollback(client, xid, Some(*cause))).await,
             ResourceRequest::Forget { xid } => self.over(|client| forget(client, xid)).await,
             ResourceRequest::Fence { .. } => unsupported("fence"),
             ResourceRequest::ClearMarkers { .. } => unsupported("clearing of marker rows"),
@@ -63,9 +73,9 @@ impl Service {
 
     /// Sends a request over a verified connection, and discards the connection if it fails or times out. Otherwise a
     /// peer that vanished would keep it open for about 15 minutes.
-    async fn over<A>(&self, request: impl FnOnce(Client) -> A) -> Result<ResourceResponse, Failure>
+    async fn over<T, A>(&self, request: impl FnOnce(Client) -> A) -> Result<T, Failure>
     where
-        A: Future<Output = Result<ResourceResponse, Failure>>,
+        A: Future<Output = Result<T, Failure>>,
     {
         let (client, made) = self.connected().await?;
         let response = request(client).await;
@@ -137,29 +147,40 @@ impl Service {
 #[async_trait]
 impl Driver for Service {
     async fn call(&self, request: ResourceRequest) -> Result<ResourceResponse, CallFailed> {
-        let resp = timeout(CALL_TIMEOUT, self.respond(request)).await.unwrap_or(Err(Failure::TimedOut));
+        let resp = timeout(CALL_TIMEOUT, self.respond(request.clone())).await.unwrap_or(Err(Failure::TimedOut));
+        self.votes.observe(&request, resp.as_ref().ok());
         resp.map_err(|failure| failure.at(&self.resource))
     }
 }
 
 async fn prepare(mut client: Client, xid: Xid) -> Result<ResourceResponse, Failure> {
-    let reply = client.prepare(v1::PrepareRequest { xid: Some((&xid).into()) }).await?.into_inner();
+    let (headers, reply, _) = client.prepare(v1::PrepareRequest { xid: Some((&xid).into()) }).await?.into_parts();
     let vote = v1::PrepareVote::try_from(reply.vote).map_err(|_| Malformed::Vote(reply.vote))?;
     let vote = PrepareVote::try_from(vote)?;
     if vote == PrepareVote::Rollback {
         info!(%xid, reason = reply.reason, "the service voted to roll back");
+        if rollback_headers::is_blameless(&headers) {
+            return Ok(ResourceResponse::Unable);
+        }
     }
     Ok(ResourceResponse::Voted(vote))
 }
 
-async fn commit(mut client: Client, xid: Xid) -> Result<ResourceResponse, Failure> {
+async fn commit(mut client: Client, xid: Xid, votes: &Votes) -> Result<ResourceResponse, Failure> {
+    let is_lost = match GlobalId::try_from(&xid) {
+        Ok(id) => votes.is_lost(&xid, scan(client.clone(), id.coordinator)).await?,
+        Err(_) => false,
+    };
     let reply = client.commit(v1::CommitRequest { xid: Some((&xid).into()) }).await?.into_inner();
-    ended(reply.heuristic)
+    Ok(unless_lost(ended(reply.heuristic)?, is_lost))
 }
 
-async fn rollback(mut client: Client, xid: Xid) -> Result<ResourceResponse, Failure> {
-    let reply = client.rollback(v1::RollbackRequest { xid: Some((&xid).into()) }).await?.into_inner();
-    ended(reply.heuristic)
+async fn rollback(mut client: Client, xid: Xid, cause: Option<AbortCause>) -> Result<ResourceResponse, Failure> {
+    let mut request = tonic::Request::new(v1::RollbackRequest { xid: Some((&xid).into()) });
+    if let Some(cause) = cause {
+        rollback_headers::set_cause(request.metadata_mut(), cause);
+    }
+    ended(client.rollback(request).await?.into_inner().heuristic)
 }
 
 async fn forget(mut client: Client, xid: Xid) -> Result<ResourceResponse, Failure> {
@@ -168,7 +189,7 @@ async fn forget(mut client: Client, xid: Xid) -> Result<ResourceResponse, Failur
 }
 
 /// Scans page by page (D9). Branches without the coordinator's identity are not reported, even if the service lists them.
-async fn scan(mut client: Client, coordinator: CoordinatorId) -> Result<ResourceResponse, Failure> {
+async fn scan(mut client: Client, coordinator: CoordinatorId) -> Result<Vec<Xid>, Failure> {
     let identity = coordinator.0.as_bytes().to_vec();
     let (mut xids, mut after) = (Vec::new(), None);
     while xids.len() < SCAN_BRANCHES {
@@ -186,7 +207,7 @@ async fn scan(mut client: Client, coordinator: CoordinatorId) -> Result<Resource
             break;
         }
     }
-    Ok(ResourceResponse::Scanned(xids))
+    Ok(xids)
 }
 
 fn ended(heuristic: i32) -> Result<ResourceResponse, Failure> {

@@ -142,6 +142,23 @@ async fn any_other_answer_is_a_failure_that_quotes_it_without_the_key() {
 }
 
 #[tokio::test]
+async fn p116_a_branch_that_is_gone_before_its_commit_was_sent_is_a_hazard() {
+    let drivers = drivers();
+    let (double, resource) = Double::attached(&drivers).await;
+    let commit = async |sequence| drivers.call(&resource, ResourceRequest::Commit { xid: xid(sequence) }).await;
+    double.replace("prepare", 200, r#"{"vote": "commit"}"#);
+    for sequence in 1..=3 {
+        drivers.call(&resource, ResourceRequest::Prepare { xid: xid(sequence) }).await.unwrap();
+    }
+    double.replace("commit", 502, "");
+    commit(1).await.unwrap_err();
+    double.replace("branches", 200, &format!(r#"["handfast:{}:ledger"]"#, id(2)));
+    assert_eq!(commit(1).await, Ok(ResourceResponse::Done), "the first attempt may have committed it");
+    assert_eq!(commit(2).await, Ok(ResourceResponse::Done));
+    assert_eq!(commit(3).await, Ok(ResourceResponse::Heuristic(Heuristic::Hazard)));
+}
+
+#[tokio::test]
 async fn p3_a_participant_that_has_lost_its_data_or_is_ahead_gets_no_commit() {
     let (drivers, later) = (drivers(), drivers());
     let (double, resource) = Double::attached(&drivers).await;

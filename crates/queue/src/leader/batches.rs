@@ -12,7 +12,6 @@ use super::limits::RECEIVE_BYTES;
 use super::waiting::Waiter;
 use super::window::Reading;
 use super::{Manager, Received};
-use crate::Blame;
 use crate::limits::{BODY_PART_BYTES, INLINE_BODY_BYTES_MAX};
 
 /// Selects the messages of one receive.
@@ -76,17 +75,6 @@ impl Manager {
                 return Ok(batch);
             }
             next = (key, reading);
-        }
-    }
-}
-
-impl Blame {
-    /// Returns the blame for the messages of a batch. It is unknown which of them caused a failure, so none loses an
-    /// attempt or waits for a retry before it has been tried alone (Q30).
-    pub(super) fn of_batch(self) -> Blame {
-        match self {
-            Blame::Message { error } => Blame::Unknown { error },
-            blame => blame,
         }
     }
 }

@@ -27,6 +27,11 @@ impl Manager {
         self.deferred.has_command(xid)
     }
 
+    /// Whether the branch is in memory, or has rolled back recently.
+    pub fn knows(&self, xid: &Xid) -> bool {
+        self.branches.find(xid).is_some() || self.branches.reason(xid).is_some()
+    }
+
     /// The user who started the branch, while it is in memory.
     pub fn user_of(&self, xid: &Xid) -> Option<UserId> {
         self.branches.find(xid).map(|(_, branch)| branch.user)

@@ -31,6 +31,7 @@ impl Deferred {
             Request::Prepare { xid }
             | Request::Commit { xid, .. }
             | Request::Rollback { xid, .. }
+            | Request::Abort { xid, .. }
             | Request::Forget { xid }
             | Request::Resolve { xid, .. }
                 if !is(Mutant::OvertakesCommand) =>

@@ -119,6 +119,11 @@ pub enum RequestRefused {
     #[error("transaction {xid} was {outcome} by an operator; reconcile the data, and then forget the transaction")]
     Heuristic { xid: Xid, outcome: Outcome },
     #[error(
+        "transaction {xid} is neither prepared nor committed here, so a restore has lost its work; reconcile the data \
+         manually"
+    )]
+    BranchLost { xid: Xid },
+    #[error(
         "transaction {xid} is prepared for another coordinator, and a decision that contradicts it loses messages or \
          processes them twice; resolve it there, or add --force if that coordinator has lost its log for good"
     )]

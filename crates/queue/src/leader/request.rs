@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use handfast_protocol::{
-    AcknowledgmentClass, DeliveryOptions, EncodedKey, Message, MessageId, Outcome, PrepareVote, ProducerName,
-    ProducerSequence, Properties, QueueName, RequestId, Settings, Timestamp, UserId, Xid,
+    AbortCause, AcknowledgmentClass, DeliveryOptions, EncodedKey, Message, MessageId, Outcome, PrepareVote,
+    ProducerName, ProducerSequence, Properties, QueueName, RequestId, Settings, Timestamp, UserId, Xid,
 };
 
 use super::batches::Batch;
@@ -266,6 +266,11 @@ pub enum Request {
     Rollback {
         xid: Xid,
         blame: Option<Blame>,
+    },
+    /// A rollback by a Handfast coordinator, which knows the cause (P117).
+    Abort {
+        xid: Xid,
+        cause: AbortCause,
     },
     /// Lists at most `limit` prepared or forced branches that follow `after`.
     Recover {

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::{Caller, ConnectionId, Outcome, PrepareVote, RollbackReason, Timestamp, UserId, Xid};
+use handfast_protocol::{
+    AbortCause, Caller, ConnectionId, Outcome, PrepareVote, RollbackReason, Timestamp, UserId, Xid,
+};
 
 use super::branch::{LiveBranch, Phase};
 use super::completion::RespondTo;
@@ -145,6 +147,7 @@ impl Manager {
         cx: &mut StepContext<'_>,
         caller: &Caller,
         xid: &Xid,
+        reason: Option<RollbackReason>,
         blame: Option<Blame>,
     ) -> Reply {
         refuse_forced(cx, xid)?;
@@ -156,12 +159,30 @@ impl Manager {
         }
         match self.branches.undecided(xid) {
             Ok((id, _)) => {
-                self.roll_back(cx, id, RollbackReason::Requested, blame, RespondTo::Caller(caller.request));
+                self.roll_back(
+                    cx,
+                    id,
+                    reason.unwrap_or(RollbackReason::Requested),
+                    blame,
+                    RespondTo::Caller(caller.request),
+                );
                 Ok(None)
             }
             Err(RequestRefused::RolledBack { .. }) => Ok(Some(Response::Done)),
             Err(refused) => Err(refused.into()),
         }
+    }
+
+    /// Rolls back for a Handfast coordinator (P117). A prepared branch no longer knows whether it has received a batch,
+    /// so every failure counts in `abandoned` there (Q30).
+    pub(super) fn abort(&mut self, cx: &mut StepContext<'_>, caller: &Caller, xid: &Xid, cause: AbortCause) -> Reply {
+        let AbortCause { reason, blame } = cause;
+        let blame = match blame {
+            blame if !cx.state.is_prepared(xid) => blame,
+            Some(Blame::Message { error } | Blame::Reject { error }) => Some(Blame::Unknown { error }),
+            blame => blame,
+        };
+        self.rollback_requested(cx, caller, xid, Some(RollbackReason::Coordinator { reason }), blame)
     }
 
     /// XA+ xa_forget. It also succeeds without a heuristic record, so that it can be repeated.

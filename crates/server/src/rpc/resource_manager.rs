@@ -7,9 +7,9 @@ use handfast_queue::leader;
 use handfast_queue::leader::RequestRefused;
 use handfast_state_machine::participant::{self, NoVote};
 use handfast_state_machine::{Approach, Attached, Attachment, Refusal, Request, Response};
-use handfast_wire::v1;
 use handfast_wire::v1::attach_reply::Kind;
 use handfast_wire::v1::resource_manager_server::ResourceManager;
+use handfast_wire::{rollback_headers, v1};
 use tonic::Status;
 use uuid::Uuid;
 
@@ -129,7 +129,10 @@ impl ResourceManager for Participant {
             Ok(other) => return Err(Status::internal(format!("not an answer to prepare: {other:?}"))),
             Err(refused) => self.vote_to_roll_back(user, xid, refused).await?,
         };
-        Ok(tonic::Response::new(reply))
+        let mut response = tonic::Response::new(reply);
+        // A queue manager refuses bad work when it is requested, and not at the prepare (P117).
+        rollback_headers::set_blameless(response.metadata_mut());
+        Ok(response)
     }
 
     async fn commit(
@@ -147,8 +150,13 @@ impl ResourceManager for Participant {
         request: tonic::Request<v1::RollbackRequest>,
     ) -> Result<tonic::Response<v1::EndReply>, Status> {
         let user = principal(&request)?.user;
+        let cause = rollback_headers::cause(request.metadata());
         let xid = xid(request.into_inner().xid)?;
-        let response = self.request_queues(user, leader::Request::Rollback { xid, blame: None }).await?;
+        let rollback = match cause {
+            Some(cause) => leader::Request::Abort { xid, cause },
+            None => leader::Request::Rollback { xid, blame: None },
+        };
+        let response = self.request_queues(user, rollback).await?;
         ended(Outcome::RolledBack, response)
     }
 

@@ -115,6 +115,8 @@ fn of_coordinator(command: &coordinator::Command) -> &'static str {
     use coordinator::Command;
     match command {
         Command::AddResource { .. } => "add-resource",
+        Command::MoveResource { .. } => "move-resource",
+        Command::Resolve { .. } => "resolve",
         Command::RemoveResource { .. } => "remove-resource",
         Command::Delegate { .. } => "delegate",
         Command::Decide { .. } => "decide",

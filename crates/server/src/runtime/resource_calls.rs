@@ -63,7 +63,7 @@ fn name_of(request: &ResourceRequest) -> &'static str {
         ResourceRequest::Scan { .. } => "scan",
         ResourceRequest::Prepare { .. } => "prepare",
         ResourceRequest::Commit { .. } => "commit",
-        ResourceRequest::Rollback { .. } => "rollback",
+        ResourceRequest::Rollback { .. } | ResourceRequest::Abort { .. } => "rollback",
         ResourceRequest::Fence { .. } => "fence",
         ResourceRequest::ClearMarkers { .. } => "clear-markers",
         ResourceRequest::CheckMarkers(_) => "check-markers",

@@ -128,6 +128,7 @@ fn of_queues(context: StepContext<'_>, request: &leader::Request) -> Result<Opti
         | Request::Rollback { .. }
         | Request::Recover { .. }
         | Request::Forget { .. }
+        | Request::Abort { .. }
         | Request::ShowDeadLetter { .. }
         | Request::ListGroups
         | Request::TakeIn { .. } => None,

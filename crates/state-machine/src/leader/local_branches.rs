@@ -89,8 +89,7 @@ impl Leader {
         (id, outcome): (GlobalId, Outcome),
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
-        let vanished = || self.coordinator.has_vanished(id).then_some(queue::Blame::Vanished);
-        let blame = if outcome == Outcome::RolledBack { self.blame.clone().or_else(vanished) } else { None };
+        let blame = if outcome == Outcome::RolledBack { self.coordinator.blame_of(id) } else { None };
         let xid = local_branch(id);
         let continuation = Continuation::Coordinator { proposal, blame: self.manager.conclude(&xid, blame) };
         self.propose(context, Command::Coordinator(command), continuation, out);

@@ -64,6 +64,7 @@ pub fn requires_session(request: &Request) -> bool {
             | leader::Request::Prepare { .. }
             | leader::Request::Commit { .. }
             | leader::Request::Forget { .. }
+            | leader::Request::Abort { .. }
             | leader::Request::Rollback { .. }
             | leader::Request::Recover { .. }
             | leader::Request::ShowDeadLetter { .. }

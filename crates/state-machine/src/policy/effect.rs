@@ -153,6 +153,7 @@ fn queue_effect(request: &leader::Request) -> Effect {
         | Request::Prepare { .. }
         | Request::Commit { .. }
         | Request::Forget { .. }
+        | Request::Abort { .. }
         | Request::Resolve { .. }
         | Request::Rollback { .. } => Effect::Durable,
     }

@@ -62,6 +62,7 @@ pub(crate) fn holds_memory(request: &Request) -> bool {
             | leader::Request::Prepare { .. }
             | leader::Request::Commit { .. }
             | leader::Request::Forget { .. }
+            | leader::Request::Abort { .. }
             | leader::Request::Rollback { .. }
             | leader::Request::Recover { .. }
             | leader::Request::ShowDeadLetter { .. }
@@ -192,6 +193,7 @@ pub fn response_size(request: &Request) -> ResponseSize {
             | leader::Request::Prepare { .. }
             | leader::Request::Commit { .. }
             | leader::Request::Forget { .. }
+            | leader::Request::Abort { .. }
             | leader::Request::Rollback { .. }
             | leader::Request::CreateTemporaryQueue { .. }
             | leader::Request::SendReply(_)

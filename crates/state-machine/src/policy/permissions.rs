@@ -304,9 +304,10 @@ fn queue_permissions(request: &leader::Request) -> Requirements<'_> {
         Request::Start { xid, .. } => own(Ownership::Start(xid)),
         Request::Join { xid } | Request::End { xid } => own(Ownership::Branch(xid)),
         Request::Resolve { .. } => on_manager(Rights::RESOLVE, "resolve transactions"),
-        Request::Prepare { xid } | Request::Commit { xid, .. } | Request::Forget { xid } => {
-            own(Ownership::End { xid, rolls_back: false })
-        }
+        Request::Prepare { xid }
+        | Request::Abort { xid, .. }
+        | Request::Commit { xid, .. }
+        | Request::Forget { xid } => own(Ownership::End { xid, rolls_back: false }),
         Request::Rollback { xid, .. } => own(Ownership::End { xid, rolls_back: true }),
         Request::Recover { .. } => on_manager(Rights::COORDINATE, "recover branches"),
         Request::ShowDeadLetter { id } => {

@@ -33,6 +33,7 @@ pub fn asked_of_queues(request: &ResourceRequest) -> Option<Request> {
         ResourceRequest::Prepare { xid } => leader::Request::Prepare { xid: xid.clone() },
         ResourceRequest::Commit { xid } => leader::Request::Commit { xid: xid.clone(), one_phase: false },
         ResourceRequest::Rollback { xid } => leader::Request::Rollback { xid: xid.clone(), blame: None },
+        ResourceRequest::Abort { xid, cause } => leader::Request::Abort { xid: xid.clone(), cause: (**cause).clone() },
         ResourceRequest::Forget { xid } => leader::Request::Forget { xid: xid.clone() },
         ResourceRequest::Scan { coordinator } => return Some(recover(*coordinator, None)),
         ResourceRequest::Attach { identity, adopt } => {
@@ -53,7 +54,7 @@ fn recover(coordinator: CoordinatorId, after: Option<Xid>) -> Request {
 /// Translates the answer to a request for the coordinator that asked the question.
 pub fn next(request: &ResourceRequest, progress: Progress, response: Result<Response, Refusal>) -> Next {
     if progress == Progress::RollingBack {
-        return Next::Respond(Ok(ResourceResponse::Voted(PrepareVote::Rollback)));
+        return Next::Respond(Ok(ResourceResponse::Unable));
     }
     match (request, response) {
         (_, Err(Refusal::NotLeader)) => {
@@ -65,10 +66,14 @@ pub fn next(request: &ResourceRequest, progress: Progress, response: Result<Resp
             Next::Respond(Err(CallFailed::TimedOut { resource: names::queues() }))
         }
         (ResourceRequest::Prepare { .. }, Ok(Response::Queue(leader::Response::Voted(vote)))) => {
-            Next::Respond(Ok(ResourceResponse::Voted(vote)))
+            Next::Respond(Ok(if vote == PrepareVote::Rollback {
+                ResourceResponse::Unable
+            } else {
+                ResourceResponse::Voted(vote)
+            }))
         }
         (ResourceRequest::Prepare { xid }, Err(Refusal::Queue(refused))) => match prepare_refused(&refused) {
-            NoVote::RolledBack => Next::Respond(Ok(ResourceResponse::Voted(PrepareVote::Rollback))),
+            NoVote::RolledBack => Next::Respond(Ok(ResourceResponse::Unable)),
             NoVote::RollBackFirst => {
                 let rollback = leader::Request::Rollback { xid: xid.clone(), blame: None };
                 Next::Request(Request::Participant(rollback), Progress::RollingBack)
@@ -78,12 +83,16 @@ pub fn next(request: &ResourceRequest, progress: Progress, response: Result<Resp
         (ResourceRequest::Commit { .. }, Err(Refusal::Queue(refused))) => {
             Next::Respond(ended(Outcome::Committed, &refused))
         }
-        (ResourceRequest::Rollback { .. }, Err(Refusal::Queue(refused))) => {
+        (ResourceRequest::Rollback { .. } | ResourceRequest::Abort { .. }, Err(Refusal::Queue(refused))) => {
             Next::Respond(ended(Outcome::RolledBack, &refused))
         }
-        (ResourceRequest::Commit { .. } | ResourceRequest::Rollback { .. } | ResourceRequest::Forget { .. }, Ok(_)) => {
-            Next::Respond(Ok(ResourceResponse::Done))
-        }
+        (
+            ResourceRequest::Commit { .. }
+            | ResourceRequest::Rollback { .. }
+            | ResourceRequest::Abort { .. }
+            | ResourceRequest::Forget { .. },
+            Ok(_),
+        ) => Next::Respond(Ok(ResourceResponse::Done)),
         (ResourceRequest::Scan { coordinator }, Ok(Response::Recovered(page))) => scanned(*coordinator, progress, page),
         (ResourceRequest::Attach { identity, .. }, Ok(Response::Attached(attached))) => {
             Next::Respond(let_in(*identity, attached))

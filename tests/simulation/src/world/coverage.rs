@@ -87,7 +87,12 @@ impl World {
     /// Counts the vote if its coordinator has already given up the transaction, and so rolls back the branch.
     pub(super) fn notice_late_vote(&mut self, prepared: Option<Xid>) {
         let Some(prepared) = prepared else { return };
-        let undoes = |event: &SimEvent| matches!(event, SimEvent::Call { request: ResourceRequest::Rollback { xid }, .. } if *xid == prepared);
+        let undoes = |event: &SimEvent| match event {
+            SimEvent::Call {
+                request: ResourceRequest::Rollback { xid } | ResourceRequest::Abort { xid, .. }, ..
+            } => *xid == prepared,
+            _ => false,
+        };
         self.probes[Probe::LateVotes] += u64::from(self.pending.values().any(undoes));
     }
 

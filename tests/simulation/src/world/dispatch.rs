@@ -243,7 +243,9 @@ impl World {
             return Ok(());
         }
         let early = match (&req, self.plan.scenario.mutant) {
-            (ResourceRequest::Rollback { .. }, Mutant::ForgetsToRollBack) => Some(ResourceResponse::Done),
+            (ResourceRequest::Rollback { .. } | ResourceRequest::Abort { .. }, Mutant::ForgetsToRollBack) => {
+                Some(ResourceResponse::Done)
+            }
             (ResourceRequest::Prepare { .. }, Mutant::VotesBeforeSync) => {
                 Some(ResourceResponse::Voted(PrepareVote::Commit))
             }

@@ -19,6 +19,7 @@ mod parties;
 mod passing_on;
 mod regressions;
 mod replies;
+mod restores;
 mod routing;
 mod rules;
 mod signatures;

@@ -7,7 +7,7 @@ use std::fs;
 use handfast_simulation::plan::Mutant;
 
 /// The rule, the fault that it prevents, and the mutants that cause this fault, or tests as `FILE::FUNCTION`.
-const RULES: [(&str, &str, &[&str]); 120] = [
+const RULES: [(&str, &str, &[&str]); 124] = [
     ("P1", "a delayed message about an old transaction ends a new transaction", &["reuses-transaction-ids"]),
     (
         "P2",
@@ -107,6 +107,18 @@ const RULES: [(&str, &str, &[&str]); 120] = [
         "a call times out and the owner commits half of its work, or a repeated call works twice",
         &["commits-unfinished", "reuses-tokens"],
     ),
+    (
+        "P115",
+        "one queue manager has committed, and the restored coordinator rolls back the other",
+        &["presumes-abort-after-restore", "trusts-epoch-numbers"],
+    ),
+    ("P116", "the application is told that a message was moved, and no server has it", &["confirms-unknown-commits"]),
+    (
+        "P117",
+        "an order for an item that is out of stock blocks its consumer forever",
+        &["forgives-vetoes", "withholds-blame"],
+    ),
+    ("P118", "after a failover, transactions wait for an address that never answers again", &["pins-addresses"]),
     (
         "P17",
         "a message expires between PREPARE and the decision, so both its dead letter and its row exist",

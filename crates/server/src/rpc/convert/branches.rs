@@ -31,7 +31,7 @@ pub fn commit(wire: v1::BranchCommit) -> Result<leader::Request, Malformed> {
 }
 
 pub fn rollback(wire: v1::BranchRollback) -> Result<leader::Request, Malformed> {
-    let blame = match wire.blame.and_then(blame) {
+    let blame = match wire.blame.and_then(v1::Blame::counted) {
         Some(Blame::Unknown { error }) if error.is_empty() => {
             Some(Blame::Unknown { error: "the transaction was rolled back without naming a cause".to_owned() })
         }
@@ -88,16 +88,6 @@ pub fn required_transaction(wire: Option<v1::Transaction>) -> Result<Xid, Malfor
 
 fn xid(wire: Option<v1::Xid>) -> Result<Xid, Malformed> {
     wire.ok_or(Malformed::Missing("xid"))?.try_into()
-}
-
-pub fn blame(wire: v1::Blame) -> Option<Blame> {
-    use v1::blame::Kind;
-    match wire.kind() {
-        Kind::None => None,
-        Kind::Message => Some(Blame::Message { error: wire.error }),
-        Kind::Reject => Some(Blame::Reject { error: wire.error }),
-        Kind::Unknown => Some(Blame::Unknown { error: wire.error }),
-    }
 }
 
 pub fn encode_xids(xids: &[Xid]) -> v1::Branches {

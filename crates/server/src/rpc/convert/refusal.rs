@@ -70,6 +70,7 @@ fn queue_refusal_code(refused: &leader::RequestRefused) -> Code {
         RequestRefused::TooManyAssociations { .. } => Code::TooMuch,
         RequestRefused::Heuristic { outcome: Outcome::Committed, .. } => Code::HeuristicCommit,
         RequestRefused::Heuristic { outcome: Outcome::RolledBack, .. } => Code::HeuristicRollback,
+        RequestRefused::BranchLost { .. } => Code::HeuristicRollback,
         RequestRefused::Message(_) | RequestRefused::BodyNotStaged { .. } => Code::Invalid,
         RequestRefused::BodyApart { .. } | RequestRefused::Reason { .. } => Code::Invalid,
         RequestRefused::PreparedAlready { .. } | RequestRefused::ProducerInTransaction { .. } => Code::Invalid,

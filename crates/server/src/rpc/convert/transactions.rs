@@ -9,7 +9,6 @@ use handfast_wire::v1::refusal::Code;
 use handfast_wire::v1::reply::Answer as Wire;
 use handfast_wire::{Malformed, v1};
 
-use super::branches::blame;
 use super::sending::new_messages;
 use super::{PAGE_MAX, resources};
 
@@ -69,7 +68,7 @@ pub fn report_outcome(wire: &v1::ReportOutcome) -> Result<Request, Malformed> {
 }
 
 pub fn rollback(wire: v1::Rollback) -> Result<Request, Malformed> {
-    Ok(Request::Rollback { id: wire.gtrid.parse()?, blame: wire.blame.and_then(blame) })
+    Ok(Request::Rollback { id: wire.gtrid.parse()?, blame: wire.blame.and_then(v1::Blame::counted) })
 }
 
 pub fn outcome(wire: &v1::AskOutcome) -> Result<coordinator::Request, Malformed> {
@@ -225,6 +224,8 @@ pub fn refusal_code(refused: &coordinator::RequestRefused) -> Code {
         | RequestRefused::NotPrepared { .. }
         | RequestRefused::NotEnlisted { .. }
         | RequestRefused::NotDelegated { .. }
+        | RequestRefused::NeedsForce { .. }
+        | RequestRefused::NeedsLevel { .. }
         | RequestRefused::NotInDoubt { .. } => Code::Invalid,
         RequestRefused::TooManyBranches { .. } | RequestRefused::TextTooLong { .. } => Code::TooLarge,
         RequestRefused::TooManyTransactions { .. } | RequestRefused::TooManyWaiting { .. } => Code::TooMuch,

@@ -181,7 +181,7 @@ final class Server {
             throw new RefusedException(RefusedException.ACCESS_DENIED, url + " is not trusted: " + error.getMessage());
         } catch (IOException error) {
             throw new UnreachableException(url + " cannot be reached: " + Session.reason(error)
-                + "; is it running? start it with: handfast serve --data DIR", error);
+                + "; is it running? start it with: handfast serve --data DIR (or handfast-coordinator serve)", error);
         } catch (ConnectionLostException error) {
             throw new UnreachableException(error.getMessage(), error);
         } finally {

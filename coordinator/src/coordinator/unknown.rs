@@ -1,0 +1,100 @@
+//! Prepared transactions whose outcome a restore has lost (P115). They are listed as in doubt until an operator decides.
+//! That decision is logged, and delivered like any other.
+
+use handfast_protocol::{GlobalId, ResourceName, Timestamp};
+use handfast_store::StoreError;
+
+use super::note::Note;
+use super::proposals::Pending;
+use super::suggestion::{Waits, suggestion};
+use super::transaction::Resolver;
+use super::{Action, Context, Coordinator};
+use crate::{Branch, BranchView, Command, Done, Refused, RequestRefused, TransactionState, TransactionView};
+
+impl Coordinator {
+    /// Returns the resources at which the sweep has found the transaction, each with the time of the first scan.
+    fn unknown_branches(&self, id: GlobalId) -> impl Iterator<Item = (&ResourceName, Timestamp)> {
+        self.attachments.iter().filter_map(move |(name, found)| Some((name, *found.sweep.unknown.get(&id)?)))
+    }
+
+    pub(super) fn is_unknown(&self, id: GlobalId) -> bool {
+        self.unknown_branches(id).next().is_some()
+    }
+
+    pub(super) fn unknown_view(&self, now: Timestamp, id: GlobalId) -> Option<TransactionView> {
+        let since = self.unknown_branches(id).map(|(_, since)| since).min()?;
+        let branch = |(name, _): (&ResourceName, _)| BranchView {
+            resource: name.clone(),
+            state: "prepared, outcome unknown".to_owned(),
+            error: None,
+            heuristic: None,
+        };
+        let view = TransactionView {
+            id,
+            state: TransactionState::InDoubt,
+            outcome: None,
+            began_at: Some(since),
+            age: Some(now.since(since)),
+            branches: self.unknown_branches(id).map(branch).collect(),
+            suggestion: String::new(),
+            steps: Vec::new(),
+        };
+        Some(TransactionView { suggestion: suggestion(&view, Waits::ForOperator), ..view })
+    }
+
+    pub(super) fn resolve_unknown(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: GlobalId,
+        resolver: Resolver,
+    ) -> Result<(), StoreError> {
+        if !resolver.force {
+            self.respond(cx, resolver.request, Err(RequestRefused::NeedsForce { id }));
+        } else if cx.state.has_recovery_level(cx.store)? {
+            let branches = self.unknown_branches(id).map(|(name, _)| Branch { resource: name.clone() }).collect();
+            let command = Command::Resolve { id, outcome: resolver.outcome, branches };
+            self.propose(cx.out, command, Pending::Resolve { id, resolver });
+        } else {
+            self.respond(cx, resolver.request, Err(RequestRefused::NeedsLevel { id }));
+        }
+        Ok(())
+    }
+
+    /// Starts phase two. The sweep gives the same outcome to branches that it finds later.
+    pub(super) fn unknown_resolved(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: GlobalId,
+        resolver: Resolver,
+        result: Result<Done, Refused>,
+    ) {
+        if let Err(refused) = result {
+            return self.respond(cx, resolver.request, Err(refused.into()));
+        }
+        for attachment in self.attachments.values_mut() {
+            attachment.sweep.unknown.remove(&id);
+        }
+        let record = cx.state.transaction(id).expect("its branches have not been notified yet");
+        self.resume(record, cx.now);
+        self.transactions.get_mut(&id).expect("it was resumed above").resolvers.push(resolver);
+        record.resources().for_each(|name| self.dispatch_calls(cx, name));
+        self.await_branches(cx, id);
+    }
+
+    /// Handles a transaction that another incarnation has delegated, and that has no `committed` row. That incarnation
+    /// may have completed it after the backup, and deleted the row (P14).
+    pub(super) fn marker_is_missing(&mut self, cx: &mut Context<'_>, id: GlobalId, name: &ResourceName) {
+        let transaction = self.transactions.get_mut(&id).expect("the caller found it");
+        (transaction.fence.in_flight, transaction.fence.failure) = (false, None);
+        if !std::mem::replace(&mut transaction.fence.is_inconclusive, true) {
+            cx.out.push(Action::Note(Note::Unknown { id, resource: name.clone() }));
+        }
+        match transaction.resolvers.iter().find(|resolver| resolver.force) {
+            Some(&Resolver { outcome, .. }) => self.conclude(cx, id, outcome, false),
+            None => {
+                let requests = transaction.resolvers.drain(..).map(|resolver| resolver.request).collect();
+                self.respond_all(cx, requests, &Err(RequestRefused::NeedsForce { id }));
+            }
+        }
+    }
+}

@@ -1,0 +1,59 @@
+//! The gRPC headers with which a coordinator and a `ResourceManager` explain a rollback. They are not fields, because
+//! services write the messages of these calls as struct literals.
+
+use handfast_protocol::limits::ERROR_TEXT_BYTES_MAX;
+use handfast_protocol::{AbortCause, CountedBlame};
+use prost::Message;
+use tonic::metadata::{MetadataMap, MetadataValue};
+
+use crate::v1;
+use crate::v1::blame::Kind;
+
+const BLAMELESS: &str = "handfast-blameless";
+const CAUSE: &str = "handfast-cause-bin";
+
+/// Marks a vote to roll back as no objection to the work.
+pub fn set_blameless(headers: &mut MetadataMap) {
+    headers.insert(BLAMELESS, MetadataValue::from_static("true"));
+}
+
+pub fn is_blameless(headers: &MetadataMap) -> bool {
+    headers.get(BLAMELESS).is_some_and(|value| value == "true")
+}
+
+/// Adds the cause. Its texts are truncated, so that the headers stay below gRPC's usual limit of 8 KiB.
+pub fn set_cause(headers: &mut MetadataMap, AbortCause { reason, blame }: AbortCause) {
+    let (kind, error) = match blame {
+        None => (Kind::None, String::new()),
+        Some(CountedBlame::Message { error }) => (Kind::Message, error),
+        Some(CountedBlame::Reject { error }) => (Kind::Reject, error),
+        Some(CountedBlame::Unknown { error }) => (Kind::Unknown, error),
+        Some(CountedBlame::Vanished) => (Kind::Unknown, reason.clone()),
+    };
+    let blame = Some(v1::Blame { kind: kind.into(), error: truncated(error) });
+    let cause = v1::AbortCause { reason: truncated(reason), blame };
+    headers.insert_bin(CAUSE, MetadataValue::from_bytes(&cause.encode_to_vec()));
+}
+
+/// Returns `None` for a malformed cause too, because a rollback must not fail over its explanation.
+pub fn cause(headers: &MetadataMap) -> Option<AbortCause> {
+    let v1::AbortCause { reason, blame } = Message::decode(headers.get_bin(CAUSE)?.to_bytes().ok()?).ok()?;
+    Some(AbortCause { reason: truncated(reason), blame: blame.and_then(v1::Blame::counted) })
+}
+
+impl v1::Blame {
+    /// Returns `None` if nothing counts against the messages.
+    pub fn counted(self) -> Option<CountedBlame> {
+        match self.kind() {
+            Kind::None => None,
+            Kind::Message => Some(CountedBlame::Message { error: self.error }),
+            Kind::Reject => Some(CountedBlame::Reject { error: self.error }),
+            Kind::Unknown => Some(CountedBlame::Unknown { error: self.error }),
+        }
+    }
+}
+
+fn truncated(mut text: String) -> String {
+    text.truncate(text.floor_char_boundary(ERROR_TEXT_BYTES_MAX));
+    text
+}
