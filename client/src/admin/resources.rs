@@ -51,10 +51,11 @@ impl Handfast {
         if self.session.connection().await?.version < SHOW_RESOURCE_SINCE {
             return Ok(self.resources().await?.into_iter().find(|view| view.resource.name.as_str() == name));
         }
-        Ok(self.ask_resources(Ask::ShowResource(v1::ShowResource { name: name.to_owned() })).await?.pop())
+        let mut found = self.ask_resources(Ask::ShowResource(v1::ShowResource { name: name.to_owned() })).await?;
+        Ok(found.pop().map(|(view, _)| view))
     }
 
-    async fn ask_resources(&self, ask: Ask) -> Result<Vec<ResourceView>, RequestError> {
+    async fn ask_resources(&self, ask: Ask) -> Result<Vec<(ResourceView, Option<LostCommits>)>, RequestError> {
         let answer = self.session.send_request(ask).await?;
         let found = expect_response!(self.session, answer, Resources, "list resources")?;
         let read = |wire: v1::ResourceState| {
