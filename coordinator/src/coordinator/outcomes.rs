@@ -88,8 +88,8 @@ impl Coordinator {
             }
             Recorded::Delegated => Ok(KnownOutcome::Undecided(crate::TransactionState::InDoubt)),
             _ if self.is_unknown(id) => Ok(KnownOutcome::Undecided(crate::TransactionState::InDoubt)),
+            _ if self.identity.made(id) && !self.has_issued(id) => Err(RequestRefused::NotActive { id }),
             Recorded::Forgotten => Ok(KnownOutcome::Forgotten),
-            Recorded::Unknown if !self.has_issued(id) => Err(RequestRefused::NotActive { id }),
             Recorded::Unknown if id.epoch < self.identity.epoch => {
                 Ok(KnownOutcome::RolledBack(RollbackReason::EpochEnded))
             }
