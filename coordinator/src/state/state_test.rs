@@ -262,6 +262,7 @@ fn every_key_is_of_its_kind_and_below_its_end() {
         (keys::horizon(), keys::KeyKind::Horizon),
         (keys::history(u64::MAX), keys::KeyKind::History),
         (keys::commit(u64::MAX, u64::MAX), keys::KeyKind::Commit),
+        (keys::epoch(u64::MAX), keys::KeyKind::Epoch),
     ];
     assert_eq!(keys.iter().map(|(_, kind)| *kind).collect::<Vec<_>>(), keys::KeyKind::ALL);
     for (key, kind) in keys {

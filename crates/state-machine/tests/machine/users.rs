@@ -222,7 +222,7 @@ fn s9_a_coordinator_belongs_to_the_first_user_who_attached_as_it() {
         world.get_as(user, Request::Participant(leader::Request::Commit { xid, one_phase: false }))
     };
     assert_eq!(commit(thief, &mut world), Err(Refusal::OtherUsers));
-    assert!(matches!(commit(north, &mut world), Err(Refusal::Queue(RequestRefused::TransactionNotActive { .. }))));
+    assert!(matches!(commit(north, &mut world), Err(Refusal::Queue(RequestRefused::BranchLost { .. }))));
 }
 
 /// A new queue with the same name gives no access to the dead letters of the deleted one.
