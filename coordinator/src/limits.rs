@@ -92,9 +92,14 @@ pub const SOURCES_KEPT_MAX: usize = 32;
 /// The interval at which each database's commits are verified (P111). An idle database is only read.
 pub const VERIFY_PERIOD: Duration = Duration::from_secs(2);
 
-/// The maximum number of marker rows that one statement verifies, which makes up to 100 kB of SQL. MariaDB turns a list
-/// of 1,000 values into a join.
-pub const VERIFIED_AT_ONCE_MAX: u64 = 999;
+/// The number of marker rows that one statement verifies, unless fewer are waiting or the backlog is large.
+pub const VERIFIED_AT_ONCE: u64 = if cfg!(test) { 1 } else { 999 };
+
+/// A statement verifies one part in this many of a large backlog, so that slow writes do not limit the rate.
+pub const BACKLOG_PARTS: u64 = 8;
+
+/// The maximum number of marker rows that one statement verifies, which keeps its SQL below 1 MB.
+pub const VERIFIED_AT_ONCE_MAX: u64 = 10 * VERIFIED_AT_ONCE;
 
 /// The pause before missing marker rows are looked for again. A restore creates a table before it fills it.
 pub const RECHECK_AFTER: Duration = Duration::from_secs(1);

@@ -23,7 +23,9 @@ use super::calls::ResourceCall;
 use super::proposals::Pending;
 use super::timer::Timer;
 use super::{Action, Context, Coordinator};
-use crate::limits::{RECHECK_AFTER, UNVERIFIED_REPORTED_AFTER, VERIFIED_AT_ONCE_MAX, VERIFY_PERIOD};
+use crate::limits::{
+    BACKLOG_PARTS, RECHECK_AFTER, UNVERIFIED_REPORTED_AFTER, VERIFIED_AT_ONCE, VERIFIED_AT_ONCE_MAX, VERIFY_PERIOD,
+};
 use crate::state::{Commit, History, Loss};
 use crate::{CallFailed, CallId, Command, Refused, RequestRefused, ResourceRequest, ResourceResponse};
 
@@ -44,8 +46,10 @@ pub(super) struct Verification {
     is_losing: bool,
     /// Since when rounds have failed, and why the last one did.
     failing: Option<(Timestamp, String)>,
-    /// The latest call that has verified all commits that were recorded when it started.
+    /// All commits that were recorded when this call started have been verified.
     pub complete_at: CallId,
+    /// The next `complete_at`, and the number of commits that it needs. Under load, no round may reach the end.
+    goal: Option<(CallId, u64)>,
 }
 
 /// The one event that continues the verification. Events of an earlier registration do not match it.
@@ -114,10 +118,13 @@ impl Verification {
 
     fn plan(&self, cx: &Context<'_>, name: &ResourceName, history: &History) -> Result<Round, StoreError> {
         let from = self.watermark.unwrap_or(Watermark { commits: 0, time: history.since });
-        let commits = history.commits(cx.store, from.commits, VERIFIED_AT_ONCE_MAX)?;
+        let part = history.next.saturating_sub(from.commits) / BACKLOG_PARTS;
+        let commits = history.commits(cx.store, from.commits, part.clamp(VERIFIED_AT_ONCE, VERIFIED_AT_ONCE_MAX))?;
         let end = commits.last().map_or(from.commits, |last| last.number + 1);
         let reaches_end = end == history.next;
-        let target = if reaches_end { end_of_history(cx, name) } else { Watermark { commits: end, ..from } };
+        // A repeated insert keeps its key, so it conflicts with an abandoned one that still waits for a standby.
+        let has_new_time = reaches_end && self.watermark.is_some();
+        let target = if has_new_time { end_of_history(cx, name) } else { Watermark { commits: end, ..from } };
         let expired = commits.first().filter(|oldest| oldest.number > from.commits).map(|oldest| Loss {
             commits: LostCommits { count: 0, from: from.time, to: oldest.to },
             numbers: from.commits..oldest.number,
@@ -172,10 +179,13 @@ impl Verification {
             return Next::After(Duration::ZERO);
         }
         if commits(found.watermark) == round.target.commits {
-            (self.failing, self.is_losing) = (None, !round.missing.is_empty() && !round.reaches_end);
+            (self.failing, self.is_losing) = (None, round.loss().is_some() && !round.reaches_end);
             if round.reaches_end && round.step == Step::Check {
-                self.complete_at = call;
+                (self.complete_at, self.goal) = (call, None);
                 return Next::After(VERIFY_PERIOD);
+            }
+            if let Some((call, _)) = self.goal.take_if(|(_, end)| *end <= round.target.commits) {
+                self.complete_at = call;
             }
             return Next::After(Duration::ZERO);
         }
@@ -225,6 +235,7 @@ impl Coordinator {
             is_losing: false,
             failing: None,
             complete_at: CallId(0),
+            goal: None,
         });
         self.proceed(cx, name, Next::After(RECHECK_AFTER));
     }
@@ -244,7 +255,10 @@ impl Coordinator {
         let Some(verification) = self.verification(name).filter(is_due) else { return Ok(()) };
         let round = match (verification.round.take(), cx.state.history(name)) {
             (Some(round), _) => round,
-            (None, Some(history)) => verification.plan(cx, name, history)?,
+            (None, Some(history)) => {
+                verification.goal.get_or_insert((call, history.next));
+                verification.plan(cx, name, history)?
+            }
             (None, None) => {
                 self.proceed(cx, name, Next::After(VERIFY_PERIOD));
                 return Ok(());

@@ -4,6 +4,9 @@
 use handfast_protocol::marker::{COMMITTED, ROLLED_BACK};
 use handfast_protocol::{GlobalId, MarkerCheck};
 
+/// MariaDB turns a list of 1,000 values into a join.
+const LISTED_MAX: usize = 999;
+
 #[derive(Debug, Clone, Copy)]
 pub struct CheckSql<'a> {
     pub check: &'a MarkerCheck,
@@ -20,7 +23,7 @@ impl CheckSql<'_> {
         let CheckSql { check, table, .. } = self;
         let (next, wanted) = (self.literal(check.key(check.next?)), check.ids.len());
         // MySQL reads the table that a statement changes only through a derived table.
-        let count = |rows| format!("(SELECT count(*) AS n FROM {table} WHERE {rows})");
+        let count = |rows| format!("(SELECT count(*) AS n FROM ({rows}) AS k)");
         let markers = count(self.markers());
         Some(match check.expected {
             Some(expected) => format!(
@@ -37,21 +40,26 @@ impl CheckSql<'_> {
 
     /// The query for [`MarkerCheck::found`].
     pub fn read(&self) -> String {
-        let (table, watermarks, markers) = (self.table, self.watermarks(), self.markers());
-        format!("SELECT gtrid FROM {table} WHERE {watermarks} UNION ALL SELECT gtrid FROM {table} WHERE {markers}")
+        format!("{} UNION ALL {}", self.watermarks(), self.markers())
     }
 
     fn watermarks(&self) -> String {
         let (first, last) = self.check.keys().into_inner();
-        format!("gtrid BETWEEN {} AND {}", self.literal(first), self.literal(last))
+        self.select(&format!("gtrid BETWEEN {} AND {}", self.literal(first), self.literal(last)))
     }
 
     fn markers(&self) -> String {
         let listed: Vec<String> = self.check.ids.iter().map(|id| self.literal(*id)).collect();
+        let select =
+            |ids: &[String]| self.select(&format!("gtrid IN ({}) AND outcome = '{COMMITTED}'", ids.join(", ")));
         match listed.is_empty() {
-            true => "1 = 0".to_owned(),
-            false => format!("gtrid IN ({}) AND outcome = '{COMMITTED}'", listed.join(", ")),
+            true => self.select("1 = 0"),
+            false => listed.chunks(LISTED_MAX).map(select).collect::<Vec<_>>().join(" UNION ALL "),
         }
+    }
+
+    fn select(&self, condition: &str) -> String {
+        format!("SELECT gtrid FROM {} WHERE {condition}", self.table)
     }
 
     fn literal(&self, id: GlobalId) -> String {

@@ -28,12 +28,21 @@ pub(crate) fn describe(view: &mut ResourceView, state: &State) {
     view.lost = view.lost.map(|lost| with_dates(lost, state));
     let name = &view.resource.name;
     let (Some(lost), Some(history)) = (view.lost, state.coordinator.history(name)) else { return };
-    let replay = replay(lost, &history.sources, state);
+    let report = report(lost, &replay(lost, &history.sources, state));
     let other = view.problem.take().map(|problem| format!("{problem}. In addition, ")).unwrap_or_default();
-    view.problem = Some(format!(
-        "{other}the database has lost {lost}, for example in a failover or a restore. {replay}. When the data is \
-         repaired, run: handfast resource confirm-loss {name}"
-    ));
+    view.problem =
+        Some(format!("{other}{report}. When the data is repaired, run: handfast resource confirm-loss {name}"));
+}
+
+/// Recommends no replay unless a row is known to be missing, because it would duplicate the rows of an intact database.
+fn report(lost: LostCommits, replay: &str) -> String {
+    match lost {
+        LostCommits { count: 0, from, to } => format!(
+            "the commits from {from} to {to} are too old to be verified. None is known to be lost; check the data if \
+             the database has had a failover or a restore"
+        ),
+        _ => format!("the database has lost {lost}, for example in a failover or a restore. {replay}"),
+    }
 }
 
 fn replay(LostCommits { from, to, .. }: LostCommits, sources: &[u32], state: &State) -> String {
@@ -48,5 +57,18 @@ fn replay(LostCommits { from, to, .. }: LostCommits, sources: &[u32], state: &St
     match each.collect::<Vec<_>>().join(". ") {
         text if text.is_empty() => "This server has no journal of messages that those transactions received".to_owned(),
         text => text,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use handfast_protocol::Timestamp;
+
+    use super::*;
+
+    #[test]
+    fn only_a_known_loss_is_to_be_replayed() {
+        let text = |count| report(LostCommits { count, from: Timestamp(1), to: Timestamp(2) }, "Replay");
+        assert_eq!([0, 1].map(|count| text(count).contains("Replay")), [false, true]);
     }
 }

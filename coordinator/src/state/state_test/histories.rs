@@ -1,10 +1,10 @@
 //! Tests of the commit histories (P111).
 
-use handfast_protocol::{LostCommits, MarkersFound, Watermark};
+use handfast_protocol::{LostCommits, MarkerCheck, MarkersFound, Watermark};
 
 use super::*;
 use crate::limits::{COMMITS_KEPT, HISTORY_LEVEL};
-use crate::{Action, Coordinator, Event, ResourceRequest, ResourceResponse};
+use crate::{Action, CallFailed, Coordinator, Event, ResourceRequest, ResourceResponse};
 
 impl Fixture {
     fn recording() -> Fixture {
@@ -103,8 +103,85 @@ fn a_watermark_before_the_ring_is_reported_with_its_time() {
         leader.step(&fixture.state, &fixture.store, Timestamp(1000 * second), event, &mut out).unwrap();
         None
     });
-    assert_eq!(
-        reported,
-        Some(LostCommits { count: COMMITS_KEPT - 2, from: Timestamp(2), to: Timestamp(COMMITS_KEPT + 1) })
-    );
+    assert_eq!(reported, Some(LostCommits { count: 2, from: Timestamp(2), to: Timestamp(5) }));
+}
+
+/// Runs a leader for 100 s, and returns its commands with their times. `check` answers for the database, and may commit
+/// and advance the time meanwhile.
+fn lead(
+    mut fixture: Fixture,
+    mut check: impl FnMut(&mut Fixture, &mut Timestamp, &MarkerCheck) -> Result<MarkersFound, CallFailed>,
+) -> Vec<(Timestamp, Command)> {
+    let (mut leader, mut now) = (Coordinator::new(identity(1), 0), Timestamp(0));
+    let (mut out, mut logged) = (Vec::new(), Vec::new());
+    leader.start(&fixture.state, now, &mut out);
+    while now < Timestamp(100_000) {
+        let event = match out.pop() {
+            Some(Action::Propose { proposal, command }) => {
+                logged.push((now, command.clone()));
+                Event::Applied { proposal, result: fixture.apply(now.0, command) }
+            }
+            Some(Action::Call { call, request, .. }) => {
+                let result = match request {
+                    ResourceRequest::Attach { .. } => Ok(ResourceResponse::Attached { slots: None }),
+                    ResourceRequest::CheckMarkers(asked) => {
+                        check(&mut fixture, &mut now, &asked).map(ResourceResponse::Checked)
+                    }
+                    ResourceRequest::Scan { .. } => Ok(ResourceResponse::Scanned(Vec::new())),
+                    _ => Ok(ResourceResponse::Done),
+                };
+                Event::Called { call, result }
+            }
+            _ => {
+                now.0 += 10;
+                Event::Tick
+            }
+        };
+        leader.step(&fixture.state, &fixture.store, now, event, &mut out).unwrap();
+    }
+    logged
+}
+
+/// The response of a database that has lost nothing.
+fn intact(check: &MarkerCheck) -> MarkersFound {
+    MarkersFound { watermark: check.next.or(check.expected), missing: Vec::new() }
+}
+
+#[test]
+fn marker_rows_are_deleted_although_no_check_reaches_the_end_of_the_history() {
+    let (mut fixture, mut sequences) = (Fixture::recording(), 1..);
+    sequences.by_ref().take(3).for_each(|sequence| fixture.commit_at_ledger(sequence));
+    let logged = lead(fixture, |fixture, now, check| {
+        fixture.commit_at_ledger(sequences.next().unwrap());
+        now.0 += 1000;
+        Ok(intact(check))
+    });
+    assert!(logged.iter().any(|(_, command)| matches!(command, Command::MarkersCleared { .. })), "{logged:?}");
+}
+
+#[test]
+fn a_verification_that_the_ring_has_overtaken_catches_up() {
+    let (mut fixture, mut last) = (Fixture::recording(), COMMITS_KEPT + 2);
+    (1..=last).for_each(|sequence| fixture.commit_at_ledger(sequence));
+    let logged = lead(fixture, |fixture, now, check| {
+        while last < COMMITS_KEPT + now.0 / 250 {
+            last += 1;
+            fixture.commit_at_ledger(last);
+        }
+        Ok(intact(check))
+    });
+    let (latest, _) = logged.iter().rfind(|(_, command)| matches!(command, Command::CommitsLost { .. })).unwrap();
+    assert!(*latest < Timestamp(10_000), "{latest:?}");
+}
+
+#[test]
+fn each_attempt_to_insert_the_first_watermark_has_the_same_key() {
+    let (mut fixture, mut attempts) = (Fixture::recording(), Vec::new());
+    fixture.commit_at_ledger(1);
+    lead(fixture, |_, _, check| {
+        let Some(next) = check.next else { return Ok(intact(check)) };
+        attempts.push(next);
+        Err(CallFailed::TimedOut { resource: name("ledger") })
+    });
+    assert!(attempts.len() > 1 && attempts.iter().all(|next| *next == attempts[0]), "{attempts:?}");
 }

@@ -225,12 +225,14 @@ impl World<'_> {
             let found = MarkersFound { watermark: watermark(found), missing: ids(missing) };
             Step::Request(ResourceRequest::CheckMarkers(Box::new(check)), ResourceResponse::Checked(found))
         };
+        let absent: Vec<u64> = (100..10_088).collect();
         let mut steps = [self.written(14), self.written(15)].concat();
         steps.extend([
             check((0, 1), &[14, 16], 0, &[16]),
             check((0, 1), &[14], 1, &[]),
             check((0, 2), &[15], 1, &[]),
             check((1, 3), &[15, 16], 1, &[16]),
+            check((1, 3), &[&[14], absent.as_slice(), &[15]].concat(), 1, &absent),
             check((2, 3), &[15], 1, &[]),
             check((1, 3), &[14, 15], 3, &[]),
             check((3, 0), &[], 3, &[]),
