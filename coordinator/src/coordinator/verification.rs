@@ -117,20 +117,29 @@ impl Verification {
     }
 
     fn plan(&self, cx: &Context<'_>, name: &ResourceName, history: &History) -> Result<Round, StoreError> {
-        let from = self.watermark.unwrap_or(Watermark { commits: 0, time: history.since });
+        let identity = cx.state.identity().expect("the epoch has begun");
+        let mut from = self.watermark.unwrap_or(Watermark { commits: 0, time: history.since });
+        // A watermark from before this server's restore may count commits that the backup lacks (P114).
+        let resumed = history.first_after_restore(cx.store, identity.incarnation)?;
+        if let Some(first) = resumed.filter(|first| from.time < first.from) {
+            from.commits = from.commits.min(first.number);
+        }
         let part = history.next.saturating_sub(from.commits) / BACKLOG_PARTS;
         let commits = history.commits(cx.store, from.commits, part.clamp(VERIFIED_AT_ONCE, VERIFIED_AT_ONCE_MAX))?;
         let end = commits.last().map_or(from.commits, |last| last.number + 1);
         let reaches_end = end == history.next;
         // A repeated insert keeps its key, so it conflicts with an abandoned one that still waits for a standby.
         let has_new_time = reaches_end && self.watermark.is_some();
-        let target = if has_new_time { end_of_history(cx, name) } else { Watermark { commits: end, ..from } };
+        let mut target = if has_new_time { end_of_history(cx, name) } else { Watermark { commits: end, ..from } };
+        if let Some(first) = resumed.filter(|first| target.commits > first.number) {
+            target.time = target.time.max(first.from);
+        }
         let expired = commits.first().filter(|oldest| oldest.number > from.commits).map(|oldest| Loss {
             commits: LostCommits { count: 0, from: from.time, to: oldest.to },
             numbers: from.commits..oldest.number,
         });
         let check = MarkerCheck {
-            coordinator: cx.state.identity().expect("the epoch has begun").coordinator,
+            coordinator: identity.coordinator,
             series: history.series,
             ids: commits.iter().map(|commit| commit.id).collect(),
             expected: self.watermark,
@@ -167,7 +176,9 @@ impl Verification {
         if found.watermark.is_some_and(|found| found.commits > self.ceiling) && !is(Mutant::TrustsLaterWatermark) {
             // Either this server was restored, or it has been deposed and will not pass the barrier (P114).
             let check = MarkerCheck { ids: Vec::new(), expected: found.watermark, ..round.check };
-            self.round = Some(Round { check, target: self.start, reaches_end: false, ..round }.passing());
+            let time = found.watermark.map_or(self.start.time, |found| found.time.min(self.start.time));
+            let target = Watermark { time, ..self.start };
+            self.round = Some(Round { check, target, reaches_end: false, ..round }.passing());
             return Next::Barrier;
         }
         let commits = |watermark: Option<Watermark>| watermark.map_or(0, |watermark| watermark.commits);
@@ -178,7 +189,8 @@ impl Verification {
         if !std::mem::replace(&mut self.has_read, true) {
             return Next::After(Duration::ZERO);
         }
-        if commits(found.watermark) == round.target.commits {
+        let is_unwritten = round.check.next.is_some() && found.watermark == round.check.expected;
+        if commits(found.watermark) == round.target.commits && !is_unwritten {
             (self.failing, self.is_losing) = (None, round.loss().is_some() && !round.reaches_end);
             if round.reaches_end && round.step == Step::Check {
                 (self.complete_at, self.goal) = (call, None);

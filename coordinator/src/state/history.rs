@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use handfast_protocol::{GlobalId, LostCommits, ResourceName, Timestamp};
+use handfast_protocol::{GlobalId, Incarnation, LostCommits, ResourceName, Timestamp};
 use handfast_store::{Family, Overlay, Store, StoreError};
 use uuid::Uuid;
 
@@ -75,6 +75,18 @@ impl History {
         let [start, end] = [slot, slot + limit.min(self.next - first)].map(|slot| keys::commit(self.series, slot));
         let records = Overlay::new(store).scan(Family::State, &start, &end, usize::MAX)?;
         records.iter().map(|(key, value)| codec::decode_commit(value).map_err(unreadable("commit", key))).collect()
+    }
+
+    /// The first commit of this incarnation, if the history began in another.
+    pub(crate) fn first_after_restore(
+        &self,
+        store: &dyn Store,
+        own: Incarnation,
+    ) -> Result<Option<Commit>, StoreError> {
+        let at = |number| self.commits(store, number, 1).map(|mut found| found.pop());
+        let oldest = self.next.saturating_sub(COMMITS_KEPT);
+        let first = first_without(oldest, |number| Ok(at(number)?.is_some_and(|commit| commit.id.incarnation != own)))?;
+        if first == oldest { Ok(None) } else { at(first) }
     }
 
     fn save(&self, overlay: &mut Overlay<'_>, owner: &Owner) {

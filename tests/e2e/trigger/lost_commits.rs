@@ -5,7 +5,7 @@ use handfast_temp_postgres::{Options, PostgresServer};
 use serde_json::Value;
 
 use super::{run, with_queues};
-use crate::harness::{Server, http_get, until};
+use crate::harness::{Server, copy_of, handfast, http_get, until};
 use crate::http::request;
 
 const BOOK: &[&str] = &["insert into booking values (:id)"];
@@ -114,4 +114,29 @@ fn a_lost_last_commit_is_reported_everywhere_until_it_is_confirmed() {
     assert!(page("/metrics").contains("\nhandfast_resource_lost_commits{resource=\"ledger\"} 0\n"));
     assert!(page("/v1/audit").contains(&span));
     assert!(server.run_line("resource confirm-loss ledger").stderr.contains("no lost commits to confirm"));
+}
+
+#[test]
+fn a_dump_from_between_the_servers_backup_and_its_restore_hides_no_loss() {
+    let (mut server, database) = super::postgres::with_ledger(&[], "create table booking (id int)");
+    let sql = |sql| database.psql(sql).unwrap();
+    let watermark = "select get_byte(gtrid, 31) from handfast_outcome where outcome = 'rolled_back'";
+    let verified = |commits| until("the watermark has moved", || sql(watermark) == commits);
+    book(&server, 1);
+    server.kill();
+    let backup = copy_of(&server.data());
+    server.start_again();
+    book(&server, 2);
+    verified("2");
+    sql("create table dumped as select * from handfast_outcome");
+    server.kill();
+
+    let server = Server::start_on(handfast, backup);
+    until("the database is adopted", || server.run_line("resource adopt ledger").code == Some(0));
+    verified("1");
+    book(&server, 3);
+    verified("2");
+    assert_eq!(resource(&server)["problem"], "");
+    sql("begin; delete from handfast_outcome; insert into handfast_outcome select * from dumped; commit");
+    reported(&server);
 }
