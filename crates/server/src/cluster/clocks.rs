@@ -10,19 +10,16 @@ use crate::runtime::wall_clock::read_clocks;
 impl Cluster {
     pub(crate) fn clock_reference(&self) -> ClockReference {
         let Some(member) = &self.member else { return ClockReference::Boot };
-        let (voters, heard, now) = (member.registry.roster().voters, member.registry.heard(), read_clocks());
+        let (voters, now) = (member.registry.roster().voters, read_clocks());
         if voters == [self.profile.number] {
             return ClockReference::Boot;
         }
-        let clock = |id: &u64| match heard.get(id) {
-            _ if *id == self.profile.number => Some(now.wall),
-            other => other.filter(|heard| heard.is_reachable).map(|heard| heard.clock.at(now.boot)),
-        };
+        let clock = |&id| if id == self.profile.number { Some(now.wall) } else { member.registry.clock(id, now.boot) };
         ClockReference::of_voters(voters.len(), voters.iter().filter_map(clock).collect(), now.boot)
     }
 
     /// After a restart, votes can arrive before statuses. The wait is limited, because a leader with a new address
-    /// hears no status until it has recorded that address.
+    /// hears no clock of an older version until it has recorded that address.
     pub(crate) async fn await_clock_reference(&self) -> ClockReference {
         let deadline = Instant::now() + self.profile.unreachable_after();
         loop {

@@ -12,7 +12,7 @@ use handfast_state_machine::limits::FEATURE_LEVEL;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::local_member::{LocalMember, link};
-use super::messages::{DiskSpace, Hello, Purpose, Status, decode, encode};
+use super::messages::{DiskSpace, Hello, Purpose, Status, StatusReply, decode, encode};
 use crate::limits::{CLUSTER_LEVEL, GOSSIP_EVERY};
 use crate::runtime::clock_watch;
 use crate::runtime::wall_clock::wall_clock;
@@ -65,7 +65,7 @@ impl LocalMember {
         self.local().cannot_reach.remove(&to);
         while address() == opened_at {
             link.send(encode(&self.status())).await?;
-            self.registry.merge(decode(timeout(self.profile.unreachable_after(), link.receive()).await??)?);
+            self.registry.hear_reply(to, decode(timeout(self.profile.unreachable_after(), link.receive()).await??)?);
             *reached = Instant::now();
             sleep(GOSSIP_EVERY).await;
         }
@@ -82,8 +82,8 @@ impl LocalMember {
                     return Err(io::Error::other("two processes answer as this member"));
                 }
                 self.registry.hear(hello.number, (hello.process, number), status);
-                // A member with a new address hears no status, and learns only from this where the leader has moved.
-                link.send(encode(&self.registry.known())).await?;
+                let reply = StatusReply { known: self.registry.known(), wall_clock_ms: Some(wall_clock().0) };
+                link.send(encode(&reply)).await?;
             }
         }
         .await;

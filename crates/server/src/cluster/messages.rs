@@ -42,7 +42,7 @@ pub enum Purpose {
     Control = 1,
     Log = 2,
     Snapshot = 3,
-    /// The sender's [`Status`] at intervals, each acknowledged by the receiver's [`Known`] or an empty frame.
+    /// The sender's [`Status`] at intervals, each acknowledged by a [`StatusReply`].
     Gossip = 4,
     /// One client connection, as HTTP.
     Relay = 5,
@@ -138,6 +138,16 @@ pub enum DiskSpace {
     Ample = 0,
     Scarce = 1,
     Low = 2,
+}
+
+/// A member with a new address hears no status, and learns only from this where the leader has moved and what time it
+/// is. Older versions send an empty one.
+#[derive(Clone, PartialEq, Message)]
+pub struct StatusReply {
+    #[prost(message, required, tag = "1")]
+    pub known: Known,
+    #[prost(uint64, optional, tag = "2")]
+    pub wall_clock_ms: Option<u64>,
 }
 
 /// The committed facts that members pass on and store, so that they do not depend on a member's own log.

@@ -16,9 +16,9 @@ use handfast_wire::v1;
 use prost::Message;
 use tokio::sync::watch;
 
-use super::messages::{Known, Status};
+use super::messages::{Known, Status, StatusReply};
 use crate::mutex::lock;
-use crate::runtime::wall_clock::read_clocks;
+use crate::runtime::wall_clock::{read_clocks, wall_clock};
 use crate::storage::data_directory::{DirectoryError, MEMBERS, write_private};
 
 pub(super) type Descriptions = BTreeMap<u64, v1::MemberDescription>;
@@ -54,8 +54,6 @@ pub(super) struct Heard {
     pub status: Status,
     /// By how many milliseconds its clock is ahead of this member's.
     pub clock_ahead_ms: i64,
-    /// Its clock, independent of later jumps of this member's.
-    pub clock: Reading,
     pub is_reachable: bool,
 }
 
@@ -74,6 +72,8 @@ pub(super) struct Registry {
     /// The last membership in this member's own log, which may not be committed.
     latest: Mutex<v1::Roster>,
     contacts: Mutex<BTreeMap<u64, Contact>>,
+    /// The other members' wall clocks, each with this host's time since boot.
+    clocks: Mutex<BTreeMap<u64, Reading>>,
     unreachable_after: Duration,
 }
 
@@ -95,7 +95,7 @@ fn is_removed(known: &Known, id: u64) -> bool {
 impl Registry {
     pub fn new(known: Known, unreachable_after: Duration) -> Registry {
         let (latest, contacts) = (Mutex::default(), Mutex::default());
-        Registry { known: watch::Sender::new(known), latest, contacts, unreachable_after }
+        Registry { known: watch::Sender::new(known), latest, contacts, clocks: Mutex::default(), unreachable_after }
     }
 
     pub fn known(&self) -> Known {
@@ -141,7 +141,7 @@ impl Registry {
         self.merge(Known { roster: roster_of(&progress.committed_membership), acknowledged });
     }
 
-    pub fn merge(&self, other: Known) {
+    fn merge(&self, other: Known) {
         // Only a new membership wakes the waiting tasks.
         self.known.send_if_modified(|known| {
             let is_newer = other.roster.index > known.roster.index;
@@ -159,11 +159,27 @@ impl Registry {
 
     pub fn hear(&self, id: u64, (process, link): (u64, u64), mut status: Status) {
         self.merge(status.known.take().unwrap_or_default());
-        let own = read_clocks();
-        let clock = Reading { wall: Timestamp(status.wall_clock_ms), ..own };
-        let clock_ahead_ms = status.wall_clock_ms.wrapping_sub(own.wall.0).cast_signed();
-        let heard = Heard { status, clock_ahead_ms, clock, is_reachable: true };
+        self.hear_clock(id, status.wall_clock_ms);
+        let clock_ahead_ms = status.wall_clock_ms.wrapping_sub(wall_clock().0).cast_signed();
+        let heard = Heard { status, clock_ahead_ms, is_reachable: true };
         lock(&self.contacts).insert(id, Contact { heard, at: Instant::now(), process, link });
+    }
+
+    pub fn hear_reply(&self, id: u64, reply: StatusReply) {
+        self.merge(reply.known);
+        if let Some(wall_clock_ms) = reply.wall_clock_ms {
+            self.hear_clock(id, wall_clock_ms);
+        }
+    }
+
+    fn hear_clock(&self, id: u64, wall_clock_ms: u64) {
+        lock(&self.clocks).insert(id, Reading { wall: Timestamp(wall_clock_ms), ..read_clocks() });
+    }
+
+    /// What a member's clock shows at this time since boot, if it was heard recently.
+    pub fn clock(&self, id: u64, boot: Duration) -> Option<Timestamp> {
+        let heard = *lock(&self.clocks).get(&id)?;
+        (boot.saturating_sub(heard.boot) < self.unreachable_after).then(|| heard.at(boot))
     }
 
     /// Marks a member as unreachable, unless it has been heard on another connection since.
@@ -210,6 +226,16 @@ mod tests {
         let registry = Registry::new(known(20, &[1, 8], &[(8, 50)]), Duration::MAX);
         registry.merge(known(7, &[1], &[(1, 60), (8, 40), (5, 1)]));
         assert_eq!(registry.known(), known(20, &[1, 8], &[(1, 60), (8, 50)]));
+    }
+
+    #[test]
+    fn p107_a_reply_tells_the_clock_for_a_while_unless_it_is_of_an_older_version() {
+        let (hour, boot) = (Duration::from_secs(3600), read_clocks().boot);
+        let registry = Registry::new(known(20, &[1, 8], &[]), hour);
+        registry.hear_reply(8, StatusReply::decode(&[][..]).unwrap());
+        assert_eq!((registry.clock(8, boot), registry.known()), (None, known(20, &[1, 8], &[])));
+        registry.hear_reply(8, StatusReply { known: Known::default(), wall_clock_ms: Some(1) });
+        assert_eq!([boot, boot + 2 * hour].map(|boot| registry.clock(8, boot).is_some()), [true, false]);
     }
 
     #[test]

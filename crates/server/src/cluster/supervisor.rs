@@ -18,7 +18,6 @@ use super::plan::{Step, View};
 use super::registry::{Heard, Stored, roster_of};
 use super::report::{self, CommitTimes, Lag};
 use crate::limits::{CURRENT_BEHIND_MAX, KNOWN_STORED_EVERY, LOG_RETAINED_BYTES_MAX, SUPERVISE_EVERY};
-use crate::runtime::wall_clock::read_clocks;
 
 impl LocalMember {
     /// Runs until the cluster no longer accepts this member.
@@ -91,7 +90,7 @@ impl LocalMember {
             }
         }
 
-        heard.insert(own, Heard { status: self.status(), clock_ahead_ms: 0, clock: read_clocks(), is_reachable: true });
+        heard.insert(own, Heard { status: self.status(), clock_ahead_ms: 0, is_reachable: true });
         let (leads, now) = (self.core.epoch().is_some(), Instant::now());
         let lag = |&id: &u64| {
             let has = self.registry.acknowledged(id);
