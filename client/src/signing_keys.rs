@@ -69,7 +69,8 @@ impl Handfast {
         let known = self.pool.signing_keys.lock().get(&id).cloned();
         // A repair of the server's time can date later messages before an answer that lies in the future.
         let soon = Timestamp(0).after(UNIX_EPOCH.elapsed().unwrap_or_default() + Duration::from_secs(5));
-        if let Some((key, _)) = known.filter(|(key, as_of)| key.ended_at.is_some() || time < *as_of && *as_of <= soon) {
+        if let Some((key, _)) = known.filter(|(key, as_of)| *as_of <= soon && (key.ended_at.is_some() || time < *as_of))
+        {
             return Ok(Some(key));
         }
         let (mut keys, as_of) = self.list_signing_keys(id.to_string()).await?;

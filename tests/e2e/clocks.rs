@@ -5,18 +5,19 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
+use handfast_client::Handfast;
 use handfast_protocol::Timestamp;
 use handfast_server::wall_clock;
 use serde_json::Value;
 
 use crate::cluster::Cluster;
-use crate::harness::{Run, Server, each, http_get, until};
+use crate::harness::{Run, Server, each, free_address, http_get, until};
 use crate::http::request;
 use crate::http::visitor::Visitor;
 
 const HOUR: Duration = Duration::from_secs(3600);
 
-fn set_clock(server: &Server, offset: &str) {
+pub fn set_clock(server: &Server, offset: &str) {
     fs::write(server.path("offset.new"), offset).unwrap();
     fs::rename(server.path("offset.new"), server.path("offset")).unwrap();
 }
@@ -26,13 +27,18 @@ fn stop_with_clock(server: &mut Server, offset: &str) {
     until("the time is saved", || server.data().join("clock").exists());
     server.kill();
     set_clock(server, offset);
+    server.program.variables = fake_clock(server);
+}
+
+/// The environment of a process whose clock follows [`set_clock`].
+pub fn fake_clock(server: &Server) -> Vec<(String, String)> {
     let places = [&format!("lib/{ARCH}-linux-gnu"), "lib64", "lib"];
     let libraries = places.map(|place| format!("/usr/{place}/faketime/libfaketimeMT.so.1"));
     let library = libraries.into_iter().find(|file| Path::new(file).exists()).expect("libfaketime is installed");
     let switches = ["FAKETIME_NO_CACHE", "FAKETIME_DONT_FAKE_MONOTONIC", "NO_FAKE_STAT"];
     let files = [("LD_PRELOAD", library), ("FAKETIME_TIMESTAMP_FILE", server.path("offset").display().to_string())];
     let variables = switches.map(|name| (name, "1".to_owned())).into_iter().chain(files);
-    server.program.variables = variables.map(|(name, value)| (name.to_owned(), value)).collect();
+    variables.map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
 /// Leaves the server as little to compare its clock with as a reboot does.
@@ -104,6 +110,7 @@ fn p109_a_log_that_is_ahead_is_repaired_and_keeps_its_timers() {
     let tomorrow = wall_clock().after(24 * HOUR);
     let send = format!("send q fixed --at {tomorrow}");
     assert!(server.run_line(&send).refused(1).contains("handfast clock repair"));
+    request(&server, &format!("POST /v1/queues/q/messages?at={tomorrow}"), "fixed").refused(409);
     assert_alerts(&server, "clock_log_ahead_seconds", "handfast clock repair");
 
     assert_eq!(request(&server, "POST /v1/clock/repair", "").status, 200);
@@ -120,6 +127,55 @@ fn p109_a_log_that_is_ahead_is_repaired_and_keeps_its_timers() {
     assert_eq!(each(&audit, "action"), ["queue.create", "queue.create", "clock.repair"]);
     assert!(each(&audit, "at").iter().all(|at| is_near(at, wall_clock())), "{audit}");
     assert_eq!(server.queue("earlier")["created_at"], created);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn p109_a_signing_key_that_was_dropped_before_a_repair_stays_dropped() {
+    let (mut hq, till) = (Server::start_with(&["--name", "hq"]), Server::start_with(&["--name", "till"]));
+    hq.run_all(&["directory create acme --site main", "queue create q"]);
+    till.run(&["directory", "join", &hq.url(), "--site", "main"]).done();
+    stop_with_clock(&mut hq, "+2d");
+    forget_boot(&hq);
+    hq.start_again();
+    let key = hq.add_user(&["shop", "--administrator"]);
+    hq.run_all(&["keypair create shop", "user signing-key shop shop.pub", "send q early --sign shop.key"]);
+    let id = json(&hq, "user signing-keys")[0]["id"].as_str().unwrap().to_owned();
+    hq.run(&["user", "drop-signing-key", "shop", &id]).done();
+    let end_at_till = || {
+        let shown = request(&till, &format!("GET /v1/signing-keys/{id}"), "");
+        (shown.status == 200).then(|| shown.json())?["ended_at"].as_str()?.parse::<Timestamp>().ok()
+    };
+    until("the end is published", || end_at_till().is_some());
+    let consumer = Handfast::connect_with_key(&hq.url(), &key).await.unwrap();
+    let verify_next = async || {
+        let mut transaction = consumer.begin().await.unwrap();
+        let received = transaction.receive("q").await.unwrap();
+        transaction.commit().await.into_result().unwrap();
+        consumer.verify(&received, None).await
+    };
+    verify_next().await.unwrap();
+
+    set_clock(&hq, "+0");
+    hq.run_all(&["clock repair", "send q late --sign shop.key"]);
+    assert!(verify_next().await.unwrap_err().to_string().contains("was dropped"));
+    until("the repaired end is published", || end_at_till().is_some_and(|end| end <= wall_clock()));
+}
+
+#[test]
+fn p107_a_leader_with_a_new_address_counts_the_downtime_before_it_serves() {
+    let mut cluster = Cluster::start();
+    cluster[0].run_all(&["queue create q"]);
+    cluster.until("b leads", || cluster[0].run_line("member lead b").code == Some(0));
+    for member in [0, 2, 1] {
+        stop_with_clock(&mut cluster[member], "+2d");
+        forget_boot(&cluster[member]);
+    }
+    cluster[0].start_again();
+    let old = cluster.members.remove(1);
+    let moved = Server::launch(old.program.clone(), old.into_directory(), &free_address(), None);
+    until("b serves", || moved.run_line("send q first").code == Some(0));
+    let sent_at: Timestamp = each(&json(&moved, "peek q"), "sent_at")[0].parse().unwrap();
+    assert!(sent_at > wall_clock().after(47 * HOUR), "{sent_at}");
 }
 
 #[test]

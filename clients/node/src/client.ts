@@ -165,7 +165,7 @@ export class Handfast extends Administration {
       // A repair of the server's time can date later messages before an answer that lies in the future.
       const soon = Date.now() + 5000;
       // An answer without an end says nothing about the time after it.
-      if (!known || (known.keys[0]?.endedAtMs === undefined && (arrivedAt >= known.asOfMs || known.asOfMs > soon))) {
+      if (!known || known.asOfMs > soon || (known.keys[0]?.endedAtMs === undefined && arrivedAt >= known.asOfMs)) {
         known = await this.#server.ask({ listSigningKeys: { id } }, "signingKeys");
       }
       const [key] = known.keys;

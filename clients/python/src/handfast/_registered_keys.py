@@ -20,9 +20,10 @@ async def verify(server: Server, message: Received, signed_for: str | None) -> S
     signature, arrived_at_ms = message._signature(), as_epoch_ms("arrived_at", message.arrived_at)
     known = server.signing_keys.get(signature.key_id)
     # A repair of the server's time can date later messages before an answer that lies in the future.
-    soon_ms = (time.time() + 5) * 1000
+    if known is not None and known.as_of_ms > (time.time() + 5) * 1000:
+        known = None
     # An answer without an end says nothing about the time after it.
-    if known is None or (known.keys[0].ended_at_ms is None and not arrived_at_ms < known.as_of_ms <= soon_ms):
+    if known is None or (known.keys[0].ended_at_ms is None and arrived_at_ms >= known.as_of_ms):
         known = await server.ask(wire.ListSigningKeys(signature.key_id), wire.SigningKeys)
         if not known.keys:
             raise bad_signature(f"key {signature.key_id} is not registered")

@@ -79,7 +79,8 @@ impl Leader {
             date: state.calendar.date(context.now),
             incarnation: identity.incarnation,
             epoch: self.epoch,
-            catalog_revision: state.queue_changes + state.access.revision(),
+            // A repair changes the dates at which signing keys have ended (P109).
+            catalog_revision: state.queue_changes + state.access.revision() + state.calendar.offset().as_secs(),
             catalog: &|| catalog(state),
             has_users: &|| state.access.has_users(),
             messages_waiting: &|| messages_for_machines(state),

@@ -106,7 +106,8 @@ fn queue_refusal_code(refused: &leader::RequestRefused) -> Code {
         }
         RequestRefused::MessageGone { .. } => Code::NotFound,
         RequestRefused::MessageBusy { .. } | RequestRefused::MessageInFlight { .. } => Code::SharingViolation,
-        RequestRefused::TimeAhead { .. } => Code::Invalid,
+        // The code is retryable, so that a worker does not count the refusal against the message that it handles.
+        RequestRefused::TimeAhead { .. } => Code::Closed,
         RequestRefused::TooLate | RequestRefused::NeedsLevel { .. } => Code::Invalid,
         RequestRefused::NoAcknowledgmentQueue { .. } | RequestRefused::AwaitCombined => Code::Invalid,
         RequestRefused::NotForTemporary => Code::Invalid,
