@@ -12,7 +12,7 @@ use handfast_db::{BranchFailure, DatabaseBranch, Lent, RollbackCause};
 use handfast_db_mysql::{LentConn, MysqlBranch};
 use handfast_db_postgres::{LentClient, PostgresBranch};
 use handfast_db_sqlite::{LentConnection, SqliteBranch};
-use handfast_protocol::{Blame, GlobalId, MessageId, PreparedName, Resource, ResourceKind, ResourceName};
+use handfast_protocol::{Blame, GlobalId, MessageId, PreparedName, Resource, ResourceKind, ResourceName, Timestamp};
 use handfast_wire::v1::move_message::To;
 use handfast_wire::{Malformed, v1};
 use join::other_kind;
@@ -55,6 +55,7 @@ pub struct Transaction {
     pool: Arc<Pool>,
     id: GlobalId,
     role: Role,
+    server_deadline: Option<Timestamp>,
     branches: BTreeMap<ResourceName, Branch>,
     /// The last resource, if the coordinator has not been asked for it: it joins with the request to commit.
     joining: Option<Arc<Resource>>,
@@ -78,7 +79,9 @@ impl Transaction {
         let deadline = Instant::now() + timeout;
         let pending = session.start_ask(Ask::Begin(v1::Begin { timeout_ms: millis(timeout) }), None).await?;
         let begun = expect_response!(session, pending.await?, Begun, "begin")?;
-        Transaction::begun(session, pool, &begun.gtrid, deadline)
+        let mut transaction = Transaction::begun(session, pool, &begun.gtrid, deadline)?;
+        transaction.server_deadline = Some(Timestamp(begun.deadline_ms));
+        Ok(transaction)
     }
 
     /// Begins a transaction with its first message. Without a message there is no transaction.
@@ -131,6 +134,7 @@ impl Transaction {
             pool,
             id,
             role: Role::Alone,
+            server_deadline: None,
             branches,
             joining,
             last_sends,
@@ -146,6 +150,12 @@ impl Transaction {
     /// Returns the transaction's id, as shown by the command line and the console.
     pub fn id(&self) -> GlobalId {
         self.id
+    }
+
+    /// Returns when a transaction that began without a message times out, by the log's time. Used by triggers.
+    #[doc(hidden)]
+    pub fn server_deadline(&self) -> Option<Timestamp> {
+        self.server_deadline
     }
 
     /// Returns the time remaining until the transaction times out.

@@ -1,5 +1,5 @@
 //! The receiver's two tables, and all SQL that uses them. They are in the schema of the marker table. Times are
-//! milliseconds since 1970, by the receiver's clock.
+//! milliseconds since 1970.
 //!
 //! ```text
 //! handfast_srmp_stream   (sender, stream, last_ordinal, receipts_to, gtrid, written_at)   one row for each stream
@@ -164,7 +164,7 @@ impl Tables {
             ),
         };
         let (last, path, gtrid) = (row.last.to_string(), row.receipts_to.to_string(), row.transaction.to_string());
-        self.execute(&sql, &[&last, &path, &gtrid, &now().0.to_string(), sender, &stream.to_string()]).await
+        self.execute(&sql, &[&last, &path, &gtrid, &self.written_at(), sender, &stream.to_string()]).await
     }
 
     /// Does nothing if the sender has a receipt with this id.
@@ -179,7 +179,7 @@ impl Tables {
             self.name(RECEIPTS)
         );
         let (id, path) = (receipt.id.simple().to_string(), receipt.path.to_string());
-        self.execute(&sql, &[sender, &id, &path, &receipt.envelope, &now().0.to_string()]).await
+        self.execute(&sql, &[sender, &id, &path, &receipt.envelope, &self.written_at()]).await
     }
 
     /// The next page of a sender's receipts, in the order of their ids.
@@ -217,6 +217,11 @@ impl Tables {
         }
         self.execute(&sql, &[]).await?;
         self.commit().await
+    }
+
+    /// A row that is dated too early is pruned too early. The log's time does not follow a clock that is set back.
+    fn written_at(&self) -> String {
+        now().max(self.transaction.server_deadline().unwrap_or_default()).0.to_string()
     }
 
     fn name(&self, table: &str) -> String {

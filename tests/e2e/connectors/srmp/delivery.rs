@@ -9,6 +9,7 @@ use handfast_temp_postgres::{Options, PostgresServer};
 
 use super::Site;
 use super::machine::{GUID, Machine, POST, Post, RECEIPTS};
+use crate::clocks::{fake_clock, set_clock};
 use crate::connectors::support::{dead_letters, length, receive_all};
 use crate::harness::{free_port, sized, wait_for_stop};
 
@@ -75,6 +76,22 @@ fn with_sqlite() {
     assert_eq!(streams(), "1");
     database.execute("update handfast_srmp_stream set written_at = written_at - 91 * 86400000", []).unwrap();
     site.start().until("the idle stream is deleted", || streams() == "0");
+}
+
+#[test]
+fn a_stream_from_while_the_clock_was_behind_is_not_pruned() {
+    let site = Site::with_sqlite();
+    set_clock(&site.server, "-1y");
+    let mut behind = site.command(&site.file(&[&site.machine]));
+    site.deliver(&mut site.start_with(behind.envs(fake_clock(&site.server))), &POST.in_stream(1));
+    let database = sqlite(&site);
+    database.execute("insert into handfast_srmp_stream values ('idle', '', 0, '', '', 0)", []).unwrap();
+
+    let (mut trigger, idle) = (site.start(), "select count(*) from handfast_srmp_stream where sender = 'idle'");
+    trigger.until("the idle stream is deleted", || count_in(&database, idle) == "0");
+    site.deliver(&mut trigger, &POST.in_stream(1));
+    site.deliver(&mut trigger, &POST.in_stream(2));
+    assert_eq!(site.server.bodies("orders"), ["1", "2"]);
 }
 
 #[test]
