@@ -1,7 +1,7 @@
 //! Fuzzes the frames and the messages that an AMQP broker sends.
 
 use bytes::{Bytes, BytesMut};
-use handfast_connector_amqp::{Frame, from_amqp, identity, legacy_identity, to_amqp};
+use handfast_connector_amqp::{Frame, from_amqp, has_decimal_header, identity, legacy_identity, to_amqp};
 use handfast_protocol::MessageId;
 
 /// A message that is accepted can be sent to a broker again, and comes back with its body and its properties.
@@ -10,6 +10,7 @@ pub fn check(bytes: &[u8]) {
     while let Ok(Some(_)) = <Frame>::take(&mut input) {}
     assert!(identity(bytes).is_none_or(|parts| parts.concat().len() <= bytes.len()));
     assert!(legacy_identity(bytes).ok().flatten().is_none_or(|identity| identity.len() == bytes.len()));
+    assert!(!has_decimal_header(bytes).unwrap_or(false) || bytes.contains(&b'D'));
 
     let Ok(first) = from_amqp(&Bytes::copy_from_slice(bytes)) else { return };
     let id = MessageId { manager: Default::default(), ordinal: 1 };

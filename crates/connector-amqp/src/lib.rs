@@ -32,7 +32,7 @@ mod source;
 pub use action::AmqpAction;
 pub use encoding::Malformed;
 pub use frame::{Frame, Layer};
-pub use legacy::legacy_identity;
+pub use legacy::{has_decimal_header, legacy_identity};
 pub use mapping::{Inbound, from_amqp, identity, to_amqp};
 pub use section::Section;
 pub use source::AmqpSource;

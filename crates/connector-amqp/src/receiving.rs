@@ -28,8 +28,14 @@ pub struct Receiving {
     allowed: u32,
     /// How many more messages are taken one at a time.
     singly: u32,
-    /// Whether RabbitMQ's session has crashed, as it does at a message that it cannot convert.
-    pub has_crashed: bool,
+    pub crash: Option<Crash>,
+}
+
+/// Why RabbitMQ's session has crashed, as it does at a message that it cannot convert.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Crash {
+    Decimal,
+    Other,
 }
 
 #[derive(Debug)]
@@ -64,7 +70,7 @@ impl Receiving {
             unsettled: 0,
             allowed: 1,
             singly,
-            has_crashed: false,
+            crash: None,
         }
     }
 
@@ -76,7 +82,7 @@ impl Receiving {
 
     /// How many messages the next link must take one at a time, to find the one at which the broker has crashed.
     pub fn suspects(&self) -> u32 {
-        if self.has_crashed { self.singly.max(self.allowed) } else { self.singly }
+        if self.crash.is_some() { self.singly.max(self.allowed) } else { self.singly }
     }
 
     fn full_credit(&self) -> u32 {
@@ -132,7 +138,8 @@ impl Receiving {
             Performative::Detach(detach) => return Err(Failure::closed(detach.error.as_ref())),
             Performative::End(End { error }) | Performative::Close(Close { error }) => {
                 let description = error.as_ref().and_then(|error| error.description.as_deref());
-                self.has_crashed = description.is_some_and(|text| text.starts_with("Session error"));
+                let trace = description.filter(|text| text.starts_with("Session error"));
+                self.crash = trace.map(|text| if text.contains("[decimal,") { Crash::Decimal } else { Crash::Other });
                 return Err(Failure::closed(error.as_ref()));
             }
             _ => return Err(Malformed::new("an unexpected frame arrived at a receiver").into()),

@@ -17,15 +17,15 @@ use crate::connection::Connection;
 use crate::failure::Failure;
 use crate::handshake::attach;
 use crate::legacy::Fetched;
-use crate::limits::{BROKEN_LINK_PAUSE, DRAIN_AFTER};
+use crate::limits::{BROKEN_LINK_PAUSE, DRAIN_AFTER, UNSETTLED_MAX};
 use crate::mapping::{Inbound, from_amqp, identity};
-use crate::receiving::{Delivery, Receiving, dispositions};
+use crate::receiving::{Crash, Delivery, Receiving, dispositions};
 
 #[derive(Debug)]
 pub struct AmqpSource {
     broker: Broker,
     consumer: Option<Consumer>,
-    /// The unsettled message that was fetched with AMQP 0-9-1.
+    /// The unsettled messages that were fetched with AMQP 0-9-1.
     unconvertible: Option<Fetched>,
     breaks: Option<Breaks>,
     /// See [`Receiving::suspects`].
@@ -37,8 +37,8 @@ pub struct AmqpSource {
 struct Breaks {
     count: u32,
     last_at: Instant,
-    /// Whether RabbitMQ has crashed at the first message of the last link.
-    is_unconvertible: bool,
+    /// Set if RabbitMQ has crashed at the first message of the last link.
+    crash: Option<Crash>,
 }
 
 impl Breaks {
@@ -76,8 +76,11 @@ impl Source for AmqpSource {
     }
 
     async fn settle(&mut self, verdicts: Vec<Verdict>) -> Result<(), SourceError> {
-        let settled = match self.unconvertible.take().filter(|_| verdicts == [Verdict::Accept]) {
-            Some(fetched) => fetched.acknowledge().await.map(|()| self.breaks = None),
+        let are_accepted = verdicts.iter().all(|verdict| *verdict == Verdict::Accept);
+        let settled = match self.unconvertible.take().filter(|_| are_accepted) {
+            Some(fetched) => {
+                fetched.acknowledge(verdicts.len()).await.map(|rest| (self.unconvertible, self.breaks) = (rest, None))
+            }
             None => self.consumer.as_mut().map_or(Ok(()), |consumer| consumer.settle(&verdicts)),
         };
         settled.map_err(|failure| self.disconnect(failure))
@@ -104,11 +107,17 @@ impl AmqpSource {
                 )));
             }
             // A single crash may have another cause.
-            if count > 1 && std::mem::take(&mut breaks.is_unconvertible) {
+            if count > 1
+                && let Some(crash) = breaks.crash.take()
+            {
                 (breaks.count, breaks.last_at) = (count + 1, Instant::now());
-                let (fetched, incoming) = Fetched::first_of(&self.broker).await?;
+                if crash == Crash::Decimal {
+                    // A further crash would return a link's other messages behind those that go back now.
+                    self.suspects = UNSETTLED_MAX;
+                }
+                let (fetched, batch) = Fetched::after(crash, &self.broker).await?;
                 self.unconvertible = Some(fetched);
-                return Ok(vec![incoming]);
+                return Ok(batch);
             }
         }
         let consumer = match &mut self.consumer {
@@ -126,8 +135,8 @@ impl AmqpSource {
     fn disconnect(&mut self, failure: Failure) -> SourceError {
         if let Some(Consumer { link, has_settled, is_rabbitmq, .. }) = self.consumer.take() {
             let count = self.breaks.as_ref().map_or(0, |breaks| breaks.count) + 1;
-            let is_unconvertible = is_rabbitmq && link.has_crashed && !has_settled;
-            self.breaks = Some(Breaks { count, last_at: Instant::now(), is_unconvertible });
+            let crash = link.crash.filter(|_| is_rabbitmq && !has_settled);
+            self.breaks = Some(Breaks { count, last_at: Instant::now(), crash });
             self.suspects = link.suspects();
         }
         match failure {

@@ -57,8 +57,5 @@ pub const DELIVERIES_MAX: u32 = 15;
 /// The size of the parts of a message that is too large for one dead letter. It leaves room for encryption.
 pub const LETTER_PART_BYTES: usize = 48 << 20;
 
-/// The idempotency keys of an older trigger that a source remembers. Such a trigger left 2,000 messages unsettled.
-pub const FORMER_KEYS_MAX: usize = 10_000;
-
 /// The time that a source has to finish its sends and to close its connection, once it is stopped.
 pub const STOP_WITHIN: Duration = Duration::from_secs(5);

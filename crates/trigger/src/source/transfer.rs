@@ -4,7 +4,6 @@
 //! A broker counts each unsettled message of a closed connection against its delivery limit. So the trigger connects
 //! only while its queue takes messages, and does not stop for a reason that the next start would not see beforehand.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
 use handfast_client::{Message, SendError, queue_list};
@@ -16,7 +15,7 @@ use tokio::time::{sleep, timeout};
 
 use super::Destination;
 use super::batch::{Batch, Fate};
-use crate::limits::{FORMER_KEYS_MAX, ROOM_WAIT, STOP_WITHIN};
+use crate::limits::{ROOM_WAIT, STOP_WITHIN};
 use crate::runner::PAUSE_MAX;
 
 #[derive(Debug)]
@@ -25,8 +24,6 @@ pub struct Transfer<S> {
     batch: Batch,
     /// Whether the source's last call has succeeded.
     is_connected: bool,
-    /// For each key that an older trigger has used, the present key of the message that it is taken for.
-    former_keys: BTreeMap<String, String>,
     /// The waits while the server is unavailable or the queue is full.
     server_backoff: Backoff,
     /// The most messages of the next pipeline. It shrinks to what a queue that is nearly full takes.
@@ -72,7 +69,6 @@ impl<S: Source> Transfer<S> {
             source,
             batch: Batch::new(destination),
             is_connected: false,
-            former_keys: BTreeMap::new(),
             server_backoff: Backoff::up_to(PAUSE_MAX),
             window: FETCH_MESSAGES_MAX,
         }
@@ -105,7 +101,7 @@ impl<S: Source> Transfer<S> {
         // A trigger that stops takes the messages that are on their way, so that even a short run makes progress.
         let Some(mut fetched) = unless_given_up(run, self.source.fetch()).await.transpose()? else { return Ok(None) };
         loop {
-            match unless_given_up(run, self.use_former_keys(run, &mut fetched)).await {
+            match unless_given_up(run, self.check_former_keys(run, &mut fetched)).await {
                 Some(Ok(())) => return Ok(Some(fetched)),
                 Some(Err(error)) if !run.is_stopping() => self.wait(run, &error).await?,
                 _ => return Ok(None),
@@ -113,17 +109,18 @@ impl<S: Source> Transfer<S> {
         }
     }
 
-    /// Gives the messages that an older trigger has sent their keys of that time. Such a key can fit several messages,
-    /// of which only the first was stored.
-    async fn use_former_keys(&mut self, run: &Run, fetched: &mut [Incoming]) -> Result<(), SendError> {
+    /// Makes a dead letter of each message that an older trigger may have sent. Its key did not cover the routing key,
+    /// so nothing tells whether it stored this message or another.
+    async fn check_former_keys(&mut self, run: &Run, fetched: &mut [Incoming]) -> Result<(), SendError> {
+        const FAULT: &str = "it is probably a duplicate: a message with the same id and content was sent before, and \
+                             its routing key and annotations are unknown";
         for incoming in fetched {
             if let Incoming::Message { once: Some(once), original: Some(original), .. } = incoming
                 && let Some(former) = &original.former_once
-                && self.former_keys.len() < FORMER_KEYS_MAX
                 && run.handfast.was_sent(&self.batch.idempotency_key(former)).await?
-                && self.former_keys.entry(former.clone()).or_insert_with(|| once.clone()) == once
+                && !run.handfast.was_sent(&self.batch.idempotency_key(once)).await?
             {
-                once.clone_from(former);
+                original.fault = Some(FAULT.to_owned());
             }
         }
         Ok(())

@@ -65,14 +65,16 @@ fn a_rejected_send_is_no_way_into_a_queue_that_requires_signatures() {
 }
 
 #[test]
-fn a_message_that_an_older_trigger_has_sent_and_not_settled_arrives_once() {
+fn a_message_that_an_older_trigger_may_have_sent_is_neither_repeated_nor_dropped() {
     let (server, broker) = (Server::start().with_queues(&["inbox"]), Broker::listen());
     let origin: [&[u8]; 5] = [b"127.0.0.1", &broker.port().to_be_bytes(), b"", b"orders", b"\x53\x07"];
     let content = ["lamp", "", "", "", "handfast-body", "bytes"].map(str::as_bytes);
     let key = once_id("trigger", &[b"inbox", once_id("amqp", &[&origin[..], &content].concat()).as_bytes()]);
     with_client(&server, async |handfast| handfast.send_once("inbox", Message::text("older"), &key).await.unwrap());
-    deliver(&broker, &mut inbound(&server, &broker.keys()), &[routed(b'a', b"lamp"), routed(b'b', b"lamp")]);
-    assert_eq!(server.bodies("inbox"), ["older", "lamp"]);
+    for routes in [b"ab", b"ba"] {
+        deliver(&broker, &mut inbound(&server, &broker.keys()), &routes.map(|key| routed(key, b"lamp")));
+    }
+    assert_eq!([server.bodies("inbox"), server.bodies("dead-letter")], [&["older"][..], &["lamp", "lamp"]]);
 }
 
 #[test]
@@ -109,6 +111,25 @@ pub fn odd_messages_become_dead_letters(rabbitmq: &Rabbitmq) {
         assert_eq!(texts(&receive_all(&server, "inbox")), [first.as_str(), &last]);
         assert_eq!(texts(&receive_all(&server, "dead-letter")), ["{}", &priced]);
         assert_eq!(rabbitmq.peer().take_all(&address), []);
+    }
+}
+
+pub fn only_unconvertible_messages_become_dead_letters(rabbitmq: &Rabbitmq) {
+    const CONVERTED_DECIMAL: &[u8] = b"\xa0\0\x01t\0\0\0\x0f\x03x-aA\0\0\0\x06D\x02\0\0\x03\xde";
+    const SKIPPED_DECIMAL: &[u8] = b"\x20\x80\0\0\0\x0f\x03allA\0\0\0\x06D\x02\0\0\x03\xde\x011";
+    let server = Server::start().with_queues(&["inbox"]);
+    let is_odd = |number: &u32| [7, 8, 9, 10, 30].contains(number);
+    for queue in ["quorum", "single"] {
+        for number in 0..50 {
+            let properties = if is_odd(&number) { CONVERTED_DECIMAL } else { SKIPPED_DECIMAL };
+            rabbitmq.publish_0_9_1(queue, properties, &number.to_string());
+        }
+        drain(inbound(&server, &rabbitmq.keys(&format!("/queues/{queue}"))));
+        let [mut dead, arrived] = ["dead-letter", "inbox"].map(|queue| {
+            texts(&receive_all(&server, queue)).iter().map(|text| text.parse().unwrap()).collect::<Vec<u32>>()
+        });
+        dead.sort_unstable();
+        assert_eq!((dead, arrived), (0..50).partition(is_odd), "{queue}");
     }
 }
 

@@ -47,6 +47,7 @@ fn definitions() -> Value {
             queue("stream", json!({"x-queue-type": "stream"})),
             queue("full", json!({"x-max-length": 1, "x-overflow": "reject-publish"})),
             queue("quorum", json!({"x-queue-type": "quorum"})),
+            queue("single", json!({"x-queue-type": "quorum", "x-single-active-consumer": true})),
             queue("secret", json!({})),
         ],
     })
