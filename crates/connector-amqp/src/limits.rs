@@ -25,6 +25,9 @@ pub const CREDIT: u32 = 1_000;
 /// The most unsettled messages: a batch on its way to the queue, and the credit for the next.
 pub const UNSETTLED_MAX: u32 = 2 * CREDIT;
 
+/// After so many deliveries, keeping returned messages from the delivery limit matters more than their order.
+pub const ORDERED_DELIVERIES_MAX: u32 = 5;
+
 /// The session window in frames. It never closes: credit and TCP do the flow control.
 pub const WINDOW: u32 = 1 << 30;
 

@@ -80,6 +80,13 @@ impl Receiving {
         self.singly = self.singly.saturating_sub(1);
     }
 
+    /// Allows the full credit at once, unless messages are taken one at a time.
+    pub fn allow_all(&mut self) {
+        if self.singly == 0 {
+            self.allowed = UNSETTLED_MAX;
+        }
+    }
+
     /// How many messages the next link must take one at a time, to find the one at which the broker has crashed.
     pub fn suspects(&self) -> u32 {
         if self.crash.is_some() { self.singly.max(self.allowed) } else { self.singly }

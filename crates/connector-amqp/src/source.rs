@@ -17,7 +17,7 @@ use crate::connection::Connection;
 use crate::failure::Failure;
 use crate::handshake::attach;
 use crate::legacy::Fetched;
-use crate::limits::{BROKEN_LINK_PAUSE, DRAIN_AFTER, UNSETTLED_MAX};
+use crate::limits::{BROKEN_LINK_PAUSE, DRAIN_AFTER, ORDERED_DELIVERIES_MAX, UNSETTLED_MAX};
 use crate::mapping::{Inbound, from_amqp, identity};
 use crate::receiving::{Crash, Delivery, Receiving, dispositions};
 
@@ -169,6 +169,15 @@ impl Consumer {
             self.unsettled.push_back(delivery.is_complete.then_some(delivery.id));
             batch.push(incoming(broker, delivery));
             next = if batch.len() < FETCH_MESSAGES_MAX && bytes < FETCH_BYTES_MAX { self.arrived()? } else { None };
+        }
+        // A quorum queue puts returned messages behind those that were returned before, so the link must hold all of
+        // them when it ends.
+        if let Some(Incoming::Message { original: Some(original), .. }) = batch.first()
+            && (1..=ORDERED_DELIVERIES_MAX).contains(&original.deliveries)
+            && self.is_rabbitmq
+            && self.has_settled
+        {
+            self.link.allow_all();
         }
         // The broker sends the next batch while this one goes to its queue.
         self.renew_credit()?;

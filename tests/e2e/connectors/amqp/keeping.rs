@@ -133,6 +133,18 @@ pub fn only_unconvertible_messages_become_dead_letters(rabbitmq: &Rabbitmq) {
     }
 }
 
+pub fn a_stop_among_returned_messages_keeps_their_order(rabbitmq: &Rabbitmq) {
+    let (server, keys) = (Server::start().with_queues(&["inbox"]), rabbitmq.keys("/queues/quorum"));
+    rabbitmq.peer().publish("/queues/quorum", with_ids(0..60));
+    for quota in [30, 32] {
+        server.run_all(&[&format!("queue set inbox --quota-messages {quota}")]);
+        Trigger::start(&mut inbound(&server, &keys)).until_logged("retrying");
+    }
+    server.run_all(&["queue set inbox --quota-messages 100"]);
+    drain(inbound(&server, &keys));
+    assert_eq!(texts(&receive_all(&server, "inbox")), (0..60).map(|number| number.to_string()).collect::<Vec<_>>());
+}
+
 pub fn restarts_do_not_use_up_the_delivery_limit(rabbitmq: &Rabbitmq) {
     let (server, keys) = (Server::start().with_queues(&["inbox"]), rabbitmq.keys("/queues/quorum"));
     rabbitmq.peer().publish("/queues/quorum", with_ids(0..3));

@@ -36,6 +36,7 @@ fn messages_pass_to_and_from_rabbitmq() {
     assert_stops(inbound(&server, &rabbitmq.keys("/queues/stream")), "it is a stream");
     keeping::odd_messages_become_dead_letters(&rabbitmq);
     keeping::only_unconvertible_messages_become_dead_letters(&rabbitmq);
+    keeping::a_stop_among_returned_messages_keeps_their_order(&rabbitmq);
     keeping::restarts_do_not_use_up_the_delivery_limit(&rabbitmq);
     routing_keys_are_kept(&rabbitmq);
 }
