@@ -119,6 +119,72 @@ fn s29_local_and_remote_subscriptions_are_suspended_and_inherited_alike() {
 }
 
 #[test]
+fn q29_a_verdict_does_not_apply_to_a_later_queue_of_the_same_name() {
+    let server = Server::start().with_queues(&["front", "back", "payouts"]);
+    let [cashier, intern] = ["cashier", "intern"].map(|name| user(&server, &[name]));
+    server.run_all(&["queue create all --topic", "subscribe all back"]);
+    for queue in ["payouts", "front", "back", "all"] {
+        server.run_all(&[&format!("queue grant {queue} everyone WriteMessage")]);
+    }
+    for queue in ["front", "back", "all"] {
+        intern(&format!("send {queue} denied --response-queue payouts")).done();
+    }
+    cashier("send back allowed --response-queue payouts").done();
+    wait_for(&server, "all", &[]);
+    server.run_all(&["queue delete payouts", "queue create payouts", "queue grant payouts cashier WriteMessage"]);
+    for file in ["queue = 'front'\n[send]\nqueue = 'back'", "queue = 'back'\n[reply]"] {
+        std::fs::write(server.path("step.toml"), file).unwrap();
+        server.run_line("trigger run step.toml --until-empty").done();
+    }
+    assert_eq!(server.bodies("payouts"), ["allowed"]);
+    wait_for_letters(&server, 3);
+}
+
+#[test]
+fn s28_an_outgoing_queue_is_protected_before_its_first_subscription() {
+    let (hq, server) = (Server::start(), Server::start());
+    let reader = user(&server, &["reader"]);
+    server.run_all(&[&format!("remote add hq {}", hq.url()), "remote pause hq"]);
+    server.run_all(&["queue grant prices@hq reader GenericRead", "send prices@hq waiting"]);
+    assert!(reader("queue purge prices@hq").refused(1).contains("SetQueueProperties"));
+    server.run_all(&["queue grant prices@hq reader WriteMessage"]);
+    reader("queue purge prices@hq").done();
+}
+
+#[test]
+fn s29_the_end_of_a_suspended_subscription_releases_and_drops_no_copy() {
+    let (hq, mut server) = (Server::start(), Server::start());
+    let reader = user(&server, &["reader"]);
+    server.run_all(&[&format!("remote add hq {}", hq.url())]);
+    for topic in ["prices", "news"] {
+        hq.run_all(&[&format!("queue create {topic} --topic")]);
+        server.run_all(&[&format!("queue grant {topic}@hq reader ReceiveMessage")]);
+    }
+    for line in ["queue create a", "queue create b", "subscribe prices@hq a", "subscribe prices@hq b"] {
+        reader(line).done();
+    }
+    wait_for(&server, "prices@hq", &[]);
+    server.run_all(&["remote pause hq", "queue revoke prices@hq reader ReceiveMessage"]);
+    for line in
+        ["unsubscribe prices@hq a", "queue delete b", "queue create b", "subscribe news@hq a", "subscribe news@hq b"]
+    {
+        reader(line).done();
+    }
+    drop(reader);
+    server.kill();
+    server.start_again();
+    hq.run_all(&["send prices late --drop-expired"]);
+    wait_for(&hq, "prices", &[]);
+    server.run_all(&["remote resume hq"]);
+    wait_for_letters(&server, 2);
+
+    server.run_all(&["subscribe prices@hq a"]);
+    wait_for(&server, "prices@hq", &[]);
+    hq.run_all(&["send prices permitted"]);
+    wait_for(&server, "a", &["permitted"]);
+}
+
+#[test]
 fn a_trigger_with_a_database_needs_no_permission_on_the_queue_manager() {
     let server = Server::start().with_queues(&["orders"]);
     let booker = user(&server, &["booker"]);

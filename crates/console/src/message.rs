@@ -23,6 +23,7 @@ use super::{Console, page};
 #[derive(Debug, Template)]
 #[template(path = "message.html")]
 struct MessagePage {
+    response_queue: Option<QueueName>,
     frame: Layout,
     /// The queue or subqueue that holds the message.
     queue: String,
@@ -163,6 +164,7 @@ pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fie
     });
     let at = if dead_letter.is_some() { At::DeadLetters } else { At::Queues };
     Ok(page(&MessagePage {
+        response_queue: peeked.message.message.properties.response_queue.clone(),
         dead_letter,
         frame: Layout::new(&console, &user, &fields, at, title).await?,
         is_editable: std::str::from_utf8(&begin).is_ok() && peeked.body_length <= BODY_SHOWN_BYTES as u64,
@@ -201,6 +203,10 @@ async fn copy(client: &Handfast, fields: &Fields) -> Result<Response, PageError>
     let peeked = at_place(client, &queue, fields.text("place")).await?;
     let body = client.peeked_body(&peeked).await?;
     let mut properties = peeked.message.message.properties.clone();
+    // The copy's reply has this user's permissions, so this user has to name its queue (S27).
+    if properties.response_queue.as_ref().map(QueueName::as_str).is_some_and(|name| fields.text("reply") != name) {
+        return Err(PageError::malformed("confirm that the reply may enter the response queue with your permissions"));
+    }
     // The server sets the sender header itself.
     properties.extension.retain(|(name, _)| name != SENDER_HEADER);
     let options = SendOptions::new().each_key(vec![peeked.message.order_key.clone()]);

@@ -29,5 +29,5 @@ pub use ids::{BodyId, GroupId, MessageKey, QueueId, StageId};
 pub use load::{Load, Loads};
 pub use order_key::{KeyHash, QueueKey};
 pub use protection::{SignatureCheck, Unprotected};
-pub use record::{Actor, Grouping, More, QueueRecord, Status, StoredMessage};
+pub use record::{Actor, Grouping, MarkedQueue, More, QueueRecord, Status, StoredMessage};
 pub use tally::Tally;

@@ -14,6 +14,14 @@ use crate::remote::{Departure, LetterRoute, ReturnedLetter};
 use crate::topic::{Copied, RequestMark};
 use crate::{Body, OutgoingMessage, QueueId};
 
+/// The response queue on which a requester's permission was checked (Q29).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct MarkedQueue {
+    pub id: QueueId,
+    /// The message's sender has only forwarded the request (S27).
+    pub is_forwarded: bool,
+}
+
 /// A queue and its counters, which include locked messages.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QueueRecord {
@@ -113,6 +121,8 @@ pub struct More {
     pub class: Option<AcknowledgmentClass>,
     /// The sender had the permission WriteMessage on the response queue (P87, Q29).
     pub may_reply: bool,
+    /// The local queue to which `may_reply` applies. A later queue of that name has other permissions.
+    pub marked_queue: Option<MarkedQueue>,
     /// The sender of the first message that named this response queue of a remote, if another user has forwarded it
     /// (S27). The local administrator has an empty name.
     pub requester: Option<String>,

@@ -7,7 +7,7 @@ use handfast_protocol::{QueueName, Rights, Timestamp, UserId};
 use handfast_queue::limits::ACTORS_LEVEL;
 use handfast_queue::remote::RemoteCommand;
 use handfast_queue::state::DeadLetterChoice;
-use handfast_queue::topic::{Subscription, SubscriptionId, SubscriptionKind};
+use handfast_queue::topic::{Subscription, SubscriptionId, SubscriptionKind, TopicCommand};
 use handfast_queue::{Command, Done, QueueId};
 use handfast_store::{Overlay, StoreError};
 
@@ -50,6 +50,20 @@ impl State {
         let may = |queue: QueueId, rights| self.access.rights(subscription.user, On(queue.0)).include(rights);
         may(id.topic, Rights::RECEIVE_MESSAGE)
             && (subscription.kind == SubscriptionKind::Requested || may(id.queue, Rights::WRITE_MESSAGE))
+    }
+
+    /// Records which of the subscriptions to remotes' topics that the command may end are suspended.
+    pub(crate) fn keep_suspensions(&mut self, overlay: &mut Overlay<'_>, command: &Command) {
+        let ids = match command.requested().1 {
+            Command::Topic(TopicCommand::Unsubscribe { id, .. }) => vec![*id],
+            Command::DeleteQueue { queue, .. } => self.queue.subscribed_to(*queue).map(|(id, _)| id).collect(),
+            _ => return,
+        };
+        for id in ids.into_iter().filter(|id| id.topic.is_outgoing()) {
+            if let Some(is_permitted) = self.queue.subscription(id).map(|it| self.is_permitted(id, it)) {
+                self.queue.set_ends_suspended(overlay, id, !is_permitted);
+            }
+        }
     }
 
     /// Applies a change of users or permissions, with its effect on subscriptions and dead-letter settings.

@@ -13,7 +13,6 @@ use handfast_queue as queue;
 use handfast_queue::MessageKey;
 use handfast_queue::remote::RemoteCommand;
 use handfast_queue::state::Promoted;
-use handfast_queue::topic::TopicCommand;
 use handfast_store::{Family, Overlay, Store, StoreError, WriteBatch};
 use uuid::Uuid;
 
@@ -255,6 +254,7 @@ impl State {
         command: queue::Command,
     ) -> Result<Result<queue::Done, queue::Refused>, StoreError> {
         self.remember_commit(overlay, &command)?;
+        self.keep_suspensions(overlay, &command);
         let (creator, deleted) = match command.requested().1 {
             queue::Command::CreateQueue { principal, .. } | queue::Command::CreateTemporaryQueue { principal, .. } => {
                 (principal.parse().ok().map(UserId), None)
@@ -262,13 +262,6 @@ impl State {
             queue::Command::Remote(RemoteCommand::Open { principal, .. }) => (principal.parse().ok().map(UserId), None),
             queue::Command::DeleteQueue { queue, .. } => (None, Some(*queue)),
             queue::Command::SetQueue { .. } => (None, None),
-            &queue::Command::Topic(TopicCommand::Unsubscribe { id, .. })
-                if self.queue.subscription(id).is_some_and(|it| !self.is_permitted(id, it)) =>
-            {
-                let result = self.queue.apply(overlay, now, command)?;
-                self.queue.close_subscriber(overlay, id);
-                return Ok(result);
-            }
             // The name of a machine gets a new remote.
             queue::Command::Remote(RemoteCommand::Remove { .. }) if self.directory.get().is_some() => {
                 let result = self.queue.apply(overlay, now, command)?;

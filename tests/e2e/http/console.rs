@@ -79,6 +79,18 @@ fn s2_forms_of_other_pages_are_refused() {
 }
 
 #[test]
+fn s27_the_user_who_copies_a_request_names_its_response_queue() {
+    let server = Server::start().with_queues(&["orders", "payouts"]);
+    server.run_all(&["send orders one --response-queue payouts"]);
+    let place = values(&shown(&server, "/queue?name=orders"), "place=").next().unwrap().to_owned();
+    let message = format!("queue=orders&place={place}");
+    assert!(shown(&server, &format!("/message?{message}")).contains(r#"name="reply" value="payouts""#));
+    assert_eq!(submit(&server, "/message", &format!("do=copy&{message}")).status, 400);
+    submit(&server, "/message", &format!("do=copy&{message}&reply=payouts"));
+    assert_eq!(server.bodies("orders"), ["one", "one"]);
+}
+
+#[test]
 fn forms_make_send_copy_and_return() {
     let server = Server::start();
     assert_eq!(redirect_target(&submit(&server, "/queues", "name=new+orders")), "queue?name=new+orders&done=created");

@@ -1,7 +1,7 @@
-//! Serialization of the user who has chosen a queue's dead-letter queue.
+//! Serialization of the user who has chosen a queue's dead-letter queue, and of suspended subscribers.
 
 use bytes::Bytes;
-use handfast_protocol::UserId;
+use handfast_protocol::{QueueName, UserId};
 
 use super::parts::queue_name;
 use super::{Unreadable, read, write};
@@ -14,6 +14,15 @@ pub(crate) fn encode_choice(DeadLetterChoice { user, target, is_permitted }: &De
 pub(crate) fn decode_choice(bytes: &[u8]) -> Result<DeadLetterChoice, Unreadable> {
     let (user, target, is_permitted) = read(bytes)?;
     Ok(DeadLetterChoice { user: UserId(user), target: queue_name(target)?, is_permitted })
+}
+
+pub(crate) fn encode_subscribers(names: &[QueueName]) -> Bytes {
+    write(&names.iter().map(QueueName::as_str).collect::<Vec<_>>(), 32)
+}
+
+pub(crate) fn decode_subscribers(bytes: &[u8]) -> Result<Vec<QueueName>, Unreadable> {
+    let names: Vec<&str> = read(bytes)?;
+    names.into_iter().map(queue_name).collect()
 }
 
 #[cfg(test)]

@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Command;
 
-pub(crate) use actors::{decode_choice, encode_choice};
+pub(crate) use actors::{decode_choice, decode_subscribers, encode_choice, encode_subscribers};
 pub(crate) use foreign::{decode_foreign, encode_foreign};
 pub(crate) use order::{KeyRecord, decode_held_keys, decode_key_record, encode_held_keys, encode_key_record};
 pub(crate) use remote::{

@@ -9,7 +9,7 @@ use super::parts::{ReasonRecord, queue_name};
 use super::{Unreadable, read_form};
 use crate::remote::{Departure, LetterRoute, ReturnedLetter};
 use crate::topic::{Copied, RequestMark};
-use crate::{Actor, Grouping, More, QueueId};
+use crate::{Actor, Grouping, MarkedQueue, More, QueueId};
 
 pub(super) type MorePairs = Vec<(u32, Vec<u8>)>;
 
@@ -42,6 +42,7 @@ const REQUESTER: u32 = 26;
 const ACTING_USER: u32 = 27;
 const ACTING_REQUESTER: u32 = 28;
 const RETURNED_BY: u32 = 29;
+const MARKED_QUEUE: u32 = 30;
 
 pub(super) fn more_pairs(more: &More) -> MorePairs {
     let More {
@@ -59,6 +60,7 @@ pub(super) fn more_pairs(more: &More) -> MorePairs {
         trace_queue,
         class,
         may_reply,
+        marked_queue,
         requester,
         actor,
         returned_by,
@@ -99,6 +101,7 @@ pub(super) fn more_pairs(more: &More) -> MorePairs {
         None => {}
     }
     add(&mut pairs, RETURNED_BY, returned_by.map(|user| user.0).as_ref());
+    add(&mut pairs, MARKED_QUEUE, marked_queue.map(|queue| (queue.id.0, queue.is_forwarded)).as_ref());
     pairs
 }
 
@@ -159,6 +162,10 @@ pub(super) fn more_of(pairs: MorePairs) -> Result<Option<Box<More>>, Unreadable>
             ACTING_USER => more.actor = Some(Actor::User(UserId(read_form(&value)?))),
             ACTING_REQUESTER => more.actor = Some(Actor::Requester(read_form::<&str>(&value)?.to_owned())),
             RETURNED_BY => more.returned_by = Some(UserId(read_form(&value)?)),
+            MARKED_QUEUE => {
+                let (id, is_forwarded) = read_form(&value)?;
+                more.marked_queue = Some(MarkedQueue { id: QueueId(id), is_forwarded });
+            }
             LETTER_ROUTE => {
                 let (outgoing, first_queue, time_to_reach_queue): (u32, &str, _) = read_form(&value)?;
                 let route = LetterRoute {

@@ -42,7 +42,8 @@ impl Manager {
         let request = request?;
         let is_checked_again = cx.state.is_of_machine(&queue) && cx.state.level() >= ACTORS_LEVEL;
         let actor = is_checked_again.then(|| Actor::Requester(requester(&request)));
-        let StoredMessage { id, properties, more, .. } = request;
+        let is_allowed = cx.state.may_reply(&request) || !needs_mark || is(Mutant::RepliesAnywhere);
+        let StoredMessage { id, properties, .. } = request;
         let correlation_id = Some(properties.correlation_id).filter(|id| !id.is_empty());
         // A copy, because a slice would keep the whole request in memory.
         let correlation_id: Bytes = correlation_id.map_or(id.to_string().into(), |id| id.to_vec().into());
@@ -52,7 +53,6 @@ impl Manager {
             message.signature = SignatureCheck::Mismatch;
         }
         message.queue = queue;
-        let is_allowed = more.is_some_and(|more| more.may_reply) || !needs_mark || is(Mutant::RepliesAnywhere);
         Ok(Some(self.send_in_branch(
             cx,
             caller,

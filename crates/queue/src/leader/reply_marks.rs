@@ -9,7 +9,7 @@ use handfast_protocol::{QueueName, SENDER_HEADER};
 use super::limits::MARKS_MAX;
 use crate::digest::Digest;
 use crate::limits::ACTORS_LEVEL;
-use crate::{OutgoingMessage, StoredMessage};
+use crate::{MarkedQueue, OutgoingMessage, QueueId, StoredMessage};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Verdict {
@@ -17,6 +17,7 @@ enum Verdict {
     /// Only a queue of a remote has a `requester`, because that remote checks it again.
     Allowed {
         requester: Option<String>,
+        marked: Option<QueueId>,
     },
 }
 
@@ -36,9 +37,12 @@ impl ReplyMarks {
         let Some(queue) = message.properties.response_queue.as_ref().filter(|queue| !is_temporary(queue)) else {
             return;
         };
-        let verdict = match message.more.as_ref().is_some_and(|more| more.may_reply) {
-            true => Verdict::Allowed { requester: queue.at_remote().map(|_| requester(message)) },
-            false => Verdict::Denied,
+        let verdict = match message.more.as_ref().filter(|more| more.may_reply) {
+            Some(more) => Verdict::Allowed {
+                requester: queue.at_remote().map(|_| requester(message)),
+                marked: more.marked_queue.map(|queue| queue.id),
+            },
+            None => Verdict::Denied,
         };
         let correlation = match &message.properties.correlation_id[..] {
             [] => digest(message.id.to_string().as_bytes()),
@@ -57,9 +61,13 @@ impl ReplyMarks {
         let verdict = of_request.or(self.by_queue.get(queue)).or(self.has_overflowed.then_some(&Verdict::Denied));
         let Some(verdict) = verdict.filter(|_| !is(Mutant::AuthorizesForwarder)) else { return };
         let mut more = message.more.take().unwrap_or_default();
-        (more.may_reply, more.requester) = match verdict {
-            Verdict::Denied => (false, None),
-            Verdict::Allowed { requester } => (true, requester.clone().filter(|_| level >= ACTORS_LEVEL)),
+        (more.may_reply, more.requester, more.marked_queue) = match verdict {
+            Verdict::Denied => (false, None, None),
+            Verdict::Allowed { requester, marked } => (
+                true,
+                requester.clone().filter(|_| level >= ACTORS_LEVEL),
+                marked.map(|id| MarkedQueue { id, is_forwarded: true }),
+            ),
         };
         message.more = more.boxed();
     }
@@ -70,9 +78,12 @@ fn merge<K: Ord>(verdicts: &mut BTreeMap<K, Verdict>, key: K, verdict: Verdict) 
     let merged = match (verdicts.get(&key), verdict) {
         (None, _) if verdicts.len() >= MARKS_MAX => return false,
         (Some(Verdict::Denied), _) | (_, Verdict::Denied) => Verdict::Denied,
-        // The empty name has the permissions that all users of this machine share.
-        (Some(known), verdict) if *known != verdict => Verdict::Allowed { requester: Some(String::new()) },
-        (_, verdict) => verdict,
+        (Some(Verdict::Allowed { requester: known, marked: first }), Verdict::Allowed { requester, marked }) => {
+            // The empty name has the permissions that all users of this machine share.
+            let requester = if *known == requester { requester } else { Some(String::new()) };
+            Verdict::Allowed { requester, marked: marked.into_iter().chain(*first).min() }
+        }
+        (None, verdict) => verdict,
     };
     verdicts.insert(key, merged);
     true

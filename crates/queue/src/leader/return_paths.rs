@@ -9,7 +9,7 @@ use super::{Manager, RequestRefused};
 use crate::limits::{ACTORS_LEVEL, QUEUES_MAX, WAY_BACK_LEVEL};
 use crate::remote::{LetterRoute, Refusal, ReturnedLetter};
 use crate::topic::{RequestMark, TopicRole};
-use crate::{More, QueueId, Refused};
+use crate::{MarkedQueue, More, QueueId, Refused};
 
 /// The name of a delivery's source (P86), or the reason why it cannot have one now.
 pub type SourceName = Result<RemoteName, String>;
@@ -88,6 +88,8 @@ impl Manager {
                 None => more.may_reply = false,
             }
         }
+        let marked = cx.state.queue_to_mark(&message.properties).filter(|_| more.may_reply);
+        more.marked_queue = marked.map(|queue| MarkedQueue { is_forwarded: more.requester.is_some(), ..queue });
         let letters = message.returns_letter().then(QueueName::dead_letter).and_then(|name| complete(&name));
         if let Some(options) = &mut message.options {
             more.letter_route = letters.map(|name| {

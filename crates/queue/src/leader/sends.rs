@@ -577,6 +577,7 @@ impl Manager {
                     addressee,
                     undeliverable,
                     may_reply,
+                    marked_queue: cx.state.queue_to_mark(&properties).filter(|_| may_reply),
                     ..More::default()
                 })
             });

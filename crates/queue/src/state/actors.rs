@@ -83,7 +83,7 @@ impl State {
         let whole = queue.whole();
         if self.queues.get(whole).is_none() && self.queues.parts_of(whole).next().is_none() {
             self.set_dead_letter_choice(overlay, whole, None);
-            if self.subscriptions.remote_topics.remove(&whole) {
+            if self.subscriptions.remote_topics.remove(&whole).is_some() {
                 records::delete(overlay, &Key::RemoteTopic(whole));
             }
         }

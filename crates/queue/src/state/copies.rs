@@ -121,14 +121,14 @@ impl State {
     }
 
     /// Dead-letters a copy for a suspended subscription (S29). It bypasses the subscriber's own dead-letter queue,
-    /// where the subscription's user could read it. Returns `None` if the copy is dropped as in Q24.
+    /// where the subscription's user could read it. Returns `None` for a temporary subscriber, as in Q24.
     pub(super) fn withhold(
         &mut self,
         overlay: &mut Overlay<'_>,
         subscriber: QueueId,
         mut copy: StoredMessage,
     ) -> Result<Option<MessageKey>, StoreError> {
-        if subscriber.is_temporary() || copy.properties.drop_expired || is(Mutant::DropsWithheldCopies) {
+        if subscriber.is_temporary() || is(Mutant::DropsWithheldCopies) {
             self.queues.count_dropped();
             return release_body(overlay, &copy.body).map(|()| None);
         }
@@ -177,7 +177,7 @@ impl StoredMessage {
 
     /// A copy has none of the original's delivery options. It keeps the delivery time, from which it expires (Q12).
     fn into_copy(mut self, now: Timestamp, copied: Copied) -> StoredMessage {
-        let More { deliver_at, order_key, class, may_reply, requester, options, .. } =
+        let More { deliver_at, order_key, class, may_reply, marked_queue, requester, options, .. } =
             self.more.map(|more| *more).unwrap_or_default();
         // A requester waits for replies under the original's id, and never learns that of a copy.
         let is_request = options.acknowledge_to.is_some() && options.acknowledge_to == self.properties.response_queue;
@@ -189,6 +189,7 @@ impl StoredMessage {
             order_key,
             class,
             may_reply,
+            marked_queue,
             requester,
             copied: Some(Box::new(copied)),
             ..More::default()

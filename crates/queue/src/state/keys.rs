@@ -34,7 +34,7 @@
 //! | State | 3e Subscription | topic u32, subscriber u32 | filters with their first sequences, user | until it ends, or either queue is deleted |
 //! | State | 3f References | body u64 | the number of messages that share the body | while there are several |
 //! | State | 40 DeadLetterChoice | queue u32 | user, dead-letter queue, whether permitted | with the setting (S30) |
-//! | State | 41 RemoteTopic | queue u32 | - | from the first subscription on, with its outgoing queue (S28) |
+//! | State | 41 RemoteTopic | queue u32 | subscribers that ended suspended | from the first subscription on, with its outgoing queue (S28) |
 //! | State | 50 Foreign | as Branch | user, an operator's decision | from prepare to phase two, or until forgotten (P104, P105) |
 //! | State | 2b ProducerResult | name with length byte, first sequence u64 | count, result | the window of its producer (P24) |
 //!

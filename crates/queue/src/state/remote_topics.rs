@@ -10,7 +10,7 @@ use handfast_store::Overlay;
 
 use super::keys::Key;
 use super::{State, records};
-use crate::limits::{ACTORS_LEVEL, FILTERS_MAX, REMOTE_FILTERS_BYTES_MAX};
+use crate::limits::{ACTORS_LEVEL, FILTERS_MAX, REMOTE_FILTERS_BYTES_MAX, TOPIC_SUBSCRIPTIONS_MAX};
 use crate::remote::Refusal;
 use crate::topic::{Alternative, RequestMark, Subscription, SubscriptionId, SubscriptionKind, TopicRefused};
 use crate::{Body, Done, More, OutgoingMessage, QueueId, Refused, StoredMessage, codec};
@@ -95,13 +95,36 @@ impl State {
         }
         self.subscriptions.changed.clear();
         for (topic, queue, user) in std::mem::take(&mut self.subscriptions.unsent) {
-            if self.level >= ACTORS_LEVEL && self.subscriptions.remote_topics.insert(topic) {
-                records::put(overlay, &Key::RemoteTopic(topic), codec::presence());
+            if self.level >= ACTORS_LEVEL && !self.subscriptions.remote_topics.contains_key(&topic) {
+                self.put_remote_topic(overlay, topic, Vec::new());
             }
             let mut request = self.new_request(now, topic, queue);
             self.set_actor(&mut request, topic, user);
             self.generate(topic, request);
         }
+    }
+
+    /// Whether the queue's last subscription to a remote's topic was suspended when it ended. The remote makes copies
+    /// until it learns of the end, and addresses them by name (S29).
+    pub fn has_ended_suspended(&self, topic: &QueueName, queue: &QueueName) -> bool {
+        let ended = self.queues.named(topic).and_then(|topic| self.subscriptions.remote_topics.get(&topic));
+        ended.is_some_and(|ended| ended.contains(queue))
+    }
+
+    /// Sets what [`State::has_ended_suspended`] returns for a subscription that still exists.
+    pub fn set_ends_suspended(&mut self, overlay: &mut Overlay<'_>, id: SubscriptionId, is_suspended: bool) {
+        let Some(name) = self.queue(id.queue).map(|queue| &queue.name) else { return };
+        let before = self.subscriptions.remote_topics.get(&id.topic).map_or(&[][..], Vec::as_slice);
+        if before.contains(name) != is_suspended {
+            let evicted = usize::from(is_suspended && before.len() >= TOPIC_SUBSCRIPTIONS_MAX);
+            let others = before.iter().skip(evicted).filter(|other| *other != name);
+            self.put_remote_topic(overlay, id.topic, others.chain(is_suspended.then_some(name)).cloned().collect());
+        }
+    }
+
+    fn put_remote_topic(&mut self, overlay: &mut Overlay<'_>, topic: QueueId, ended: Vec<QueueName>) {
+        records::put(overlay, &Key::RemoteTopic(topic), codec::encode_subscribers(&ended));
+        self.subscriptions.remote_topics.insert(topic, ended);
     }
 
     fn new_request(&mut self, now: Timestamp, topic: QueueId, queue: QueueName) -> StoredMessage {

@@ -3,13 +3,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use handfast_protocol::RemoteName;
+use handfast_protocol::{Properties, RemoteName};
 use handfast_store::{Overlay, StoreError};
 
 use super::keys::{Key, KeyKind};
 use super::{State, records};
-use crate::topic::SubscriptionId;
-use crate::{QueueId, StoredMessage, codec};
+use crate::limits::ACTORS_LEVEL;
+use crate::{MarkedQueue, QueueId, StoredMessage, codec};
 
 /// The mirror of the records: for each return queue, the remotes to which it is open.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -35,12 +35,26 @@ impl State {
         self.return_queues.0.get(&queue).is_some_and(|remotes| remotes.contains(remote))
     }
 
+    /// Whether the message has the mark of Q29, and its response queue has not been replaced since.
+    pub fn may_reply(&self, message: &StoredMessage) -> bool {
+        let current = || self.queues.named(message.properties.response_queue.as_ref()?);
+        let marked = message.more.as_ref().filter(|more| more.may_reply);
+        marked.is_some_and(|more| more.marked_queue.is_none_or(|marked| Some(marked.id) == current()))
+    }
+
+    /// The queue to which a new mark applies. A temporary queue needs no mark, and a remote checks its own queues.
+    pub(crate) fn queue_to_mark(&self, properties: &Properties) -> Option<MarkedQueue> {
+        let id = self.queues.named(properties.response_queue.as_ref()?)?;
+        let is_needed = self.level >= ACTORS_LEVEL && !id.is_outgoing() && !id.is_temporary();
+        is_needed.then_some(MarkedQueue { id, is_forwarded: false })
+    }
+
     /// Opens the return queues of a message that enters the outgoing queue `outgoing`. The sender's permissions on them
     /// were checked at the send.
     pub(super) fn open_return_queues(&mut self, overlay: &mut Overlay<'_>, outgoing: QueueId, message: &StoredMessage) {
         let Some(more) = &message.more else { return };
         let Some(remote) = self.outgoing(outgoing).map(|queue| queue.remote.clone()) else { return };
-        let responses = message.properties.response_queue.as_ref().filter(|_| more.may_reply);
+        let responses = message.properties.response_queue.as_ref().filter(|_| self.may_reply(message));
         let responses = responses.and_then(|name| self.queues.named(name));
         let responses = responses.filter(|queue| !queue.is_outgoing() && *queue != QueueId::DEAD_LETTER);
         let options = Some(&more.options).filter(|_| message.dead_letter.is_none());
@@ -57,22 +71,6 @@ impl State {
     pub(super) fn close_return_queue(&mut self, overlay: &mut Overlay<'_>, queue: QueueId) {
         for remote in self.return_queues.0.remove(&queue).unwrap_or_default() {
             records::delete(overlay, &Key::ReturnQueue(queue, remote));
-        }
-    }
-
-    /// Refuses the copies that are still on their way when a suspended subscription has ended (S29). The queue stays
-    /// open while it has a subscription at the same remote.
-    pub fn close_subscriber(&mut self, overlay: &mut Overlay<'_>, ended: SubscriptionId) {
-        let remote_of = |id: SubscriptionId| self.outgoing(id.topic).map(|queue| &queue.remote);
-        let is_in_use = self.subscribed_to(ended.queue).any(|(id, _)| remote_of(id) == remote_of(ended));
-        let Some(remote) = remote_of(ended).filter(|_| !is_in_use).cloned() else { return };
-        if let Some(remotes) = self.return_queues.0.get_mut(&ended.queue)
-            && remotes.remove(&remote)
-        {
-            if remotes.is_empty() {
-                self.return_queues.0.remove(&ended.queue);
-            }
-            records::delete(overlay, &Key::ReturnQueue(ended.queue, remote));
         }
     }
 

@@ -22,8 +22,9 @@ pub(super) struct Subscriptions {
     pub(super) changed: BTreeSet<QueueId>,
     /// The remotes' topics, the subscribers and the users for which the current command has to send a request.
     pub(super) unsent: Vec<(QueueId, QueueName, UserId)>,
-    /// The outgoing queues that have had a subscription, and therefore lead to topics (S28).
-    pub(super) remote_topics: BTreeSet<QueueId>,
+    /// The outgoing queues that have had a subscription, and therefore lead to topics (S28). Each has the subscribers
+    /// whose last subscription ended while it was suspended, oldest first (S29).
+    pub(super) remote_topics: BTreeMap<QueueId, Vec<QueueName>>,
 }
 
 impl Subscriptions {
@@ -34,9 +35,10 @@ impl Subscriptions {
             let Key::Subscription(id) = key else { unreachable!("the range holds only keys of its kind") };
             subscriptions.insert(id, subscription);
         }
-        for (key, _) in records::all(overlay, KeyKind::RemoteTopic)? {
+        for (key, value) in records::all(overlay, KeyKind::RemoteTopic)? {
+            let ended = codec::decode_subscribers(&value).map_err(|cause| records::unreadable(&key, &cause))?;
             let Key::RemoteTopic(queue) = key else { unreachable!("the range holds only keys of its kind") };
-            subscriptions.remote_topics.insert(queue);
+            subscriptions.remote_topics.insert(queue, ended);
         }
         Ok(subscriptions)
     }
@@ -79,7 +81,7 @@ impl State {
     /// Whether the queue is a topic, or an outgoing queue that is known to lead to one.
     pub fn holds_publications(&self, queue: QueueId) -> bool {
         self.topics().contains(&queue)
-            || self.subscriptions.remote_topics.contains(&queue)
+            || self.subscriptions.remote_topics.contains_key(&queue)
             || self.subscribers(queue).next().is_some()
     }
 

@@ -9,13 +9,13 @@ use handfast_coordinator as coordinator;
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{
     Caller, CoordinatorId, DeadLetterReason, GlobalId, MessageId, Properties, QueueName, QueuePart, Rights, RightsOn,
-    SENDER_HEADER, Timestamp, UserId, Xid,
+    SENDER_HEADER, Timestamp, UserId, UserName, Xid,
 };
 use handfast_queue::leader::SubscriptionChange::{End, Remove};
 use handfast_queue::leader::limits::REQUEST_MESSAGES_MAX;
 use handfast_queue::leader::{self, QueueSearch, RequestRefused};
 use handfast_queue::limits::WAY_BACK_LEVEL;
-use handfast_queue::{Blame, GroupId, QueueId, QueueRecord, SignatureCheck};
+use handfast_queue::{Blame, GroupId, MessageKey, QueueId, QueueRecord, SignatureCheck};
 use handfast_store::StoreError;
 
 use super::Leader;
@@ -40,6 +40,9 @@ impl Leader {
         mut req: Request,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
+        if let Request::Queue(leader::Request::SendReply(reply)) = &mut req {
+            reply.needs_mark = context.state.access.has_users() && !is_permitted_anew(context, &reply.request.1)?;
+        }
         if caller.user == UserId::ADMINISTRATOR {
             name_sender(context, caller.user, &mut req);
             return self.carry_out(context, caller, req, out);
@@ -323,10 +326,7 @@ fn name_sender(context: StepContext<'_>, user: UserId, req: &mut Request) {
         }
         Request::Queue(leader::Request::SendPipelined { messages, .. } | leader::Request::SendExpress { messages })
         | Request::SendCommit { messages, .. } => messages.as_mut_slice(),
-        Request::Queue(leader::Request::SendReply(reply)) => {
-            reply.needs_mark = context.state.access.has_users();
-            std::slice::from_mut(&mut reply.message)
-        }
+        Request::Queue(leader::Request::SendReply(reply)) => std::slice::from_mut(&mut reply.message),
         _ => return,
     };
     let name = (user != UserId::ADMINISTRATOR).then(|| context.state.access.name_of(user));
@@ -370,6 +370,23 @@ fn may_reply(context: StepContext<'_>, user: UserId, responses: Option<&QueueNam
             && (exists || queues.is_of_remote(name))
             && authorize_target(context, user, Some(name)).is_ok()
     })
+}
+
+/// Whether a request's response queue was replaced by one to which its sender may send too (Q29).
+fn is_permitted_anew(context: StepContext<'_>, request: &MessageKey) -> Result<bool, StoreError> {
+    let queues = &context.state.queue;
+    let Some(request) = queues.message(context.store, request)? else { return Ok(false) };
+    let marked = request.more.as_ref().and_then(|more| more.marked_queue);
+    if marked.is_none_or(|queue| queue.is_forwarded) || queues.may_reply(&request) {
+        return Ok(false);
+    }
+    let sender = match request.properties.extension.iter().find(|(header, _)| header == SENDER_HEADER) {
+        Some((_, name)) => {
+            UserName::new(&String::from_utf8_lossy(name)).ok().and_then(|it| context.state.access.id_of(&it))
+        }
+        None => Some(UserId::ADMINISTRATOR),
+    };
+    Ok(sender.is_some_and(|user| may_reply(context, user, request.properties.response_queue.as_ref())))
 }
 
 /// Whether the user is the sender of this scheduled message.
@@ -487,7 +504,7 @@ fn authorize_removal(
     name: &QueueName,
     verb: &'static str,
 ) -> Result<(), Refusal> {
-    authorize_queue(context, user, name, rights_to_remove(context, name), verb)
+    authorize_queue(context, user, name, rights_to_remove(context, user, name), verb)
 }
 
 /// A dead letter that was denied its queue has no permission to enter it but that of the user who returns it (S26).
@@ -586,7 +603,8 @@ fn authorize_dead_letters(
         if !has.include(Rights::PEEK_MESSAGE) {
             return Ok(Err(Refusal::Queue(RequestRefused::DeadLetterNotFound { id: *id })));
         }
-        let rights = if rights == Rights::RECEIVE_MESSAGE { rights_to_remove(context, &origin.name) } else { rights };
+        let rights =
+            if rights == Rights::RECEIVE_MESSAGE { rights_to_remove(context, user, &origin.name) } else { rights };
         if !has.include(rights) {
             return Ok(Err(denied(context, user, verb, Some(origin), rights & !has)));
         }

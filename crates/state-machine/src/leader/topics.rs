@@ -1,5 +1,6 @@
 //! Topics in the leader: the permissions of subscriptions, the list of them, and the calls that distribute messages.
 
+use handfast_access::On;
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{QueueName, QueuePart, RemoteName, Rights, UserId};
 use handfast_queue::leader::{self, Incoming, RequestRefused, SubscriptionChange, SubscriptionRequest};
@@ -76,9 +77,10 @@ pub(super) fn withhold_copies(state: &State, remote: Option<&RemoteName>, incomi
     for message in incoming.bundles.iter_mut().flat_map(|bundle| &mut bundle.messages) {
         if let TopicRole::Copy(copied) = &message.topic
             && let Some(topic) = remote.and_then(|remote| copied.topic.at(remote))
-            && let Some((id, subscription)) = subscription_named(state, &topic, &incoming.queue)
-            && id.topic.is_outgoing()
-            && !state.is_permitted(id, subscription)
+            && match subscription_named(state, &topic, &incoming.queue) {
+                Some((id, subscription)) => id.topic.is_outgoing() && !state.is_permitted(id, subscription),
+                None => state.queue.has_ended_suspended(&topic, &incoming.queue),
+            }
         {
             message.topic = TopicRole::WithheldCopy(copied.clone());
         }
@@ -86,10 +88,13 @@ pub(super) fn withhold_copies(state: &State, remote: Option<&RemoteName>, incomi
 }
 
 /// The permissions that removing a message of the queue needs. Every subscriber of a topic has ReceiveMessage (S28).
-pub(super) fn rights_to_remove(context: StepContext<'_>, name: &QueueName) -> Rights {
+/// Any outgoing queue may lead to a topic. Until that is known, its senders can still manage their backlog.
+pub(super) fn rights_to_remove(context: StepContext<'_>, user: UserId, name: &QueueName) -> Rights {
     let queues = &context.state.queue;
+    let only_reads = |queue: QueueId| !context.state.access.rights(user, On(queue.0)).include(Rights::WRITE_MESSAGE);
+    let is_topic = |queue: QueueId| queues.holds_publications(queue) || queue.is_outgoing() && only_reads(queue);
     let is_shared = name.part() != Some(QueuePart::Journal)
-        && queues.queue_named(&name.whole()).is_some_and(|queue| queues.holds_publications(queue.id));
+        && queues.queue_named(&name.whole()).is_some_and(|queue| is_topic(queue.id));
     match is_shared && !is(Mutant::LetsSubscribersRemove) {
         true => Rights::RECEIVE_MESSAGE | Rights::SET_QUEUE_PROPERTIES,
         false => Rights::RECEIVE_MESSAGE,
@@ -119,7 +124,7 @@ pub(super) fn authorize_subscription(
     if is_own || (known.is_some() && configures()) {
         return Ok(());
     }
-    authorize_queue(context, user, queue, rights_to_remove(context, queue), "change the subscriptions of")
+    authorize_queue(context, user, queue, rights_to_remove(context, user, queue), "change the subscriptions of")
 }
 
 /// Returns one page. It omits other users' subscriptions between this queue and one that the user may not see (S7).
