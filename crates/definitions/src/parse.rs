@@ -315,7 +315,18 @@ fn public_key(item: Item<'_>) -> Result<EncodedKey, Invalid> {
 fn filter(item: Item<'_>) -> Result<Filter, Invalid> {
     let conditions =
         item.elements().map_err(|_| item.invalid(r#"each filter is an array, as in [["region=emea"]]"#))?;
-    item.check(Filter::checked(&conditions.into_iter().map(Item::text).collect::<Result<Vec<_>, _>>()?))
+    item.check(Filter::new(&conditions.into_iter().map(condition).collect::<Result<Vec<_>, _>>()?))
+}
+
+/// A program can subscribe with a condition that looks like a mistake. A file has it as `{ literal = "a='b'" }`.
+fn condition(item: Item<'_>) -> Result<&str, Invalid> {
+    if let Ok([entry]) = item.entries().as_deref() {
+        return if entry.key == "literal" { entry.text() } else { Err(entry.unknown("literal")) };
+    }
+    let text = item.text()?;
+    item.check(Filter::new(&[text]))?;
+    let advise = |mistake| format!("{mistake}; if it is meant as it stands, write {{ literal = \"CONDITION\" }}");
+    item.check(Filter::checked(&[text]).map(|_| text).map_err(advise))
 }
 
 /// An address is printed in the list of changes, before the server could refuse it.
@@ -361,7 +372,7 @@ permissions = {}
 [[subscriptions]]
 topic = "Köln 0815"
 queue = "orders"
-filters = [["priority>=5", "region=emea"], ["region=apac"]]
+filters = [[{ literal = "etag='7'" }, "priority>=5", "region=emea"], ["region=apac"]]
 
 [[subscriptions]]
 topic = "prices@berlin"
@@ -423,6 +434,8 @@ foreign-keys = true
             ("/srv/ledger.db", "ledger.db", 36, "absolute path"),
             ("sqlite-marker", "sqlite", 37, "the kinds are: postgres-marker"),
             ("[\"region=apac\"]", "\"region=apac\"", 29, "each filter is an array"),
+            ("region=apac", "region= apac", 29, "write { literal ="),
+            ("literal", "exact", 29, "unknown key"),
             ("region=apac", "region", 29, "is not a condition"),
             ("queue = \"orders\"", "", 26, "needs a topic and a queue"),
         ];

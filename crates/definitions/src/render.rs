@@ -34,7 +34,7 @@ impl Display for Definitions {
         tables.extend(self.queues.iter().map(|(name, queue)| of_queue(name, queue)));
         for ((topic, queue), subscription) in &self.subscriptions {
             let ends = [format!("topic = {}", quoted(topic)), format!("queue = {}", quoted(queue))];
-            let filters: Vec<String> = subscription.filters.iter().map(|filter| array(filter.conditions())).collect();
+            let filters: Vec<String> = subscription.filters.iter().map(of_filter).collect();
             let filters = match subscription.filters.first() {
                 None => Some("on-demand = true".to_owned()),
                 Some(only) if *only == Filter::default() && filters.len() == 1 => None,
@@ -51,6 +51,14 @@ impl Display for Definitions {
         }
         f.write_str(&tables.iter().map(|lines| lines.join("\n") + "\n").collect::<Vec<_>>().join("\n"))
     }
+}
+
+fn of_filter(filter: &Filter) -> String {
+    let condition = |text: &str| match Filter::checked(&[text]) {
+        Ok(_) => quoted(text),
+        Err(_) => format!("{{ literal = {} }}", quoted(text)),
+    };
+    format!("[{}]", filter.conditions().map(condition).collect::<Vec<_>>().join(", "))
 }
 
 fn of_queue(name: &QueueName, Queue { settings, access, .. }: &Queue) -> Vec<String> {
