@@ -11,18 +11,28 @@ use super::text;
 const USED: [&str; 8] =
     ["content-disposition", "content-transfer-encoding", "content-type", "date", "from", "message-id", "subject", "to"];
 
+/// The beginnings of other fields that a text is unlikely to have.
+const TECHNICAL: [&str; 7] = ["auto-submitted", "content-", "dkim-", "list-", "mime-version", "precedence", "x-"];
+
 /// The length of the header with its empty line. If that line was left out, the body begins with the first line that is
-/// no field. Such a line belongs to the header if it continues a list, or if the first of a used field follows.
+/// no field. Such a line belongs to the header if it continues a list, if a technical field or the first of a used
+/// field follows, or if the body is base64 and the line is not.
 pub fn length(raw: &[u8]) -> usize {
     let (mut end, mut body, mut unseen, mut continues) = (0, None, USED.to_vec(), false);
+    let mut is_base64 = false;
     for line in raw.split_inclusive(|byte| *byte == b'\n') {
         if matches!(line, b"\n" | b"\r\n") {
-            return body.unwrap_or(end + line.len());
+            let is_body =
+                |start: &usize| !is_base64 || raw[end..].trim_ascii().is_empty() || may_be_base64(&raw[*start..end]);
+            return body.filter(is_body).unwrap_or(end + line.len());
         }
         if let Some(name) = field_name(line) {
             let count = unseen.len();
             unseen.retain(|used| !name.eq_ignore_ascii_case(used.as_bytes()));
-            body = body.filter(|_| unseen.len() == count);
+            let field = line.trim_ascii_end().to_ascii_lowercase();
+            let is_technical = TECHNICAL.iter().any(|start| field.starts_with(start.as_bytes()));
+            is_base64 |= field.starts_with(b"content-transfer-encoding") && field.ends_with(b"base64");
+            body = body.filter(|_| unseen.len() == count && !is_technical);
         } else if !(continues || end > 0 && matches!(line, [b' ' | b'\t', ..])) {
             body = body.or(Some(end));
         }
@@ -30,6 +40,10 @@ pub fn length(raw: &[u8]) -> usize {
         end += line.len();
     }
     body.unwrap_or(end)
+}
+
+fn may_be_base64(lines: &[u8]) -> bool {
+    lines.iter().all(|byte| byte.is_ascii_alphanumeric() || b"+/=\r\n".contains(byte))
 }
 
 fn field_name(line: &[u8]) -> Option<&[u8]> {

@@ -196,3 +196,14 @@ fn unusual_encodings_and_dates_are_read_whole() {
         assert_eq!([&found["date"], &found["subject"]], [format!("2026-12-01T{expected}").as_str(), "a"]);
     }
 }
+
+#[test]
+fn a_field_that_is_folded_without_a_space_stays_out_of_the_body() {
+    for rest in
+        ["Content-Transfer-Encoding: base64\nX-Scan: no\nvirus found\n\ndGVh", "X-Scan: no\nvirus\nX-Id: 1\n\ntea"]
+    {
+        let message = mail_to_message(format!("From: a@example.com\n{rest}").as_bytes()).unwrap();
+        let body = String::from_utf8_lossy(&message.body);
+        assert!(body.contains(r#""text":"tea""#), "{body}");
+    }
+}
