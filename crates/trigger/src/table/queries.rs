@@ -8,7 +8,7 @@ use handfast_db::{Database, Field};
 
 use super::catalog::{Column, ColumnKind, Layout};
 use super::large_object;
-use super::section::{Outbox, TableName};
+use super::section::{Outbox, Property, TableName};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Queries {
@@ -24,6 +24,8 @@ pub struct Queries {
     /// The key in a form that [`literal`] can write without loss.
     key_value: String,
     size: String,
+    /// The column of the order key or 0, and then the columns of `order`.
+    position: String,
     content: String,
 }
 
@@ -58,6 +60,8 @@ impl Queries {
             Some(index) if dialect == Dialect::Mysql => format!(" FORCE INDEX ({})", database.quoted(index)),
             _ => String::new(),
         };
+        let order_key = outbox.properties.iter().position(|(property, _)| *property == Property::OrderKey);
+        let order_key = order_key.map_or_else(|| "0".to_owned(), |index| value(&layout.properties[index]));
         Queries {
             dialect,
             table: format!("{} AS o", quoted_table(database, &outbox.table.value)),
@@ -68,17 +72,19 @@ impl Queries {
             condition: outbox.condition.as_ref().map(|sql| format!("({}\n)", sql.value)),
             key_value: value(&layout.key),
             size: sizes.join(" + "),
+            position: [order_key].into_iter().chain(layout.order.iter().map(value)).collect::<Vec<_>>().join(", "),
             content: layout.properties.iter().map(value).chain(body).collect::<Vec<_>>().join(", "),
         }
     }
 
-    /// Returns the key and the approximate size of the first rows.
+    /// Returns the key, the approximate size and the position of the first rows.
     pub fn list(&self, rows: usize) -> String {
-        let Queries { table, key, order, key_value, size, .. } = self;
+        let Queries { table, key, order, key_value, size, position, .. } = self;
         // Another index may serve the order or the condition.
         let hint = if order == key && self.condition.is_none() { &self.hint } else { "" };
         let condition = self.condition.as_deref().unwrap_or("1 = 1");
-        format!("SELECT {key_value}, {size} FROM {table}{hint} WHERE {condition} ORDER BY {order} LIMIT {rows}")
+        let columns = format!("{key_value}, {size}, {position}");
+        format!("SELECT {columns} FROM {table}{hint} WHERE {condition} ORDER BY {order} LIMIT {rows}")
     }
 
     /// Returns the key, the properties, and then the body or all columns. It waits for rows that others have locked,

@@ -48,6 +48,25 @@ pub fn split(row: NamedFields) -> (Field, NamedFields) {
     (fields.next().map_or(Field::Null, |(_, key)| key), fields.collect())
 }
 
+/// Listed rows that are equal in `order`, so that only their random keys order them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Tie {
+    AcrossOrderKeys,
+    /// The column of the order key is equal too, or there is none.
+    WithinOrderKey,
+}
+
+/// Returns the worst tie in a listing, whose rows have a key, a size, an order key and the columns of `order`.
+pub fn find_tie(listed: &[NamedFields], kind: ColumnKind) -> Option<Tie> {
+    let tie = |run: &[NamedFields]| {
+        let has_random_key = |row: &NamedFields| is_random(&row[0].1, kind) || are_unrelated(&run[0][0].1, &row[0].1);
+        let repeats_order_key = |index: usize| run[..index].iter().any(|earlier| earlier[2].1 == run[index][2].1);
+        (run.len() > 1 && run.iter().any(has_random_key))
+            .then(|| if (1..run.len()).any(repeats_order_key) { Tie::WithinOrderKey } else { Tie::AcrossOrderKeys })
+    };
+    listed.chunk_by(|one, other| one[3..] == other[3..]).filter_map(tie).max()
+}
+
 /// Whether a key is a UUID, or another value of 128 bits, that does not sort by the time at which it was made.
 pub fn is_random(key: &Field, kind: ColumnKind) -> bool {
     let digits = match key {
@@ -139,6 +158,20 @@ mod tests {
         for key in ["019b2c4e-79b0-7cc3-98c4-dc0c0c07398f", "01ARZ3NDEKTSV4RRFFQ69G5FAV", "17", "2027-01-02"] {
             assert!(!random(key, ColumnKind::Other), "{key}");
         }
+    }
+
+    #[test]
+    fn rows_tie_if_only_random_keys_order_them() {
+        let tie = |rows: &[[&str; 3]]| {
+            let field = |text: &str| (Default::default(), Field::Text(text.to_owned()));
+            let listed = rows.iter().map(|&[key, customer, time]| [key, "0", customer, time].map(field).to_vec());
+            find_tie(&listed.collect::<Vec<_>>(), ColumnKind::Other)
+        };
+        let [a, b, c] = &["a", "b", "c"].map(|digit| digit.repeat(32));
+        assert_eq!(tie(&[[a, "x", "1"], [b, "y", "1"], [c, "x", "1"]]), Some(Tie::WithinOrderKey));
+        assert_eq!(tie(&[[a, "x", "1"], [b, "y", "1"], [c, "x", "2"]]), Some(Tie::AcrossOrderKeys));
+        assert_eq!(tie(&[[a, "x", "1"], [b, "x", "2"]]), None);
+        assert_eq!(tie(&[["8", "x", "1"], ["9", "x", "1"]]), None);
     }
 
     #[test]

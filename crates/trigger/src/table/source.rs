@@ -17,7 +17,7 @@ use super::failure::Failure;
 use super::large_object;
 use super::limits::{BATCH_BYTES, BATCH_ROWS, CHECKED_EVERY, MISSES_MAX, STEP_WITHIN};
 use super::queries::Queries;
-use super::rows::{self, Unsendable};
+use super::rows::{self, Tie, Unsendable};
 use super::section::{Located, Outbox, Property};
 use crate::runner::{InDoubtCheck, PAUSE_MAX};
 use crate::source::Destination;
@@ -94,13 +94,16 @@ impl TableSource {
             Some(table) => table,
             None => in_time(run, self.open(run)).await?,
         };
-        let sql = table.queries.list(self.limit);
-        let listed =
+        // One more row shows a tie with the next batch.
+        let sql = table.queries.list(self.limit + 1);
+        let mut listed =
             in_time(run, async { table.reader.select(&sql).await.map_err(|error| self.outbox.refused(&error)) })
                 .await?;
+        let tie = rows::find_tie(&listed, table.layout.key.kind);
+        listed.truncate(self.limit);
         let count = listed.len();
         let keys = rows::choose(listed).map_err(|row| self.outbox.unsendable(&row))?;
-        self.check_listing(&table.layout, &keys)?;
+        self.check_listing(&table.layout, &keys, tie)?;
         if keys.len() < count {
             // The database measures each listed row, which is slow for large ones.
             self.limit = keys.len();
@@ -115,7 +118,7 @@ impl TableSource {
     }
 
     /// Reports a listing that may be incomplete, or not in the order in which its rows were inserted.
-    fn check_listing(&mut self, layout: &Layout, keys: &[Field]) -> Result<(), Failure> {
+    fn check_listing(&mut self, layout: &Layout, keys: &[Field], tie: Option<Tie>) -> Result<(), Failure> {
         let Outbox { table, key, order, properties, .. } = &self.outbox;
         let mut warn = |warning: String| {
             if !self.warnings.contains(&warning) {
@@ -130,6 +133,8 @@ impl TableSource {
                 table.place, table.value
             ));
         }
+        let has_order_key =
+            self.destination.has_key() || properties.iter().any(|(property, _)| *property == Property::OrderKey);
         let is_random = |key| rows::is_random(key, layout.key.kind) || rows::are_unrelated(&keys[0], key);
         if order.is_empty() && keys.iter().any(is_random) {
             let why = format!(
@@ -137,7 +142,17 @@ impl TableSource {
                  order = \"position\", or accept the order of the key with order = {1:?}",
                 key.place, key.value
             );
-            if self.destination.has_key() || properties.iter().any(|(property, _)| *property == Property::OrderKey) {
+            if has_order_key {
+                return Err(Failure::Stop(why));
+            }
+            warn(why);
+        } else if let Some((tie, last)) = tie.zip(order.last()) {
+            let why = format!(
+                "{}: several rows have the same {}, and the random values of {} do not keep them in order; order by \
+                 a sequence, or accept this by ending the list with the key, as in order = [{1:?}, {2:?}]",
+                last.place, last.value, key.value
+            );
+            if has_order_key && tie == Tie::WithinOrderKey {
                 return Err(Failure::Stop(why));
             }
             warn(why);
