@@ -85,12 +85,20 @@ pub fn is_random(key: &Field, kind: ColumnKind) -> bool {
 /// Whether two keys of one batch are random tokens, such as nanoids or hashes. Long keys that ascend begin alike.
 pub fn are_unrelated(one: &Field, other: &Field) -> bool {
     const TOKEN_BYTES_MIN: usize = 12;
+    const COUNTER_DIGITS: usize = 5;
     let (one, other): (&[u8], &[u8]) = match (one, other) {
         (Field::Text(one), Field::Text(other)) => (one.as_bytes(), other.as_bytes()),
         (Field::Bytes(one), Field::Bytes(other)) => (one, other),
         _ => return false,
     };
-    one.len() >= TOKEN_BYTES_MIN && one.len() == other.len() && one[0].abs_diff(other[0]) > 1
+    // A type's prefix, as in `evt_`, says nothing.
+    let name = one.iter().take_while(|byte| byte.is_ascii_lowercase()).count();
+    let start = if one.get(name) == Some(&b'_') && other.starts_with(&one[..=name]) { name + 1 } else { 0 };
+    let ends_in_counter = |key: &[u8]| key.iter().rev().take(COUNTER_DIGITS).all(u8::is_ascii_digit);
+    one.len() >= start + TOKEN_BYTES_MIN
+        && one.len() == other.len()
+        && one[start].abs_diff(other[start]) > 1
+        && !(ends_in_counter(one) && ends_in_counter(other))
 }
 
 /// Takes a locked row without its key, and returns its message and the order key from its column.
@@ -178,6 +186,7 @@ mod tests {
     fn long_keys_that_begin_differently_are_random() {
         let unrelated = |one: &str, other: &str| are_unrelated(&Field::Text(one.into()), &Field::Text(other.into()));
         assert!(unrelated("Kq3xT9_bLm2ZcR7-aYw0e", "p8GfN1sUo4-JdV6hB_i5C"));
+        assert!(unrelated("evt_Kq3xT9bLm2ZcR7", "evt_p8GfN1sUo4JdV6") && !unrelated("order-0000001", "stock-0000002"));
         assert!(!unrelated("1999999999999", "2000000000000") && !unrelated("a", "z"));
     }
 
