@@ -88,3 +88,18 @@ fn failures_add_up_over_runs_and_an_operator_ends_the_stall() {
     let audit = server.run(&["audit", "--action", "queue.purge", "--output", "json"]).json();
     assert_eq!(audit[0]["detail"], "dead-letter; stalled messages: 1");
 }
+
+#[test]
+fn a_crash_does_not_bring_back_an_overtaken_message() {
+    let server = orders("1", &["1", "2"]);
+    let mut command = booking(&server, 1, "1");
+    let script = r#"body=$(cat)
+        [ "$body" = 2 ] || [ -e crashed ] || exit 1
+        printf %s "$body" >>booked
+        [ -e crashed ] || { touch crashed; kill -9 $PPID; }"#;
+    std::fs::write(server.path("book.sh"), script).unwrap();
+    assert!(!command.arg("--until-empty").output().unwrap().status.success());
+    assert!(command.output().unwrap().status.success());
+    assert_eq!(booked(&server), "22");
+    assert_eq!(server.bodies("dead-letter"), ["1"]);
+}

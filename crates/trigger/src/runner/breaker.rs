@@ -30,7 +30,7 @@ pub struct Try {
 }
 
 /// The [outcomes](handfast_connector::Outcome) of these names.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Kind {
     Wait,
     Deferred,
@@ -79,6 +79,8 @@ pub struct Checkpoint {
     streak: VecDeque<Mark>,
     failures: usize,
     deferrals: Vec<(String, usize)>,
+    /// The messages that a later one may have overtaken, with their positions. The next run tries that one first.
+    overtaken: Vec<(Mark, String, Kind)>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -112,6 +114,8 @@ pub struct Breaker {
     /// In the order of their first tries.
     held: Vec<Setback>,
     blamed: Vec<Setback>,
+    /// In strict order, the number of held messages ahead of a try whose outcome is not known.
+    overtaken: usize,
     /// The last message with [`Verdict::Wait`].
     waiting: Option<Setback>,
     /// The rest of this round, and the number of rounds before it.
@@ -159,7 +163,14 @@ impl Breaker {
         self.held.is_empty() && self.blamed.is_empty() && self.asked_pause(now).is_zero()
     }
 
+    /// Notes that a message is about to be tried. Returns whether the checkpoint must be saved first (P123).
+    pub fn begin_try(&mut self, id: MessageId) -> bool {
+        self.overtaken = if self.is_strict { self.position(id).unwrap_or(self.held.len()) } else { 0 };
+        self.overtaken > 0
+    }
+
     pub fn succeeded(&mut self, Try { id, rule, began, .. }: Try) {
+        self.overtaken = 0;
         if self.histories.remove(&id).is_none() {
             self.healthy_at.entry(rule).and_modify(|at| *at = began.max(*at)).or_insert(began);
         }
@@ -189,6 +200,7 @@ impl Breaker {
 
     pub fn failed(&mut self, setback: Setback) -> Verdict {
         let Try { id, ended, .. } = setback.tried;
+        self.overtaken = 0;
         (self.failures, self.failed_at) = (self.failures.saturating_add(1), Some(ended));
         self.retries.retain(|other| *other != id);
         self.waiting.take_if(|waiting| waiting.tried.id == id);
@@ -368,14 +380,27 @@ impl Breaker {
         let deferred = self.waiting.iter().chain(&self.held).filter(|setback| setback.kind == Kind::Deferred);
         let count =
             |Setback { tried, .. }: &Setback| Some((tried.id.to_string(), self.histories.get(&tried.id)?.deferrals));
+        let overtaken = self.blamed.iter().filter(|_| self.is_strict).chain(self.held.iter().take(self.overtaken));
+        let save = |Setback { tried, kind, cause, .. }: &Setback| {
+            (Mark { rule: tried.rule, cause: cause.clone(), id: tried.id.to_string() }, tried.place.to_string(), *kind)
+        };
         Checkpoint {
+            overtaken: overtaken.map(save).collect(),
             streak: self.streak.clone(),
             failures: self.failures,
             deferrals: deferred.filter_map(count).collect(),
         }
     }
 
-    pub fn restore(&mut self, Checkpoint { streak, failures, deferrals }: Checkpoint, now: Instant) {
+    pub fn restore(&mut self, Checkpoint { streak, failures, deferrals, overtaken }: Checkpoint, now: Instant) {
+        let setback = |(Mark { rule, cause, id }, place, kind): (Mark, String, Kind)| {
+            let tried = Try { id: id.parse().ok()?, place: place.parse().ok()?, rule, began: now, ended: now };
+            Some(Setback { tried, kind, error: cause.clone(), cause, retry_after: Duration::ZERO, redelivery: None })
+        };
+        if self.is_strict {
+            self.held = overtaken.into_iter().filter_map(setback).collect();
+            (self.overtaken, self.probes) = (self.held.len(), 1);
+        }
         (self.streak, self.failures) = (streak, failures);
         let history = |deferrals| History { first_failed: now, deferrals, may_be_in_progress: true };
         self.histories.extend(deferrals.into_iter().filter_map(|(id, count)| Some((id.parse().ok()?, history(count)))));

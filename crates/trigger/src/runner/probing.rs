@@ -47,6 +47,11 @@ impl Runner {
         match (found, step) {
             (Found::Message(found), _) => {
                 let (transaction, message) = *found;
+                if !self.announce_try(message.id).await {
+                    release(transaction, &worker.reporter).await;
+                    let what = "the trigger's checkpoint was not saved".to_owned();
+                    return Err(FailureKind::Unavailable { at: Dependency::Server, what });
+                }
                 return self.process(worker, transaction, &[message]).await.map(|()| Iteration::Done);
             }
             (Found::Locked, _) => {
@@ -58,6 +63,15 @@ impl Runner {
             (Found::Nothing, _) => self.breaker().found_no_probe(Instant::now()),
         }
         Ok(Iteration::Skipped)
+    }
+
+    /// Saves the checkpoint before a message overtakes others (P123). Returns whether the message may be tried.
+    async fn announce_try(&self, id: MessageId) -> bool {
+        if !self.breaker().begin_try(id) {
+            return true;
+        }
+        self.report_breaker().await;
+        self.reported.lock().await.has_arrived
     }
 
     async fn find_probe(&self, reporter: &Reporter) -> Result<Found, FailureKind> {

@@ -22,6 +22,8 @@ struct Saved {
 pub struct Reported {
     /// The server may have a report, which must be withdrawn when all is well.
     is_at_server: bool,
+    /// The server has answered the last report.
+    pub has_arrived: bool,
     alerted_at: Option<Instant>,
 }
 
@@ -66,6 +68,7 @@ impl Runner {
         let response = timeout(PAUSE_MAX, self.handfast.report_stall(queue, &error, &messages, checkpoint)).await;
         let has_arrived =
             response.as_ref().is_ok_and(|response| !response.as_ref().is_err_and(RequestError::is_retryable));
+        reported.has_arrived = has_arrived;
         reported.is_at_server = !(is_well && has_arrived);
         if let Ok(Ok(Some(stall))) = response {
             let gone = messages.iter().filter(|(id, _)| stall.messages.iter().all(|(other, _)| other != id));
