@@ -74,6 +74,8 @@ pub(super) struct Sweep {
     pub ending: BTreeSet<Xid>,
     /// Whether some branches are waiting for a log barrier.
     pub at_barrier: bool,
+    /// Whether a scan in this epoch has found no orphans.
+    pub was_clean: bool,
     /// Transactions in the last scan whose outcome is not in the log (P115), each with the time when it was first seen.
     pub unknown: BTreeMap<GlobalId, Timestamp>,
     /// An `adopt` that waits for the first scan, so that the operator then sees the unknown transactions.

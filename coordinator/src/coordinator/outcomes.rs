@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use handfast_protocol::{GlobalId, Outcome, RequestId, RollbackReason};
+use handfast_protocol::{GlobalId, Outcome, RequestId, RollbackReason, Timestamp};
 use handfast_store::StoreError;
 
 use super::proposals::Pending;
@@ -116,7 +116,10 @@ impl Coordinator {
 
     /// Expires the outcomes that are due, in a series of bounded commands.
     pub(super) fn forget_outcomes(&mut self, cx: &mut Context<'_>) -> Result<(), StoreError> {
-        match cx.state.forgetting_due(cx.store, cx.now)? {
+        // No outcome expires by age before the orphans of a crash are swept, or they would need an operator (P115).
+        let is_swept = self.attachments.values().all(|at| at.resource.kind.is_last_resource() || at.sweep.was_clean);
+        let now = if is_swept { cx.now } else { Timestamp(0) };
+        match cx.state.forgetting_due(cx.store, now)? {
             Some(before) => self.propose(cx.out, Command::ForgetOutcomes { before }, Pending::ForgetOutcomes),
             None => self.timers.set(cx.now.after(FORGETTING_PERIOD), Timer::Forgetting),
         }

@@ -82,6 +82,7 @@ impl Coordinator {
             }
         }
         let sweep = &mut self.attachments.get_mut(name).expect("the caller found it").sweep;
+        sweep.was_clean |= seen.is_empty();
         (sweep.seen, sweep.unknown) = (seen, unknown);
         self.await_barrier(cx, name, started_at);
         self.admit(cx, name);
