@@ -1,30 +1,45 @@
 //! Notices that a service has lost a prepared branch, although it answers the commit of an unknown branch with success
 //! (P116). A branch that has not been sent its commit must still be in the service's list. The list is read only after
-//! a failed call, so the check costs a healthy service nothing.
+//! a failed call or for a late commit, so the check costs a healthy service nothing.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use handfast_db::limits::SCAN_BRANCHES;
-use handfast_protocol::{Heuristic, PrepareVote, ResourceRequest, ResourceResponse, Xid};
+use handfast_protocol::{Heuristic, Identity, PrepareVote, ResourceRequest, ResourceResponse, Xid};
+use tokio::time::Instant;
 
-/// The branches that have voted to commit and were not sent their outcome, each with whether a call has failed since.
+/// How long a branch is assumed to stay prepared. A service can restart between two calls, so that none fails.
+const TRUSTED_FOR: Duration = Duration::from_secs(1);
+
 #[derive(Debug, Default)]
-pub struct Votes(Mutex<BTreeMap<Xid, bool>>);
+pub struct Votes(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    leader: Option<Identity>,
+    /// The branches that have voted to commit and were not sent their outcome, each with when it was last known to be
+    /// prepared, or `None` if a call has failed since.
+    votes: BTreeMap<Xid, Option<Instant>>,
+}
 
 impl Votes {
     /// Takes note of a finished call. `response` is `None` if it has failed.
     pub fn observe(&self, request: &ResourceRequest, response: Option<&ResourceResponse>) {
-        let mut votes = self.lock();
+        let State { leader, votes } = &mut *self.lock();
         match (request, response) {
             // Another leader may have sent commits in the meantime.
-            (ResourceRequest::Attach { .. }, _) => votes.clear(),
-            (_, None) => votes.values_mut().for_each(|is_suspect| *is_suspect = true),
+            (ResourceRequest::Attach { identity, .. }, _) if *leader != Some(*identity) => {
+                *leader = Some(*identity);
+                votes.clear();
+            }
+            (ResourceRequest::Attach { .. }, _) | (_, None) => votes.values_mut().for_each(|seen| *seen = None),
             (ResourceRequest::Prepare { xid }, Some(ResourceResponse::Voted(PrepareVote::Commit))) => {
                 if votes.len() >= SCAN_BRANCHES {
                     votes.pop_first();
                 }
-                votes.insert(xid.clone(), false);
+                votes.insert(xid.clone(), Some(Instant::now()));
             }
             (
                 ResourceRequest::Commit { xid }
@@ -40,18 +55,30 @@ impl Votes {
 
     /// Must be called just before a commit is sent. Returns whether the branch is lost, for which it may await `list`.
     pub async fn is_lost<E>(&self, xid: &Xid, list: impl Future<Output = Result<Vec<Xid>, E>>) -> Result<bool, E> {
-        let is_suspect = self.lock().get(xid) == Some(&true);
+        let is_suspect =
+            self.lock().votes.get(xid).is_some_and(|seen| seen.is_none_or(|at| at.elapsed() >= TRUSTED_FOR));
         if is_suspect {
             let prepared = list.await?;
+            self.confirm(&prepared);
             if prepared.len() < SCAN_BRANCHES && !prepared.contains(xid) {
                 return Ok(true);
             }
         }
-        self.lock().remove(xid);
+        self.lock().votes.remove(xid);
         Ok(false)
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Xid, bool>> {
+    /// Lets one list serve a whole backlog of commits.
+    fn confirm(&self, prepared: &[Xid]) {
+        let mut state = self.lock();
+        for xid in prepared {
+            if let Some(seen) = state.votes.get_mut(xid) {
+                *seen = Some(Instant::now());
+            }
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -61,5 +88,48 @@ pub fn unless_lost(response: ResourceResponse, is_lost: bool) -> ResourceRespons
     match response {
         ResourceResponse::Done if is_lost => ResourceResponse::Heuristic(Heuristic::Hazard),
         response => response,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use handfast_protocol::{Bqual, CoordinatorId, Gtrid, Incarnation};
+
+    use super::*;
+
+    fn vote(votes: &Votes, name: &'static str) -> Xid {
+        let xid = Xid { format_id: 1, gtrid: Gtrid::new(name).unwrap(), bqual: Bqual::new("").unwrap() };
+        let response = ResourceResponse::Voted(PrepareVote::Commit);
+        votes.observe(&ResourceRequest::Prepare { xid: xid.clone() }, Some(&response));
+        xid
+    }
+
+    #[tokio::test]
+    async fn a_late_commit_is_checked_although_no_call_has_failed() {
+        let votes = Votes::default();
+        let (lost, kept) = (vote(&votes, "lost"), vote(&votes, "kept"));
+        tokio::time::sleep(TRUSTED_FOR).await;
+        let list = async || Ok::<_, ()>(vec![kept.clone()]);
+        assert_eq!(votes.is_lost(&kept, list()).await, Ok(false));
+        assert_eq!(votes.is_lost(&lost, list()).await, Ok(true));
+    }
+
+    #[tokio::test]
+    async fn only_a_new_epoch_drops_the_votes() {
+        let votes = Votes::default();
+        let attach = |epoch| {
+            let identity =
+                Identity { coordinator: CoordinatorId(uuid::Uuid::nil()), incarnation: Incarnation(1), epoch };
+            votes.observe(
+                &ResourceRequest::Attach { identity, adopt: true },
+                Some(&ResourceResponse::Attached { slots: None }),
+            );
+        };
+        attach(1);
+        let xid = vote(&votes, "lost");
+        for (epoch, is_lost) in [(1, true), (2, false)] {
+            attach(epoch);
+            assert_eq!(votes.is_lost(&xid, async { Ok::<_, ()>(Vec::new()) }).await, Ok(is_lost));
+        }
     }
 }
