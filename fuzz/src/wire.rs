@@ -4,7 +4,7 @@
 use std::fmt::Debug;
 
 use handfast_protocol::{DeadLetter, Message, ProducerSequence, Properties, Xid};
-use handfast_wire::{Delimited, v1};
+use handfast_wire::{Delimited, rollback_headers, v1};
 
 use crate::again::same;
 
@@ -25,6 +25,19 @@ pub fn check(bytes: &[u8]) {
     assert_eq!(on_a_connection(bytes, 3), on_a_connection(bytes, bytes.len()), "it depends on how the bytes come");
     read::<v1::AttachRequest>(bytes);
     read::<v1::RecoverReply>(bytes).into_iter().flat_map(|reply| reply.xids).for_each(xid);
+    cause_header(bytes);
+}
+
+/// Writing truncates the error text, so a cause is stable from its first round trip on.
+fn cause_header(bytes: &[u8]) {
+    let mut headers = Default::default();
+    rollback_headers::set_blameless(&mut headers);
+    headers.insert_bin("handfast-cause-bin", bytes.try_into().expect("a binary header takes any bytes"));
+    let Some(cause) = rollback_headers::cause(&headers) else { return };
+    rollback_headers::set_cause(&mut headers, cause);
+    let written = rollback_headers::cause(&headers).expect("a written cause is readable");
+    rollback_headers::set_cause(&mut headers, written.clone());
+    assert_eq!(rollback_headers::cause(&headers), Some(written));
 }
 
 /// The messages that a connection finds in these bytes when they arrive `at_a_time`, and whether it can go on.
