@@ -10,7 +10,7 @@ from driver import Driver, fails
 from private_servers import Handfast, SecureHandfast
 from proxy import BRANCH_END, COMMIT, Proxy
 from server_fixtures import Proxies
-from stored import Database, Queue
+from stored import Database, Queue, eventually
 from work import Connection, Queues
 
 
@@ -77,7 +77,10 @@ def test_a_lost_connection_leaves_both_or_neither(
         world.south_proxy.lose_answer_to = BRANCH_END
     with fails("rolled-back", retryable=True):
         tx.commit()
-    assert (queue.counts(), shipments.texts()) == ([(0, 0)], [])
+    # The coordinator counts a consumer that it has lost as abandoned, unless the client's own rollback arrives first.
+    allowed = [[(0, 0)], [(0, 1)]] if lost == "the commit" else [[(0, 0)]]
+    eventually(lambda: queue.counts() in allowed)
+    assert shipments.texts() == []
 
 
 def test_only_a_registered_queue_manager_joins(driver: Driver, world: World) -> None:
