@@ -30,18 +30,18 @@ pub use registration::setting;
 
 /// The driver of a registered resource for a single server. It connects when it is first called.
 pub fn driver(resource: &Resource, secrets: &Secrets) -> Arc<dyn Driver> {
-    driver_of_member(resource, secrets, FIRST_MEMBER)
+    driver_of_member(resource, secrets, FIRST_MEMBER, votes::Votes::default())
 }
 
 /// The number of a single server (P68).
 const FIRST_MEMBER: u64 = 1;
 
-fn driver_of_member(resource: &Resource, secrets: &Secrets, member: u64) -> Arc<dyn Driver> {
+fn driver_of_member(resource: &Resource, secrets: &Secrets, member: u64, votes: votes::Votes) -> Arc<dyn Driver> {
     match crate::databases::of(resource.kind) {
         Some(database) => database.driver(resource, secrets, member),
         None if resource.kind == ResourceKind::Participant => {
-            Arc::new(participant::Participant::new(resource, secrets))
+            Arc::new(participant::Participant::new(resource, secrets, votes))
         }
-        None => Arc::new(service::Service::new(resource, secrets)),
+        None => Arc::new(service::Service::new(resource, secrets, votes)),
     }
 }

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 
 use super::limits::DRIVERS;
 use super::registration::{examine, install};
+use super::votes::Votes;
 use super::{FIRST_MEMBER, driver_of_member};
 
 /// The server's entry point for calling resources. A driver is created on first use and cached. A panic in a driver
@@ -30,6 +31,7 @@ struct Ready {
     /// The registration that the driver was created for. If the name is registered anew, it gets a new driver.
     resource: Resource,
     driver: Arc<dyn Driver>,
+    votes: Votes,
     called_at: Instant,
 }
 
@@ -142,8 +144,10 @@ impl Drivers {
             let oldest = all.iter().min_by_key(|(_, ready)| ready.called_at).map(|(name, _)| name.clone());
             oldest.and_then(|name| all.remove(&name));
         }
-        let driver = driver_of_member(resource, &self.secrets, self.member);
-        let ready = Ready { resource: resource.clone(), driver: Arc::clone(&driver), called_at: Instant::now() };
+        let moved = all.get(&resource.name).filter(|before| before.resource.id == resource.id);
+        let votes = moved.map(|before| before.votes.clone()).unwrap_or_default();
+        let driver = driver_of_member(resource, &self.secrets, self.member, votes.clone());
+        let ready = Ready { resource: resource.clone(), driver: Arc::clone(&driver), votes, called_at: Instant::now() };
         all.insert(resource.name.clone(), ready);
         driver
     }
@@ -190,7 +194,12 @@ mod tests {
             passwords_bound: true,
         };
         let drivers = Drivers::new(Secrets::given([]));
-        let ready = Ready { resource: resource.clone(), driver: Arc::new(Panics), called_at: Instant::now() };
+        let ready = Ready {
+            resource: resource.clone(),
+            driver: Arc::new(Panics),
+            votes: Votes::default(),
+            called_at: Instant::now(),
+        };
         drivers.lock().insert(name.clone(), ready);
         let (coordinator, incarnation) = (CoordinatorId(Uuid::nil()), Incarnation(1));
         let fence = ResourceRequest::Fence { id: GlobalId { coordinator, incarnation, epoch: 1, sequence: 1 } };

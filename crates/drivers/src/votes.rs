@@ -3,7 +3,7 @@
 //! a failed call or for a late commit, so the check costs a healthy service nothing.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use handfast_db::limits::SCAN_BRANCHES;
@@ -13,8 +13,9 @@ use tokio::time::Instant;
 /// How long a branch is assumed to stay prepared. A service can restart between two calls, so that none fails.
 const TRUSTED_FOR: Duration = Duration::from_secs(1);
 
-#[derive(Debug, Default)]
-pub struct Votes(Mutex<State>);
+/// Clones share their state, so that it passes to the driver for a new address (P118).
+#[derive(Debug, Clone, Default)]
+pub struct Votes(Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
 struct State {

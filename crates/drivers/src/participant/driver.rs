@@ -38,13 +38,8 @@ struct State {
 }
 
 impl Participant {
-    pub fn new(resource: &Resource, secrets: &Secrets) -> Participant {
-        Participant {
-            resource: resource.clone(),
-            secrets: secrets.clone(),
-            state: Mutex::default(),
-            votes: Votes::default(),
-        }
+    pub fn new(resource: &Resource, secrets: &Secrets, votes: Votes) -> Participant {
+        Participant { resource: resource.clone(), secrets: secrets.clone(), state: Mutex::default(), votes }
     }
 
     async fn respond(&self, request: &ResourceRequest) -> Result<ResourceResponse, Failure> {

@@ -40,13 +40,8 @@ struct Link {
 }
 
 impl Service {
-    pub fn new(resource: &Resource, secrets: &Secrets) -> Service {
-        Service {
-            resource: resource.clone(),
-            secrets: secrets.clone(),
-            link: Mutex::default(),
-            votes: Votes::default(),
-        }
+    pub fn new(resource: &Resource, secrets: &Secrets, votes: Votes) -> Service {
+        Service { resource: resource.clone(), secrets: secrets.clone(), link: Mutex::default(), votes }
     }
 
     async fn connect(&self) -> Result<Client, Failure> {

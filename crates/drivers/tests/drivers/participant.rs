@@ -155,7 +155,10 @@ async fn p116_a_branch_that_is_gone_before_its_commit_was_sent_is_a_hazard() {
     double.replace("branches", 200, &format!(r#"["handfast:{}:ledger"]"#, id(2)));
     assert_eq!(commit(1).await, Ok(ResourceResponse::Done), "the first attempt may have committed it");
     assert_eq!(commit(2).await, Ok(ResourceResponse::Done));
-    assert_eq!(commit(3).await, Ok(ResourceResponse::Heuristic(Heuristic::Hazard)));
+    let moved = Resource { address: resource.address.replace("127.0.0.1", "localhost"), ..resource.clone() };
+    drivers.call(&moved, ATTACH).await.unwrap();
+    let lost = drivers.call(&moved, ResourceRequest::Commit { xid: xid(3) }).await;
+    assert_eq!(lost, Ok(ResourceResponse::Heuristic(Heuristic::Hazard)));
 }
 
 #[tokio::test]
