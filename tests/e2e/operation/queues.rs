@@ -23,7 +23,7 @@ async fn a_queue_is_changed_moved_purged_and_deleted() {
 
     ask("PUT other", "");
     let moved = ask("POST orders/move", r#"{"to": "other", "count": 2, "since": "2020-01-01T00:00Z"}"#).json();
-    assert_eq!(moved, json!({"queue": "orders", "to": "other", "moved": 2, "held": 0, "scheduled": 0}));
+    assert_eq!(moved, json!({"queue": "orders", "to": "other", "moved": 2, "held": 0, "scheduled": 1}));
     assert_eq!(server.bodies("other"), ["2", "3"]);
     for body in ["{}", r#"{"to": "other", "count": 0}"#, r#"{"to": "other", "before": "soon"}"#] {
         ask("POST orders/move", body).refused(400);
