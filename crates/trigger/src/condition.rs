@@ -6,7 +6,7 @@ use std::cmp::Ordering;
 use handfast_connector::{Field, parse_field};
 use handfast_db::{Value, ValueKind};
 use handfast_import::is_json_number;
-use handfast_protocol::{Properties, condition_mistake};
+use handfast_protocol::{Properties, Timestamp, condition_mistake};
 
 use crate::Parameters;
 
@@ -178,8 +178,14 @@ impl Condition {
         }
     }
 
-    /// Compares numbers if the operand is one, and otherwise bytes, which orders dates such as 2026-05-01.
+    /// Compares numbers or instants if the operand is one, and otherwise bytes, which orders dates such as 2026-05-01.
     fn compare(&self, value: &[u8]) -> Option<Ordering> {
+        let instant = |text: &str| text.parse::<Timestamp>().ok().filter(|_| !self.is_literal);
+        if let Some(operand) = instant(&self.operand)
+            && let Some(value) = str::from_utf8(value).ok().and_then(instant)
+        {
+            return Some(value.cmp(&operand));
+        }
         match number(&self.operand).filter(|_| !self.is_literal) {
             Some(_) => compare_numbers(str::from_utf8(value).ok()?.trim(), &self.operand),
             None => Some(value.cmp(self.operand.as_bytes())),
@@ -236,12 +242,12 @@ mod tests {
             ..Properties::default()
         };
         let body = br#"{"to": {"Country": "DE"}, "total": 12.50, "id": 9007199254740993, "article": "0815",
-                        "day": "2026-05-01", "paid": true, "note": null, "a=b": "c"}"#;
+                        "day": "2026-05-01", "paid": true, "note": null, "a=b": "c", "at": "2026-05-01T08:00-05:00"}"#;
         let fields = Parameters::parse(body).unwrap();
         let subject = Subject { properties: &properties, body, fields: Some(&fields) };
         let holding = "label^=urgent label*=der priority=5 priority>=5 priority<=5 body*=Country region=apac query=a=b \
                        size>=9 :to.country=DE :total=12.5 :total>=9 :article=0815 :article<=900 :day>=2026-04-30 \
-                       :paid=true :paid=True :total==\"12.50\" size<==\"9\" :\"a=b\"=c";
+                       :paid=true :paid=True :total==\"12.50\" size<==\"9\" :\"a=b\"=c :at>=2026-05-01T09:00Z";
         let failing = "label=urgent label^=order priority>=6 priority<=4 body^=to Region=emea missing^= region>=1 \
                        :total<=12 :id=9007199254740992 :article=815 :day<=2026-04-30 :note^= :total==\"12.5\" \
                        :missing*=";

@@ -136,7 +136,7 @@ impl Layout {
             ));
         }
         let mut body = body.as_ref().map(|body| find(&columns, body, table)).transpose()?;
-        if let Some(Located { value, place }) = &outbox.large_object {
+        if let Some(Located { value, place }) = outbox.large_object.as_ref().filter(|is| is.value || body.is_some()) {
             let body = body.as_mut().filter(|body| matches!(body.kind, ColumnKind::Oid | ColumnKind::Text));
             let body = body.ok_or_else(|| format!("{place}: large_object needs a body of PostgreSQL's oid or text"))?;
             body.kind = if *value { ColumnKind::Oid } else { ColumnKind::Other };

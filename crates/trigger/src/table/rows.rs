@@ -82,6 +82,12 @@ pub fn is_random(key: &Field, kind: ColumnKind) -> bool {
         && !matches!((&digits[12..13], kind), ("6" | "7", _) | ("1", ColumnKind::Uuid))
 }
 
+/// Whether the database has sorted numbers as text, so that 10 precedes 9.
+pub fn are_numbers_as_text(keys: &[Field]) -> bool {
+    let number = |key: &Field| if let Field::Text(text) = key { text.parse::<u64>().ok() } else { None };
+    keys.iter().map(number).collect::<Option<Vec<_>>>().is_some_and(|numbers| !numbers.is_sorted())
+}
+
 /// Whether two keys of one batch are random tokens, such as nanoids or hashes. Long keys that ascend begin alike.
 pub fn are_unrelated(one: &Field, other: &Field) -> bool {
     const TOKEN_BYTES_MIN: usize = 12;
@@ -180,6 +186,12 @@ mod tests {
         assert_eq!(tie(&[[a, "x", "1"], [b, "y", "1"], [c, "x", "2"]]), Some(Tie::AcrossOrderKeys));
         assert_eq!(tie(&[[a, "x", "1"], [b, "x", "2"]]), None);
         assert_eq!(tie(&[["8", "x", "1"], ["9", "x", "1"]]), None);
+    }
+
+    #[test]
+    fn numbers_that_are_sorted_as_text_are_noticed() {
+        let noticed = |keys: [&str; 2]| are_numbers_as_text(&keys.map(|key| Field::Text(key.into())));
+        assert!(noticed(["10", "9"]) && !noticed(["09", "10"]) && !noticed(["10", "9a"]));
     }
 
     #[test]

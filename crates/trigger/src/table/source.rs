@@ -136,9 +136,14 @@ impl TableSource {
         let has_order_key =
             self.destination.has_key() || properties.iter().any(|(property, _)| *property == Property::OrderKey);
         let is_random = |key| rows::is_random(key, layout.key.kind) || rows::are_unrelated(&keys[0], key);
-        if order.is_empty() && keys.iter().any(is_random) {
+        let values = if keys.iter().any(is_random) {
+            Some("random values")
+        } else {
+            rows::are_numbers_as_text(keys).then_some("numbers as text")
+        };
+        if let Some(values) = values.filter(|_| order.is_empty()) {
             let why = format!(
-                "{}: {} has random values, which do not keep the rows in order; name a column that ascends, as in \
+                "{}: {} has {values}, which do not keep the rows in order; name a column that ascends, as in \
                  order = \"position\", or accept the order of the key with order = {1:?}",
                 key.place, key.value
             );
@@ -214,15 +219,21 @@ impl TableSource {
         if database_of(branch.resource()).dialect() == Dialect::Postgres && self.layout(branch).await? != *layout {
             return Err(Failure::Wait(format!("{} was altered", self.outbox.table.value)));
         }
-        if let Some(body) = layout.body.as_ref().filter(|body| body.kind == ColumnKind::Text)
-            && let Some(sql) = large_object::find_among(rows.iter().filter_map(|row| Some(&row.last()?.1)))
-            && !branch.select(&sql).await.map_err(|error| self.outbox.refused(&error))?.is_empty()
-        {
-            return Err(self.outbox.stop(&format!(
-                "{} has a number that is the OID of a large object; add large_object = true to send the object, or \
-                 large_object = false to send the number",
-                body.name
-            )));
+        // The body's columns are the last of each row.
+        let sent = layout.body.as_ref().map_or(&layout.columns[..], std::slice::from_ref);
+        for (from_end, column) in sent.iter().rev().enumerate() {
+            let values: Vec<&Field> = rows.iter().filter_map(|row| Some(&row.iter().nth_back(from_end)?.1)).collect();
+            if column.kind == ColumnKind::Text
+                && self.outbox.large_object.is_none()
+                && let Some(sql) = large_object::find_among(values.into_iter())
+                && !branch.select(&sql).await.map_err(|error| self.outbox.refused(&error))?.is_empty()
+            {
+                return Err(self.outbox.stop(&format!(
+                    "{} has a number that is the OID of a large object; to send the object, name that column as body \
+                     and add large_object = true; to send the number, add large_object = false",
+                    column.name
+                )));
+            }
         }
         Ok(())
     }

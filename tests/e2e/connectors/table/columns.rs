@@ -55,6 +55,7 @@ fn postgres_has_large_objects_altered_columns_and_hidden_rows() {
     shop.stops(&keys, "99999");
     shop.sql(&format!("truncate outbox; alter table outbox alter payload type text; {insert}"));
     shop.stops(&keys, "payload has a number that is the OID of a large object");
+    shop.stops("table = 'outbox'\nkey = 'id'", "payload has a number that is the OID of a large object");
     assert_eq!(shop.bodies(&format!("{keys}\nlarge_object = true")), [b"tea"]);
 
     shop.sql("insert into outbox values (1, 'one')");
