@@ -37,11 +37,13 @@ pub(super) fn suggestion(view: &TransactionView, waits: Waits<'_>) -> String {
             "Decide yourself: this server or a resource was restored, or the outcome has expired, so the transaction \
              may have committed. Its messages and rows stay locked. If any of its resources has committed it, run: \
              handfast transaction resolve {id} commit --force; otherwise use rollback --force. The wrong decision \
-             loses messages or processes them twice."
+             loses messages or processes them twice. After a restore, a commit leaves out this server's own queues: \
+             they deliver its received messages again, and lack those that it sent."
         ),
         (TransactionState::InDoubt, None) => undecided(waits),
         (TransactionState::InDoubt, Some(branch)) => format!(
-            "Bring {name} back online ({error}). The server keeps querying it, and its response decides the \
+            "Bring {name} back online ({error}). If it has moved, register its new address with handfast resource add. \
+         The server keeps querying it, and its response decides the \
          outcome. Until then the transaction's messages stay locked. Only if {name} is permanently lost, run: \
          handfast transaction resolve {id} commit --force, or rollback --force; if the database later \
          returns with the opposite outcome, the messages and the database will be inconsistent.",
@@ -49,7 +51,8 @@ pub(super) fn suggestion(view: &TransactionView, waits: Waits<'_>) -> String {
             error = error(branch),
         ),
         (TransactionState::CannotNotify, Some(branch)) => format!(
-            "Bring {name} back online ({error}). The server keeps trying to notify it that the transaction is \
+            "Bring {name} back online ({error}). If it has moved, register its new address with handfast resource add. \
+         The server keeps trying to notify it that the transaction is \
          {outcome}. Until then its rows stay locked. Only if {name} is permanently lost, run: handfast \
          transaction resolve {id} {verb} --force; the outcome of that branch is then unknown.",
             name = branch.resource,
