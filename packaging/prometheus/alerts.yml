@@ -108,6 +108,7 @@ groups:
           summary: The trigger of {{ $labels.queue }} cannot pass its messages on
           description: >-
             `handfast trigger stalls` shows the error. If the messages are at fault, run `handfast trigger reject`.
+            Later messages can pass only with several workers or order keys.
       - alert: HandfastQueueFull
         expr: increase(handfast_full_refused_total[5m]) > 0
         for: 10m

@@ -193,7 +193,7 @@ fn stalled(Stall { queue, error, messages, .. }: &Stall) -> Alert {
         title: format!("{queue} is stalled"),
         text: format!(
             "Its trigger cannot pass on {messages}{cause}. Delivery resumes when the destination recovers. If the \
-             messages are at fault, dead-letter them."
+             messages are at fault, dead-letter them. Later messages can pass only with several workers or order keys."
         ),
         remedy: Remedy::Command(format!("handfast trigger reject {queue}")),
     }

@@ -30,8 +30,8 @@ fn stalled(server: &Server) -> u64 {
 }
 
 #[test]
-fn an_outage_alerts_and_costs_no_message_however_often_the_trigger_restarts() {
-    for (code, workers) in [(1, "1"), (1, "4"), (127, "1"), (127, "4")] {
+fn an_outage_alerts_and_keeps_the_backlog_however_often_the_trigger_restarts() {
+    for (code, workers, dead) in [(1, "1", 4), (1, "4", 0), (127, "1", 0), (127, "4", 0)] {
         let server = orders("2", &GOOD);
         std::fs::write(server.path("down"), "").unwrap();
         for _ in 0..3 {
@@ -43,33 +43,42 @@ fn an_outage_alerts_and_costs_no_message_however_often_the_trigger_restarts() {
         let overview = http_get(server.address(), "/");
         assert!(overview.contains("orders is stalled") && !overview.contains("<no>"), "{overview}");
         std::fs::remove_file(server.path("down")).unwrap();
-        assert_eq!(drain(booking(&server, code, workers))["committed"], 8);
-        assert!(workers != "1" || booked(&server) == GOOD.concat());
-        assert_eq!((stalled(&server), dead_letters(&server)), (0, vec![]));
+        assert_eq!(drain(booking(&server, code, workers))["committed"], 8 - dead);
+        assert!(workers != "1" || booked(&server) == GOOD[dead..].concat());
+        assert_eq!((stalled(&server), dead_letters(&server).len()), (0, dead));
     }
 }
 
 #[test]
 fn one_success_dead_letters_the_refused_messages() {
-    for workers in ["1", "4"] {
-        let server = orders("2", &[["bad"; 8], GOOD].concat());
-        let summary = drain(booking(&server, 1, workers));
-        assert!(summary["committed"] == 8 && summary["dead_lettered"] == 8, "{summary}");
-        assert_eq!(server.bodies("dead-letter"), ["bad"; 8]);
-    }
+    let server = orders("2", &[["bad"; 8], GOOD].concat());
+    let summary = drain(booking(&server, 1, "4"));
+    assert!(summary["committed"] == 8 && summary["dead_lettered"] == 8, "{summary}");
+    assert_eq!(server.bodies("dead-letter"), ["bad"; 8]);
 }
 
 #[test]
 fn a_message_that_is_always_deferred_gives_way_but_is_not_overtaken_within_its_key() {
-    for (order, expected) in [(&[][..], "ab"), (&["--order", "key"], "ba")] {
-        let server = Server::start();
-        server.run(&[&["queue", "create", "orders", "--max-abandoned", "3", "--retry", "1ms"], order].concat()).ok();
-        for (body, key) in [("bad", "1"), ("a", "1"), ("b", "2")] {
-            server.run(&["send", "orders", body, "--key", key]).ok();
-        }
-        assert_eq!(drain(booking(&server, 75, "1"))["dead_lettered"], 1);
-        assert_eq!(booked(&server), expected);
+    let server = Server::start();
+    server.run(&["queue", "create", "orders", "--max-abandoned", "3", "--retry", "1ms", "--order", "key"]).ok();
+    for (body, key) in [("bad", "1"), ("a", "1"), ("b", "2")] {
+        server.run(&["send", "orders", body, "--key", key]).ok();
     }
+    assert_eq!(drain(booking(&server, 75, "1"))["dead_lettered"], 1);
+    assert_eq!(booked(&server), "ba");
+}
+
+#[test]
+fn in_strict_order_a_deferred_message_holds_up_the_others_until_it_is_rejected() {
+    let server = orders("1", &["bad", "a", "b"]);
+    let mut running = Trigger::start(&mut booking(&server, 75, "1"));
+    running.until_logged("use several workers or order keys");
+    assert_eq!(booked(&server), "");
+    crate::harness::until("the message is rejected", || {
+        server.run(&["trigger", "reject", "orders"]);
+        server.bodies("dead-letter") == ["bad"]
+    });
+    crate::harness::until("the others are booked", || booked(&server) == "ab");
 }
 
 #[test]
@@ -87,19 +96,4 @@ fn failures_add_up_over_runs_and_an_operator_ends_the_stall() {
     assert_eq!(request(&server, "POST /v1/queues/orders/reject-stalled", "").json()["dead_lettered"], 0);
     let audit = server.run(&["audit", "--action", "queue.purge", "--output", "json"]).json();
     assert_eq!(audit[0]["detail"], "dead-letter; stalled messages: 1");
-}
-
-#[test]
-fn a_crash_does_not_bring_back_an_overtaken_message() {
-    let server = orders("1", &["1", "2"]);
-    let mut command = booking(&server, 1, "1");
-    let script = r#"body=$(cat)
-        [ "$body" = 2 ] || [ -e crashed ] || exit 1
-        printf %s "$body" >>booked
-        [ -e crashed ] || { touch crashed; kill -9 $PPID; }"#;
-    std::fs::write(server.path("book.sh"), script).unwrap();
-    assert!(!command.arg("--until-empty").output().unwrap().status.success());
-    assert!(command.output().unwrap().status.success());
-    assert_eq!(booked(&server), "22");
-    assert_eq!(server.bodies("dead-letter"), ["1"]);
 }

@@ -56,13 +56,11 @@ impl Runner {
                 Outcome::Refused(why) => break (Kind::Refused, why),
                 Outcome::Done => {
                     self.breaker().succeeded(tried);
-                    self.keep_order(reporter).await;
                     return Ok(transaction);
                 }
                 Outcome::Rejected(why) => {
                     self.breaker().forget(tried.id);
                     self.breaker().blame_unless_outage();
-                    self.keep_order(reporter).await;
                     FailureKind::Unusable { error: self.error_for_server(message, &destination, &why) }
                 }
                 Outcome::Stop(what) => FailureKind::Fatal(TriggerError::Stopped { system: destination, what }),
@@ -88,14 +86,6 @@ impl Runner {
             }
         };
         Err(self.give_back(transaction, message, failure, reporter).await)
-    }
-
-    /// Dead-letters the overtaken messages before the one that overtook them leaves the queue (P123). After a failure,
-    /// that is the breaker's next step.
-    async fn keep_order(&self, reporter: &Reporter) {
-        if self.is_strict {
-            drop(self.dead_letter_blamed(reporter).await);
-        }
     }
 
     /// See [`Setback::redelivery`]. The queue's settings may have changed since the start.

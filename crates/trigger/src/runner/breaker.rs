@@ -4,12 +4,14 @@
 //! A message that would be dead-lettered is *held* instead: it stays in its queue while later messages are tried as
 //! *probes*. A probe's success shows that the held messages are at fault. If five messages fail alike, the breaker
 //! *trips*, and works in rounds with pauses between them: it retries the first held messages, and then probes.
+//!
+//! In strict order nothing is held or probed. Failures count until the breaker trips, and then the worker waits.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use handfast_client::QueuePosition;
-use handfast_connector::limits::{WAIT_MAX, WAIT_MIN};
+use handfast_connector::limits::WAIT_MAX;
 use handfast_protocol::MessageId;
 use handfast_protocol::limits::STALLED_MESSAGES_MAX;
 use serde::{Deserialize, Serialize};
@@ -30,7 +32,7 @@ pub struct Try {
 }
 
 /// The [outcomes](handfast_connector::Outcome) of these names.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     Wait,
     Deferred,
@@ -79,8 +81,6 @@ pub struct Checkpoint {
     streak: VecDeque<Mark>,
     failures: usize,
     deferrals: Vec<(String, usize)>,
-    /// The messages that a later one may have overtaken, with their positions. The next run tries that one first.
-    overtaken: Vec<(Mark, String, Kind)>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -99,10 +99,8 @@ struct History {
 
 #[derive(Debug, Default)]
 pub struct Breaker {
-    /// No message may be delivered after a later one.
+    /// Only the first message of the queue may be tried.
     is_strict: bool,
-    /// A message is held after this many deferrals.
-    deferrals_max: usize,
     histories: BTreeMap<MessageId, History>,
     /// For each rule, when the last message began that succeeded at its first try. A sign of an outage removes it.
     healthy_at: BTreeMap<usize, Instant>,
@@ -114,8 +112,6 @@ pub struct Breaker {
     /// In the order of their first tries.
     held: Vec<Setback>,
     blamed: Vec<Setback>,
-    /// In strict order, the number of held messages ahead of a try whose outcome is not known.
-    overtaken: usize,
     /// The last message with [`Verdict::Wait`].
     waiting: Option<Setback>,
     /// The rest of this round, and the number of rounds before it.
@@ -128,10 +124,8 @@ pub struct Breaker {
 }
 
 impl Breaker {
-    pub fn new(is_strict: bool, max_abandoned: u32) -> Breaker {
-        // In strict order, a successful probe dead-letters the message, so it first gets all its tries.
-        let deferrals_max = if is_strict { ALIKE.max(max_abandoned as usize) } else { ALIKE };
-        Breaker { is_strict, deferrals_max, ..Breaker::default() }
+    pub fn new(is_strict: bool) -> Breaker {
+        Breaker { is_strict, ..Breaker::default() }
     }
 
     pub fn next(&mut self, now: Instant) -> Step {
@@ -148,7 +142,7 @@ impl Breaker {
         if let Some(Setback { tried, .. }) = self.held.iter().find(|held| self.retries.contains(&held.tried.id)) {
             return Step::Retry(tried.id, tried.place);
         }
-        if !self.may_pass() || self.probes == 0 && self.suspects_outage() {
+        if self.held.len() >= STALLED_MESSAGES_MAX || self.probes == 0 && self.suspects_outage() {
             self.back_off(now);
         } else if self.failed_at.is_some_and(|at| now > at + EVIDENCE_LASTS) {
             self.begin_round(now);
@@ -163,18 +157,11 @@ impl Breaker {
         self.held.is_empty() && self.blamed.is_empty() && self.asked_pause(now).is_zero()
     }
 
-    /// Notes that a message is about to be tried. Returns whether the checkpoint must be saved first (P123).
-    pub fn begin_try(&mut self, id: MessageId) -> bool {
-        self.overtaken = if self.is_strict { self.position(id).unwrap_or(self.held.len()) } else { 0 };
-        self.overtaken > 0
-    }
-
     pub fn succeeded(&mut self, Try { id, rule, began, .. }: Try) {
-        self.overtaken = 0;
         if self.histories.remove(&id).is_none() {
             self.healthy_at.entry(rule).and_modify(|at| *at = began.max(*at)).or_insert(began);
         }
-        self.waiting.take_if(|waiting| waiting.tried.rule == rule);
+        let waited = self.waiting.take_if(|waiting| waiting.tried.rule == rule);
         let own = self.position(id);
         let mut of_rule = self.held.iter().filter(|held| held.tried.rule == rule).peekable();
         // A try that began before the failures may have been the last one that the destination took.
@@ -182,15 +169,12 @@ impl Breaker {
             return;
         }
         let has_recovered = own.is_some() || self.suspects_outage();
-        for (index, held) in self.held.extract_if(.., |held| held.tried.rule == rule).enumerate() {
-            let is_blamed = match self.is_strict {
-                true => own.is_none_or(|own| index < own),
-                false => !has_recovered && held.redelivery.is_none() && held.tried.ended <= began,
-            };
+        for held in self.held.extract_if(.., |held| held.tried.rule == rule) {
+            let is_blamed = !has_recovered && held.redelivery.is_none() && held.tried.ended <= began;
             self.blamed.extend(is_blamed.then_some(held));
         }
         // A rolling quota may have had room for just this message.
-        if own.is_none() {
+        if own.is_none() && !waited.is_some_and(|waited| waited.tried.id == id && self.has_tripped(&waited)) {
             self.streak.retain(|mark| mark.rule != rule);
         }
         if self.held.is_empty() && self.waiting.is_none() {
@@ -200,7 +184,6 @@ impl Breaker {
 
     pub fn failed(&mut self, setback: Setback) -> Verdict {
         let Try { id, ended, .. } = setback.tried;
-        self.overtaken = 0;
         (self.failures, self.failed_at) = (self.failures.saturating_add(1), Some(ended));
         self.retries.retain(|other| *other != id);
         self.waiting.take_if(|waiting| waiting.tried.id == id);
@@ -210,7 +193,6 @@ impl Breaker {
             return verdict;
         }
         match self.position(id) {
-            Some(index) if self.is_strict => self.held.truncate(index),
             Some(index) => drop(self.held.remove(index)),
             // Retries of the held messages could use up a rate limit, so that no probe would ever get an answer.
             None if verdict == Verdict::Wait => self.blame_unless_outage(),
@@ -222,9 +204,6 @@ impl Breaker {
                 self.back_off(ended);
             }
             (_, None) => self.forget(id),
-            // A recovery within so short a delay is too unlikely to repeat the held messages' action for it.
-            (_, Some(delay)) if self.is_strict && delay < WAIT_MIN => self.round_at = Some(ended + delay),
-            (_, Some(delay)) if self.is_strict => self.begin_round(ended + delay),
             (_, Some(_)) => {}
         }
         verdict
@@ -244,10 +223,10 @@ impl Breaker {
         history.deferrals = if setback.kind == Kind::Deferred { history.deferrals.saturating_add(1) } else { 0 };
         let (first_failed, deferrals) = (history.first_failed, history.deferrals);
         // A probe ignores the retry delay of its message, so it must not use up the attempts.
-        if !self.is_strict && self.suspects_outage() {
+        if self.suspects_outage() {
             return Verdict::Hold;
         }
-        if (1..self.deferrals_max).contains(&deferrals) {
+        if (1..ALIKE).contains(&deferrals) {
             return Verdict::Wait;
         }
         if !self.is_strict && self.healthy_at.get(&rule).is_some_and(|at| *at >= first_failed) {
@@ -260,9 +239,9 @@ impl Breaker {
         }
         if self.looks_like_outage(setback) {
             self.healthy_at.remove(&rule);
-            return Verdict::Hold;
+            return if self.is_strict { Verdict::Wait } else { Verdict::Hold };
         }
-        if setback.redelivery.is_some() { Verdict::Count } else { Verdict::Hold }
+        if self.is_strict || setback.redelivery.is_some() { Verdict::Count } else { Verdict::Hold }
     }
 
     fn hold(&mut self, setback: Setback) {
@@ -310,20 +289,9 @@ impl Breaker {
 
     /// A second message is retried because the first may be bad although the destination has recovered.
     fn begin_round(&mut self, at: Instant) {
-        let second = match self.is_strict {
-            true => usize::from(self.may_pass()),
-            false => 1 + self.rounds % self.held.len().saturating_sub(1).max(1),
-        };
+        let second = 1 + self.rounds % self.held.len().saturating_sub(1).max(1);
         self.retries = [0, second].iter().filter_map(|index| self.held.get(*index)).map(|held| held.tried.id).collect();
         (self.round_at, self.probes) = (Some(at), PROBES_PER_ROUND);
-    }
-
-    /// In strict order, a recovery between a retry and its probe dead-letters good messages. That is likely if tries
-    /// are slow, and not worth the risk once two messages are deferred.
-    fn may_pass(&self) -> bool {
-        let deferred = self.held.iter().chain(&self.waiting).filter(|held| held.kind == Kind::Deferred).count();
-        let is_slow = |held: &Setback| self.has_tripped(held) && held.tried.ended > held.tried.began + EVIDENCE_LASTS;
-        self.held.len() < STALLED_MESSAGES_MAX && !(self.is_strict && (deferred > 1 || self.held.iter().any(is_slow)))
     }
 
     fn has_tripped(&self, Setback { tried, cause, .. }: &Setback) -> bool {
@@ -353,7 +321,11 @@ impl Breaker {
 
     /// The messages that an operator must be told about.
     pub fn stalled(&self) -> &[Setback] {
-        let lasts = |waiting: &Setback| waiting.retry_after.max(waiting.tried.ended - waiting.tried.began) >= WAIT_MAX;
+        let lasts = |Setback { tried, retry_after, .. }: &Setback| {
+            let first_failed = self.histories.get(&tried.id).map_or(tried.ended, |history| history.first_failed);
+            // The first try is taken to have been as slow as the last.
+            *retry_after >= WAIT_MAX || (tried.ended - first_failed) + (tried.ended - tried.began) >= WAIT_MAX
+        };
         match self.held.len() {
             0 if self.failures >= ALIKE || self.waiting.as_ref().is_some_and(lasts) => self.waiting.as_slice(),
             held if self.suspects_outage() || self.failures >= ALIKE && self.streak.len() > 1 => {
@@ -380,27 +352,14 @@ impl Breaker {
         let deferred = self.waiting.iter().chain(&self.held).filter(|setback| setback.kind == Kind::Deferred);
         let count =
             |Setback { tried, .. }: &Setback| Some((tried.id.to_string(), self.histories.get(&tried.id)?.deferrals));
-        let overtaken = self.blamed.iter().filter(|_| self.is_strict).chain(self.held.iter().take(self.overtaken));
-        let save = |Setback { tried, kind, cause, .. }: &Setback| {
-            (Mark { rule: tried.rule, cause: cause.clone(), id: tried.id.to_string() }, tried.place.to_string(), *kind)
-        };
         Checkpoint {
-            overtaken: overtaken.map(save).collect(),
             streak: self.streak.clone(),
             failures: self.failures,
             deferrals: deferred.filter_map(count).collect(),
         }
     }
 
-    pub fn restore(&mut self, Checkpoint { streak, failures, deferrals, overtaken }: Checkpoint, now: Instant) {
-        let setback = |(Mark { rule, cause, id }, place, kind): (Mark, String, Kind)| {
-            let tried = Try { id: id.parse().ok()?, place: place.parse().ok()?, rule, began: now, ended: now };
-            Some(Setback { tried, kind, error: cause.clone(), cause, retry_after: Duration::ZERO, redelivery: None })
-        };
-        if self.is_strict {
-            self.held = overtaken.into_iter().filter_map(setback).collect();
-            (self.overtaken, self.probes) = (self.held.len(), 1);
-        }
+    pub fn restore(&mut self, Checkpoint { streak, failures, deferrals }: Checkpoint, now: Instant) {
         (self.streak, self.failures) = (streak, failures);
         let history = |deferrals| History { first_failed: now, deferrals, may_be_in_progress: true };
         self.histories.extend(deferrals.into_iter().filter_map(|(id, count)| Some((id.parse().ok()?, history(count)))));

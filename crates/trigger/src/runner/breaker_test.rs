@@ -21,7 +21,7 @@ struct World {
 
 impl World {
     fn new(is_strict: bool, messages: u64) -> World {
-        let (breaker, queue) = (Breaker::new(is_strict, 20), (0..messages).map(|number| (number, 0)).collect());
+        let (breaker, queue) = (Breaker::new(is_strict), (0..messages).map(|number| (number, 0)).collect());
         World { breaker, now: Instant::now(), queue, delivered: Vec::new(), dead: Vec::new(), tries: 0 }
     }
 
@@ -85,13 +85,14 @@ fn cases() -> impl Iterator<Item = (bool, Kind)> {
 }
 
 #[test]
-fn p122_an_outage_alerts_backs_off_and_dead_letters_nothing() {
+fn p122_an_outage_alerts_backs_off_and_keeps_the_backlog() {
     for (is_strict, kind) in cases().chain([(true, Kind::Wait)]) {
         let mut world = World::new(is_strict, 200);
         world.run(HOUR, |_| Some(kind));
         assert!(!world.breaker.stalled().is_empty() && world.tries < 500, "{is_strict} {kind:?} {}", world.tries);
         world.run(HOUR, |_| None);
-        assert_eq!(world.delivered, Vec::from_iter(0..200), "{is_strict} {kind:?}");
+        let dead = if is_strict && matches!(kind, Kind::Refused | Kind::Failed) { 4 } else { 0 };
+        assert_eq!(world.delivered, Vec::from_iter(dead..200), "{is_strict} {kind:?}");
         assert_eq!(world.breaker.checkpoint(), Default::default());
     }
 }
@@ -99,7 +100,7 @@ fn p122_an_outage_alerts_backs_off_and_dead_letters_nothing() {
 #[test]
 fn p122_a_success_dead_letters_the_bad_messages_before_it() {
     for (is_strict, kind) in cases() {
-        for bad in if is_strict && kind == Kind::Deferred { 1..2 } else { 1..20 } {
+        for bad in (1..20).filter(|bad| !is_strict || *bad < 5 && kind != Kind::Deferred) {
             let mut world = World::new(is_strict, 30);
             world.run(HOUR, |number| (number < bad).then_some(kind));
             assert_eq!(world.delivered, Vec::from_iter(bad..30), "{is_strict} {kind:?}");
@@ -110,20 +111,31 @@ fn p122_a_success_dead_letters_the_bad_messages_before_it() {
 
 #[test]
 fn p122_a_bad_first_message_does_not_take_good_ones_with_it_after_an_outage() {
-    for is_strict in [true, false] {
-        let mut world = World::new(is_strict, 30);
-        world.run(HOUR, |_| Some(Kind::Failed));
-        world.run(HOUR, |number| (number == 0).then_some(Kind::Failed));
-        assert!(!is_strict || world.delivered.is_sorted());
-        assert_eq!((world.dead, world.delivered.len()), (vec![0], 29));
-    }
+    let mut world = World::new(false, 30);
+    world.run(HOUR, |_| Some(Kind::Failed));
+    world.run(HOUR, |number| (number == 0).then_some(Kind::Failed));
+    assert_eq!((world.dead, world.delivered.len()), (vec![0], 29));
+}
+
+#[test]
+fn p122_a_rolling_quota_costs_no_further_messages() {
+    let (mut world, mut answers) = (World::new(true, 30), (0..10).cycle());
+    world.run(HOUR, |_| (answers.next() != Some(9)).then_some(Kind::Refused));
+    assert_eq!(world.delivered, Vec::from_iter(4..30));
+}
+
+#[test]
+fn p122_slow_deferrals_alert_before_the_fifth() {
+    let mut world = World::new(true, 2);
+    world.run(Duration::from_secs(35), |_| Some(Kind::Deferred));
+    assert_eq!((world.tries, world.breaker.stalled().len()), (4, 1));
 }
 
 #[test]
 fn p122_messages_that_arrive_singly_trip_the_breaker_across_restarts() {
     let mut world = World::new(true, 0);
     for number in 0..20 {
-        let checkpoint = std::mem::replace(&mut world.breaker, Breaker::new(true, 20)).checkpoint();
+        let checkpoint = std::mem::replace(&mut world.breaker, Breaker::new(true)).checkpoint();
         world.breaker.restore(checkpoint, world.now);
         world.queue.push((number, 0));
         world.run(Duration::from_secs(5), |_| Some(Kind::Refused));
@@ -148,7 +160,10 @@ fn p123_no_answers_reorder_a_queue_or_stall_it_for_good() {
     for seed in 0..2_000_u64 {
         let (is_strict, mut state, mut answer) = (seed % 2 == 0, seed, None);
         let mut world = World::new(is_strict, 40);
-        world.run(HOUR, |_| {
+        let mut last = 0;
+        world.run(HOUR, |number| {
+            assert!(!is_strict || number >= last, "{seed}: {number} is tried after {last}");
+            last = number;
             state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
             if answer.is_none() || (state >> 33) % (1 + seed % 23) == 0 {
                 answer = KINDS.into_iter().chain([Kind::Wait]).nth((state >> 50) as usize % 5);

@@ -47,11 +47,6 @@ impl Runner {
         match (found, step) {
             (Found::Message(found), _) => {
                 let (transaction, message) = *found;
-                if !self.announce_try(message.id).await {
-                    release(transaction, &worker.reporter).await;
-                    let what = "the trigger's checkpoint was not saved".to_owned();
-                    return Err(FailureKind::Unavailable { at: Dependency::Server, what });
-                }
                 return self.process(worker, transaction, &[message]).await.map(|()| Iteration::Done);
             }
             (Found::Locked, _) => {
@@ -65,15 +60,6 @@ impl Runner {
         Ok(Iteration::Skipped)
     }
 
-    /// Saves the checkpoint before a message overtakes others (P123). Returns whether the message may be tried.
-    async fn announce_try(&self, id: MessageId) -> bool {
-        if !self.breaker().begin_try(id) {
-            return true;
-        }
-        self.report_breaker().await;
-        self.reported.lock().await.has_arrived
-    }
-
     async fn find_probe(&self, reporter: &Reporter) -> Result<Found, FailureKind> {
         let held: Vec<_> = self.breaker().held().iter().map(|held| held.tried).collect();
         let suspects_outage = self.breaker().suspects_outage();
@@ -85,24 +71,21 @@ impl Runner {
             for peeked in page {
                 let message = &peeked.message;
                 let is_first = self.key_of(message).is_none_or(|key| keys.insert(key.to_vec()));
-                let may_be_delayed = !self.is_strict && message.attempts.max(message.abandoned) > 0;
+                let may_be_delayed = message.attempts.max(message.abandoned) > 0;
                 if !is_first || held.iter().any(|held| held.id == message.id) || may_be_delayed && !suspects_outage {
                     continue;
                 }
                 match self.receive_at(message.id, peeked.place, reporter).await? {
                     Found::Message(found) => {
-                        // Another rule's message proves nothing, so it may neither overtake nor lose its retry delay.
+                        // Another rule's message proves nothing, so it must not lose its retry delay.
                         let rule = self.routes.rule_of(&found.1).await;
-                        if !self.is_strict && !may_be_delayed || held.iter().any(|held| Some(held.rule) == rule) {
+                        if !may_be_delayed || held.iter().any(|held| Some(held.rule) == rule) {
                             return Ok(Found::Message(found));
                         }
                         release(found.0, reporter).await;
                     }
                     Found::Locked if !suspects_outage => otherwise = Found::Locked,
                     Found::Locked | Found::Nothing => {}
-                }
-                if self.is_strict {
-                    return Ok(otherwise);
                 }
             }
         }
@@ -117,17 +100,17 @@ impl Runner {
     }
 
     /// Returns `false` if one of the messages is locked.
-    pub(super) async fn dead_letter_blamed(&self, reporter: &Reporter) -> Result<bool, FailureKind> {
+    async fn dead_letter_blamed(&self, reporter: &Reporter) -> Result<bool, FailureKind> {
         let blamed = self.breaker().blamed().to_vec();
         for Setback { tried, kind, error, .. } in blamed {
-            // An operator may have raised the limit, and an overtaken message must not return (P123).
-            let max_attempts = self.handfast.queue(self.routes.queue.as_str()).await?.max_attempts;
             match self.receive_at(tried.id, tried.place, reporter).await? {
                 Found::Message(found) => {
                     let (transaction, message) = *found;
-                    let is_last = kind == Kind::Failed && message.attempts + 1 >= max_attempts;
-                    let failure =
-                        if is_last { FailureKind::Message { error } } else { FailureKind::Unusable { error } };
+                    let failure = if kind == Kind::Failed {
+                        FailureKind::Message { error }
+                    } else {
+                        FailureKind::Unusable { error }
+                    };
                     match self.give_back(transaction, &message, failure, reporter).await {
                         FailureKind::Message { .. } | FailureKind::Unusable { .. } => {}
                         uncounted => return Err(uncounted),

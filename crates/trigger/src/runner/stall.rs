@@ -22,8 +22,6 @@ struct Saved {
 pub struct Reported {
     /// The server may have a report, which must be withdrawn when all is well.
     is_at_server: bool,
-    /// The server has answered the last report.
-    pub has_arrived: bool,
     alerted_at: Option<Instant>,
 }
 
@@ -59,7 +57,7 @@ impl Runner {
             (saved, messages, breaker.stalled().first().map(|first| first.error.clone()).unwrap_or_default())
         };
         let queue = self.routes.queue.as_str();
-        reported.log(queue, messages.len(), &error);
+        reported.log(queue, messages.len(), &error, self.is_strict);
         let is_well = saved == Saved::default() && messages.is_empty();
         if is_well && !reported.is_at_server {
             return;
@@ -68,7 +66,6 @@ impl Runner {
         let response = timeout(PAUSE_MAX, self.handfast.report_stall(queue, &error, &messages, checkpoint)).await;
         let has_arrived =
             response.as_ref().is_ok_and(|response| !response.as_ref().is_err_and(RequestError::is_retryable));
-        reported.has_arrived = has_arrived;
         reported.is_at_server = !(is_well && has_arrived);
         if let Ok(Ok(Some(stall))) = response {
             let gone = messages.iter().filter(|(id, _)| stall.messages.iter().all(|(other, _)| other != id));
@@ -78,14 +75,16 @@ impl Runner {
 }
 
 impl Reported {
-    fn log(&mut self, queue: &str, stalled: usize, error: &str) {
+    fn log(&mut self, queue: &str, stalled: usize, error: &str, is_strict: bool) {
         if stalled == 0 && self.alerted_at.take().is_some() {
             tracing::warn!("{queue} is no longer stalled");
         } else if stalled > 0 && self.alerted_at.is_none_or(|at| at.elapsed() >= ALERT_EVERY) {
             self.alerted_at = Some(Instant::now());
+            let hint = if is_strict { "; to let later messages pass, use several workers or order keys" } else { "" };
             tracing::error!(
                 "{queue} is stalled, because the action keeps failing for {stalled} of its messages: {error}; retrying \
-                 until the destination recovers; if the messages are at fault, run: handfast trigger reject {queue}"
+                 until the destination recovers; if the messages are at fault, run: handfast trigger reject \
+                 {queue}{hint}"
             );
         }
     }

@@ -145,7 +145,7 @@ impl Runner {
             health: HealthLog::default(),
             interruptions: Interruptions::default(),
             memory,
-            breaker: Mutex::new(Breaker::new(is_strict, source.max_abandoned)),
+            breaker: Mutex::new(Breaker::new(is_strict)),
             probing: tokio::sync::Mutex::default(),
             reported: tokio::sync::Mutex::default(),
             has_acted: AtomicBool::new(false),

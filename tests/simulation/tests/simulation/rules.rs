@@ -139,7 +139,7 @@ const RULES: [(&str, &str, &[&str]); 124] = [
     (
         "P122",
         "a daily limit dead-letters the whole queue",
-        &["crates/trigger/src/runner/breaker_test.rs::p122_an_outage_alerts_backs_off_and_dead_letters_nothing"],
+        &["crates/trigger/src/runner/breaker_test.rs::p122_an_outage_alerts_backs_off_and_keeps_the_backlog"],
     ),
     (
         "P123",
