@@ -88,6 +88,7 @@ fn belongings(world: &mut World, owner: UserId) -> Things {
     Things { id, xid, letter }
 }
 
+#[expect(clippy::too_many_lines, reason = "a table with a row for each request")]
 fn of_queues(things: &Things) -> Vec<Row> {
     use leader::Request as Q;
     let orders = || queue("orders");

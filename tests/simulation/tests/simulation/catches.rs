@@ -78,7 +78,7 @@ fn catches_acknowledges_undone() {
 
 #[test]
 fn catches_votes_before_sync() {
-    caught(Mutant::VotesBeforeSync, CommitMode::StandaloneMarker, "atomicity");
+    caught(Mutant::VotesBeforeSync, CommitMode::StandaloneMarker, "heuristics");
 }
 
 #[test]

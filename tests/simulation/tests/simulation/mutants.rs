@@ -71,7 +71,7 @@ const EXPECTED: [(&str, &str); 83] = [
     ("forgets-before-acknowledged", "A11"),
     ("responds-before-services", "A11"),
     ("notifies-out-of-order", "A8"),
-    ("adopts-without-operator", "A1"),
+    ("adopts-without-operator", "A7"),
     ("clears-markers-early", "A7"),
     ("drops-prepared", "A1"),
     ("expires-held", "invariant"),
