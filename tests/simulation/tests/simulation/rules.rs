@@ -7,7 +7,7 @@ use std::fs;
 use handfast_simulation::plan::Mutant;
 
 /// The rule, the fault that it prevents, and the mutants that cause this fault, or tests as `FILE::FUNCTION`.
-const RULES: [(&str, &str, &[&str]); 124] = [
+const RULES: [(&str, &str, &[&str]); 125] = [
     ("P1", "a delayed message about an old transaction ends a new transaction", &["reuses-transaction-ids"]),
     (
         "P2",
@@ -470,6 +470,11 @@ const RULES: [(&str, &str, &[&str]); 124] = [
     ("S28", "one subscriber purges the messages that all others wait for", &["lets-subscribers-remove"]),
     ("S29", "a user goes on reading a remote's topic after the revocation", &["keeps-remote-subscriptions"]),
     ("S29", "an administrator leaves, and committed messages vanish", &["drops-withheld-copies"]),
+    (
+        "S29",
+        "its user unsubscribes, and gets the remote's backlog",
+        &["tests/e2e/passing_on.rs::s29_the_end_of_a_suspended_subscription_releases_and_drops_no_copy"],
+    ),
     (
         "S30",
         "a user whose permission was revoked still writes there, by rejecting messages",
