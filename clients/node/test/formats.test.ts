@@ -90,7 +90,7 @@ test("the vector of RFC 9180 is opened", () => {
 test("messages are decoded whole, wherever the stream is cut", () => {
   // These lengths lie around those at which the length of a field or of the message needs another byte.
   const lengths = [0, 114, 115, 127, 128, 16_369, 16_370, 16_384];
-  const sent = lengths.map((length) => ({ body: 2n ** 64n - 1n, bytes: Buffer.alloc(length, 7) }));
+  const sent = lengths.map((length) => ({ body: 2n ** 64n - 1n, bytes: Buffer.alloc(length, 7), rejected: false }));
   const stream = Buffer.concat(sent.map((message) => encode("StageBody", message)));
   for (const size of [1, 2, 129, stream.length]) {
     const [decoder, found] = [new Decoder("StageBody", 1 << 20), [] as unknown[]];
