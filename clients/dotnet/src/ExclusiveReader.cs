@@ -37,8 +37,8 @@ public sealed partial class ExclusiveReader : IDisposable
         var session = await server.TakeAsync(token).ConfigureAwait(false);
         try
         {
-            await session.WaitForAsync(Ask.OpenExclusive, new Proto().Text(1, queue).Number(2, waitMs), token)
-                .ConfigureAwait(false);
+            var request = new Proto().Text(Wire.OpenExclusive.Queue, queue).Number(Wire.OpenExclusive.WaitMs, waitMs);
+            await session.WaitForAsync(Ask.OpenExclusive, request, token).ConfigureAwait(false);
         }
         catch
         {
@@ -52,7 +52,7 @@ public sealed partial class ExclusiveReader : IDisposable
 
     private static void Renew(Session session)
     {
-        var interval = session.Welcome.Number(4);
+        var interval = session.Welcome.Number(Wire.Welcome.KeepAliveMs);
         while (!session.IsClosed)
         {
             var renewedAt = Clock.Now;
@@ -93,7 +93,8 @@ public sealed partial class ExclusiveReader : IDisposable
     {
         if (Interlocked.Exchange(ref isLent, 1) == 0)
         {
-            await session.AskOrCloseAsync(Ask.CloseExclusive, new Proto().Text(1, queue)).ConfigureAwait(false);
+            await session.AskOrCloseAsync(Ask.CloseExclusive, new Proto().Text(Wire.CloseExclusive.Queue, queue))
+                .ConfigureAwait(false);
         }
         session.Dispose();
     }

@@ -10,7 +10,8 @@ public sealed partial class HandfastClient
         CancellationToken cancellationToken = default) =>
         Server.ChangeAsync(
             Ask.SetQueue,
-            Named(name).Messages(2, QueueInfo.Encode(settings)).Flag(3, true),
+            Named(Wire.SetQueue.Name, name).Messages(Wire.SetQueue.Settings, QueueInfo.Encode(settings))
+                .Flag(Wire.SetQueue.Create, true),
             "the queue may have been created",
             cancellationToken);
 
@@ -28,7 +29,8 @@ public sealed partial class HandfastClient
         string name, IReadOnlyDictionary<string, string> settings, CancellationToken cancellationToken = default) =>
         Server.AskAsync(
             Ask.SetQueue,
-            Named(name).Messages(2, QueueInfo.Encode(Check.NotNull(settings, nameof(settings)))),
+            Named(Wire.SetQueue.Name, name)
+                .Messages(Wire.SetQueue.Settings, QueueInfo.Encode(Check.NotNull(settings, nameof(settings)))),
             cancellationToken);
 
     /// <summary>
@@ -37,15 +39,17 @@ public sealed partial class HandfastClient
     public Task DeleteQueueAsync(string name, bool discard = false, CancellationToken cancellationToken = default) =>
         Server.ChangeAsync(
             Ask.DeleteQueue,
-            Named(name).Flag(2, discard).Flag(3, discard),
+            Named(Wire.DeleteQueue.Name, name).Flag(Wire.DeleteQueue.Discard, discard)
+                .Flag(Wire.DeleteQueue.Journal, discard),
             "the queue may have been deleted",
             cancellationToken);
 
     /// <summary>Deletes the messages of a queue, and returns their number.</summary>
     public async Task<long> PurgeQueueAsync(string name, CancellationToken cancellationToken = default)
     {
-        var purge = Server.ChangeAsync(Ask.PurgeQueue, Named(name), "it may have been purged", cancellationToken);
-        return (await purge.ConfigureAwait(false)).Number(1);
+        var purge = Server.ChangeAsync(
+            Ask.PurgeQueue, Named(Wire.PurgeQueue.Name, name), "it may have been purged", cancellationToken);
+        return (await purge.ConfigureAwait(false)).Number(Wire.Purged.Removed);
     }
 
     /// <summary>
@@ -59,7 +63,8 @@ public sealed partial class HandfastClient
 
     /// <summary>Returns the queues and topics that the user may see.</summary>
     public async Task<IReadOnlyList<QueueInfo>> GetQueuesAsync(CancellationToken cancellationToken = default) =>
-        (await Server.AskAsync(Ask.ListQueues, new(), cancellationToken).ConfigureAwait(false)).Messages(1)
+        (await Server.AskAsync(Ask.ListQueues, new(), cancellationToken).ConfigureAwait(false))
+            .Messages(Wire.Queues.QueuesField)
             .ConvertAll(each => new QueueInfo(each));
 
     /// <summary>Returns the public queues of the server's directory that match the query, or all of them.</summary>
@@ -76,13 +81,14 @@ public sealed partial class HandfastClient
         string queue,
         IEnumerable<string>? conditions = null,
         CancellationToken cancellationToken = default) =>
-        Server.AskAsync(Ask.Subscribe, Subscription.Request(topic, queue, conditions), cancellationToken);
+        Server.AskAsync(Ask.Subscribe, Subscription.Subscribe(topic, queue, conditions), cancellationToken);
 
     /// <summary>
     /// Subscribes a local topic to <c>TOPIC@REMOTE</c>, for the messages that its own subscribers want.
     /// </summary>
     public Task SubscribeOnDemandAsync(string topic, string ownTopic, CancellationToken cancellationToken = default) =>
-        Server.AskAsync(Ask.Subscribe, Subscription.Request(topic, ownTopic, null).Flag(4, true), cancellationToken);
+        Server.AskAsync(Ask.Subscribe,
+            Subscription.Subscribe(topic, ownTopic, null).Flag(Wire.Subscribe.OnDemand, true), cancellationToken);
 
     /// <summary>
     /// Removes the alternative with these conditions. Without conditions, ends the whole subscription.
@@ -94,7 +100,7 @@ public sealed partial class HandfastClient
         CancellationToken cancellationToken = default) =>
         Server.ChangeAsync(
             Ask.Unsubscribe,
-            Subscription.Request(topic, queue, conditions),
+            Subscription.Unsubscribe(topic, queue, conditions),
             "the subscription may have ended",
             cancellationToken);
 
@@ -108,5 +114,5 @@ public sealed partial class HandfastClient
         return Server.WithAsync(session => Subscription.ListAsync(session, name), cancellationToken);
     }
 
-    private static Proto Named(string queue) => new Proto().ExplicitText(1, QueueNames.One(queue));
+    private static Proto Named(TextField field, string queue) => new Proto().ExplicitText(field, QueueNames.One(queue));
 }

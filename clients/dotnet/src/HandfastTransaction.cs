@@ -8,16 +8,16 @@ public enum Blame
     /// <summary>
     /// The messages have not caused the failure. They return to their places, and nothing is counted.
     /// </summary>
-    None = 0,
+    None = Wire.BlameKind.None,
 
     /// <summary>The messages have caused the failure. It counts in <see cref="ReceivedMessage.Attempts"/>.</summary>
-    Message = 1,
+    Message = Wire.BlameKind.Message,
 
     /// <summary>The messages can never be processed, and are dead-lettered at once.</summary>
-    Reject = 2,
+    Reject = Wire.BlameKind.Reject,
 
     /// <summary>The cause is unknown. It counts in <see cref="ReceivedMessage.Abandoned"/>.</summary>
-    Unknown = 3,
+    Unknown = Wire.BlameKind.Unknown,
 }
 
 /// <summary>

@@ -4,19 +4,19 @@ namespace Handfast;
 public enum OutcomeState
 {
     /// <summary>The transaction has not ended yet. Ask again.</summary>
-    Undecided = 0,
+    Undecided = Wire.TransactionOutcomeKind.Undecided,
 
     /// <summary>The transaction has committed.</summary>
-    Committed = 1,
+    Committed = Wire.TransactionOutcomeKind.Committed,
 
     /// <summary>The transaction was rolled back.</summary>
-    RolledBack = 2,
+    RolledBack = Wire.TransactionOutcomeKind.RolledBack,
 
     /// <summary>A resource has ended its branch otherwise than the coordinator decided.</summary>
-    Heuristic = 3,
+    Heuristic = Wire.TransactionOutcomeKind.Heuristic,
 
     /// <summary>The transaction ended too long ago for its outcome to be retained.</summary>
-    Forgotten = 4,
+    Forgotten = Wire.TransactionOutcomeKind.Forgotten,
 }
 
 /// <summary>How a transaction has ended.</summary>
@@ -32,23 +32,24 @@ public sealed record Outcome(OutcomeState State, string Reason)
 
     internal static async Task<Outcome> AskAsync(Server server, string id, long waitMs, CancellationToken token)
     {
-        var request = new Proto().Text(1, id).Number(2, Math.Max(0, Math.Min(WaitMs, waitMs)));
+        var request = new Proto().Text(Wire.AskOutcome.Gtrid, id)
+            .Number(Wire.AskOutcome.WaitMs, Math.Max(0, Math.Min(WaitMs, waitMs)));
         var ask = server.WithAsync(session => session.AskAsync(Ask.AskOutcome, request, 2 * WaitMs), token);
         return Of(await ask.ConfigureAwait(false));
     }
 
-    internal static Outcome Of(Fields answer) => (OutcomeState)answer.Number(1) switch
+    internal static Outcome Of(Fields answer) => (OutcomeState)answer.Number(Wire.TransactionOutcome.Kind) switch
     {
         OutcomeState.Committed => Committed,
-        OutcomeState.RolledBack => new(OutcomeState.RolledBack, answer.Text(2)),
-        OutcomeState.Heuristic => new(OutcomeState.Heuristic, answer.Number(3) switch
+        OutcomeState.RolledBack => new(OutcomeState.RolledBack, answer.Text(Wire.TransactionOutcome.Reason)),
+        OutcomeState.Heuristic => new(OutcomeState.Heuristic, answer.Number(Wire.TransactionOutcome.Heuristic) switch
         {
-            1 => "heuristic commit",
-            2 => "heuristic rollback",
-            3 => "heuristic mixed",
+            Wire.Heuristic.Commit => "heuristic commit",
+            Wire.Heuristic.Rollback => "heuristic rollback",
+            Wire.Heuristic.Mixed => "heuristic mixed",
             _ => "heuristic hazard",
         }),
         OutcomeState.Forgotten => new(OutcomeState.Forgotten, ""),
-        _ => new(OutcomeState.Undecided, answer.Text(2)),
+        _ => new(OutcomeState.Undecided, answer.Text(Wire.TransactionOutcome.Reason)),
     };
 }

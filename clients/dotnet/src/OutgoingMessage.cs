@@ -149,21 +149,33 @@ public sealed class OutgoingMessage
     /// <summary>Returns the <c>NewMessage</c>. It has the body itself if <paramref name="staged"/> is 0.</summary>
     internal Proto Encode(long staged)
     {
-        var properties = new Proto().Text(1, Label).Bytes(2, CorrelationId).Text(3, ResponseQueue)
-            .ExplicitNumber(4, Priority)
-            .ExplicitNumber(5, Clock.Millis(TimeToBeReceived, nameof(TimeToBeReceived))).Flag(6, DropExpired)
-            .Messages(7, headers.Select(header => new Proto().Text(1, header.Key).Bytes(2, header.Value)));
-        var message = new Proto().Text(1, Queue).Message(2, properties).Text(7, Key)
-            .ExplicitNumber(5, Delay is { } delay ? Clock.WaitMs(delay) : null)
-            .ExplicitNumber(6, DeliverAt is { } time ? Math.Max(0, time.ToUnixTimeMilliseconds()) : null);
+        var properties = new Proto().Text(Wire.Properties.Label, Label)
+            .Bytes(Wire.Properties.CorrelationId, CorrelationId).Text(Wire.Properties.ResponseQueue, ResponseQueue)
+            .ExplicitNumber(Wire.Properties.Priority, Priority)
+            .ExplicitNumber(
+                Wire.Properties.TimeToBeReceivedMs, Clock.Millis(TimeToBeReceived, nameof(TimeToBeReceived)))
+            .Flag(Wire.Properties.DropExpired, DropExpired)
+            .Messages(Wire.Properties.Extension, headers.Select(
+                header => new Proto().Text(Wire.Header.Name, header.Key).Bytes(Wire.Header.Value, header.Value)));
+        var message = new Proto().Text(Wire.NewMessage.Queue, Queue).Message(Wire.NewMessage.Properties, properties)
+            .Text(Wire.NewMessage.OrderKey, Key)
+            .ExplicitNumber(Wire.NewMessage.DeliverAfterMs, Delay is { } delay ? Clock.WaitMs(delay) : null)
+            .ExplicitNumber(
+                Wire.NewMessage.DeliverAtMs, DeliverAt is { } time ? Math.Max(0, time.ToUnixTimeMilliseconds()) : null);
         if (AcknowledgeTo is not null || TimeToReachQueue is not null || Journal || DeadLetterAtSource || IsAwaited
             || TraceTo is not null)
         {
-            message.Message(8, new Proto().Number(1, (int)Acknowledge).Text(2, AcknowledgeTo)
-                .ExplicitNumber(3, Clock.Millis(TimeToReachQueue, nameof(TimeToReachQueue))).Flag(4, Journal)
-                .Flag(5, DeadLetterAtSource).Flag(6, IsAwaited).Text(7, TraceTo));
+            message.Message(Wire.NewMessage.Options, new Proto()
+                .Number(Wire.DeliveryOptions.Acknowledge, (int)Acknowledge)
+                .Text(Wire.DeliveryOptions.AcknowledgeTo, AcknowledgeTo)
+                .ExplicitNumber(
+                    Wire.DeliveryOptions.TimeToReachQueueMs, Clock.Millis(TimeToReachQueue, nameof(TimeToReachQueue)))
+                .Flag(Wire.DeliveryOptions.Journal, Journal)
+                .Flag(Wire.DeliveryOptions.DeadLetterAtSource, DeadLetterAtSource)
+                .Flag(Wire.DeliveryOptions.AwaitReached, IsAwaited).Text(Wire.DeliveryOptions.TraceTo, TraceTo));
         }
-        return staged == 0 ? message.ExplicitBytes(3, Body) : message.Number(4, staged);
+        return staged == 0
+            ? message.ExplicitBytes(Wire.NewMessage.Body, Body) : message.Number(Wire.NewMessage.StagedBody, staged);
     }
 
     private void Validate()

@@ -34,16 +34,23 @@ public sealed class PeekOptions
         var from = (Before ?? After) is { } place ? ReceivedMessage.KeyOf(place) : null;
         while (true)
         {
-            var request = new Proto().Text(1, queue).Message(2, from).Number(3, Check.Count(Max))
-                .Number(4, WithoutBodies ? 0 : Bodies.BytesMax).Flag(5, IncludeHeld);
+            var (limit, bodyBytes) = (Check.Count(Max), WithoutBodies ? 0 : Bodies.BytesMax);
+            var request = Before is null
+                ? new Proto().Text(Wire.Peek.Queue, queue).Message(Wire.Peek.After, from)
+                    .Number(Wire.Peek.Limit, limit).Number(Wire.Peek.BodyBytes, bodyBytes)
+                    .Flag(Wire.Peek.Held, IncludeHeld)
+                : new Proto().Text(Wire.PeekBack.Queue, queue).Message(Wire.PeekBack.Before, from)
+                    .Number(Wire.PeekBack.Limit, limit).Number(Wire.PeekBack.BodyBytes, bodyBytes)
+                    .Flag(Wire.PeekBack.Held, IncludeHeld);
             var page = await session.AskAsync(Before is null ? Ask.Peek : Ask.PeekBack, request).ConfigureAwait(false);
-            if (!page.Has(1) && until - Clock.Now is > 0 and var left)
+            if (!page.Has(Wire.Peeked.Messages) && until - Clock.Now is > 0 and var left)
             {
-                request = new Proto().Text(1, queue).Message(2, from).Flag(3, IncludeHeld).Number(4, left);
+                request = new Proto().Text(Wire.PeekNext.Queue, queue).Message(Wire.PeekNext.After, from)
+                    .Flag(Wire.PeekNext.Held, IncludeHeld).Number(Wire.PeekNext.WaitMs, left);
                 page = await WaitAsync(session, request, token).ConfigureAwait(false);
             }
             List<ReceivedMessage> found = [];
-            foreach (var each in page.Messages(1))
+            foreach (var each in page.Messages(Wire.Peeked.Messages))
             {
                 try
                 {
@@ -57,7 +64,7 @@ public sealed class PeekOptions
                 }
             }
             // If all messages of a page are gone, an empty list would signal the end of the queue.
-            if (found.Count > 0 || !page.Has(1))
+            if (found.Count > 0 || !page.Has(Wire.Peeked.Messages))
             {
                 return found;
             }

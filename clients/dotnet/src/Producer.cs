@@ -55,7 +55,9 @@ public sealed class Producer
                     + "repeat it, or open the producer again and resume at its Next");
             }
             Proto Head() =>
-                new Proto().Message(2, new Proto().Text(1, name).Number(2, Epoch).Number(3, next).Number(4, extended));
+                new Proto().Message(Wire.Send.Producer,
+                    new Proto().Text(Wire.ProducerSequence.Producer, name).Number(Wire.ProducerSequence.Epoch, Epoch)
+                        .Number(Wire.ProducerSequence.Sequence, next).Number(Wire.ProducerSequence.Mark, extended));
             try
             {
                 var send = sending.RepeatAsync(server, Head, RetriedFor, cancellationToken);
@@ -78,10 +80,12 @@ public sealed class Producer
 
     internal static async Task<Producer> OpenAsync(Server server, string name, bool takesOver, CancellationToken token)
     {
-        var known = await server.AskAsync(Ask.ShowProducer, new Proto().Text(1, name), token).ConfigureAwait(false);
+        var known = await server.AskAsync(Ask.ShowProducer, new Proto().Text(Wire.ShowProducer.Producer, name), token)
+            .ConfigureAwait(false);
         return takesOver
-            ? new(server, name, known.Number(2) + 1, 0, 0)
-            : new(server, name, known.Number(2), known.Number(3), known.Number(4));
+            ? new(server, name, known.Number(Wire.Producer.Epoch) + 1, 0, 0)
+            : new(server, name, known.Number(Wire.Producer.Epoch), known.Number(Wire.Producer.Next),
+                known.Number(Wire.Producer.Mark));
     }
 
     /// <summary>

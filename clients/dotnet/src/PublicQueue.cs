@@ -11,28 +11,29 @@ public sealed class PublicQueue
     public string Address => $"{Name}@{Machine}";
 
     /// <summary>The name of the queue on its machine.</summary>
-    public string Name => fields.Text(1);
+    public string Name => fields.Text(Wire.PublicQueue.Name);
 
     /// <summary>The name of its machine.</summary>
-    public string Machine => fields.Text(2);
+    public string Machine => fields.Text(Wire.PublicQueue.Machine);
 
     /// <summary>The ID of that machine's queue manager.</summary>
-    public Guid ManagerId => new(Bytes.Hex(fields.Bytes(3)));
+    public Guid ManagerId => new(Bytes.Hex(fields.Bytes(Wire.PublicQueue.ManagerId)));
 
     /// <summary>The site of that machine.</summary>
-    public string Site => fields.Text(4);
+    public string Site => fields.Text(Wire.PublicQueue.Site);
 
     /// <summary>The queue's setting <c>label</c>.</summary>
-    public string Label => fields.Text(5);
+    public string Label => fields.Text(Wire.PublicQueue.Label);
 
     /// <summary>The queue's setting <c>type</c>.</summary>
-    public string Type => fields.Text(6);
+    public string Type => fields.Text(Wire.PublicQueue.Type);
 
     /// <summary>The queue's setting <c>base-priority</c>.</summary>
-    public int BasePriority => (int)(fields.Number(7) >> 1) ^ -(int)(fields.Number(7) & 1);
+    public int BasePriority => fields.Signed(Wire.PublicQueue.BasePriority);
 
     /// <summary>The key for <see cref="OutgoingMessage.EncryptTo"/>, if the queue has one.</summary>
-    public PublicKey? Recipient => fields.Has(8) ? PublicKey.FromDer(fields.Bytes(8)) : null;
+    public PublicKey? Recipient =>
+        fields.Has(Wire.PublicQueue.Recipient) ? PublicKey.FromDer(fields.Bytes(Wire.PublicQueue.Recipient)) : null;
 }
 
 /// <summary>The conditions of a search for public queues. All that are set must hold.</summary>
@@ -57,11 +58,12 @@ public sealed class QueueQuery
         string? after = null;
         do
         {
-            var request = new Proto().Text(1, Text).ExplicitText(2, Type).ExplicitText(3, Site).ExplicitText(4, Machine)
-                .ExplicitText(5, after);
+            var request = new Proto().Text(Wire.FindQueues.Text, Text).ExplicitText(Wire.FindQueues.Type, Type)
+                .ExplicitText(Wire.FindQueues.Site, Site).ExplicitText(Wire.FindQueues.Machine, Machine)
+                .ExplicitText(Wire.FindQueues.After, after);
             var page = await session.AskAsync(Ask.FindQueues, request).ConfigureAwait(false);
-            found.AddRange(page.Messages(1).Select(each => new PublicQueue(each)));
-            after = page.Has(2) ? page.Text(2) : null;
+            found.AddRange(page.Messages(Wire.PublicQueues.Queues).Select(each => new PublicQueue(each)));
+            after = page.Has(Wire.PublicQueues.Next) ? page.Text(Wire.PublicQueues.Next) : null;
         }
         while (after is not null);
         return found;

@@ -59,7 +59,8 @@ public class QueueOperations : MessageSender
         string queue, string place, CancellationToken cancellationToken = default) =>
         Work.ReceiveAtAsync(
             remote,
-            new Proto().Text(2, QueueNames.One(queue)).Message(3, ReceivedMessage.KeyOf(place)),
+            new Proto().Text(Wire.ReceiveAt.Queue, QueueNames.One(queue))
+                .Message(Wire.ReceiveAt.Place, ReceivedMessage.KeyOf(place)),
             cancellationToken);
 
     /// <summary>Sends several messages in one request. The only option here is the wait for capacity.</summary>
@@ -81,12 +82,14 @@ public class QueueOperations : MessageSender
         ReceivedMessage request, OutgoingMessage message, CancellationToken cancellationToken = default)
     {
         var reply = Check.NotNull(message, nameof(message)).AsReplyTo(Check.NotNull(request, nameof(request)));
-        var sent = await Work.AskAsync(remote, "a reply", Ask.SendReply, RequestAsync, cancellationToken)
+        var sent = await Work
+            .AskAsync(remote, "a reply", Ask.SendReply, Wire.SendReply.Transaction, RequestAsync, cancellationToken)
             .ConfigureAwait(false);
-        return sent.Message(1).TextOrNull(1);
+        return sent.Message(Wire.Sent.Ids).TextOrNull(Wire.MessageIds.First);
 
         async Task<Proto> RequestAsync(Session session) =>
-            request.Reference().Messages(4, await Bodies.StageAsync(session, [reply]).ConfigureAwait(false));
+            request.Reference(Wire.SendReply.RequestId, Wire.SendReply.RequestKey)
+                .Messages(Wire.SendReply.Message, await Bodies.StageAsync(session, [reply]).ConfigureAwait(false));
     }
 
     /// <summary>Cancels a scheduled message. The server refuses one that is already due.</summary>
@@ -94,7 +97,9 @@ public class QueueOperations : MessageSender
         AskAsync(
             "a cancel",
             Ask.CancelMessage,
-            new Proto().Text(2, QueueNames.One(queue)).Text(3, Check.NotNull(messageId, nameof(messageId))),
+            Wire.CancelMessage.Transaction,
+            new Proto().Text(Wire.CancelMessage.Queue, QueueNames.One(queue))
+                .Text(Wire.CancelMessage.Id, Check.NotNull(messageId, nameof(messageId))),
             cancellationToken);
 
     /// <summary>
@@ -104,7 +109,9 @@ public class QueueOperations : MessageSender
         AskAsync(
             "a move",
             Ask.MoveMessage,
-            Check.NotNull(message, nameof(message)).Reference().ExplicitText(4, QueueNames.One(queue)),
+            Wire.MoveMessage.Transaction,
+            Check.NotNull(message, nameof(message)).Reference(Wire.MoveMessage.Id, Wire.MoveMessage.Key)
+                .ExplicitText(Wire.MoveMessage.Queue, QueueNames.One(queue)),
             cancellationToken);
 
     /// <summary>
@@ -114,10 +121,12 @@ public class QueueOperations : MessageSender
         AskAsync(
             "a reject",
             Ask.MoveMessage,
-            Check.NotNull(message, nameof(message)).Reference()
-                .ExplicitText(5, Verdict.Shortened(Check.NotNull(reason, nameof(reason)))),
+            Wire.MoveMessage.Transaction,
+            Check.NotNull(message, nameof(message)).Reference(Wire.MoveMessage.Id, Wire.MoveMessage.Key)
+                .ExplicitText(Wire.MoveMessage.Rejected, Verdict.Shortened(Check.NotNull(reason, nameof(reason)))),
             cancellationToken);
 
-    private Task<Fields> AskAsync(string call, Ask ask, Proto request, CancellationToken token) =>
-        Work.AskAsync(remote, call, ask, _ => Task.FromResult(request), token);
+    private Task<Fields> AskAsync(
+        string call, Ask ask, MessageField transaction, Proto request, CancellationToken token) =>
+        Work.AskAsync(remote, call, ask, transaction, _ => Task.FromResult(request), token);
 }

@@ -19,19 +19,19 @@ public sealed class ReceivedMessage
     private readonly Fields properties;
 
     private ReceivedMessage(Fields fields, byte[] body) =>
-        (Fields, properties, Body) = (fields, fields.Message(4), body);
+        (Fields, properties, Body) = (fields, fields.Message(Wire.Received.Properties), body);
 
     /// <summary>The queue that has or had the message.</summary>
-    public string Queue => Fields.Text(1);
+    public string Queue => Fields.Text(Wire.Received.Queue);
 
     /// <summary>The ID that the send has returned.</summary>
-    public string Id => Fields.Text(2);
+    public string Id => Fields.Text(Wire.Received.Id);
 
     /// <summary>The whole body. It is empty after a peek <see cref="PeekOptions.WithoutBodies"/>.</summary>
     public byte[] Body { get; }
 
     /// <summary>The size of the stored body in bytes.</summary>
-    public long BodyLength => Math.Max(Body.Length, Fields.Number(7));
+    public long BodyLength => Math.Max(Body.Length, Fields.Number(Wire.Received.BodyLength));
 
     /// <summary>The body as UTF-8.</summary>
     /// <exception cref="BadEncryptionException">The body is encrypted.</exception>
@@ -54,22 +54,24 @@ public sealed class ReceivedMessage
     }
 
     /// <summary>The label, or an empty string.</summary>
-    public string Label => properties.Text(1);
+    public string Label => properties.Text(Wire.Properties.Label);
 
     /// <summary>The correlation ID, or an empty array.</summary>
-    public byte[] CorrelationId => properties.Bytes(2);
+    public byte[] CorrelationId => properties.Bytes(Wire.Properties.CorrelationId);
 
     /// <summary>The queue to which replies should be sent.</summary>
-    public string? ResponseQueue => properties.TextOrNull(3);
+    public string? ResponseQueue => properties.TextOrNull(Wire.Properties.ResponseQueue);
 
     /// <summary>From 0 (lowest) to 7 (highest).</summary>
-    public int Priority => properties.Has(4) ? (int)properties.Number(4) : OutgoingMessage.PriorityDefault;
+    public int Priority => properties.Has(Wire.Properties.Priority)
+        ? (int)properties.Number(Wire.Properties.Priority)
+        : OutgoingMessage.PriorityDefault;
 
     /// <summary>The time to live with which the message was sent.</summary>
-    public TimeSpan? TimeToBeReceived => properties.Span(5);
+    public TimeSpan? TimeToBeReceived => properties.Span(Wire.Properties.TimeToBeReceivedMs);
 
     /// <summary>Whether the message is dropped when it expires.</summary>
-    public bool DropExpired => properties.Flag(6);
+    public bool DropExpired => properties.Flag(Wire.Properties.DropExpired);
 
     /// <summary>The headers. Of several with one name, this has the last.</summary>
     public IReadOnlyDictionary<string, byte[]> Headers =>
@@ -77,63 +79,72 @@ public sealed class ReceivedMessage
             .ToDictionary(group => group.Key, group => group.Last().Value);
 
     /// <summary>The order key.</summary>
-    public string? Key => Fields.TextOrNull(18);
+    public string? Key => Fields.TextOrNull(Wire.Received.OrderKey);
 
     /// <summary>The number of failures that the message has caused.</summary>
-    public int Attempts => (int)Fields.Number(8);
+    public int Attempts => (int)Fields.Number(Wire.Received.Attempts);
 
     /// <summary>
     /// The number of deliveries that failed for an unknown reason, such as a timeout or a disconnect.
     /// </summary>
-    public int Abandoned => (int)Fields.Number(9);
+    public int Abandoned => (int)Fields.Number(Wire.Received.Abandoned);
 
     /// <summary>The time of the send.</summary>
-    public DateTimeOffset SentAt => Clock.Time(Fields.Number(10));
+    public DateTimeOffset SentAt => Clock.Time(Fields.Number(Wire.Received.SentAtMs));
 
     /// <summary>When the message arrived in its queue.</summary>
-    public DateTimeOffset ArrivedAt => Clock.Time(Fields.Number(11));
+    public DateTimeOffset ArrivedAt => Clock.Time(Fields.Number(Wire.Received.ArrivedAtMs));
 
     /// <summary>The time for which the message was scheduled.</summary>
-    public DateTimeOffset? DeliverAt => Fields.Time(14);
+    public DateTimeOffset? DeliverAt => Fields.Time(Wire.Received.DeliverAtMs);
 
     /// <summary>The position in the queue: the priority and a sequence number, such as "3.17".</summary>
-    public string Place => FormattableString.Invariant(
-        $"{OutgoingMessage.PriorityMax - Fields.Message(3).Number(2)}.{Fields.Message(3).Number(3)}");
+    public string Place
+    {
+        get
+        {
+            var key = Fields.Message(Wire.Received.Key);
+            var priority = OutgoingMessage.PriorityMax - key.Number(Wire.MessageKey.Band);
+            return FormattableString.Invariant($"{priority}.{key.Number(Wire.MessageKey.Sequence)}");
+        }
+    }
 
     /// <summary>The transaction that has locked a message that was peeked at.</summary>
-    public string? HeldBy => Fields.TextOrNull(15);
+    public string? HeldBy => Fields.TextOrNull(Wire.Received.HeldBy);
 
     /// <summary>The topic that has made this copy.</summary>
-    public string? Topic => Fields.TextOrNull(22);
+    public string? Topic => Fields.TextOrNull(Wire.Received.Topic);
 
     /// <summary>The events for which the sender has asked for acknowledgments.</summary>
-    public Acknowledge Acknowledge => (Acknowledge)Options.Number(1);
+    public Acknowledge Acknowledge => (Acknowledge)Options.Number(Wire.DeliveryOptions.Acknowledge);
 
     /// <summary>The queue that gets those acknowledgments.</summary>
-    public string? AcknowledgeTo => Options.TextOrNull(2);
+    public string? AcknowledgeTo => Options.TextOrNull(Wire.DeliveryOptions.AcknowledgeTo);
 
     /// <summary>The time that the message had to reach its queue.</summary>
-    public TimeSpan? TimeToReachQueue => Options.Span(3);
+    public TimeSpan? TimeToReachQueue => Options.Span(Wire.DeliveryOptions.TimeToReachQueueMs);
 
     /// <summary>Whether the sender has asked its server to keep a copy.</summary>
-    public bool Journal => Options.Flag(4);
+    public bool Journal => Options.Flag(Wire.DeliveryOptions.Journal);
 
     /// <summary>Whether the message returns to the sender's server if it is dead-lettered.</summary>
-    public bool DeadLetterAtSource => Options.Flag(5);
+    public bool DeadLetterAtSource => Options.Flag(Wire.DeliveryOptions.DeadLetterAtSource);
 
     /// <summary>The queue to which the machines on the way have reported the message.</summary>
-    public string? TraceTo => Options.TextOrNull(7);
+    public string? TraceTo => Options.TextOrNull(Wire.DeliveryOptions.TraceTo);
 
     /// <summary>What an acknowledgment reports, such as "ReachQueue". It is null for any other message.</summary>
-    public string? AcknowledgmentClass => Fields.TextOrNull(20);
+    public string? AcknowledgmentClass => Fields.TextOrNull(Wire.Received.AcknowledgmentClass);
 
     /// <summary>MSMQ's number for the <see cref="AcknowledgmentClass"/>, or 0 for any other message.</summary>
-    public int ClassNumber => (int)Fields.Number(21);
+    public int ClassNumber => (int)Fields.Number(Wire.Received.ClassNumber);
 
     /// <summary>Null unless the message is a dead letter.</summary>
-    public DeadLetter? DeadLetter => Fields.Has(12) && Fields.Message(12) is var dead
-        ? new(dead.Text(1), dead.Text(2), dead.Text(3), Clock.Time(dead.Number(4)))
-        : null;
+    public DeadLetter? DeadLetter =>
+        Fields.Has(Wire.Received.DeadLetter) && Fields.Message(Wire.Received.DeadLetter) is var dead
+            ? new(dead.Text(Wire.DeadLetter.Queue), dead.Text(Wire.DeadLetter.Reason), dead.Text(Wire.DeadLetter.Error),
+                Clock.Time(dead.Number(Wire.DeadLetter.DeadAtMs)))
+            : null;
 
     /// <summary>The ID of the key to which the body is encrypted.</summary>
     public string? EncryptedFor => Encryption.RecipientId(AllHeaders);
@@ -142,12 +153,13 @@ public sealed class ReceivedMessage
 
     /// <summary>Includes the earlier values of a repeated name, which a signature covers too.</summary>
     internal List<KeyValuePair<string, byte[]>> AllHeaders =>
-        properties.Messages(7).ConvertAll(header => new KeyValuePair<string, byte[]>(header.Text(1), header.Bytes(2)));
+        properties.Messages(Wire.Properties.Extension).ConvertAll(
+            header => new KeyValuePair<string, byte[]>(header.Text(Wire.Header.Name), header.Bytes(Wire.Header.Value)));
 
     /// <summary>The correlation ID that the server gives a reply to this message.</summary>
     internal byte[] ReplyId => CorrelationId is { Length: > 0 } own ? own : Bytes.Of(Id);
 
-    private Fields Options => Fields.Message(19);
+    private Fields Options => Fields.Message(Wire.Received.Options);
 
     /// <summary>
     /// Returns the signer. <see cref="HandfastClient.VerifyAsync"/> uses the server's registered keys instead.
@@ -193,9 +205,9 @@ public sealed class ReceivedMessage
     /// <summary>Downloads the body if it is stored apart.</summary>
     internal static async Task<ReceivedMessage> ReadAsync(Session session, Fields fields)
     {
-        var (apart, length) = (fields.Number(6), fields.Number(7));
+        var (apart, length) = (fields.Number(Wire.Received.ApartBody), fields.Number(Wire.Received.BodyLength));
         return apart == 0
-            ? new(fields, fields.Bytes(5))
+            ? new(fields, fields.Bytes(Wire.Received.Body))
             : new(fields, await Bodies.DownloadAsync(session, apart, length).ConfigureAwait(false));
     }
 
@@ -206,12 +218,14 @@ public sealed class ReceivedMessage
     {
         var found = Regex.Match(Check.NotNull(place, nameof(place)), @"^([0-7])\.([0-9]{1,18})\z");
         return found.Success
-            ? new Proto().Number(2, OutgoingMessage.PriorityMax - Part(1)).Number(3, Part(2))
+            ? new Proto().Number(Wire.MessageKey.Band, OutgoingMessage.PriorityMax - Part(1))
+                .Number(Wire.MessageKey.Sequence, Part(2))
             : throw new ArgumentException($"'{place}' is not the place of a message, such as 3.17");
 
         long Part(int group) => long.Parse(found.Groups[group].Value, CultureInfo.InvariantCulture);
     }
 
     /// <summary>Returns the fields by which <c>MoveMessage</c> and <c>SendReply</c> name this message.</summary>
-    internal Proto Reference() => new Proto().Text(2, Id).ExplicitBytes(3, Fields.Bytes(3));
+    internal Proto Reference(TextField id, MessageField key) =>
+        new Proto().Text(id, Id).Encoded(key, Fields.Encoded(Wire.Received.Key));
 }

@@ -4,104 +4,104 @@ namespace Handfast;
 public enum RefusalCode
 {
     /// <summary>The server has given no reason.</summary>
-    Unspecified = 0,
+    Unspecified = Wire.RefusalCode.Unspecified,
 
     /// <summary>The request or one of its values is not valid.</summary>
-    Invalid = 1,
+    Invalid = Wire.RefusalCode.Invalid,
 
     /// <summary>There is no such queue.</summary>
-    QueueNotFound = 2,
+    QueueNotFound = Wire.RefusalCode.QueueNotFound,
 
     /// <summary>There is a queue of this name already.</summary>
-    QueueExists = 3,
+    QueueExists = Wire.RefusalCode.QueueExists,
 
     /// <summary>The queue has an exclusive reader, or a transaction holds the message.</summary>
-    SharingViolation = 4,
+    SharingViolation = Wire.RefusalCode.SharingViolation,
 
     /// <summary>The transaction has ended, or the server does not know it.</summary>
-    TransactionNotActive = 5,
+    TransactionNotActive = Wire.RefusalCode.TransactionNotActive,
 
     /// <summary>The server has rolled the transaction back.</summary>
-    RolledBack = 6,
+    RolledBack = Wire.RefusalCode.RolledBack,
 
     /// <summary>The branch exists already.</summary>
-    DuplicateXid = 7,
+    DuplicateXid = Wire.RefusalCode.DuplicateXid,
 
     /// <summary>The server is at one of its limits.</summary>
-    TooMuch = 8,
+    TooMuch = Wire.RefusalCode.TooMuch,
 
     /// <summary>The server's disk is full.</summary>
-    NoSpace = 9,
+    NoSpace = Wire.RefusalCode.NoSpace,
 
     /// <summary>A transaction that is in doubt prevents the request.</summary>
-    InDoubt = 10,
+    InDoubt = Wire.RefusalCode.InDoubt,
 
     /// <summary>Another producer has taken the name over.</summary>
-    ProducerFenced = 11,
+    ProducerFenced = Wire.RefusalCode.ProducerFenced,
 
     /// <summary>The producer's sequence number is ahead of the server's.</summary>
-    ProducerGap = 12,
+    ProducerGap = Wire.RefusalCode.ProducerGap,
 
     /// <summary>The server has no record of the producer.</summary>
-    ProducerUnknown = 13,
+    ProducerUnknown = Wire.RefusalCode.ProducerUnknown,
 
     /// <summary>There is no such message, resource or transaction.</summary>
-    NotFound = 14,
+    NotFound = Wire.RefusalCode.NotFound,
 
     /// <summary>A registered resource is not available.</summary>
-    Resource = 15,
+    Resource = Wire.RefusalCode.Resource,
 
     /// <summary>The transaction is being committed.</summary>
-    CommitUnderWay = 16,
+    CommitUnderWay = Wire.RefusalCode.CommitUnderWay,
 
     /// <summary>A database has recorded another outcome.</summary>
-    DatabaseDisagrees = 17,
+    DatabaseDisagrees = Wire.RefusalCode.DatabaseDisagrees,
 
     /// <summary>The server does not know whether the request has taken effect.</summary>
-    Unknown = 18,
+    Unknown = Wire.RefusalCode.Unknown,
 
     /// <summary>The server is not the leader of its cluster.</summary>
-    NotLeader = 19,
+    NotLeader = Wire.RefusalCode.NotLeader,
 
     /// <summary>The server is shutting down.</summary>
-    Stopping = 20,
+    Stopping = Wire.RefusalCode.Stopping,
 
     /// <summary>This kind of server does not serve the request.</summary>
-    NotHere = 21,
+    NotHere = Wire.RefusalCode.NotHere,
 
     /// <summary>The producer's name was used for other messages.</summary>
-    ProducerDiverged = 22,
+    ProducerDiverged = Wire.RefusalCode.ProducerDiverged,
 
     /// <summary>The queue is at its quota.</summary>
-    QueueFull = 23,
+    QueueFull = Wire.RefusalCode.QueueFull,
 
     /// <summary>A message or a request is too large.</summary>
-    TooLarge = 24,
+    TooLarge = Wire.RefusalCode.TooLarge,
 
     /// <summary>The queue refuses messages until an operator opens it.</summary>
-    Closed = 25,
+    Closed = Wire.RefusalCode.Closed,
 
     /// <summary>The ID of an idempotent send was used for other messages.</summary>
-    IdUsed = 26,
+    IdUsed = Wire.RefusalCode.IdUsed,
 
     /// <summary>The server is in no directory.</summary>
-    NoDirectory = 45,
+    NoDirectory = Wire.RefusalCode.NoDirectory,
 
     /// <summary>The key is missing or wrong, the user lacks a permission, or the server is not trusted.</summary>
-    AccessDenied = 60,
+    AccessDenied = Wire.RefusalCode.AccessDenied,
 
     /// <summary>The queue takes only messages with a valid signature of their sender.</summary>
-    BadSignature = 64,
+    BadSignature = Wire.RefusalCode.BadSignature,
 
     /// <summary>The queue takes only encrypted messages.</summary>
-    BadEncryption = 65,
+    BadEncryption = Wire.RefusalCode.BadEncryption,
 
     /// <summary>An operator has committed the prepared branch.</summary>
-    HeuristicCommit = 70,
+    HeuristicCommit = Wire.RefusalCode.HeuristicCommit,
 
     /// <summary>An operator has rolled back the prepared branch.</summary>
-    HeuristicRollback = 71,
+    HeuristicRollback = Wire.RefusalCode.HeuristicRollback,
 
     /// <summary>The token is used, forged, late or of another server.</summary>
-    TokenInvalid = 72,
+    TokenInvalid = Wire.RefusalCode.TokenInvalid,
 }

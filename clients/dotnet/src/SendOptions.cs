@@ -42,18 +42,18 @@ public sealed record SendResult(IReadOnlyList<string> Ids, bool IsRepeated)
     internal static SendResult Of(Fields answer, int count)
     {
         List<string> ids = new(count);
-        foreach (var run in answer.Messages(1))
+        foreach (var run in answer.Messages(Wire.Sent.Ids))
         {
-            var first = run.Text(1);
+            var first = run.Text(Wire.MessageIds.First);
             var prefix = first.Substring(0, first.LastIndexOf('-') + 1);
             var ordinal = ulong.Parse(first.Substring(prefix.Length), CultureInfo.InvariantCulture);
-            for (var left = run.Number(2); left > 0 && ids.Count < count; left--)
+            for (var left = run.Number(Wire.MessageIds.Count); left > 0 && ids.Count < count; left--)
             {
                 ids.Add(prefix + ordinal++.ToString(CultureInfo.InvariantCulture));
             }
         }
-        return ids.Count == count || answer.Flag(2)
-            ? new(ids, answer.Flag(2))
+        return ids.Count == count || answer.Flag(Wire.Sent.RepeatedSend)
+            ? new(ids, answer.Flag(Wire.Sent.RepeatedSend))
             : throw new UnreadableException($"a send of {count} messages was answered with {ids.Count} IDs");
     }
 }

@@ -9,10 +9,13 @@ namespace Handfast;
 public sealed record Subscription(
     string Topic, string Queue, IReadOnlyList<IReadOnlyList<string>> Filters, string User, string State)
 {
-    internal static Proto Request(string topic, string queue, IEnumerable<string>? conditions) =>
-        (conditions ?? []).Aggregate(
-            new Proto().Text(1, QueueNames.One(topic)).Text(2, QueueNames.One(queue)),
-            (request, condition) => request.ExplicitText(3, Check.NotNull(condition, nameof(condition))));
+    internal static Proto Subscribe(string topic, string queue, IEnumerable<string>? conditions) => new Proto()
+        .Text(Wire.Subscribe.Topic, QueueNames.One(topic)).Text(Wire.Subscribe.Queue, QueueNames.One(queue))
+        .Texts(Wire.Subscribe.Conditions, Checked(conditions));
+
+    internal static Proto Unsubscribe(string topic, string queue, IEnumerable<string>? conditions) => new Proto()
+        .Text(Wire.Unsubscribe.Topic, QueueNames.One(topic)).Text(Wire.Unsubscribe.Queue, QueueNames.One(queue))
+        .Texts(Wire.Unsubscribe.Conditions, Checked(conditions));
 
     internal static async Task<IReadOnlyList<Subscription>> ListAsync(Session session, string queue)
     {
@@ -20,17 +23,21 @@ public sealed record Subscription(
         long after = 0;
         do
         {
-            var page = await session.AskAsync(Ask.ListSubscriptions, new Proto().Text(1, queue).Number(2, after))
-                .ConfigureAwait(false);
-            found.AddRange(page.Messages(1).Select(each => new Subscription(
-                each.Text(1),
-                each.Text(2),
-                each.Messages(3).ConvertAll(filter => filter.Texts(1)),
-                each.Text(4),
-                each.Text(5))));
-            after = page.Number(2);
+            var request = new Proto()
+                .Text(Wire.ListSubscriptions.Queue, queue).Number(Wire.ListSubscriptions.After, after);
+            var page = await session.AskAsync(Ask.ListSubscriptions, request).ConfigureAwait(false);
+            found.AddRange(page.Messages(Wire.Subscriptions.SubscriptionsField).Select(each => new Subscription(
+                each.Text(Wire.Subscription.Topic),
+                each.Text(Wire.Subscription.Queue),
+                each.Messages(Wire.Subscription.Filters).ConvertAll(filter => filter.Texts(Wire.Filter.Conditions)),
+                each.Text(Wire.Subscription.User),
+                each.Text(Wire.Subscription.State))));
+            after = page.Number(Wire.Subscriptions.Next);
         }
         while (after != 0);
         return found;
     }
+
+    private static IEnumerable<string> Checked(IEnumerable<string>? conditions) =>
+        (conditions ?? []).Select(condition => Check.NotNull(condition, nameof(condition)));
 }

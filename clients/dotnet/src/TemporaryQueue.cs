@@ -36,15 +36,17 @@ public sealed partial class TemporaryQueue : IDisposable
     internal static async Task<string> CreateAsync(
         Session session, IEnumerable<KeyValuePair<string, string>>? settings)
     {
-        var request = new Proto().Messages(1, QueueInfo.Encode(settings));
-        return (await session.AskAsync(Ask.CreateTemporaryQueue, request).ConfigureAwait(false)).Text(1);
+        var request = new Proto().Messages(Wire.CreateTemporaryQueue.Settings, QueueInfo.Encode(settings));
+        return (await session.AskAsync(Ask.CreateTemporaryQueue, request).ConfigureAwait(false))
+            .Text(Wire.TemporaryQueue.Name);
     }
 
     private async Task CloseAsync()
     {
         if (session.Server.Reserved.TryRemove(session, out _))
         {
-            await session.AskOrCloseAsync(Ask.DeleteQueue, new Proto().Text(1, Name)).ConfigureAwait(false);
+            await session.AskOrCloseAsync(Ask.DeleteQueue, new Proto().Text(Wire.DeleteQueue.Name, Name))
+                .ConfigureAwait(false);
             session.Dispose();
         }
     }

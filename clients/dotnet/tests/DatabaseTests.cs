@@ -76,11 +76,13 @@ internal static class DatabaseTests
     private static async Task InterfereAsync(TestDatabase database, Action<DbTransaction> otherCode)
     {
         using var session = await Server.Client.Server.TakeAsync(default);
-        var id = (await session.AskAsync(Ask.Begin, new())).Text(1);
-        var answer = await session.AskAsync(Ask.Enlist, new Proto().Text(1, id).Text(2, database.Name));
+        var id = (await session.AskAsync(Ask.Begin, new())).Text(Wire.Begun.Gtrid);
+        var answer = await session.AskAsync(
+            Ask.Enlist, new Proto().Text(Wire.Enlist.Gtrid, id).Text(Wire.Enlist.Resource, database.Name));
         await using var connection = database.Open();
         connection.Execute("delete from booking");
-        var enlisted = new Enlisted(answer.Message(2), answer.Message(1), id, Clock.Now + 60_000);
+        var enlisted = new Enlisted(
+            answer.Message(Wire.Enlisted.Resource), answer.Message(Wire.Enlisted.Xid), id, Clock.Now + 60_000);
         var branch = await DatabaseBranch.JoinAsync(enlisted, connection);
         branch.Transaction.Execute(Insert);
         await branch.FinishAsync();

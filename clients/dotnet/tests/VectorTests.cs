@@ -104,11 +104,16 @@ internal static class VectorTests
     {
         var given = vector["message"]!;
         var headers = Items(given["headers"])
-            .Select(each => new Proto().Text(1, Text(each[0])).Bytes(2, Base64(each[1])));
-        var properties = new Proto().Text(1, Text(given["label"])).Bytes(2, Base64(given["correlation_id"]))
-            .Text(3, Text(given["response_queue"])).ExplicitNumber(4, (int)given["priority"]!).Messages(7, headers);
-        var encoded = new Proto().Text(1, Text(vector["queue"])).Message(4, properties).Bytes(5, Base64(given["body"]))
-            .Text(18, Text(given["key"])).Delimited();
+            .Select(
+                each => new Proto().Text(Wire.Header.Name, Text(each[0])).Bytes(Wire.Header.Value, Base64(each[1])));
+        var properties = new Proto().Text(Wire.Properties.Label, Text(given["label"]))
+            .Bytes(Wire.Properties.CorrelationId, Base64(given["correlation_id"]))
+            .Text(Wire.Properties.ResponseQueue, Text(given["response_queue"]))
+            .ExplicitNumber(Wire.Properties.Priority, (int)given["priority"]!)
+            .Messages(Wire.Properties.Extension, headers);
+        var encoded = new Proto().Text(Wire.Received.Queue, Text(vector["queue"]))
+            .Message(Wire.Received.Properties, properties).Bytes(Wire.Received.Body, Base64(given["body"]))
+            .Text(Wire.Received.OrderKey, Text(given["key"])).Delimited();
         // With a tag in front, the delimited message is a field.
         return Blocking.Run(() => ReceivedMessage.ReadAsync(null!, new Fields([0x0a, .. encoded]).Only()));
     }

@@ -1,5 +1,6 @@
 // The parts of the client that need no server, against the shared test vectors where there are some.
 import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { parseLocation } from "../src/connection/addresses.js";
@@ -39,6 +40,14 @@ function decode(name: string, bytes: Buffer): unknown {
 }
 
 const containing = (text: string) => (error: Error) => error.message.includes(text);
+
+test("the generated code is that of the .proto file", () => {
+  const read = (path: string): string => readFileSync(new URL(path, import.meta.url), "utf8");
+  const definitions = read("../../../../protocol/wire/proto/handfast.proto").replace(/\/\/.*|\s/g, "");
+  const digest = createHash("sha256").update(definitions).digest("hex");
+  const generated = read("../../src/generated/wire.ts");
+  assert.ok(generated.includes(digest), "wire.ts is out of date; run the command in its first line");
+});
 
 test("MSMQ's names are translated or refused as the vectors say", () => {
   const { host, reasons, translated, refused } = vectors("names") as NameVectors;

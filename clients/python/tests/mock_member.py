@@ -9,6 +9,7 @@ from typing import Literal
 
 from proxy import SEND
 
+from handfast import _frames, _protobuf
 from handfast import _wire as wire
 
 # A member that waits does not answer until its behaviour changes, like a stopped process.
@@ -79,6 +80,6 @@ class Member:
                     answer = wire.Refusal(self.refusals.pop(0), "the epoch has ended")
                 elif SEND.is_in(request):
                     answer = wire.Sent([wire.MessageIds(f"id-{self.port}", 1)])
-                frame = wire.ServerFrame(request_id, wire._within(answer.ANSWERS, answer.encode()))
+                frame = wire.ServerFrame(request_id, _frames.within(answer.ANSWERS, answer.encode()))
                 message = wire.ServerFrames([frame]).encode()
-                client.sendall(wire.varint(len(message)) + message)
+                client.sendall(_protobuf.varint(len(message)) + message)

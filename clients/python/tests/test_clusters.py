@@ -63,7 +63,7 @@ def listed(members: list[Member]) -> str:
 
 
 def welcome(members: list[Member], leader: Member | None = None) -> wire.Welcome:
-    return wire.Welcome(9, b"cluster", [member.url for member in members], leader.url if leader else "")
+    return wire.Welcome(9, b"cluster", members=[each.url for each in members], leader=leader.url if leader else "")
 
 
 def test_a_client_goes_to_the_leader_with_its_key_and_remembers_the_members(

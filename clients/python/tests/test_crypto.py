@@ -28,7 +28,8 @@ def message_of(vector: dict[str, Any]) -> handfast.Received:
     properties = wire.Properties(given["label"], b64decode(given["correlation_id"]), given["response_queue"] or "")
     properties.priority = given["priority"]
     properties.extension = [wire.Header(name, b64decode(value)) for name, value in given["headers"]]
-    return received(wire.Received(vector["queue"], "id", properties, b64decode(given["body"]), order_key=given["key"]))
+    body = b64decode(given["body"])
+    return received(wire.Received(vector["queue"], "id", None, properties, body, order_key=given["key"]))
 
 
 def test_each_vector_is_verified_or_refused_also_after_pickling(keys: Keys) -> None:

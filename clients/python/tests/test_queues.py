@@ -11,7 +11,7 @@ from private_servers import Handfast
 from stored import eventually
 
 import handfast
-from handfast import Message
+from handfast import Message, _frames
 from handfast import _wire as wire
 
 LARGE = bytes(range(256)) * 2_000
@@ -54,15 +54,15 @@ def test_a_peek_omits_a_message_that_is_consumed_before_its_body_is_read(
 ) -> None:
     queue = new_queue(hf)
     hf.send_many(queue, [LARGE, "next"])
-    frames = wire.frames
+    encode = _frames.request
 
     def consume_first(request_id: int, ask: wire.Ask) -> bytes:
         if isinstance(ask, wire.ReadBody):
             monkeypatch.undo()
             hf.receive(queue)
-        return frames(request_id, ask)
+        return encode(request_id, ask)
 
-    monkeypatch.setattr(wire, "frames", consume_first)
+    monkeypatch.setattr(_frames, "request", consume_first)
     assert [each.text for each in hf.peek(queue, 1)] == ["next"]
 
 

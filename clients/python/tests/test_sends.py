@@ -36,7 +36,7 @@ def test_a_time_is_a_datetime_a_timedelta_or_seconds(either: handfast.Handfast) 
 def test_only_an_idempotent_send_is_repeated_over_a_failover(connect: Connect) -> None:
     member = Member()
     try:
-        member.set(wire.Welcome(9, b"cluster", [member.url]))
+        member.set(wire.Welcome(9, b"cluster", members=[member.url]))
         hf = connect(member.url)
         member.refusals += [handfast.errors.UNKNOWN, handfast.errors.NOT_LEADER]
         assert hf.send("q", "body", once="id") == f"id-{member.port}"

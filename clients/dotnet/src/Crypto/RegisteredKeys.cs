@@ -9,9 +9,12 @@ internal sealed class RegisteredKeys
 
     public static async Task<PublicKey> RecipientAsync(Server server, string queue, CancellationToken token)
     {
-        var answer = await server.AskAsync(Ask.ShowRecipient, new Proto().Text(1, queue), token).ConfigureAwait(false);
-        return answer.Has(1) ? PublicKey.FromDer(answer.Bytes(1)) : throw new BadEncryptionException(
-            $"{queue} has no recipient; set one with: handfast queue set {queue} --recipient FILE");
+        var request = new Proto().Text(Wire.ShowRecipient.Queue, queue);
+        var answer = await server.AskAsync(Ask.ShowRecipient, request, token).ConfigureAwait(false);
+        return answer.Has(Wire.Recipient.PublicKey)
+            ? PublicKey.FromDer(answer.Bytes(Wire.Recipient.PublicKey))
+            : throw new BadEncryptionException(
+                $"{queue} has no recipient; set one with: handfast queue set {queue} --recipient FILE");
     }
 
     public async Task<Signer> VerifyAsync(
@@ -23,11 +26,12 @@ internal sealed class RegisteredKeys
         if (!byId.TryGetValue(id, out var known) || known.AsOf > DateTimeOffset.UtcNow.AddSeconds(5)
             || (known.EndedAt is null && message.ArrivedAt >= known.AsOf))
         {
-            var request = new Proto().Text(1, id);
+            var request = new Proto().Text(Wire.ListSigningKeys.Id, id);
             var answer = await server.AskAsync(Ask.ListSigningKeys, request, token).ConfigureAwait(false);
-            var key = answer.Messages(1).FirstOrDefault()
+            var key = answer.Messages(Wire.SigningKeys.Keys).FirstOrDefault()
                 ?? throw new BadSignatureException($"key {id} is not registered");
-            known = new(key.Text(2), PublicKey.FromDer(key.Bytes(3)), key.Time(4), Clock.Time(answer.Number(2)));
+            known = new(key.Text(Wire.SigningKey.User), PublicKey.FromDer(key.Bytes(Wire.SigningKey.PublicKey)),
+                key.Time(Wire.SigningKey.EndedAtMs), Clock.Time(answer.Number(Wire.SigningKeys.AsOfMs)));
             byId[id] = known;
         }
         return message.ArrivedAt >= known.EndedAt

@@ -206,7 +206,7 @@ internal sealed class MysqlBranch(Enlisted enlisted, DbConnection connection) : 
 
     private string Filled(string statement) =>
         statement.Replace("{xid}", Recipe["xa.xid"]).Replace("{gtrid}", Enlisted.GtridHex)
-            .Replace("{bqual}", Bytes.Hex(Enlisted.Xid.Bytes(3)))
+            .Replace("{bqual}", Bytes.Hex(Enlisted.Xid.Bytes(Wire.Xid.Bqual)))
             .Replace("{seconds}", $"{(Enlisted.LeftMs / 1_000) + WaitLonger}")
             .Replace("{outcome}", Enlisted.OutcomeTable);
 }

@@ -66,10 +66,12 @@ internal static class Machines
         string? after = null;
         do
         {
-            var request = new Proto().Text(1, after).Number(2, Check.MessagesMax);
+            var request =
+                new Proto().Text(Wire.ListMachines.After, after).Number(Wire.ListMachines.Limit, Check.MessagesMax);
             var page = await client.Server.AskAsync(Ask.ListMachines, request, default).ConfigureAwait(false);
-            machines.AddRange(page.Messages(1).Select(each => (each.Text(1), new Guid(Bytes.Hex(each.Bytes(2))))));
-            after = page.TextOrNull(2);
+            machines.AddRange(page.Messages(Wire.Machines.MachinesField).Select(
+                each => (each.Text(Wire.Machine.Name), new Guid(Bytes.Hex(each.Bytes(Wire.Machine.ManagerId))))));
+            after = page.TextOrNull(Wire.Machines.Next);
         }
         while (after is not null);
         return machines;

@@ -123,7 +123,8 @@ public partial class MessageQueue : Component
         CheckAccess(AccessMode.HasFlag(QueueAccessMode.Send), "send");
         foreach (var name in Location.Destination.Split(','))
         {
-            Errors.Run(() => HandfastSettings.Client.Server.AskAsync(Ask.AskRoom, new Proto().Text(1, name), default));
+            var room = new Proto().Text(Wire.AskRoom.Queue, name);
+            Errors.Run(() => HandfastSettings.Client.Server.AskAsync(Ask.AskRoom, room, default));
         }
     });
 

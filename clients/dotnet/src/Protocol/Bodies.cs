@@ -38,9 +38,10 @@ internal static class Bodies
             {
                 for (var at = 0; at < body.Length; at += PartBytes)
                 {
-                    var part = new Proto().Number(1, staged)
-                        .ExplicitBytes(2, body, at, Math.Min(PartBytes, body.Length - at));
-                    staged = (await session.AskAsync(Ask.StageBody, part).ConfigureAwait(false)).Number(1);
+                    var part = new Proto().Number(Wire.StageBody.Body, staged)
+                        .ExplicitBytes(Wire.StageBody.Bytes, body, at, Math.Min(PartBytes, body.Length - at));
+                    staged = (await session.AskAsync(Ask.StageBody, part).ConfigureAwait(false))
+                        .Number(Wire.Staged.Body);
                 }
                 inline -= body.Length;
             }
@@ -56,8 +57,8 @@ internal static class Bodies
             : throw new UnreadableException($"a body of {length} bytes is larger than any may be");
         for (var at = 0; at < length; at += PartBytes)
         {
-            var request = new Proto().Number(1, id).Number(2, at / PartBytes);
-            var part = (await session.AskAsync(Ask.ReadBody, request).ConfigureAwait(false)).Bytes(1);
+            var request = new Proto().Number(Wire.ReadBody.Body, id).Number(Wire.ReadBody.Part, at / PartBytes);
+            var part = (await session.AskAsync(Ask.ReadBody, request).ConfigureAwait(false)).Bytes(Wire.BodyPart.Bytes);
             if (part.Length != Math.Min(PartBytes, length - at))
             {
                 throw new UnreadableException($"a body of {length} bytes came with another length");

@@ -7,6 +7,7 @@ namespace Handfast;
 /// </summary>
 internal sealed class Fields
 {
+    private readonly int tag;
     private readonly byte[] data;
     private readonly List<Field> fields = [];
 
@@ -18,7 +19,7 @@ internal sealed class Fields
     private Fields(byte[] data, Field own)
     {
         this.data = data;
-        Tag = own.Tag;
+        tag = own.Tag;
         for (int at = own.From, end = own.From + own.Length; at < end;)
         {
             var key = Varint(ref at, end);
@@ -40,41 +41,50 @@ internal sealed class Fields
         }
     }
 
-    /// <summary>The number of the field that has held this message. For a response, that is its kind.</summary>
-    public int Tag { get; }
+    /// <summary>Returns whether this field has held the message. For a response, that is its kind.</summary>
+    public bool Is(MessageField field) => tag == (int)field;
 
-    public bool Is(Answer kind) => Tag == (int)kind;
+    public bool Has(NumberField field) => Find((int)field).Tag != 0;
 
-    public bool Has(int field) => Find(field).Tag != 0;
+    public bool Has(TextField field) => Find((int)field).Tag != 0;
 
-    public long Number(int field) => Find(field).Number;
+    public bool Has(BytesField field) => Find((int)field).Tag != 0;
 
-    public bool Flag(int field) => Number(field) != 0;
+    public bool Has(MessageField field) => Find((int)field).Tag != 0;
 
-    public DateTimeOffset? Time(int field) => Has(field) ? Clock.Time(Number(field)) : null;
+    public long Number(NumberField field) => Find((int)field).Number;
 
-    public TimeSpan? Span(int field) => Has(field) ? Clock.Span(Number(field)) : null;
-
-    public string Text(int field) => TextOf(Find(field));
-
-    public string? TextOrNull(int field) => Text(field) is { Length: > 0 } text ? text : null;
-
-    public List<string> Texts(int field) => [.. fields.Where(each => each.Tag == field).Select(TextOf)];
-
-    public byte[] Bytes(int field)
+    public int Signed(SignedField field)
     {
-        var found = Find(field);
-        return Handfast.Bytes.Slice(data, found.From, found.Length);
+        var zigzag = Find((int)field).Number;
+        return (int)(zigzag >> 1) ^ -(int)(zigzag & 1);
     }
 
-    public Fields Message(int field) => new(data, Find(field));
+    public bool Flag(FlagField field) => Find((int)field).Number != 0;
 
-    public List<Fields> Messages(int field)
+    public DateTimeOffset? Time(NumberField field) => Has(field) ? Clock.Time(Number(field)) : null;
+
+    public TimeSpan? Span(NumberField field) => Has(field) ? Clock.Span(Number(field)) : null;
+
+    public string Text(TextField field) => TextOf(Find((int)field));
+
+    public string? TextOrNull(TextField field) => Text(field) is { Length: > 0 } text ? text : null;
+
+    public List<string> Texts(TextField field) => [.. fields.Where(each => each.Tag == (int)field).Select(TextOf)];
+
+    public byte[] Bytes(BytesField field) => BytesOf(Find((int)field));
+
+    /// <summary>Returns a message without reading it.</summary>
+    public byte[] Encoded(MessageField field) => BytesOf(Find((int)field));
+
+    public Fields Message(MessageField field) => new(data, Find((int)field));
+
+    public List<Fields> Messages(MessageField field)
     {
         List<Fields> found = [];
         foreach (var each in fields)
         {
-            if (each.Tag == field)
+            if (each.Tag == (int)field)
             {
                 found.Add(new(data, each));
             }
@@ -89,6 +99,8 @@ internal sealed class Fields
         new("the server has sent a malformed message; check the URL, or update this client");
 
     private string TextOf(Field field) => Encoding.UTF8.GetString(data, field.From, field.Length);
+
+    private byte[] BytesOf(Field field) => Handfast.Bytes.Slice(data, field.From, field.Length);
 
     private Field Find(int field)
     {

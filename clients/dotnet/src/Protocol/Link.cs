@@ -154,7 +154,7 @@ internal sealed class Link : IDisposable
             while (true)
             {
                 // A message without frames is a heartbeat.
-                new Fields(transport.ReadDelimited()).Messages(1).ForEach(Deliver);
+                new Fields(transport.ReadDelimited()).Messages(Wire.ServerFrames.Frames).ForEach(Deliver);
             }
         }
         catch (Exception error)
@@ -166,8 +166,9 @@ internal sealed class Link : IDisposable
 
     private void Deliver(Fields frame)
     {
-        var (id, response) = (frame.Number(1), frame.Message(2).Only());
-        if (response.Is(Answer.Welcome) && response.Number(7) is > 0 and < HeartbeatMs * 100 and var interval)
+        var (id, response) = (frame.Number(Wire.ServerFrame.Id), frame.Message(Wire.ServerFrame.Reply).Only());
+        if (response.Is(Wire.Reply.Welcome)
+            && response.Number(Wire.Welcome.HeartbeatMs) is > 0 and < HeartbeatMs * 100 and var interval)
         {
             transport.LimitSilence(HeartbeatsMissed * (int)interval);
         }

@@ -37,13 +37,13 @@ internal sealed class Members(List<Address> listed, bool isPinned)
         var session = await (IsCluster
             ? new Race(this, connect, Usable(hasKey)).RunAsync(token)
             : connect(listed[0], ConnectWithin, token)).ConfigureAwait(false);
-        var members = session.Welcome.Texts(5);
+        var members = session.Welcome.Texts(Wire.Welcome.Members);
         if (IsCluster || members.Count > 0)
         {
             cluster = session.ManagerId;
         }
         learned = [.. members.Take(Address.ListMax).Select(session.Address.Named).OfType<Address>().Except(listed)];
-        var leader = session.Welcome.TextOrNull(6) is { } named ? session.Address.Named(named) : null;
+        var leader = session.Welcome.TextOrNull(Wire.Welcome.Leader) is { } named ? session.Address.Named(named) : null;
         if (leader is null || !Usable(hasKey).Contains(leader))
         {
             return session;
@@ -155,7 +155,7 @@ internal sealed class Members(List<Address> listed, bool isPinned)
         {
             lock (failures)
             {
-                var isMember = members.cluster is not null || session.Welcome.Has(5);
+                var isMember = members.cluster is not null || session.Welcome.Has(Wire.Welcome.Members);
                 if (ended.IsSet || (!isMember && single is not null))
                 {
                     session.Dispose();

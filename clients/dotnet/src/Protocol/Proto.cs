@@ -8,32 +8,38 @@ internal sealed class Proto
     private byte[] data = new byte[64];
     private int size;
 
-    public Proto Number(int field, long value) => value == 0 ? this : ExplicitNumber(field, value);
+    public Proto Number(NumberField field, long value) => value == 0 ? this : ExplicitNumber(field, value);
 
     /// <summary>Omits only null.</summary>
-    public Proto ExplicitNumber(int field, long? value) =>
-        value is { } given ? Varint((long)field << 3).Varint(given) : this;
+    public Proto ExplicitNumber(NumberField field, long? value) => value is { } given ? Put((int)field, given) : this;
 
-    public Proto Flag(int field, bool value) => Number(field, value ? 1 : 0);
+    public Proto Flag(FlagField field, bool value) => value ? Put((int)field, 1) : this;
 
-    public Proto Text(int field, string? value) => value is null or "" ? this : ExplicitText(field, value);
-
-    /// <summary>Omits only null.</summary>
-    public Proto ExplicitText(int field, string? value) =>
-        value is null ? this : ExplicitBytes(field, Handfast.Bytes.Of(value));
-
-    public Proto Bytes(int field, byte[]? value) => value is { Length: > 0 } ? ExplicitBytes(field, value) : this;
-
-    public Proto ExplicitBytes(int field, byte[] value) => ExplicitBytes(field, value, 0, value.Length);
-
-    public Proto ExplicitBytes(int field, byte[] value, int from, int length) =>
-        Varint(((long)field << 3) | LengthDelimited).Varint(length).Append(value, from, length);
+    public Proto Text(TextField field, string? value) => value is null or "" ? this : ExplicitText(field, value);
 
     /// <summary>Omits only null.</summary>
-    public Proto Message(int field, Proto? value) =>
-        value is null ? this : ExplicitBytes(field, value.data, 0, value.size);
+    public Proto ExplicitText(TextField field, string? value) =>
+        value is null ? this : Put((int)field, Handfast.Bytes.Of(value));
 
-    public Proto Messages(int field, IEnumerable<Proto> values)
+    /// <summary>Omits none of the values.</summary>
+    public Proto Texts(TextField field, IEnumerable<string> values) =>
+        values.Aggregate(this, (into, value) => into.ExplicitText(field, value));
+
+    public Proto Bytes(BytesField field, byte[]? value) => value is { Length: > 0 } ? Put((int)field, value) : this;
+
+    public Proto ExplicitBytes(BytesField field, byte[] value) => Put((int)field, value);
+
+    public Proto ExplicitBytes(BytesField field, byte[] value, int from, int length) =>
+        Put((int)field, value, from, length);
+
+    /// <summary>Omits only null.</summary>
+    public Proto Message(MessageField field, Proto? value) =>
+        value is null ? this : Put((int)field, value.data, 0, value.size);
+
+    /// <summary>Writes a message that is encoded already.</summary>
+    public Proto Encoded(MessageField field, byte[] value) => Put((int)field, value);
+
+    public Proto Messages(MessageField field, IEnumerable<Proto> values)
     {
         foreach (var value in values)
         {
@@ -48,6 +54,13 @@ internal sealed class Proto
         var whole = new Proto().Varint(size).Append(data, 0, size);
         return new(whole.data, 0, whole.size);
     }
+
+    private Proto Put(int field, long value) => Varint((long)field << 3).Varint(value);
+
+    private Proto Put(int field, byte[] value) => Put(field, value, 0, value.Length);
+
+    private Proto Put(int field, byte[] value, int from, int length) =>
+        Varint(((long)field << 3) | LengthDelimited).Varint(length).Append(value, from, length);
 
     private Proto Varint(long value)
     {

@@ -13,8 +13,8 @@ internal static class Requests
         Fields reached;
         try
         {
-            reached = await session.WaitForAsync(Ask.AwaitReached, new Proto().Text(1, id).Number(2, waitMs), token)
-                .ConfigureAwait(false);
+            var request = new Proto().Text(Wire.AwaitReached.Id, id).Number(Wire.AwaitReached.WaitMs, waitMs);
+            reached = await session.WaitForAsync(Ask.AwaitReached, request, token).ConfigureAwait(false);
         }
         catch (RequestException error)
         {
@@ -25,13 +25,13 @@ internal static class Requests
         {
             throw Cancelled(id, token);
         }
-        if (reached.Flag(1))
+        if (reached.Flag(Wire.Reached.Pending))
         {
             var text = $"message {id} has not reached {queue} yet; it is still on its way";
             throw new UndeliveredException(text, id, null);
         }
-        return reached.TextOrNull(2) is not { } failure ? id : throw new UndeliveredException(
-            $"message {id} has not reached {queue}: {failure}: {reached.Text(3)}", id, failure);
+        return reached.TextOrNull(Wire.Reached.Failure) is not { } failure ? id : throw new UndeliveredException(
+            $"message {id} has not reached {queue}: {failure}: {reached.Text(Wire.Reached.Text)}", id, failure);
     }
 
     /// <summary>Gets the reply through the session's temporary queue.</summary>

@@ -44,7 +44,8 @@ internal sealed class Sending
         {
             isRequested = false;
             // A refusal discards the staged bodies.
-            var request = head().Messages(3, await Bodies.StageAsync(session, Copies).ConfigureAwait(false));
+            var request =
+                head().Messages(Wire.Send.Messages, await Bodies.StageAsync(session, Copies).ConfigureAwait(false));
             isRequested = true;
             try
             {
@@ -57,9 +58,9 @@ internal sealed class Sending
             foreach (var queue in queues.Distinct())
             {
                 var own = Copies.FindAll(message => message.Queue == queue);
-                var room = new Proto().Text(1, queue).Number(2, own.Count)
-                    .Number(3, own.Sum(message => message.StoredBytes))
-                    .Number(4, Math.Max(1, waitsUntil - Clock.Now));
+                var room = new Proto().Text(Wire.AskRoom.Queue, queue).Number(Wire.AskRoom.Messages, own.Count)
+                    .Number(Wire.AskRoom.Bytes, own.Sum(message => message.StoredBytes))
+                    .Number(Wire.AskRoom.WaitMs, Math.Max(1, waitsUntil - Clock.Now));
                 await session.WaitForAsync(Ask.AskRoom, room, token).ConfigureAwait(false);
             }
         }
@@ -134,7 +135,7 @@ internal sealed class Sending
         }
     }
 
-    private Proto OwnHead() => new Proto().Text(5, once).Flag(6, isExpress);
+    private Proto OwnHead() => new Proto().Text(Wire.Send.Once, once).Flag(Wire.Send.Express, isExpress);
 
     private void Advise(RequestException error)
     {

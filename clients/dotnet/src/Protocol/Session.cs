@@ -53,9 +53,9 @@ internal sealed class Session : IDisposable
 
     public Fields Welcome { get; private set; } = new([]);
 
-    public byte[] ManagerId => Welcome.Bytes(2);
+    public byte[] ManagerId => Welcome.Bytes(Wire.Welcome.ManagerId);
 
-    public long Version => Welcome.Number(1);
+    public long Version => Welcome.Number(Wire.Welcome.Version);
 
     public bool IsClosed => link.End is not null;
 
@@ -80,7 +80,7 @@ internal sealed class Session : IDisposable
                     + "start it with: handfast serve --data DIR (or handfast-coordinator serve)",
                     end);
             }
-            var hello = new Proto().Number(1, VersionMax).Text(2, Client);
+            var hello = new Proto().Number(Wire.Hello.Version, VersionMax).Text(Wire.Hello.Client, Client);
             var welcome = await session.AskUntilAsync(Ask.Hello, hello, withinMs, token).ConfigureAwait(false);
             token.ThrowIfCancellationRequested();
             session.Welcome = welcome ?? throw session.Lost("no answer in time");
@@ -133,7 +133,8 @@ internal sealed class Session : IDisposable
         var call = await StartAsync(ask, request).ConfigureAwait(false);
         if (!await call.Ended.WaitAsync(Clock.Forever, token).ConfigureAwait(false))
         {
-            await AskAsync(Ask.StopWaiting, new Proto().Number(1, call.Id), Patience).ConfigureAwait(false);
+            await AskAsync(Ask.StopWaiting, new Proto().Number(Wire.StopWaiting.Request, call.Id), Patience)
+                .ConfigureAwait(false);
         }
         return await AnswerAsync(call, Patience).ConfigureAwait(false);
     }
@@ -213,9 +214,9 @@ internal sealed class Session : IDisposable
                 ? new UnreadableException(unreadable.Message)
                 : Lost(Link.Reason(link.End!));
         }
-        if (response.Is(Answer.Refusal))
+        if (response.Is(Wire.Reply.Refusal))
         {
-            throw Refusal((RefusalCode)response.Number(1), response.Text(2));
+            throw Refusal((RefusalCode)response.Number(Wire.Refusal.Code), response.Text(Wire.Refusal.Text));
         }
         if (!call.Ask.IsAnsweredBy(response))
         {

@@ -69,7 +69,9 @@ internal sealed class Ending(
         await FinishBranchesAsync().ConfigureAwait(false);
         try
         {
-            var finish = ListPrepared(new Proto().Text(1, id).Number(2, dependent), 3);
+            var finish = ListPrepared(
+                new Proto().Text(Wire.FinishDependent.Gtrid, id).Number(Wire.FinishDependent.Dependent, dependent),
+                Wire.FinishDependent.Prepared);
             await Session.AskAsync(Ask.FinishDependent, finish, Session.AnsweredWithin).ConfigureAwait(false);
             outcome = Outcome.Committed;
         }
@@ -119,18 +121,19 @@ internal sealed class Ending(
         var told = Outcome.Undecided;
         try
         {
-            var commit = ListPrepared(new Proto().Text(1, id), 2).Messages(3, sends);
+            var commit = ListPrepared(new Proto().Text(Wire.Commit.Gtrid, id), Wire.Commit.Prepared)
+                .Messages(Wire.Commit.Messages, sends);
             request = await Session.StartAsync(Ask.Commit, commit).ConfigureAwait(false);
             if (isEarly)
             {
                 await FinishBranchesAsync().ConfigureAwait(false);
             }
             var answer = await Session.AnswerAsync(request, Session.AnsweredWithin).ConfigureAwait(false);
-            if (answer.Is(Answer.Go) && last is not null)
+            if (answer.Is(Wire.Reply.Go) && last is not null)
             {
-                return await CommitAtAsync(last, serverVerifies: answer.Flag(1)).ConfigureAwait(false);
+                return await CommitAtAsync(last, serverVerifies: answer.Flag(Wire.Go.Verifies)).ConfigureAwait(false);
             }
-            told = answer.Is(Answer.Go) ? told : Outcome.Of(answer);
+            told = answer.Is(Wire.Reply.Go) ? told : Outcome.Of(answer);
         }
         catch (RequestException error)
         {
@@ -163,7 +166,8 @@ internal sealed class Ending(
         var told = Outcome.Undecided;
         try
         {
-            var report = new Proto().Text(1, id).Flag(2, doubt is null);
+            var report =
+                new Proto().Text(Wire.ReportOutcome.Gtrid, id).Flag(Wire.ReportOutcome.Committed, doubt is null);
             var answer = await Session.AskAsync(Ask.ReportOutcome, report, Session.Patience).ConfigureAwait(false);
             told = Outcome.Of(answer);
         }
@@ -207,7 +211,7 @@ internal sealed class Ending(
         return told;
     }
 
-    private Proto ListPrepared(Proto into, int field) =>
+    private Proto ListPrepared(Proto into, TextField field) =>
         databases.Where(each => !each.IsLast).Aggregate(into, (list, each) => list.Text(field, each.Name));
 
     private async Task FinishBranchesAsync()
@@ -318,7 +322,7 @@ internal sealed class Ending(
         }
         if (id is not null)
         {
-            var rollback = new Proto().Text(1, id).Message(2, verdict.Encode());
+            var rollback = new Proto().Text(Wire.Rollback.Gtrid, id).Message(Wire.Rollback.Blame, verdict.Encode());
             await Session.AskOrCloseAsync(Ask.Rollback, rollback).ConfigureAwait(false);
         }
     }

@@ -10,16 +10,16 @@ internal sealed record Enlisted(Fields Resource, Fields Xid, string Gtrid, long 
     /// <summary>The name of an isolation level in SQL, or null to keep the driver's. SQLite is serializable.</summary>
     public string? Isolation { get; init; }
 
-    public string Name => Resource.Text(1);
+    public string Name => Resource.Text(Wire.Resource.Name);
 
-    public string Kind => Resource.Text(2);
+    public string Kind => Resource.Text(Wire.Resource.Kind);
 
-    public string Address => Resource.Text(3);
+    public string Address => Resource.Text(Wire.Resource.Address);
 
-    public byte[] ResourceId => Resource.Bytes(4);
+    public byte[] ResourceId => Resource.Bytes(Wire.Resource.ResourceId);
 
     /// <summary>The 40 bytes of the transaction's ID, as marker rows have them, in hexadecimal.</summary>
-    public string GtridHex => Bytes.Hex(Xid.Bytes(2));
+    public string GtridHex => Bytes.Hex(Xid.Bytes(Wire.Xid.Gtrid));
 
     /// <summary>The name under which PostgreSQL or a participant prepares the branch.</summary>
     public string BranchName => $"handfast:{Gtrid}:{Name}";
@@ -47,5 +47,6 @@ internal sealed record Enlisted(Fields Resource, Fields Xid, string Gtrid, long 
     public JoinException IsNoKindFor(string method) =>
         new($"{Name} is registered as {Kind} and cannot be used with {method}");
 
-    private string Table(string table) => Resource.TextOrNull(5) is { } schema ? $"{schema}.{table}" : table;
+    private string Table(string table) =>
+        Resource.TextOrNull(Wire.Resource.Schema) is { } schema ? $"{schema}.{table}" : table;
 }

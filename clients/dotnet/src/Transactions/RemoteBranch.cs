@@ -11,7 +11,7 @@ internal sealed class RemoteBranch(string name, Session session, Proto xid)
 
     public string Name => name;
 
-    public Target Target => new(session, new Proto().Message(2, xid));
+    public Target Target => new(session, new Proto().Message(Wire.Transaction.Xid, xid));
 
     /// <summary>Checks that the address leads to the registered queue manager (P3), and starts the branch.</summary>
     public static async Task<RemoteBranch> StartAsync(Server coordinator, Enlisted enlisted, CancellationToken token)
@@ -35,8 +35,10 @@ internal sealed class RemoteBranch(string name, Session session, Proto xid)
                     + $"register it again with: handfast resource add {name} --service URL");
             }
             var given = enlisted.Xid;
-            var xid = new Proto().Number(1, given.Number(1)).Bytes(2, given.Bytes(2)).Bytes(3, given.Bytes(3));
-            var start = new Proto().Message(1, xid).Number(2, enlisted.LeftMs);
+            var xid = new Proto().Number(Wire.Xid.FormatId, given.Number(Wire.Xid.FormatId))
+                .Bytes(Wire.Xid.Gtrid, given.Bytes(Wire.Xid.Gtrid)).Bytes(Wire.Xid.Bqual, given.Bytes(Wire.Xid.Bqual));
+            var start =
+                new Proto().Message(Wire.BranchStart.Xid, xid).Number(Wire.BranchStart.TimeoutMs, enlisted.LeftMs);
             await session.AskAsync(Ask.BranchStart, start).ConfigureAwait(false);
             return new(name, session, xid);
         }
@@ -50,7 +52,7 @@ internal sealed class RemoteBranch(string name, Session session, Proto xid)
     /// <summary>From now on the branch waits for its coordinator, even if this client is lost.</summary>
     public async Task EndAsync()
     {
-        var end = new Proto().Message(1, xid);
+        var end = new Proto().Message(Wire.BranchEnd.Xid, xid);
         await session.AskAsync(Ask.BranchEnd, end, Session.AnsweredWithin).ConfigureAwait(false);
         isActive = false;
     }
@@ -60,7 +62,8 @@ internal sealed class RemoteBranch(string name, Session session, Proto xid)
         if (!isRolledBack)
         {
             (isRolledBack, isActive) = (true, false);
-            var rollback = new Proto().Message(1, xid).Message(2, verdict.Encode());
+            var rollback =
+                new Proto().Message(Wire.BranchRollback.Xid, xid).Message(Wire.BranchRollback.Blame, verdict.Encode());
             await session.AskOrCloseAsync(Ask.BranchRollback, rollback).ConfigureAwait(false);
         }
     }

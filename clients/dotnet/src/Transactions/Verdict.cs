@@ -77,7 +77,8 @@ internal sealed record Verdict(Blame Blame, string Reason)
     public Verdict ForBatch() =>
         Blame is Blame.Message or Blame.Reject ? new(Blame.Unknown, $"its batch failed: {Reason}") : this;
 
-    public Proto Encode() => new Proto().Number(1, (int)Blame).Text(2, Blame == Blame.None ? null : Shortened(Reason));
+    public Proto Encode() => new Proto().Number(Wire.Blame.Kind, (int)Blame)
+        .Text(Wire.Blame.Error, Blame == Blame.None ? null : Shortened(Reason));
 
     /// <summary>Returns the error's type and code. The errors of verifying and decrypting quote only headers.</summary>
     private static string WithoutText(Exception error) => error switch

@@ -81,9 +81,14 @@ internal sealed class Work(
                 : await BeginAsync(remote, stop).ConfigureAwait(false);
             var count = Math.Min(max, server.BatchLimits.Of(queue));
             var isMany = count > 1 || key is not null;
-            var request = new Proto().Message(1, named).Text(2, queue).Number(5, isMany ? count : 0).Bytes(6, key)
-                .Number(3, named is null ? waitMs : Math.Min(waitMs, Left))
-                .Message(4, named is null ? new Proto().Number(1, timeoutMs) : null);
+            var wait = named is null ? waitMs : Math.Min(waitMs, Left);
+            var begin = named is null ? new Proto().Number(Wire.Begin.TimeoutMs, timeoutMs) : null;
+            var request = isMany
+                ? new Proto().Message(Wire.ReceiveMany.Transaction, named).Text(Wire.ReceiveMany.Queue, queue)
+                    .Number(Wire.ReceiveMany.Max, count).Bytes(Wire.ReceiveMany.OrderKey, key)
+                    .Number(Wire.ReceiveMany.WaitMs, wait).Message(Wire.ReceiveMany.Begin, begin)
+                : new Proto().Message(Wire.Receive.Transaction, named).Text(Wire.Receive.Queue, queue)
+                    .Number(Wire.Receive.WaitMs, wait).Message(Wire.Receive.Begin, begin);
             using var waiting = CancellationTokenSource.CreateLinkedTokenSource(stop, server.Closing);
             var receive = from.ReceiveAsync(isMany ? Ask.ReceiveMany : Ask.Receive, request, waiting.Token);
             var answer = await MustSucceedAsync("a receive", receive).ConfigureAwait(false);
@@ -98,9 +103,9 @@ internal sealed class Work(
         InTurnAsync(async stop =>
         {
             var (from, named) = await BeginAsync(remote, stop).ConfigureAwait(false);
-            var receive = from.AskAsync(Ask.ReceiveAt, request.Message(1, named));
+            var receive = from.AskAsync(Ask.ReceiveAt, request.Message(Wire.ReceiveAt.Transaction, named));
             var answer = await MayBeRefusedAsync("a receive", receive).ConfigureAwait(false);
-            var take = TakeAsync(from, answer.Text(1), answer);
+            var take = TakeAsync(from, answer.Text(Wire.Received.Queue), answer);
             return (await MustSucceedAsync("a receive", take).ConfigureAwait(false))[0];
         }, token);
 
@@ -131,7 +136,7 @@ internal sealed class Work(
         {
             var (to, named) = await BeginAsync(remote, stop).ConfigureAwait(false);
             sending.GiveUpAt(WaitsEnd);
-            var send = sending.SendAsync(to, () => new Proto().Message(1, named), stop);
+            var send = sending.SendAsync(to, () => new Proto().Message(Wire.Send.Transaction, named), stop);
             return await MayBeRefusedAsync("a send", send).ConfigureAwait(false);
         }, token);
 
@@ -146,14 +151,16 @@ internal sealed class Work(
             return isFull ? await FlushAsync().ConfigureAwait(false) : null;
         }, token);
 
-    /// <summary>Sends a request whose first field is the transaction.</summary>
+    /// <summary>Sends a request with the transaction in the field <paramref name="transaction"/>.</summary>
     public Task<Fields> AskAsync(
-        string? remote, string call, Ask ask, Func<Session, Task<Proto>> build, CancellationToken token) =>
+        string? remote, string call, Ask ask, MessageField transaction, Func<Session, Task<Proto>> build,
+        CancellationToken token) =>
         InTurnAsync(async stop =>
         {
             var (to, named) = await BeginAsync(remote, stop).ConfigureAwait(false);
             var request = await MayBeRefusedAsync(call, build(to)).ConfigureAwait(false);
-            return await MayBeRefusedAsync(call, to.AskAsync(ask, request.Message(1, named))).ConfigureAwait(false);
+            return await MayBeRefusedAsync(call, to.AskAsync(ask, request.Message(transaction, named)))
+                .ConfigureAwait(false);
         }, token);
 
     public Task<DbTransaction> JoinAsync(
@@ -184,8 +191,8 @@ internal sealed class Work(
             var (own, _) = dependent == 0
                 ? await BeginAsync(null, stop).ConfigureAwait(false)
                 : throw new InvalidOperationException("only the owner exports; ask it for another token");
-            var export = own.AskAsync(Ask.ExportTransaction, new Proto().Text(1, Id));
-            return (await MayBeRefusedAsync("the export", export).ConfigureAwait(false)).Text(1);
+            var export = own.AskAsync(Ask.ExportTransaction, new Proto().Text(Wire.ExportTransaction.Gtrid, Id));
+            return (await MayBeRefusedAsync("the export", export).ConfigureAwait(false)).Text(Wire.Exported.Token);
         }, token);
 
     public async Task JoinTransactionAsync(string exported, CancellationToken token)
@@ -193,10 +200,10 @@ internal sealed class Work(
         var own = await EnterAsync(token).ConfigureAwait(false);
         try
         {
-            var request = new Proto().Text(1, exported);
+            var request = new Proto().Text(Wire.JoinTransaction.Token, exported);
             var joined = await own.AskAsync(Ask.JoinTransaction, request, Session.AnsweredWithin).ConfigureAwait(false);
-            dependent = joined.Number(2);
-            Begun(joined.Text(1), joined.Number(3));
+            dependent = joined.Number(Wire.JoinedTransaction.Dependent);
+            Begun(joined.Text(Wire.JoinedTransaction.Gtrid), joined.Number(Wire.JoinedTransaction.RemainingMs));
         }
         catch (RequestException)
         {
@@ -282,14 +289,15 @@ internal sealed class Work(
     private async Task<List<ReceivedMessage>> TakeAsync(Session from, string queue, Fields answer)
     {
         List<ReceivedMessage> batch = [];
-        var isMany = answer.Is(Answer.ReceivedMany);
-        if (!answer.Is(Answer.NoMessage))
+        var isMany = answer.Is(Wire.Reply.ReceivedMany);
+        if (!answer.Is(Wire.Reply.NoMessage))
         {
             if (name is null)
             {
-                Begun(answer.Message(isMany ? 2 : 13).Text(1), timeoutMs);
+                Begun(answer.Message(isMany ? Wire.ReceivedMany.Begun : Wire.Received.Begun).Text(Wire.Begun.Gtrid),
+                    timeoutMs);
             }
-            foreach (var each in isMany ? answer.Messages(1) : [answer])
+            foreach (var each in isMany ? answer.Messages(Wire.ReceivedMany.Messages) : [answer])
             {
                 var message = await ReceivedMessage.ReadAsync(from, each).ConfigureAwait(false);
                 receivedBytes += message.Body.Length;
@@ -306,7 +314,7 @@ internal sealed class Work(
 
     private Task<Fields> FlushAsync()
     {
-        var request = new Proto().Message(1, name).Messages(3, lastSends);
+        var request = new Proto().Message(Wire.Send.Transaction, name).Messages(Wire.Send.Messages, lastSends);
         lastSends.Clear();
         lastSendsBytes = 0;
         return MustSucceedAsync("a send", session!.AskAsync(Ask.Send, request));
@@ -315,12 +323,13 @@ internal sealed class Work(
     private async Task<Enlisted> EnlistAtCoordinatorAsync(string resource, CancellationToken stop)
     {
         var (own, _) = await BeginAsync(null, stop).ConfigureAwait(false);
-        var request = new Proto().Text(1, Id).Text(2, resource).Number(3, dependent);
+        var request = new Proto().Text(Wire.Enlist.Gtrid, Id).Text(Wire.Enlist.Resource, resource)
+            .Number(Wire.Enlist.Dependent, dependent);
         try
         {
             var enlist = own.AskUntilAsync(Ask.Enlist, request, Math.Max(WaitMargin, WaitsEnd - Clock.Now), stop);
             return await MayBeRefusedAsync($"joining {resource}", enlist).ConfigureAwait(false) is { } answer
-                ? new(answer.Message(2), answer.Message(1), Id!, deadline)
+                ? new(answer.Message(Wire.Enlisted.Resource), answer.Message(Wire.Enlisted.Xid), Id!, deadline)
                 : throw Fail($"joining {resource}", stop.IsCancellationRequested
                     ? new OperationCanceledException(stop)
                     : new JoinException($"{resource} takes no more transactions for now", isRetryable: true));
@@ -338,8 +347,8 @@ internal sealed class Work(
         var own = await EnterAsync(stop).ConfigureAwait(false);
         if (name is null)
         {
-            var begin = own.AskAsync(Ask.Begin, new Proto().Number(1, timeoutMs));
-            Begun((await MustSucceedAsync("the begin", begin).ConfigureAwait(false)).Text(1), timeoutMs);
+            var begin = own.AskAsync(Ask.Begin, new Proto().Number(Wire.Begin.TimeoutMs, timeoutMs));
+            Begun((await MustSucceedAsync("the begin", begin).ConfigureAwait(false)).Text(Wire.Begun.Gtrid), timeoutMs);
         }
         if (remote is null)
         {
@@ -355,7 +364,7 @@ internal sealed class Work(
     }
 
     private void Begun(string gtrid, long remainingMs) =>
-        (Id, name, deadline) = (gtrid, new Proto().Text(1, gtrid), Clock.Now + remainingMs);
+        (Id, name, deadline) = (gtrid, new Proto().Text(Wire.Transaction.Gtrid, gtrid), Clock.Now + remainingMs);
 
     private Verdict Judge(Exception? given)
     {

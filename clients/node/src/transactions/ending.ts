@@ -14,7 +14,7 @@ import { PATIENCE, type Session } from "../connection/session.js";
 import { Failure, type Branch } from "../databases/branch.js";
 import { EndedByProgram, Heuristic, ignoreRequestError, isRefused, RequestError, RolledBack } from "../errors.js";
 import { Unknown, type Outcome } from "../errors.js";
-import { BlameKind, OutcomeKind, RefusalCode } from "../generated/wire.js";
+import { BlameKind, Heuristic as HeuristicKind, RefusalCode, TransactionOutcomeKind } from "../generated/wire.js";
 import type { Blame, NewMessage, Reply, TransactionOutcome } from "../generated/wire.js";
 import { blame, HIDDEN, isOutage, NO_BLAME, ofBatch } from "./blame.js";
 import type { RemoteBranch } from "./remote.js";
@@ -24,7 +24,11 @@ const ANSWERED_WITHIN = 60_000;
 /** How long the server waits for a decision before it responds to a query for the outcome. */
 const OUTCOME_WAIT = 5_000;
 const UNDECIDED: Outcome = { state: "undecided", reason: "" };
-const HEURISTICS = ["hazard", "commit", "rollback", "mixed"];
+const HEURISTICS: Record<number, string> = {
+  [HeuristicKind.COMMIT]: "commit",
+  [HeuristicKind.ROLLBACK]: "rollback",
+  [HeuristicKind.MIXED]: "mixed",
+};
 const LEAVE_IT = "leave COMMIT and ROLLBACK to Handfast, and keep the connection open until the transaction has ended";
 
 /** A transaction that has begun. Only a report on its original session decides it (P11). */
@@ -283,13 +287,13 @@ export async function askOutcome(server: Server, gtrid: string, wait = OUTCOME_W
 
 function outcomeOf({ kind, reason, heuristic }: TransactionOutcome): Outcome {
   switch (kind) {
-    case OutcomeKind.COMMITTED:
+    case TransactionOutcomeKind.COMMITTED:
       return { state: "committed", reason: "" };
-    case OutcomeKind.ROLLED_BACK:
+    case TransactionOutcomeKind.ROLLED_BACK:
       return { state: "rolled-back", reason };
-    case OutcomeKind.HEURISTIC:
+    case TransactionOutcomeKind.HEURISTIC:
       return { state: "heuristic", reason: `heuristic ${HEURISTICS[heuristic] ?? "hazard"}` };
     default:
-      return { state: kind === OutcomeKind.FORGOTTEN ? "forgotten" : "undecided", reason };
+      return { state: kind === TransactionOutcomeKind.FORGOTTEN ? "forgotten" : "undecided", reason };
   }
 }

@@ -64,7 +64,7 @@ async def whole_body(session: Session, answer: wire.Received, most: int = BODY_B
     length = min(answer.body_length, most)
     parts = (length + PART_BYTES_MAX - 1) // PART_BYTES_MAX
     body = b"".join(
-        [(await session.ask(wire.ReadBody(answer.apart_body, part), wire.BodyPart)).part for part in range(parts)]
+        [(await session.ask(wire.ReadBody(answer.apart_body, part), wire.BodyPart)).bytes for part in range(parts)]
     )
     if len(body) != min(answer.body_length, parts * PART_BYTES_MAX):
         raise Unreadable(f"a body of {answer.body_length} bytes came as {len(body)}")

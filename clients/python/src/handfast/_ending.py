@@ -384,11 +384,15 @@ def ask_blocking(server: Server, id: str) -> Outcome:  # noqa: A002
 
 
 def known(outcome: wire.TransactionOutcome) -> Outcome:
-    heuristic = {1: "heuristic commit", 2: "heuristic rollback", 3: "heuristic mixed"}
-    if outcome.kind == 1:
+    heuristic = {
+        wire.Heuristic.COMMIT: "heuristic commit",
+        wire.Heuristic.ROLLBACK: "heuristic rollback",
+        wire.Heuristic.MIXED: "heuristic mixed",
+    }
+    if outcome.kind == outcome.COMMITTED:
         return Outcome("committed")
-    if outcome.kind == 2:
+    if outcome.kind == outcome.ROLLED_BACK:
         return Outcome("rolled back", outcome.reason)
-    if outcome.kind == 3:
+    if outcome.kind == outcome.HEURISTIC:
         return Outcome("heuristic", heuristic.get(outcome.heuristic, "heuristic hazard"))
-    return Outcome("forgotten") if outcome.kind == 4 else Outcome("undecided", outcome.reason)
+    return Outcome("forgotten") if outcome.kind == outcome.FORGOTTEN else Outcome("undecided", outcome.reason)

@@ -71,9 +71,9 @@ class Branch(QueueOperations):
         """Prepares the branch durably, so that it can be committed or rolled back even after a crash."""
         with self._turn():
             vote = self._ask(wire.BranchPrepare(self._ended()), wire.Voted).vote
-            if vote == wire.Voted.READ_ONLY:
+            if vote == wire.PrepareVote.READ_ONLY:
                 self._forget(COMMITTED)
-            elif vote != wire.Voted.COMMIT:
+            elif vote != wire.PrepareVote.COMMIT:
                 self._forget(CANNOT_COMMIT)
                 raise RolledBack(CANNOT_COMMIT.reason)
 

@@ -17,12 +17,14 @@ from dataclasses import dataclass
 from typing import Any, Callable, TypeVar
 from urllib.parse import unquote_to_bytes
 
+from . import _frames
 from . import _wire as wire
 from ._addresses import Address, parse
 from ._arguments import as_text
 from ._batches import BatchLimits
 from ._io import Blocking, Broken, Io, Owner, Stream
 from ._members import Members, Unavailable
+from ._protobuf import Malformed, read_varint
 from ._secret_files import KEY, KEY_FILE, access_key
 from ._tls import Distrusted, Trust, is_overloaded
 from .errors import (
@@ -57,7 +59,7 @@ DIRECTORY_SINCE = 12
 CLIENT = "handfast-python 0.1.0"
 
 # Programs compare `Refused.code` with the codes of version 3, which this client spoke first.
-RELEASED_CODES = {23: 8, 25: 8, ACCESS_DENIED: 1}
+RELEASED_CODES = {QUEUE_FULL: wire.Refusal.TOO_MUCH, wire.Refusal.CLOSED: wire.Refusal.TOO_MUCH, ACCESS_DENIED: INVALID}
 
 REFUSALS: dict[int, type[Refused]] = {QUEUE_NOT_FOUND: QueueNotFound, QUEUE_FULL: QueueFull}
 
@@ -399,7 +401,7 @@ class Session:
 
     def keep_alive(self) -> Callable[[], None]:
         """Renews the session's leases in the background (P23), until the returned function is called."""
-        seconds, request = self.welcome.keep_alive_ms / 1000, wire.frames(0, wire.KeepAlive())
+        seconds, request = self.welcome.keep_alive_ms / 1000, _frames.request(0, wire.KeepAlive())
         renewed = time.monotonic()
 
         def renewal() -> bytes | None:
@@ -474,7 +476,7 @@ class Session:
             raise Unreachable(f"the connection to {self.server.url} was lost before")
         request_id = self._next_id
         self._next_id += 1
-        request = wire.frames(request_id, ask)
+        request = _frames.request(request_id, ask)
         if len(request) > REQUEST_BYTES_MAX:
             size = f"{len(request)} bytes, and the limit is {REQUEST_BYTES_MAX}"
             raise Refused(f"the request is too large: it has {size}; send fewer messages at a time", TOO_LARGE)
@@ -517,11 +519,11 @@ class Session:
         try:
             while received:
                 try:
-                    length, begin = wire.read_varint(received, 0)
+                    length, begin = read_varint(received, 0)
                 except IndexError:
                     return
                 if length > ANSWER_BYTES_MAX:
-                    raise wire.Malformed(f"it sent a message of {length} bytes")
+                    raise Malformed(f"it sent a message of {length} bytes")
                 if len(received) < begin + length:
                     return
                 for frame in wire.ServerFrames.decode(bytes(received[begin : begin + length])).frames:
@@ -534,7 +536,7 @@ class Session:
 
     def _answer(self, call: Call) -> wire.Answer | None:
         try:
-            return call.reply.answer() if call.reply else None
+            return _frames.answer(call.reply) if call.reply else None
         except (ValueError, IndexError) as error:
             raise self._unreadable(str(error)) from error
 

@@ -309,7 +309,7 @@ class Work:
                 is_first = not self._branches and not self._remotes and session.version >= EARLY_COMMIT_SINCE
                 known = self.known_resources.get(name) if is_first else None
                 resource = known or (await self._enlist(session, name, until))[0]
-                joining = Joining(self._server.io, resource, transaction.gtrid, self._seconds_left(), until)
+                joining = Joining(self._server.io, resource, transaction.gtrid or "", self._seconds_left(), until)
                 orm = orm_of(connection, self)
                 self._branches[name] = await (orm.join(joining) if orm else join(joining, connection))
                 self._cached = known
@@ -337,7 +337,7 @@ class Work:
                 self._fail_unless_refused(f"enlisting {name}", error)
                 raise
             self._has_participant = True
-            return f"handfast:{transaction.gtrid}:{name}"
+            return f"handfast:{transaction.gtrid or ''}:{name}"
 
     async def begin(self) -> None:
         async with self._turn():
@@ -350,7 +350,7 @@ class Work:
             # The rows of a dependent stay locked until the coordinator knows the outcome.
             self.commits_ahead = False
             try:
-                return (await session.ask(wire.ExportTransaction(transaction.gtrid), wire.Exported)).token
+                return (await session.ask(wire.ExportTransaction(transaction.gtrid or ""), wire.Exported)).token
             except BaseException as error:
                 self._fail_unless_refused("an export", error)
                 raise

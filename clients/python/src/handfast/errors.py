@@ -5,6 +5,8 @@ from __future__ import annotations
 import pickle
 from typing import TYPE_CHECKING, Any, Callable, Literal, NamedTuple
 
+from . import _wire
+
 if TYPE_CHECKING:
     from .messages import Received
 
@@ -68,10 +70,30 @@ class Unreadable(RequestError):
 
 
 # Refusal codes of `handfast.proto`.
-INVALID, COMMIT_UNDER_WAY, UNKNOWN, NOT_LEADER, STOPPING, TOO_LARGE, ACCESS_DENIED = 1, 16, 18, 19, 20, 24, 60
-QUEUE_NOT_FOUND, QUEUE_EXISTS, QUEUE_FULL = 2, 3, 23
-BAD_SIGNATURE, BAD_ENCRYPTION = 64, 65
-_RETRYABLE = {4, 5, 6, 8, 9, 10, 15, UNKNOWN, NOT_LEADER, STOPPING}
+INVALID = _wire.Refusal.INVALID
+QUEUE_NOT_FOUND = _wire.Refusal.QUEUE_NOT_FOUND
+QUEUE_EXISTS = _wire.Refusal.QUEUE_EXISTS
+COMMIT_UNDER_WAY = _wire.Refusal.COMMIT_UNDER_WAY
+UNKNOWN = _wire.Refusal.UNKNOWN
+NOT_LEADER = _wire.Refusal.NOT_LEADER
+STOPPING = _wire.Refusal.STOPPING
+QUEUE_FULL = _wire.Refusal.QUEUE_FULL
+TOO_LARGE = _wire.Refusal.TOO_LARGE
+ACCESS_DENIED = _wire.Refusal.ACCESS_DENIED
+BAD_SIGNATURE = _wire.Refusal.BAD_SIGNATURE
+BAD_ENCRYPTION = _wire.Refusal.BAD_ENCRYPTION
+_RETRYABLE = {
+    _wire.Refusal.SHARING_VIOLATION,
+    _wire.Refusal.TRANSACTION_NOT_ACTIVE,
+    _wire.Refusal.ROLLED_BACK,
+    _wire.Refusal.TOO_MUCH,
+    _wire.Refusal.NO_SPACE,
+    _wire.Refusal.IN_DOUBT,
+    _wire.Refusal.RESOURCE,
+    UNKNOWN,
+    NOT_LEADER,
+    STOPPING,
+}
 
 
 class Refused(RequestError):

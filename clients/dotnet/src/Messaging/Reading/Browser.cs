@@ -11,8 +11,8 @@ internal sealed class Browser(HandfastClient client, string queue, CancellationT
 
     public static long LookupIdOf(ReceivedMessage message)
     {
-        var key = message.Fields.Message(3);
-        return (key.Number(2) << SequenceBits) | key.Number(3);
+        var key = message.Fields.Message(Wire.Received.Key);
+        return (key.Number(Wire.MessageKey.Band) << SequenceBits) | key.Number(Wire.MessageKey.Sequence);
     }
 
     public static string PlaceOf(long lookupId)
@@ -46,26 +46,33 @@ internal sealed class Browser(HandfastClient client, string queue, CancellationT
         }
     }
 
+    public IEnumerable<ReceivedMessage> FindById(string id) =>
+        Find(() => new Proto().ExplicitText(Wire.FindMessages.Id, id));
+
+    public IEnumerable<ReceivedMessage> FindByCorrelationId(string id) =>
+        Find(() => new Proto().ExplicitBytes(Wire.FindMessages.CorrelationId, Bytes.Of(id)));
+
     /// <summary>Lets the server search, by a field of <c>FindMessages.wanted</c>. The results have no bodies.</summary>
-    public IEnumerable<ReceivedMessage> Find(int field, string value)
+    private IEnumerable<ReceivedMessage> Find(Func<Proto> wanted)
     {
         var isJournal = QueuePath.Whole(queue) != queue;
         string? after = null;
         do
         {
-            var request = new Proto()
-                .ExplicitText(field, value).Text(5, QueuePath.Whole(queue)).Text(6, after).Number(7, 100);
+            var request = wanted().Text(Wire.FindMessages.Queue, QueuePath.Whole(queue))
+                .Text(Wire.FindMessages.After, after).Number(Wire.FindMessages.Limit, 100);
             var page = Errors.Run(() => client.Server.AskAsync(Ask.FindMessages, request, token));
-            foreach (var found in page.Messages(1))
+            foreach (var found in page.Messages(Wire.FoundMessages.Messages))
             {
                 // The server also searches the queue's journal and its scheduled messages.
-                var (name, message) = (found.Text(1), ReceivedMessage.WithoutBody(found.Message(2)));
+                var (name, message) = (found.Text(Wire.FoundMessage.Queue),
+                    ReceivedMessage.WithoutBody(found.Message(Wire.FoundMessage.Message)));
                 if ((isJournal ? QueuePath.Whole(name) != name : !name.Contains("+")) && message.HeldBy is null)
                 {
                     yield return message;
                 }
             }
-            after = page.TextOrNull(3);
+            after = page.TextOrNull(Wire.FoundMessages.Next);
         }
         while (after is not null);
     }

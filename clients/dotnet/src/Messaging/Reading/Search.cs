@@ -12,7 +12,7 @@ internal sealed class Search(
         return new(
             $"the id {id}",
             // The server does not search for the ids that messages have brought from MSMQ.
-            browser => (MessageId.Manager(wanted) == Guid.Empty ? [] : browser.Find(1, wanted))
+            browser => (MessageId.Manager(wanted) == Guid.Empty ? [] : browser.FindById(wanted))
                 .Concat(browser.All(withoutBodies: true)),
             message => MessageId.ToHandfast(Message.IdOf(message)) == wanted);
     }
@@ -22,7 +22,7 @@ internal sealed class Search(
         var wanted = MessageId.ToHandfast(Check.NotNull(correlationId, nameof(correlationId)));
         return new(
             $"the correlation id {correlationId}",
-            browser => wanted.Length == 0 ? browser.All(withoutBodies: true) : browser.Find(3, wanted),
+            browser => wanted.Length == 0 ? browser.All(withoutBodies: true) : browser.FindByCorrelationId(wanted),
             message => Bytes.Text(message.CorrelationId) == wanted);
     }
 

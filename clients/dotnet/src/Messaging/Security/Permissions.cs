@@ -22,11 +22,12 @@ internal static class Permissions
     public static void Reset(string queue)
     {
         var server = HandfastSettings.Client.Server;
-        var lines = Errors.Run(() => server.AskAsync(Ask.ShowRights, new Proto().Text(1, queue), default)).Messages(1);
+        var show = new Proto().Text(Wire.ShowRights.Queue, queue);
+        var lines = Errors.Run(() => server.AskAsync(Ask.ShowRights, show, default)).Messages(Wire.RightsLines.Lines);
         foreach (var line in lines)
         {
-            var isOwner = line.Flag(3);
-            TryGrant(queue, line.Text(1), give: isOwner ? All : 0, take: isOwner ? 0 : All);
+            var isOwner = line.Flag(Wire.RightsLine.IsOwner);
+            TryGrant(queue, line.Text(Wire.RightsLine.Name), give: isOwner ? All : 0, take: isOwner ? 0 : All);
         }
     }
 
@@ -63,11 +64,13 @@ internal static class Permissions
         {
             return true;
         }
-        var grant = new Proto().Text(1, queue).Text(2, user).Number(3, (int)give).Number(4, (int)take);
+        var grant = new Proto().Text(Wire.Grant.Queue, queue).Text(Wire.Grant.To, user)
+            .Number(Wire.Grant.Give, (int)give).Number(Wire.Grant.Take, (int)take);
         try
         {
             var server = HandfastSettings.Client.Server;
-            Errors.Run(() => server.AskAsync(Ask.ChangeAccess, new Proto().Message(8, grant), default));
+            Errors.Run(
+                () => server.AskAsync(Ask.ChangeAccess, new Proto().Message(Wire.ChangeAccess.Grant, grant), default));
             return true;
         }
         catch (MessageQueueException error) when (error.IsRefusal(RefusalCode.NotFound))

@@ -47,9 +47,9 @@ final class Bodies {
     private static long upload(Session session, byte[] body) {
         long staged = 0;
         for (int at = 0; at < body.length; at += PART_BYTES) {
-            Encoder part = new Encoder().number(1, staged)
-                .explicitBytes(2, body, at, Math.min(PART_BYTES, body.length - at));
-            staged = session.ask(Ask.STAGE_BODY, part).number(1);
+            Encoder part = new Encoder().number(Wire.StageBody.BODY, staged)
+                .explicitBytes(Wire.StageBody.BYTES, body, at, Math.min(PART_BYTES, body.length - at));
+            staged = session.ask(Ask.STAGE_BODY, part).number(Wire.Staged.BODY);
         }
         return staged;
     }
@@ -60,7 +60,8 @@ final class Bodies {
         }
         ByteBuffer body = ByteBuffer.allocate((int) length);
         for (int number = 0; body.hasRemaining(); number++) {
-            byte[] part = session.ask(Ask.READ_BODY, new Encoder().number(1, id).number(2, number)).bytes(1);
+            Encoder request = new Encoder().number(Wire.ReadBody.BODY, id).number(Wire.ReadBody.PART, number);
+            byte[] part = session.ask(Ask.READ_BODY, request).bytes(Wire.BodyPart.BYTES);
             if (part.length != Math.min(PART_BYTES, body.remaining())) {
                 throw new UnreadableException("a body of " + length + " bytes came with another length");
             }

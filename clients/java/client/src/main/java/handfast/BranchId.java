@@ -18,16 +18,17 @@ final class BranchId implements Xid {
     }
 
     static BranchId of(Fields xid) {
-        return new BranchId((int) xid.number(1), xid.bytes(2), xid.bytes(3));
+        return new BranchId((int) xid.number(Wire.Xid.FORMAT_ID), xid.bytes(Wire.Xid.GTRID), xid.bytes(Wire.Xid.BQUAL));
     }
 
     Encoder encode() {
-        return new Encoder().number(1, Integer.toUnsignedLong(format)).bytes(2, gtrid).bytes(3, bqual);
+        return new Encoder().number(Wire.Xid.FORMAT_ID, Integer.toUnsignedLong(format)).bytes(Wire.Xid.GTRID, gtrid)
+            .bytes(Wire.Xid.BQUAL, bqual);
     }
 
-    /** Returns a request with this xid as its first field. */
-    Encoder request() {
-        return new Encoder().message(1, encode());
+    /** Returns a request with this xid in a field. */
+    Encoder request(Field.Message field) {
+        return new Encoder().message(field, encode());
     }
 
     @Override

@@ -20,8 +20,6 @@ final class BranchResource implements XAResource {
     private static final long TIMEOUT_MARGIN = 10_000;
     private static final int REMEMBERED_MAX = 1_000;
     private static final int RECOVER_PAGE = 1_000;
-    private static final int VOTE_COMMIT = 1;
-    private static final int VOTE_READ_ONLY = 2;
     private static final Verdict BY_MANAGER = new Verdict(Blame.UNKNOWN, "its transaction manager has rolled back");
 
     /** What this session knows about an unprepared branch that it is no longer associated with. */
@@ -182,7 +180,9 @@ final class BranchResource implements XAResource {
     /** Makes one attempt at a rollback. Otherwise the manager's own rollback or the timeout follows. */
     private State abort(BranchId xid) {
         try {
-            server.ask(Ask.BRANCH_ROLLBACK, xid.request().message(2, BY_MANAGER.encode()), Session.PATIENCE);
+            server.ask(Ask.BRANCH_ROLLBACK,
+                xid.request(Wire.BranchRollback.XID).message(Wire.BranchRollback.BLAME, BY_MANAGER.encode()),
+                Session.PATIENCE);
             return State.ROLLED_BACK;
         } catch (RequestException failure) {
             return State.FAILED;
@@ -215,7 +215,8 @@ final class BranchResource implements XAResource {
         checkComplete(xid);
         long vote;
         try {
-            vote = server.ask(Ask.BRANCH_PREPARE, xid.request(), Session.ANSWERED_WITHIN).number(1);
+            vote = server.ask(Ask.BRANCH_PREPARE, xid.request(Wire.BranchPrepare.XID), Session.ANSWERED_WITHIN)
+                .number(Wire.Voted.VOTE);
         } catch (RequestException failure) {
             if (RefusedException.has(failure, RefusedException.NO_SPACE)) {
                 states.put(xid, abort(xid));
@@ -224,23 +225,24 @@ final class BranchResource implements XAResource {
             throw error(failure);
         }
         states.remove(xid);
-        if (vote != VOTE_COMMIT && vote != VOTE_READ_ONLY) {
+        if (vote != Wire.PrepareVote.COMMIT && vote != Wire.PrepareVote.READ_ONLY) {
             throw error(XAException.XA_RBROLLBACK, "the queues cannot commit, and branch " + xid + " is rolled back");
         }
-        return vote == VOTE_COMMIT ? XA_OK : XA_RDONLY;
+        return vote == Wire.PrepareVote.COMMIT ? XA_OK : XA_RDONLY;
     }
 
     @Override
     public void commit(Xid given, boolean onePhase) throws XAException {
         BranchId xid = checked(given);
         if (!onePhase) {
-            complete(Ask.BRANCH_COMMIT, xid.request(), false);
+            complete(Ask.BRANCH_COMMIT, xid.request(Wire.BranchCommit.XID), false);
             return;
         }
         checkComplete(xid);
         State before = states.remove(xid);
         try {
-            server.ask(Ask.BRANCH_COMMIT, xid.request().flag(2, true), Session.ANSWERED_WITHIN);
+            server.ask(Ask.BRANCH_COMMIT, xid.request(Wire.BranchCommit.XID).flag(Wire.BranchCommit.ONE_PHASE, true),
+                Session.ANSWERED_WITHIN);
         } catch (RequestException failure) {
             if (before != null && RefusedException.has(failure, RefusedException.TRANSACTION_NOT_ACTIVE)) {
                 // Nobody has committed the branch before, and managers would report XAER_NOTA as heuristic.
@@ -271,14 +273,16 @@ final class BranchResource implements XAResource {
         }
         State state = states.get(xid);
         if (state != State.ROLLED_BACK) {
-            complete(Ask.BRANCH_ROLLBACK, xid.request().message(2, BY_MANAGER.encode()), state != null);
+            complete(Ask.BRANCH_ROLLBACK,
+                xid.request(Wire.BranchRollback.XID).message(Wire.BranchRollback.BLAME, BY_MANAGER.encode()),
+                state != null);
         }
         states.remove(xid);
     }
 
     @Override
     public void forget(Xid given) throws XAException {
-        complete(Ask.BRANCH_FORGET, checked(given).request(), false);
+        complete(Ask.BRANCH_FORGET, checked(given).request(Wire.BranchForget.XID), false);
     }
 
     /** Repeats a request of phase two until it is answered. {@code mayBeGone}: an unknown branch means success. */
@@ -310,9 +314,11 @@ final class BranchResource implements XAResource {
         List<BranchId> found = new ArrayList<>();
         try {
             for (boolean more = (flags & TMSTARTRSCAN) != 0; more;) {
-                Encoder request = found.isEmpty() ? new Encoder() : found.get(found.size() - 1).request();
-                Fields page = server.ask(Ask.BRANCH_RECOVER, request.number(2, RECOVER_PAGE), Session.ANSWERED_WITHIN);
-                more = found.addAll(page.messages(1).stream().map(BranchId::of).toList());
+                Encoder request =
+                    found.isEmpty() ? new Encoder() : found.get(found.size() - 1).request(Wire.BranchRecover.AFTER);
+                Fields page = server.ask(Ask.BRANCH_RECOVER, request.number(Wire.BranchRecover.LIMIT, RECOVER_PAGE),
+                    Session.ANSWERED_WITHIN);
+                more = found.addAll(page.messages(Wire.Branches.XIDS).stream().map(BranchId::of).toList());
             }
         } catch (RequestException failure) {
             throw error(XAException.XAER_RMFAIL, failure);

@@ -13,44 +13,58 @@ final class Encoder {
     private byte[] data = new byte[64];
     private int size;
 
-    Encoder number(int field, long value) {
+    Encoder number(Field.Number field, long value) {
         return value == 0 ? this : explicitNumber(field, value);
     }
 
-    Encoder explicitNumber(int field, long value) {
-        return varint((long) field << 3).varint(value);
+    Encoder explicitNumber(Field.Number field, long value) {
+        return put(field, value);
     }
 
-    Encoder flag(int field, boolean value) {
-        return number(field, value ? 1 : 0);
+    Encoder flag(Field.Flag field, boolean value) {
+        return value ? put(field, 1) : this;
     }
 
-    Encoder text(int field, String value) {
-        return value == null ? this : bytes(field, value.getBytes(UTF_8));
+    Encoder text(Field.Text field, String value) {
+        return value == null || value.isEmpty() ? this : explicitText(field, value);
     }
 
-    Encoder explicitText(int field, String value) {
-        return explicitBytes(field, value.getBytes(UTF_8));
+    Encoder explicitText(Field.Text field, String value) {
+        byte[] encoded = value.getBytes(UTF_8);
+        return put(field, encoded, 0, encoded.length);
     }
 
-    Encoder bytes(int field, byte[] value) {
+    /** Omits none of the values. */
+    Encoder texts(Field.Text field, String... values) {
+        for (String value : values) {
+            explicitText(field, value);
+        }
+        return this;
+    }
+
+    Encoder bytes(Field.Bytes field, byte[] value) {
         return value == null || value.length == 0 ? this : explicitBytes(field, value);
     }
 
-    Encoder explicitBytes(int field, byte[] value) {
+    Encoder explicitBytes(Field.Bytes field, byte[] value) {
         return explicitBytes(field, value, 0, value.length);
     }
 
-    Encoder explicitBytes(int field, byte[] value, int from, int length) {
-        return varint((long) field << 3 | DELIMITED).varint(length).append(value, from, length);
+    Encoder explicitBytes(Field.Bytes field, byte[] value, int from, int length) {
+        return put(field, value, from, length);
     }
 
     /** Omits only null. */
-    Encoder message(int field, Encoder value) {
-        return value == null ? this : explicitBytes(field, value.data, 0, value.size);
+    Encoder message(Field.Message field, Encoder value) {
+        return value == null ? this : put(field, value.data, 0, value.size);
     }
 
-    Encoder messages(int field, List<Encoder> values) {
+    /** Writes a message that is encoded already. */
+    Encoder encoded(Field.Message field, byte[] value) {
+        return value.length == 0 ? this : put(field, value, 0, value.length);
+    }
+
+    Encoder messages(Field.Message field, List<Encoder> values) {
         values.forEach(value -> message(field, value));
         return this;
     }
@@ -59,6 +73,14 @@ final class Encoder {
     ByteBuffer delimited() {
         Encoder whole = new Encoder().varint(size).append(data, 0, size);
         return ByteBuffer.wrap(whole.data, 0, whole.size);
+    }
+
+    private Encoder put(Field field, long value) {
+        return varint((long) field.number() << 3).varint(value);
+    }
+
+    private Encoder put(Field field, byte[] value, int from, int length) {
+        return varint((long) field.number() << 3 | DELIMITED).varint(length).append(value, from, length);
     }
 
     private Encoder varint(long value) {

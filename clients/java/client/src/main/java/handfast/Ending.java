@@ -73,15 +73,16 @@ final class Ending {
         }
         Outcome told;
         try {
-            request = session.start(Ask.COMMIT, listPrepared(new Encoder().text(1, id), 2).messages(3, sends));
+            Encoder commit = listPrepared(new Encoder().text(Wire.Commit.GTRID, id), Wire.Commit.PREPARED);
+            request = session.start(Ask.COMMIT, commit.messages(Wire.Commit.MESSAGES, sends));
             if (early) {
                 finish();
             }
             Fields answer = session.answer(request, Session.ANSWERED_WITHIN);
-            if (answer.tag() == Ask.Answer.GO && last != null) {
-                return commitAt(last, answer.flag(1));
+            if (answer.is(Wire.Reply.GO) && last != null) {
+                return commitAt(last, answer.flag(Wire.Go.VERIFIES));
             }
-            told = answer.tag() == Ask.Answer.GO ? Outcome.UNDECIDED : Outcome.of(answer);
+            told = answer.is(Wire.Reply.GO) ? Outcome.UNDECIDED : Outcome.of(answer);
         } catch (RequestException error) {
             if (!error.mayHaveHappened() && !RefusedException.has(error, RefusedException.COMMIT_UNDER_WAY)) {
                 throw refused(error);
@@ -108,7 +109,8 @@ final class Ending {
         long until = Clock.now() + Session.PATIENCE;
         Outcome told = Outcome.UNDECIDED;
         try {
-            Encoder report = new Encoder().text(1, id).flag(2, decision.committed());
+            Encoder report = new Encoder().text(Wire.ReportOutcome.GTRID, id)
+                .flag(Wire.ReportOutcome.COMMITTED, decision.committed());
             told = Outcome.of(session.ask(Ask.REPORT_OUTCOME, report, Session.PATIENCE));
         } catch (RequestException error) {
             // A report over another session decides nothing (P11). The coordinator asks the database itself.
@@ -147,7 +149,9 @@ final class Ending {
         rejectIfGivenAway();
         finish();
         try {
-            Encoder finish = listPrepared(new Encoder().text(1, id).number(2, number), 3);
+            Encoder finish =
+                new Encoder().text(Wire.FinishDependent.GTRID, id).number(Wire.FinishDependent.DEPENDENT, number);
+            listPrepared(finish, Wire.FinishDependent.PREPARED);
             session.ask(Ask.FINISH_DEPENDENT, finish, Session.ANSWERED_WITHIN);
             outcome = Outcome.COMMITTED;
         } catch (RequestException error) {
@@ -155,7 +159,7 @@ final class Ending {
         }
     }
 
-    private Encoder listPrepared(Encoder into, int field) {
+    private Encoder listPrepared(Encoder into, Field.Text field) {
         databases.stream().filter(each -> !each.isLast()).forEach(each -> into.text(field, each.name()));
         return into;
     }
@@ -253,7 +257,9 @@ final class Ending {
         }
         if (id != null) {
             try {
-                session.ask(Ask.ROLLBACK, new Encoder().text(1, id).message(2, verdict.encode()), Session.PATIENCE);
+                session.ask(Ask.ROLLBACK,
+                    new Encoder().text(Wire.Rollback.GTRID, id).message(Wire.Rollback.BLAME, verdict.encode()),
+                    Session.PATIENCE);
             } catch (RequestException error) {
                 session.close();
             }

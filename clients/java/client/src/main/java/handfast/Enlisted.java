@@ -15,29 +15,29 @@ import java.util.UUID;
  */
 record Enlisted(Fields resource, Fields xid, String gtrid, long deadline, long waitsEnd) {
     String name() {
-        return resource.text(1);
+        return resource.text(Wire.Resource.NAME);
     }
 
     String kind() {
-        return resource.text(2);
+        return resource.text(Wire.Resource.KIND);
     }
 
     String address() {
-        return resource.text(3);
+        return resource.text(Wire.Resource.ADDRESS);
     }
 
     byte[] resourceId() {
-        return resource.bytes(4);
+        return resource.bytes(Wire.Resource.RESOURCE_ID);
     }
 
     /** Returns the qualified SQL name of one of Handfast's tables. */
     String table(String table) {
-        return resource.has(5) ? resource.text(5) + "." + table : table;
+        return resource.has(Wire.Resource.SCHEMA) ? resource.text(Wire.Resource.SCHEMA) + "." + table : table;
     }
 
     /** Returns the 40 bytes of the transaction's ID, as marker rows have them. */
     byte[] gtridBytes() {
-        return xid.bytes(2);
+        return xid.bytes(Wire.Xid.GTRID);
     }
 
     /** Returns the name under which PostgreSQL or a participant prepares the branch. */

@@ -23,7 +23,8 @@ public final class ExclusiveReader implements AutoCloseable {
     static ExclusiveReader open(Server server, String queue, long waitMs) {
         Session session = server.session();
         try {
-            Encoder request = new Encoder().text(1, queue).number(2, waitMs);
+            Encoder request =
+                new Encoder().text(Wire.OpenExclusive.QUEUE, queue).number(Wire.OpenExclusive.WAIT_MS, waitMs);
             if (session.askWhile(Ask.OPEN_EXCLUSIVE, request, Clock.FOREVER, () -> true) == null) {
                 throw new WaitInterruptedException();
             }
@@ -36,7 +37,7 @@ public final class ExclusiveReader implements AutoCloseable {
     }
 
     private static void renew(Session session) {
-        long interval = session.welcome().number(4);
+        long interval = session.welcome().number(Wire.Welcome.KEEP_ALIVE_MS);
         try {
             while (!session.isClosed()) {
                 long renewedAt = Clock.now();
@@ -91,7 +92,7 @@ public final class ExclusiveReader implements AutoCloseable {
     @Override
     public void close() {
         try {
-            lend().ask(Ask.CLOSE_EXCLUSIVE, new Encoder().text(1, queue), Session.PATIENCE);
+            lend().ask(Ask.CLOSE_EXCLUSIVE, new Encoder().text(Wire.CloseExclusive.QUEUE, queue), Session.PATIENCE);
         } catch (IllegalStateException | RequestException ignored) {
             // The lease ends when the server sees the disconnect.
         } finally {

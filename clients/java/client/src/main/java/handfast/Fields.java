@@ -12,11 +12,11 @@ final class Fields {
     private static final byte[] NOTHING = {};
 
     /** A number has no content. */
-    private record Field(int tag, long number, int from, int length) { }
+    private record Entry(int tag, long number, int from, int length) { }
 
     private final int tag;
     private final byte[] data;
-    private final List<Field> fields = new ArrayList<>();
+    private final List<Entry> fields = new ArrayList<>();
     private final int end;
     private int at;
 
@@ -43,63 +43,71 @@ final class Fields {
             if (size < 0 || size > end - at) {
                 throw malformed();
             }
-            fields.add(new Field((int) (key >>> 3), number, at, (int) size));
+            fields.add(new Entry((int) (key >>> 3), number, at, (int) size));
             at += (int) size;
         }
     }
 
-    /** Returns the number of the field that has held this message. For a response, that is its kind. */
-    int tag() {
-        return tag;
+    /** Returns whether this field has held the message. For a response, that is its kind. */
+    boolean is(Field.Message field) {
+        return tag == field.number();
     }
 
-    boolean has(int field) {
+    boolean has(Field field) {
         return find(field) != null;
     }
 
-    long number(int field) {
-        Field found = find(field);
-        return found == null ? 0 : found.number;
+    long number(Field.Number field) {
+        return numberOf(field);
     }
 
-    boolean flag(int field) {
-        return number(field) != 0;
+    int signed(Field.Signed field) {
+        int zigzag = (int) numberOf(field);
+        return (zigzag >>> 1) ^ -(zigzag & 1);
+    }
+
+    boolean flag(Field.Flag field) {
+        return numberOf(field) != 0;
     }
 
     /** Returns null if the field is absent. */
-    Instant time(int field) {
+    Instant time(Field.Number field) {
         return has(field) ? Instant.ofEpochMilli(number(field)) : null;
     }
 
-    String text(int field) {
-        Field found = find(field);
+    String text(Field.Text field) {
+        Entry found = find(field);
         return found == null ? "" : new String(data, found.from, found.length, UTF_8);
     }
 
-    String textOrNull(int field) {
+    String textOrNull(Field.Text field) {
         String text = text(field);
         return text.isEmpty() ? null : text;
     }
 
-    List<String> texts(int field) {
-        return fields.stream().filter(each -> each.tag == field)
+    List<String> texts(Field.Text field) {
+        return fields.stream().filter(each -> each.tag == field.number())
             .map(each -> new String(data, each.from, each.length, UTF_8)).toList();
     }
 
-    byte[] bytes(int field) {
-        Field found = find(field);
-        return found == null ? NOTHING : Arrays.copyOfRange(data, found.from, found.from + found.length);
+    byte[] bytes(Field.Bytes field) {
+        return bytesOf(field);
     }
 
-    Fields message(int field) {
-        Field found = find(field);
+    /** Returns a message without reading it. */
+    byte[] encoded(Field.Message field) {
+        return bytesOf(field);
+    }
+
+    Fields message(Field.Message field) {
+        Entry found = find(field);
         return found == null ? new Fields(NOTHING) : parse(found);
     }
 
-    List<Fields> messages(int field) {
+    List<Fields> messages(Field.Message field) {
         List<Fields> found = new ArrayList<>();
-        for (Field each : fields) {
-            if (each.tag == field) {
+        for (Entry each : fields) {
+            if (each.tag == field.number()) {
                 found.add(parse(each));
             }
         }
@@ -114,13 +122,23 @@ final class Fields {
         return parse(fields.get(0));
     }
 
-    private Fields parse(Field field) {
+    private long numberOf(Field field) {
+        Entry found = find(field);
+        return found == null ? 0 : found.number;
+    }
+
+    private byte[] bytesOf(Field field) {
+        Entry found = find(field);
+        return found == null ? NOTHING : Arrays.copyOfRange(data, found.from, found.from + found.length);
+    }
+
+    private Fields parse(Entry field) {
         return new Fields(field.tag, data, field.from, field.length);
     }
 
-    private Field find(int field) {
+    private Entry find(Field field) {
         for (int index = fields.size() - 1; index >= 0; index--) {
-            if (fields.get(index).tag == field) {
+            if (fields.get(index).tag == field.number()) {
                 return fields.get(index);
             }
         }

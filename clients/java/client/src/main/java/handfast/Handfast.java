@@ -209,7 +209,8 @@ public final class Handfast implements AutoCloseable {
 
     /** Creates a queue. Settings are written as on the command line: {@code Map.of("max-attempts", "3")}. */
     public void createQueue(String name, Map<String, String> settings) {
-        Encoder request = naming(name).messages(2, QueueInfo.encode(settings)).flag(3, true);
+        Encoder request = naming(Wire.SetQueue.NAME, name).messages(Wire.SetQueue.SETTINGS, QueueInfo.encode(settings))
+            .flag(Wire.SetQueue.CREATE, true);
         change(Ask.SET_QUEUE, request, "the queue may have been created");
     }
 
@@ -230,7 +231,8 @@ public final class Handfast implements AutoCloseable {
 
     /** Changes these settings of a queue, and leaves the others. */
     public void setQueue(String name, Map<String, String> settings) {
-        ask(Ask.SET_QUEUE, naming(name).messages(2, QueueInfo.encode(settings)));
+        ask(Ask.SET_QUEUE,
+            naming(Wire.SetQueue.NAME, name).messages(Wire.SetQueue.SETTINGS, QueueInfo.encode(settings)));
     }
 
     /** Deletes a queue, and dead-letters its messages. */
@@ -240,13 +242,15 @@ public final class Handfast implements AutoCloseable {
 
     /** Deletes a queue. With {@code discard}, its messages and its journal are deleted too. */
     public void deleteQueue(String name, boolean discard) {
-        Encoder request = naming(name).flag(2, discard).flag(3, discard);
+        Encoder request = naming(Wire.DeleteQueue.NAME, name).flag(Wire.DeleteQueue.DISCARD, discard)
+            .flag(Wire.DeleteQueue.JOURNAL, discard);
         change(Ask.DELETE_QUEUE, request, "the queue may have been deleted");
     }
 
     /** Deletes the messages of a queue, and returns their number. */
     public long purgeQueue(String name) {
-        return change(Ask.PURGE_QUEUE, naming(name), "the queue may have been purged").number(1);
+        return change(Ask.PURGE_QUEUE, naming(Wire.PurgeQueue.NAME, name), "the queue may have been purged")
+            .number(Wire.Purged.REMOVED);
     }
 
     /** Returns a queue or topic. The server refuses an unknown one with {@link RefusedException#QUEUE_NOT_FOUND}. */
@@ -256,7 +260,7 @@ public final class Handfast implements AutoCloseable {
 
     /** Returns the queues and topics that the user may see. */
     public List<QueueInfo> queues() {
-        return ask(Ask.LIST_QUEUES, new Encoder()).messages(1).stream().map(QueueInfo::of).toList();
+        return ask(Ask.LIST_QUEUES, new Encoder()).messages(Wire.Queues.QUEUES).stream().map(QueueInfo::of).toList();
     }
 
     /**
@@ -264,17 +268,17 @@ public final class Handfast implements AutoCloseable {
      * {@code "priority>=5"}. Another call for the same pair adds an alternative.
      */
     public void subscribe(String topic, String queue, String... conditions) {
-        ask(Ask.SUBSCRIBE, Subscription.request(topic, queue, conditions));
+        ask(Ask.SUBSCRIBE, Subscription.subscribe(topic, queue, conditions));
     }
 
     /** Subscribes a local topic to {@code TOPIC@REMOTE}, for the messages that its own subscribers want. */
     public void subscribeOnDemand(String topic, String ownTopic) {
-        ask(Ask.SUBSCRIBE, Subscription.request(topic, ownTopic).flag(4, true));
+        ask(Ask.SUBSCRIBE, Subscription.subscribe(topic, ownTopic).flag(Wire.Subscribe.ON_DEMAND, true));
     }
 
     /** Removes the alternative with these conditions. Without conditions, ends the whole subscription. */
     public void unsubscribe(String topic, String queue, String... conditions) {
-        change(Ask.UNSUBSCRIBE, Subscription.request(topic, queue, conditions), "the subscription may have ended");
+        change(Ask.UNSUBSCRIBE, Subscription.unsubscribe(topic, queue, conditions), "the subscription may have ended");
     }
 
     /** Returns the subscriptions in which this queue is the topic, and then those in which it is the subscriber. */
@@ -313,7 +317,7 @@ public final class Handfast implements AutoCloseable {
         }
     }
 
-    private static Encoder naming(String queue) {
-        return new Encoder().explicitText(1, QueueNames.one(queue));
+    private static Encoder naming(Field.Text field, String queue) {
+        return new Encoder().explicitText(field, QueueNames.one(queue));
     }
 }

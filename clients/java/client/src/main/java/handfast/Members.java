@@ -51,13 +51,14 @@ final class Members {
     Session connect(Connector connector, boolean hasKey) {
         Session session = isCluster()
             ? new Race(connector, usable(hasKey)).run() : connector.connect(listed.get(0), CONNECT_WITHIN);
-        List<String> members = session.welcome().texts(5);
+        List<String> members = session.welcome().texts(Wire.Welcome.MEMBERS);
         if (isCluster() || !members.isEmpty()) {
             cluster = session.managerId();
         }
         learned = members.stream().limit(Address.LIST_MAX).map(session.address()::named)
             .filter(each -> each != null && !listed.contains(each)).distinct().toList();
-        Address leader = session.welcome().has(6) ? session.address().named(session.welcome().text(6)) : null;
+        Address leader = session.welcome().has(Wire.Welcome.LEADER)
+            ? session.address().named(session.welcome().text(Wire.Welcome.LEADER)) : null;
         if (leader == null || !usable(hasKey).contains(leader)) {
             return session;
         }
@@ -164,7 +165,7 @@ final class Members {
         }
 
         private synchronized void succeeded(Session session) {
-            if (cluster != null || session.welcome().has(5)) {
+            if (cluster != null || session.welcome().has(Wire.Welcome.MEMBERS)) {
                 close(winner.complete(session) ? null : session);
                 return;
             }

@@ -18,8 +18,6 @@ public final class Message {
     static final int PRIORITY_DEFAULT = 3;
 
     private static final int KEY_BYTES_MAX = 128;
-    private static final int DELIVER_AFTER = 5;
-    private static final int DELIVER_AT = 6;
 
     private byte[] body;
     private String label = "";
@@ -30,7 +28,7 @@ public final class Message {
     private boolean dropExpired;
     private Map<String, byte[]> headers = Map.of();
     private String key;
-    private int deliverField;
+    private Field.Number deliverField;
     private long deliverMs;
     private int acknowledge;
     private String acknowledgeTo;
@@ -121,12 +119,12 @@ public final class Message {
 
     /** Schedules the message for this long after its send, by the server's clock. */
     public Message withDelay(Duration value) {
-        return scheduled(DELIVER_AFTER, Clock.waitMs(value));
+        return scheduled(Wire.NewMessage.DELIVER_AFTER_MS, Clock.waitMs(value));
     }
 
     /** Schedules the message for this time. */
     public Message withDeliveryTime(Instant value) {
-        return scheduled(DELIVER_AT, Math.max(0, value.toEpochMilli()));
+        return scheduled(Wire.NewMessage.DELIVER_AT_MS, Math.max(0, value.toEpochMilli()));
     }
 
     /** Asks for an acknowledgment in {@code queue}, a queue of this server, for each of these events. */
@@ -230,7 +228,7 @@ public final class Message {
         });
     }
 
-    private Message scheduled(int field, long millis) {
+    private Message scheduled(Field.Number field, long millis) {
         return with(copy -> {
             copy.deliverField = field;
             copy.deliverMs = millis;
@@ -288,14 +286,17 @@ public final class Message {
 
     /** Returns the {@code NewMessage}. It has the body itself if {@code staged} is 0. */
     Encoder encode(Session session, String queue, long staged) {
-        Encoder properties = new Encoder().text(1, label).bytes(2, correlationId).text(3, responseQueue)
-            .explicitNumber(4, priority).flag(6, dropExpired);
+        Encoder properties = new Encoder().text(Wire.Properties.LABEL, label)
+            .bytes(Wire.Properties.CORRELATION_ID, correlationId).text(Wire.Properties.RESPONSE_QUEUE, responseQueue)
+            .explicitNumber(Wire.Properties.PRIORITY, priority).flag(Wire.Properties.DROP_EXPIRED, dropExpired);
         if (timeToBeReceivedMs != null) {
-            properties.explicitNumber(5, timeToBeReceivedMs);
+            properties.explicitNumber(Wire.Properties.TIME_TO_BE_RECEIVED_MS, timeToBeReceivedMs);
         }
-        headers.forEach((name, value) -> properties.message(7, new Encoder().text(1, name).bytes(2, value)));
-        Encoder message = new Encoder().text(1, queue).message(2, properties).text(7, key);
-        if (deliverField != 0) {
+        headers.forEach((name, value) -> properties.message(
+            Wire.Properties.EXTENSION, new Encoder().text(Wire.Header.NAME, name).bytes(Wire.Header.VALUE, value)));
+        Encoder message = new Encoder().text(Wire.NewMessage.QUEUE, queue)
+            .message(Wire.NewMessage.PROPERTIES, properties).text(Wire.NewMessage.ORDER_KEY, key);
+        if (deliverField != null) {
             message.explicitNumber(deliverField, deliverMs);
         }
         if (traceTo != null) {
@@ -304,10 +305,14 @@ public final class Message {
         boolean hasReports = acknowledge != 0 || traceTo != null;
         if (hasReports || timeToReachQueueMs != null || journal || deadLetterAtSource || awaited) {
             session.require(Session.DELIVERY_SINCE, "acknowledgments and other delivery options");
-            Encoder options = new Encoder().number(1, acknowledge).text(2, acknowledgeTo).flag(4, journal)
-                .flag(5, deadLetterAtSource).flag(6, awaited).text(7, traceTo);
-            message.message(8, timeToReachQueueMs == null ? options : options.explicitNumber(3, timeToReachQueueMs));
+            Encoder options = new Encoder().number(Wire.DeliveryOptions.ACKNOWLEDGE, acknowledge)
+                .text(Wire.DeliveryOptions.ACKNOWLEDGE_TO, acknowledgeTo).flag(Wire.DeliveryOptions.JOURNAL, journal)
+                .flag(Wire.DeliveryOptions.DEAD_LETTER_AT_SOURCE, deadLetterAtSource)
+                .flag(Wire.DeliveryOptions.AWAIT_REACHED, awaited).text(Wire.DeliveryOptions.TRACE_TO, traceTo);
+            message.message(Wire.NewMessage.OPTIONS, timeToReachQueueMs == null
+                ? options : options.explicitNumber(Wire.DeliveryOptions.TIME_TO_REACH_QUEUE_MS, timeToReachQueueMs));
         }
-        return staged == 0 ? message.explicitBytes(3, body) : message.number(4, staged);
+        return staged == 0
+            ? message.explicitBytes(Wire.NewMessage.BODY, body) : message.number(Wire.NewMessage.STAGED_BODY, staged);
     }
 }

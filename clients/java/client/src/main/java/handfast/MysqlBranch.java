@@ -127,7 +127,7 @@ final class MysqlBranch extends DatabaseBranch {
     private String xa(String entry) {
         return RECIPE.text("xa." + entry).replace("{xid}", RECIPE.text("xa.xid"))
             .replace("{gtrid}", HexFormat.of().formatHex(enlisted.gtridBytes()))
-            .replace("{bqual}", HexFormat.of().formatHex(enlisted.xid().bytes(3)));
+            .replace("{bqual}", HexFormat.of().formatHex(enlisted.xid().bytes(Wire.Xid.BQUAL)));
     }
 
     private String onMarker(String entry) {

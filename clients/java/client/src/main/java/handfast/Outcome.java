@@ -25,22 +25,28 @@ public record Outcome(State state, String reason) {
     }
 
     static Outcome ask(Server server, String id, long waitMs) {
-        Encoder request = new Encoder().text(1, id).number(2, Math.max(0, Math.min(WAIT_MS, waitMs)));
+        Encoder request = new Encoder().text(Wire.AskOutcome.GTRID, id)
+            .number(Wire.AskOutcome.WAIT_MS, Math.max(0, Math.min(WAIT_MS, waitMs)));
         return of(server.ask(Ask.ASK_OUTCOME, request, 2 * WAIT_MS));
     }
 
     static Outcome of(Fields answer) {
-        return switch ((int) answer.number(1)) {
-            case 1 -> COMMITTED;
-            case 2 -> new Outcome(State.ROLLED_BACK, answer.text(2));
-            case 3 -> new Outcome(State.HEURISTIC, switch ((int) answer.number(3)) {
-                case 1 -> "heuristic commit";
-                case 2 -> "heuristic rollback";
-                case 3 -> "heuristic mixed";
-                default -> "heuristic hazard";
-            });
-            case 4 -> new Outcome(State.FORGOTTEN, "");
-            default -> new Outcome(State.UNDECIDED, answer.text(2));
+        return switch ((int) answer.number(Wire.TransactionOutcome.KIND)) {
+            case Wire.TransactionOutcomeKind.COMMITTED -> COMMITTED;
+            case Wire.TransactionOutcomeKind.ROLLED_BACK ->
+                new Outcome(State.ROLLED_BACK, answer.text(Wire.TransactionOutcome.REASON));
+            case Wire.TransactionOutcomeKind.HEURISTIC -> new Outcome(State.HEURISTIC, heuristic(answer));
+            case Wire.TransactionOutcomeKind.FORGOTTEN -> new Outcome(State.FORGOTTEN, "");
+            default -> new Outcome(State.UNDECIDED, answer.text(Wire.TransactionOutcome.REASON));
+        };
+    }
+
+    private static String heuristic(Fields answer) {
+        return switch ((int) answer.number(Wire.TransactionOutcome.HEURISTIC)) {
+            case Wire.Heuristic.COMMIT -> "heuristic commit";
+            case Wire.Heuristic.ROLLBACK -> "heuristic rollback";
+            case Wire.Heuristic.MIXED -> "heuristic mixed";
+            default -> "heuristic hazard";
         };
     }
 }

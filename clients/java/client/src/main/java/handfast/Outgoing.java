@@ -39,7 +39,7 @@ final class Outgoing {
         while (true) {
             requested = false;
             // A refusal discards the staged bodies.
-            Encoder request = head.get().messages(3, Bodies.stage(session, copies));
+            Encoder request = head.get().messages(Wire.Send.MESSAGES, Bodies.stage(session, copies));
             requested = true;
             try {
                 return Sent.of(session.ask(Ask.SEND, request), count()).first(perQueue);
@@ -50,8 +50,9 @@ final class Outgoing {
             }
             requested = false;
             for (Copies each : copies) {
-                Encoder room = new Encoder().text(1, each.queue()).number(2, perQueue).number(3, each.storedBytes())
-                    .number(4, Math.max(1, waitsUntil - Clock.now()));
+                Encoder room = new Encoder().text(Wire.AskRoom.QUEUE, each.queue())
+                    .number(Wire.AskRoom.MESSAGES, perQueue).number(Wire.AskRoom.BYTES, each.storedBytes())
+                    .number(Wire.AskRoom.WAIT_MS, Math.max(1, waitsUntil - Clock.now()));
                 if (session.askWhile(Ask.ASK_ROOM, room, Clock.FOREVER, wanted) == null) {
                     return null;
                 }
@@ -68,10 +69,10 @@ final class Outgoing {
         isOnce = options.once() != null;
         if (isOnce) {
             long patience = server.members().isCluster() ? Session.PATIENCE : 0;
-            return sendIdempotent(server, () -> new Encoder().text(5, options.once()), patience);
+            return sendIdempotent(server, () -> new Encoder().text(Wire.Send.ONCE, options.once()), patience);
         }
         try {
-            return attempt(server, () -> new Encoder().flag(6, options.express()), options.express());
+            return attempt(server, () -> new Encoder().flag(Wire.Send.EXPRESS, options.express()), options.express());
         } catch (RequestException error) {
             advise(error);
             if (options.express() && error instanceof ConnectionLostException) {
@@ -86,7 +87,7 @@ final class Outgoing {
     Sent sendAlone(Session session, String once) {
         isOnce = once != null;
         try {
-            return send(session, () -> new Encoder().text(5, once), () -> true);
+            return send(session, () -> new Encoder().text(Wire.Send.ONCE, once), () -> true);
         } catch (RequestException error) {
             throw once == null ? advise(error) : error;
         }

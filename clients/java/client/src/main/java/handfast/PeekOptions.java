@@ -53,19 +53,24 @@ public final class PeekOptions {
         long until = Clock.now() + waitMs;
         Encoder from = place == null ? null : Received.place(place);
         while (true) {
-            Encoder request = new Encoder().text(1, queue).message(2, from).number(3, max)
-                .number(4, Bodies.BYTES_MAX).flag(5, held);
-            Fields page = session.ask(backward ? Ask.PEEK_BACK : Ask.PEEK, request);
+            Fields page = backward
+                ? session.ask(Ask.PEEK_BACK, new Encoder().text(Wire.PeekBack.QUEUE, queue)
+                    .message(Wire.PeekBack.BEFORE, from).number(Wire.PeekBack.LIMIT, max)
+                    .number(Wire.PeekBack.BODY_BYTES, Bodies.BYTES_MAX).flag(Wire.PeekBack.HELD, held))
+                : session.ask(Ask.PEEK, new Encoder().text(Wire.Peek.QUEUE, queue)
+                    .message(Wire.Peek.AFTER, from).number(Wire.Peek.LIMIT, max)
+                    .number(Wire.Peek.BODY_BYTES, Bodies.BYTES_MAX).flag(Wire.Peek.HELD, held));
             long left = until - Clock.now();
-            if (!page.has(1) && left > 0) {
-                request = new Encoder().text(1, queue).message(2, from).flag(3, held).number(4, left);
+            if (!page.has(Wire.Peeked.MESSAGES) && left > 0) {
+                Encoder request = new Encoder().text(Wire.PeekNext.QUEUE, queue).message(Wire.PeekNext.AFTER, from)
+                    .flag(Wire.PeekNext.HELD, held).number(Wire.PeekNext.WAIT_MS, left);
                 page = session.askWhile(Ask.PEEK_NEXT, request, Clock.FOREVER, () -> true);
                 if (page == null) {
                     throw new WaitInterruptedException();
                 }
             }
             List<Received> found = new ArrayList<>();
-            for (Fields each : page.messages(1)) {
+            for (Fields each : page.messages(Wire.Peeked.MESSAGES)) {
                 try {
                     found.add(Received.read(session, each));
                 } catch (RefusedException error) {
@@ -76,7 +81,7 @@ public final class PeekOptions {
                 }
             }
             // If all messages of a page are gone, an empty list would signal the end of the queue.
-            if (!found.isEmpty() || !page.has(1)) {
+            if (!found.isEmpty() || !page.has(Wire.Peeked.MESSAGES)) {
                 return found;
             }
         }

@@ -28,10 +28,11 @@ public final class Producer {
     Producer(Server server, String name, boolean takeOver) {
         this.server = server;
         this.name = Objects.requireNonNull(name, "name");
-        Fields known = server.ask(Ask.SHOW_PRODUCER, new Encoder().text(1, name), Session.ANSWERED_WITHIN);
-        epoch = known.number(2) + (takeOver ? 1 : 0);
-        next = takeOver ? 0 : known.number(3);
-        mark = takeOver ? 0 : known.number(4);
+        Fields known = server.ask(
+            Ask.SHOW_PRODUCER, new Encoder().text(Wire.ShowProducer.PRODUCER, name), Session.ANSWERED_WITHIN);
+        epoch = known.number(Wire.Producer.EPOCH) + (takeOver ? 1 : 0);
+        next = takeOver ? 0 : known.number(Wire.Producer.NEXT);
+        mark = takeOver ? 0 : known.number(Wire.Producer.MARK);
     }
 
     /** Returns the number of times that the name has been taken over. */
@@ -65,9 +66,12 @@ public final class Producer {
                 throw new IllegalStateException("the last send of producer " + name + " may have taken effect; "
                     + "repeat it, or open the producer again and resume at its next()");
             }
-            Encoder sequence = new Encoder().text(1, name).number(2, epoch).number(3, next).number(4, extended);
+            Encoder sequence = new Encoder().text(Wire.ProducerSequence.PRODUCER, name)
+                .number(Wire.ProducerSequence.EPOCH, epoch).number(Wire.ProducerSequence.SEQUENCE, next)
+                .number(Wire.ProducerSequence.MARK, extended);
             unsettled = extended;
-            Sent sent = outgoing.sendIdempotent(server, () -> new Encoder().message(2, sequence), RETRIED_FOR);
+            Sent sent =
+                outgoing.sendIdempotent(server, () -> new Encoder().message(Wire.Send.PRODUCER, sequence), RETRIED_FOR);
             next += messages.size();
             mark = extended;
             unsettled = 0;

@@ -24,15 +24,15 @@ public record PublicQueue(String name, String machine, String site, String label
         String after = null;
         do {
             Fields page = session.ask(Ask.FIND_QUEUES, query.encode(after));
-            page.messages(1).stream().map(PublicQueue::decode).forEach(found::add);
-            after = page.textOrNull(2);
+            page.messages(Wire.PublicQueues.QUEUES).stream().map(PublicQueue::decode).forEach(found::add);
+            after = page.textOrNull(Wire.PublicQueues.NEXT);
         } while (after != null);
         return found;
     }
 
     private static PublicQueue decode(Fields queue) {
-        int zigzag = (int) queue.number(7);
-        int basePriority = (zigzag >>> 1) ^ -(zigzag & 1);
-        return new PublicQueue(queue.text(1), queue.text(2), queue.text(4), queue.text(5), queue.text(6), basePriority);
+        return new PublicQueue(queue.text(Wire.PublicQueue.NAME), queue.text(Wire.PublicQueue.MACHINE),
+            queue.text(Wire.PublicQueue.SITE), queue.text(Wire.PublicQueue.LABEL), queue.text(Wire.PublicQueue.TYPE),
+            queue.signed(Wire.PublicQueue.BASE_PRIORITY));
     }
 }

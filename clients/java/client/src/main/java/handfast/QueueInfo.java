@@ -35,19 +35,23 @@ public record QueueInfo(String name, long messages, long bytes, long locked, lon
 
     private static Encoder encode(String name, String value) {
         String text = "dead-letter".equals(name) ? QueueNames.one(value) : value;
-        return new Encoder().explicitText(1, name).explicitText(2, text);
+        return new Encoder().explicitText(Wire.Setting.NAME, name).explicitText(Wire.Setting.VALUE, text);
     }
 
     static QueueInfo show(Session session, String name) {
-        return of(session.ask(Ask.SHOW_QUEUE, new Encoder().explicitText(1, name)).message(1));
+        return of(session.ask(Ask.SHOW_QUEUE, new Encoder().explicitText(Wire.ShowQueue.NAME, name))
+            .message(Wire.Queues.QUEUES));
     }
 
     static QueueInfo of(Fields queue) {
         Map<String, String> settings = new LinkedHashMap<>();
-        queue.messages(11).forEach(setting -> settings.put(setting.text(1), setting.text(2)));
-        return new QueueInfo(queue.text(1), queue.number(2), queue.number(3), queue.number(4), queue.number(5),
-            queue.number(16), queue.number(9), limit(queue.number(6)), limit(queue.number(7)), queue.flag(20),
-            Collections.unmodifiableMap(settings));
+        queue.messages(Wire.Queue.SETTINGS)
+            .forEach(setting -> settings.put(setting.text(Wire.Setting.NAME), setting.text(Wire.Setting.VALUE)));
+        return new QueueInfo(queue.text(Wire.Queue.NAME), queue.number(Wire.Queue.MESSAGES),
+            queue.number(Wire.Queue.BYTES), queue.number(Wire.Queue.LOCKED), queue.number(Wire.Queue.IN_DOUBT),
+            queue.number(Wire.Queue.SCHEDULED), queue.number(Wire.Queue.WAITING_RECEIVES),
+            limit(queue.number(Wire.Queue.MAX_ATTEMPTS)), limit(queue.number(Wire.Queue.MAX_ABANDONED)),
+            queue.flag(Wire.Queue.TEMPORARY), Collections.unmodifiableMap(settings));
     }
 
     private static OptionalInt limit(long value) {

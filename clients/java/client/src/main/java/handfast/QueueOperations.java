@@ -46,7 +46,8 @@ public abstract class QueueOperations {
 
     /** Receives the message at a {@link Received#place} from a peek. The server refuses if it is locked or gone. */
     public final Received receiveAt(String queue, String place) {
-        Encoder request = new Encoder().explicitText(2, QueueNames.one(queue)).message(3, Received.place(place));
+        Encoder request = new Encoder().explicitText(Wire.ReceiveAt.QUEUE, QueueNames.one(queue))
+            .message(Wire.ReceiveAt.PLACE, Received.place(place));
         return work().receiveAt(remote, request);
     }
 
@@ -67,26 +68,30 @@ public abstract class QueueOperations {
     public final String reply(Received request, Message message) {
         Message reply = Objects.requireNonNull(message, "message").asReplyTo(request);
         List<Copies> copies = List.of(new Copies("", List.of(reply)));
-        Fields sent = work().ask(remote, "a reply", Ask.SEND_REPLY,
-            session -> request.reference().messages(4, Bodies.stage(session, copies)));
-        return sent.message(1).textOrNull(1);
+        Fields sent = work().ask(remote, "a reply", Ask.SEND_REPLY, Wire.SendReply.TRANSACTION,
+            session -> request.reference(Wire.SendReply.REQUEST_ID, Wire.SendReply.REQUEST_KEY)
+                .messages(Wire.SendReply.MESSAGE, Bodies.stage(session, copies)));
+        return sent.message(Wire.Sent.IDS).textOrNull(Wire.MessageIds.FIRST);
     }
 
     /** Cancels a scheduled message. The server refuses one that is already due. */
     public final void cancel(String queue, String messageId) {
-        Encoder request = new Encoder().explicitText(2, QueueNames.one(queue)).explicitText(3, messageId);
-        work().ask(remote, "a cancel", Ask.CANCEL_MESSAGE, session -> request);
+        Encoder request = new Encoder().explicitText(Wire.CancelMessage.QUEUE, QueueNames.one(queue))
+            .explicitText(Wire.CancelMessage.ID, messageId);
+        work().ask(remote, "a cancel", Ask.CANCEL_MESSAGE, Wire.CancelMessage.TRANSACTION, session -> request);
     }
 
     /** Moves a message that this transaction has received, instead of consuming it. It keeps its ID and properties. */
     public final void move(Received message, String queue) {
-        Encoder request = message.reference().explicitText(4, QueueNames.one(queue));
-        work().ask(remote, "a move", Ask.MOVE_MESSAGE, session -> request);
+        Encoder request = message.reference(Wire.MoveMessage.ID, Wire.MoveMessage.KEY)
+            .explicitText(Wire.MoveMessage.QUEUE, QueueNames.one(queue));
+        work().ask(remote, "a move", Ask.MOVE_MESSAGE, Wire.MoveMessage.TRANSACTION, session -> request);
     }
 
     /** Dead-letters one message that this transaction has received. The rest of the transaction continues. */
     public final void reject(Received message, String reason) {
-        Encoder request = message.reference().explicitText(5, Verdict.shortened(reason));
-        work().ask(remote, "a reject", Ask.MOVE_MESSAGE, session -> request);
+        Encoder request = message.reference(Wire.MoveMessage.ID, Wire.MoveMessage.KEY)
+            .explicitText(Wire.MoveMessage.REJECTED, Verdict.shortened(reason));
+        work().ask(remote, "a reject", Ask.MOVE_MESSAGE, Wire.MoveMessage.TRANSACTION, session -> request);
     }
 }

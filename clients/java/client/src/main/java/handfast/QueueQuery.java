@@ -38,9 +38,9 @@ public final class QueueQuery {
 
     /** Returns the {@code FindQueues} for the page behind {@code after}, or for the first page if that is null. */
     Encoder encode(String after) {
-        Encoder request = new Encoder().text(1, text).text(5, after);
-        request = type == null ? request : request.explicitText(2, type);
-        request = site == null ? request : request.explicitText(3, site);
-        return machine == null ? request : request.explicitText(4, machine);
+        Encoder request = new Encoder().text(Wire.FindQueues.TEXT, text).text(Wire.FindQueues.AFTER, after);
+        request = type == null ? request : request.explicitText(Wire.FindQueues.TYPE, type);
+        request = site == null ? request : request.explicitText(Wire.FindQueues.SITE, site);
+        return machine == null ? request : request.explicitText(Wire.FindQueues.MACHINE, machine);
     }
 }

@@ -34,23 +34,25 @@ public final class Received {
     private Received(Fields fields, byte[] body) {
         this.fields = fields;
         this.body = body;
-        properties = fields.message(4);
+        properties = fields.message(Wire.Received.PROPERTIES);
     }
 
     /** Downloads the body if it is stored apart. */
     static Received read(Session session, Fields fields) {
-        long apart = fields.number(6);
-        return new Received(fields, apart == 0 ? fields.bytes(5) : Bodies.download(session, apart, fields.number(7)));
+        long apart = fields.number(Wire.Received.APART_BODY);
+        return new Received(fields, apart == 0
+            ? fields.bytes(Wire.Received.BODY)
+            : Bodies.download(session, apart, fields.number(Wire.Received.BODY_LENGTH)));
     }
 
     /** Returns the queue that has or had the message. */
     public String queue() {
-        return fields.text(1);
+        return fields.text(Wire.Received.QUEUE);
     }
 
     /** Returns the ID that the send has returned. */
     public String id() {
-        return fields.text(2);
+        return fields.text(Wire.Received.ID);
     }
 
     /** Returns the whole body. */
@@ -78,96 +80,103 @@ public final class Received {
 
     /** Returns the label, or an empty string. */
     public String label() {
-        return properties.text(1);
+        return properties.text(Wire.Properties.LABEL);
     }
 
     /** Returns the correlation ID, or an empty array. */
     public byte[] correlationId() {
-        return properties.bytes(2);
+        return properties.bytes(Wire.Properties.CORRELATION_ID);
     }
 
     /** Returns the queue to which replies should be sent, or null. */
     public String responseQueue() {
-        return properties.textOrNull(3);
+        return properties.textOrNull(Wire.Properties.RESPONSE_QUEUE);
     }
 
     /** Returns the priority, from 0 (lowest) to 7 (highest). */
     public int priority() {
-        return properties.has(4) ? (int) properties.number(4) : Message.PRIORITY_DEFAULT;
+        return properties.has(Wire.Properties.PRIORITY)
+            ? (int) properties.number(Wire.Properties.PRIORITY) : Message.PRIORITY_DEFAULT;
     }
 
     /** Returns the time to live with which the message was sent, or null. */
     public Duration timeToBeReceived() {
-        return properties.has(5) ? Duration.ofMillis(properties.number(5)) : null;
+        return properties.has(Wire.Properties.TIME_TO_BE_RECEIVED_MS)
+            ? Duration.ofMillis(properties.number(Wire.Properties.TIME_TO_BE_RECEIVED_MS)) : null;
     }
 
     /** Returns a new map of the headers, in their order. */
     public Map<String, byte[]> headers() {
         Map<String, byte[]> headers = new LinkedHashMap<>();
-        properties.messages(7).forEach(header -> headers.put(header.text(1), header.bytes(2)));
+        properties.messages(Wire.Properties.EXTENSION)
+            .forEach(header -> headers.put(header.text(Wire.Header.NAME), header.bytes(Wire.Header.VALUE)));
         return headers;
     }
 
     /** Returns the order key, or null. */
     public String key() {
-        return fields.textOrNull(18);
+        return fields.textOrNull(Wire.Received.ORDER_KEY);
     }
 
     /** Returns the number of failures that the message has caused. */
     public int attempts() {
-        return (int) fields.number(8);
+        return (int) fields.number(Wire.Received.ATTEMPTS);
     }
 
     /** Returns the number of deliveries that failed for an unknown reason, such as a timeout or a disconnect. */
     public int abandoned() {
-        return (int) fields.number(9);
+        return (int) fields.number(Wire.Received.ABANDONED);
     }
 
     /** Returns the time of the send. */
     public Instant sentAt() {
-        return Instant.ofEpochMilli(fields.number(10));
+        return Instant.ofEpochMilli(fields.number(Wire.Received.SENT_AT_MS));
     }
 
     /** Returns when the message arrived in its queue. */
     public Instant arrivedAt() {
-        return Instant.ofEpochMilli(fields.number(11));
+        return Instant.ofEpochMilli(fields.number(Wire.Received.ARRIVED_AT_MS));
     }
 
     /** Returns the time for which the message was scheduled, or null. */
     public Instant deliverAt() {
-        return fields.time(14);
+        return fields.time(Wire.Received.DELIVER_AT_MS);
     }
 
     /** Returns the position in the queue: the priority and a sequence number, such as "3.17". */
     public String place() {
-        Fields place = fields.message(3);
-        return (Message.PRIORITY_MAX - place.number(2)) + "." + place.number(3);
+        Fields place = fields.message(Wire.Received.KEY);
+        return (Message.PRIORITY_MAX - place.number(Wire.MessageKey.BAND)) + "."
+            + place.number(Wire.MessageKey.SEQUENCE);
     }
 
     /** Returns the transaction that has locked a message that was peeked at, or null. */
     public String heldBy() {
-        return fields.textOrNull(15);
+        return fields.textOrNull(Wire.Received.HELD_BY);
     }
 
     /** Returns the topic that has made this copy, or null. */
     public String topic() {
-        return fields.textOrNull(22);
+        return fields.textOrNull(Wire.Received.TOPIC);
     }
 
     /** Returns what an acknowledgment reports, such as "ReachQueue", or null for any other message. */
     public String acknowledgmentClass() {
-        return fields.textOrNull(20);
+        return fields.textOrNull(Wire.Received.ACKNOWLEDGMENT_CLASS);
     }
 
     /** Returns MSMQ's number for the {@link #acknowledgmentClass}, or 0 for any other message. */
     public int classNumber() {
-        return (int) fields.number(21);
+        return (int) fields.number(Wire.Received.CLASS_NUMBER);
     }
 
     /** Returns null unless the message is a dead letter. */
     public DeadLetter deadLetter() {
-        Fields dead = fields.message(12);
-        return fields.has(12) ? new DeadLetter(dead.text(1), dead.text(2), dead.text(3), dead.time(4)) : null;
+        Fields dead = fields.message(Wire.Received.DEAD_LETTER);
+        return fields.has(Wire.Received.DEAD_LETTER)
+            ? new DeadLetter(dead.text(Wire.DeadLetter.QUEUE), dead.text(Wire.DeadLetter.REASON),
+                dead.text(Wire.DeadLetter.ERROR), dead.time(Wire.DeadLetter.DEAD_AT_MS))
+            : null;
     }
 
     /** Returns the ID of the key that the body is encrypted to, or null. */
@@ -221,7 +230,8 @@ public final class Received {
 
     /** Includes the earlier values of a repeated name, which a signature covers too. */
     List<Map.Entry<String, byte[]>> allHeaders() {
-        return properties.messages(7).stream().map(header -> Map.entry(header.text(1), header.bytes(2))).toList();
+        return properties.messages(Wire.Properties.EXTENSION).stream()
+            .map(header -> Map.entry(header.text(Wire.Header.NAME), header.bytes(Wire.Header.VALUE))).toList();
     }
 
     static List<byte[]> valuesOf(List<Map.Entry<String, byte[]>> headers, String name) {
@@ -229,8 +239,8 @@ public final class Received {
     }
 
     /** Returns the fields by which {@code MoveMessage} and {@code SendReply} name this message. */
-    Encoder reference() {
-        return new Encoder().text(2, id()).bytes(3, fields.bytes(3));
+    Encoder reference(Field.Text id, Field.Message key) {
+        return new Encoder().text(id, id()).encoded(key, fields.encoded(Wire.Received.KEY));
     }
 
     /** Returns the {@code MessageKey} of a place. */
@@ -239,7 +249,7 @@ public final class Received {
         if (!found.matches()) {
             throw new IllegalArgumentException("'" + text + "' is not the place of a message, such as 3.17");
         }
-        return new Encoder().number(2, Message.PRIORITY_MAX - Integer.parseInt(found.group(1)))
-            .number(3, Long.parseLong(found.group(2)));
+        return new Encoder().number(Wire.MessageKey.BAND, Message.PRIORITY_MAX - Integer.parseInt(found.group(1)))
+            .number(Wire.MessageKey.SEQUENCE, Long.parseLong(found.group(2)));
     }
 }

@@ -32,21 +32,24 @@ final class RegisteredKeys {
     }
 
     private Known lookUp(String id) {
-        Fields answer = server.ask(Ask.LIST_SIGNING_KEYS, new Encoder().text(1, id), Session.ANSWERED_WITHIN);
-        if (!answer.has(1)) {
+        Fields answer =
+            server.ask(Ask.LIST_SIGNING_KEYS, new Encoder().text(Wire.ListSigningKeys.ID, id), Session.ANSWERED_WITHIN);
+        if (!answer.has(Wire.SigningKeys.KEYS)) {
             throw new BadSignatureException("key " + id + " is not registered");
         }
-        Fields key = answer.message(1);
+        Fields key = answer.message(Wire.SigningKeys.KEYS);
         return new Known(
-            key.text(2), PublicKey.fromDer(key.bytes(3)), key.time(4), Instant.ofEpochMilli(answer.number(2)));
+            key.text(Wire.SigningKey.USER), PublicKey.fromDer(key.bytes(Wire.SigningKey.PUBLIC_KEY)),
+            key.time(Wire.SigningKey.ENDED_AT_MS), Instant.ofEpochMilli(answer.number(Wire.SigningKeys.AS_OF_MS)));
     }
 
     PublicKey recipient(String queue) {
-        Fields answer = server.ask(Ask.SHOW_RECIPIENT, new Encoder().explicitText(1, queue), Session.ANSWERED_WITHIN);
-        if (answer.bytes(1).length == 0) {
+        Fields answer = server.ask(
+            Ask.SHOW_RECIPIENT, new Encoder().explicitText(Wire.ShowRecipient.QUEUE, queue), Session.ANSWERED_WITHIN);
+        if (answer.bytes(Wire.Recipient.PUBLIC_KEY).length == 0) {
             throw new BadEncryptionException(
                 queue + " has no recipient; set one with: handfast queue set " + queue + " --recipient FILE");
         }
-        return PublicKey.fromDer(answer.bytes(1));
+        return PublicKey.fromDer(answer.bytes(Wire.Recipient.PUBLIC_KEY));
     }
 }

@@ -38,7 +38,8 @@ final class RemoteBranch {
                     + "; register it again with: handfast resource add " + name + " --service URL");
             }
             BranchId xid = BranchId.of(enlisted.xid());
-            session.ask(Ask.BRANCH_START, xid.request().number(2, enlisted.leftMs()));
+            session.ask(Ask.BRANCH_START,
+                xid.request(Wire.BranchStart.XID).number(Wire.BranchStart.TIMEOUT_MS, enlisted.leftMs()));
             return new RemoteBranch(name, session, xid);
         } catch (RuntimeException error) {
             session.close();
@@ -51,12 +52,12 @@ final class RemoteBranch {
     }
 
     Work.Target target() {
-        return new Work.Target(session, new Encoder().message(2, xid.encode()));
+        return new Work.Target(session, new Encoder().message(Wire.Transaction.XID, xid.encode()));
     }
 
     /** From now on the branch waits for its coordinator, even if this client is lost. */
     void end() {
-        session.ask(Ask.BRANCH_END, xid.request(), Session.ANSWERED_WITHIN);
+        session.ask(Ask.BRANCH_END, xid.request(Wire.BranchEnd.XID), Session.ANSWERED_WITHIN);
         active = false;
     }
 
@@ -66,7 +67,9 @@ final class RemoteBranch {
         }
         rolledBack = true;
         try {
-            session.ask(Ask.BRANCH_ROLLBACK, xid.request().message(2, verdict.encode()), Session.PATIENCE);
+            session.ask(Ask.BRANCH_ROLLBACK,
+                xid.request(Wire.BranchRollback.XID).message(Wire.BranchRollback.BLAME, verdict.encode()),
+                Session.PATIENCE);
             active = false;
         } catch (RequestException error) {
             session.close();

@@ -17,19 +17,20 @@ final class Requests {
         String id = send(session, queue, message.awaited(), null);
         Fields reached;
         try {
-            Encoder request = new Encoder().text(1, id).number(2, waitMs);
+            Encoder request = new Encoder().text(Wire.AwaitReached.ID, id).number(Wire.AwaitReached.WAIT_MS, waitMs);
             reached = session.askWhile(Ask.AWAIT_REACHED, request, Clock.FOREVER, () -> true);
         } catch (RequestException error) {
             throw error.notRetryable(SENT);
         }
-        if (reached == null || reached.flag(1)) {
+        if (reached == null || reached.flag(Wire.Reached.PENDING)) {
             throw new UndeliveredException(
                 "message " + id + " has not reached " + queue + " yet; it is still on its way", id, null);
         }
-        if (reached.has(2)) {
+        if (reached.has(Wire.Reached.FAILURE)) {
             throw new UndeliveredException(
-                "message " + id + " has not reached " + queue + ": " + reached.text(2) + ": " + reached.text(3),
-                id, reached.text(2));
+                "message " + id + " has not reached " + queue + ": " + reached.text(Wire.Reached.FAILURE) + ": "
+                    + reached.text(Wire.Reached.TEXT),
+                id, reached.text(Wire.Reached.FAILURE));
         }
         return id;
     }

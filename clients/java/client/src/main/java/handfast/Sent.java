@@ -14,18 +14,18 @@ import java.util.List;
 public record Sent(List<String> ids, boolean repeated) {
     static Sent of(Fields answer, int count) {
         List<String> ids = new ArrayList<>(count);
-        for (Fields run : answer.messages(1)) {
-            String first = run.text(1);
+        for (Fields run : answer.messages(Wire.Sent.IDS)) {
+            String first = run.text(Wire.MessageIds.FIRST);
             int ordinal = first.lastIndexOf('-') + 1;
-            for (long step = 0; step < Math.min(run.number(2), count); step++) {
+            for (long step = 0; step < Math.min(run.number(Wire.MessageIds.COUNT), count); step++) {
                 long number = Long.parseUnsignedLong(first.substring(ordinal)) + step;
                 ids.add(first.substring(0, ordinal) + Long.toUnsignedString(number));
             }
         }
-        if (ids.size() != count && !answer.flag(2)) {
+        if (ids.size() != count && !answer.flag(Wire.Sent.REPEATED_SEND)) {
             throw new UnreadableException("a send of " + count + " messages was answered with " + ids.size() + " IDs");
         }
-        return new Sent(Collections.unmodifiableList(ids), answer.flag(2));
+        return new Sent(Collections.unmodifiableList(ids), answer.flag(Wire.Sent.REPEATED_SEND));
     }
 
     /** A send to a list of queues returns the IDs of the first queue. */

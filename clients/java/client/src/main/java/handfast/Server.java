@@ -84,8 +84,8 @@ final class Server {
 
     /** Returns whether both clients reach the same queue manager as the same user. */
     boolean isSameAs(Server other) {
-        return this == other
-            || Objects.equals(key, other.key) && Arrays.equals(welcome().bytes(2), other.welcome().bytes(2));
+        return this == other || Objects.equals(key, other.key)
+            && Arrays.equals(welcome().bytes(Wire.Welcome.MANAGER_ID), other.welcome().bytes(Wire.Welcome.MANAGER_ID));
     }
 
     private Fields welcome() {

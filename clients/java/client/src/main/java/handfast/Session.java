@@ -96,7 +96,8 @@ final class Session {
         String head = response.split("\r\n\r\n", 2)[0];
         checkUpgrade(head);
         link.consume(Math.min(response.length(), head.length() + 4));
-        welcome = ask(Ask.HELLO, new Encoder().number(1, VERSION).text(2, CLIENT), withinMs);
+        welcome =
+            ask(Ask.HELLO, new Encoder().number(Wire.Hello.VERSION, VERSION).text(Wire.Hello.CLIENT, CLIENT), withinMs);
         require(VERSION_MIN, "this client");
     }
 
@@ -141,11 +142,11 @@ final class Session {
     }
 
     byte[] managerId() {
-        return welcome.bytes(2);
+        return welcome.bytes(Wire.Welcome.MANAGER_ID);
     }
 
     long version() {
-        return welcome.number(1);
+        return welcome.number(Wire.Welcome.VERSION);
     }
 
     /** Returns the temporary queue for the replies to this session's requests, and creates it at first. */
@@ -193,7 +194,7 @@ final class Session {
             return result(call);
         }
         try {
-            ask(Ask.STOP_WAITING, new Encoder().number(1, call.id), PATIENCE);
+            ask(Ask.STOP_WAITING, new Encoder().number(Wire.StopWaiting.REQUEST, call.id), PATIENCE);
         } catch (RefusedException tooOld) {
             close();
             return null;
@@ -316,11 +317,11 @@ final class Session {
 
     private void deliver(byte[] message) {
         try {
-            for (Fields frame : new Fields(message).messages(1)) {
+            for (Fields frame : new Fields(message).messages(Wire.ServerFrames.FRAMES)) {
                 for (Iterator<Call> calls = unanswered.iterator(); calls.hasNext();) {
                     Call call = calls.next();
-                    if (call.id == frame.number(1)) {
-                        call.answer = frame.message(2).only();
+                    if (call.id == frame.number(Wire.ServerFrame.ID)) {
+                        call.answer = frame.message(Wire.ServerFrame.REPLY).only();
                         calls.remove();
                     }
                 }
@@ -332,8 +333,8 @@ final class Session {
     }
 
     private Fields result(Call call) {
-        if (call.answer.tag() == Ask.Answer.REFUSAL) {
-            throw refusal((int) call.answer.number(1), call.answer.text(2));
+        if (call.answer.is(Wire.Reply.REFUSAL)) {
+            throw refusal((int) call.answer.number(Wire.Refusal.CODE), call.answer.text(Wire.Refusal.TEXT));
         }
         if (!call.ask.isAnsweredBy(call.answer)) {
             throw unreadable("the response does not suit the request " + call.ask);
@@ -386,7 +387,7 @@ final class Session {
     }
 
     private long heartbeatMs() {
-        return welcome.has(7) ? welcome.number(7) : HEARTBEAT_MS;
+        return welcome.has(Wire.Welcome.HEARTBEAT_MS) ? welcome.number(Wire.Welcome.HEARTBEAT_MS) : HEARTBEAT_MS;
     }
 
     static String reason(IOException error) {

@@ -13,24 +13,30 @@ import java.util.List;
  * @param state such as "active", "suspended" or "remote"
  */
 public record Subscription(String topic, String queue, List<List<String>> filters, String user, String state) {
-    static Encoder request(String topic, String queue, String... conditions) {
-        Encoder request = new Encoder().explicitText(1, QueueNames.one(topic)).explicitText(2, QueueNames.one(queue));
-        for (String condition : conditions) {
-            request.explicitText(3, condition);
-        }
-        return request;
+    static Encoder subscribe(String topic, String queue, String... conditions) {
+        return new Encoder().explicitText(Wire.Subscribe.TOPIC, QueueNames.one(topic))
+            .explicitText(Wire.Subscribe.QUEUE, QueueNames.one(queue)).texts(Wire.Subscribe.CONDITIONS, conditions);
+    }
+
+    static Encoder unsubscribe(String topic, String queue, String... conditions) {
+        return new Encoder().explicitText(Wire.Unsubscribe.TOPIC, QueueNames.one(topic))
+            .explicitText(Wire.Unsubscribe.QUEUE, QueueNames.one(queue)).texts(Wire.Unsubscribe.CONDITIONS, conditions);
     }
 
     static List<Subscription> list(Session session, String queue) {
         List<Subscription> found = new ArrayList<>();
         long after = 0;
         do {
-            Fields page = session.ask(Ask.LIST_SUBSCRIPTIONS, new Encoder().explicitText(1, queue).number(2, after));
-            for (Fields each : page.messages(1)) {
-                List<List<String>> filters = each.messages(3).stream().map(filter -> filter.texts(1)).toList();
-                found.add(new Subscription(each.text(1), each.text(2), filters, each.text(4), each.text(5)));
+            Encoder request = new Encoder().explicitText(Wire.ListSubscriptions.QUEUE, queue)
+                .number(Wire.ListSubscriptions.AFTER, after);
+            Fields page = session.ask(Ask.LIST_SUBSCRIPTIONS, request);
+            for (Fields each : page.messages(Wire.Subscriptions.SUBSCRIPTIONS)) {
+                List<List<String>> filters = each.messages(Wire.Subscription.FILTERS).stream()
+                    .map(filter -> filter.texts(Wire.Filter.CONDITIONS)).toList();
+                found.add(new Subscription(each.text(Wire.Subscription.TOPIC), each.text(Wire.Subscription.QUEUE),
+                    filters, each.text(Wire.Subscription.USER), each.text(Wire.Subscription.STATE)));
             }
-            after = page.number(2);
+            after = page.number(Wire.Subscriptions.NEXT);
         } while (after != 0);
         return found;
     }

@@ -22,7 +22,8 @@ public final class TemporaryQueue implements AutoCloseable {
     }
 
     static String create(Session session, Map<String, String> settings) {
-        return session.ask(Ask.CREATE_TEMPORARY_QUEUE, new Encoder().messages(1, QueueInfo.encode(settings))).text(1);
+        Encoder request = new Encoder().messages(Wire.CreateTemporaryQueue.SETTINGS, QueueInfo.encode(settings));
+        return session.ask(Ask.CREATE_TEMPORARY_QUEUE, request).text(Wire.TemporaryQueue.NAME);
     }
 
     /** Returns the name, which senders and receivers use like that of any queue. */
@@ -35,7 +36,7 @@ public final class TemporaryQueue implements AutoCloseable {
     public void close() {
         if (session.server().owners().remove(session)) {
             try {
-                session.ask(Ask.DELETE_QUEUE, new Encoder().text(1, name), Session.PATIENCE);
+                session.ask(Ask.DELETE_QUEUE, new Encoder().text(Wire.DeleteQueue.NAME, name), Session.PATIENCE);
                 session.server().keep(session);
             } catch (RequestException gone) {
                 session.close();

@@ -106,8 +106,13 @@ record Verdict(Blame blame, String reason) {
             ? new Verdict(Blame.UNKNOWN, "its batch failed: " + reason) : this;
     }
 
-    /** The constants of {@link Blame} are in the order of their numbers on the wire. */
     Encoder encode() {
-        return new Encoder().number(1, blame.ordinal()).text(2, reason);
+        int kind = switch (blame) {
+            case NONE -> Wire.BlameKind.NONE;
+            case MESSAGE -> Wire.BlameKind.MESSAGE;
+            case REJECT -> Wire.BlameKind.REJECT;
+            case UNKNOWN -> Wire.BlameKind.UNKNOWN;
+        };
+        return new Encoder().number(Wire.Blame.KIND, kind).text(Wire.Blame.ERROR, reason);
     }
 }

@@ -89,13 +89,15 @@ final class Work {
             if (wanted.getAsBoolean() && !Thread.currentThread().isInterrupted()) {
                 int count = Math.min(max, server.batchLimits().of(queue));
                 boolean many = count > 1 || options.key() != null;
-                Encoder request = new Encoder().message(1, target.name).text(2, queue).number(5, many ? count : 0)
-                    .bytes(6, options.key());
-                if (target.name == null) {
-                    request.number(3, options.waitMs()).message(4, new Encoder().number(1, timeoutMs));
-                } else {
-                    request.number(3, Math.min(options.waitMs(), left()));
-                }
+                long waitMs = target.name == null ? options.waitMs() : Math.min(options.waitMs(), left());
+                Encoder begin = target.name == null ? new Encoder().number(Wire.Begin.TIMEOUT_MS, timeoutMs) : null;
+                Encoder request = many
+                    ? new Encoder().message(Wire.ReceiveMany.TRANSACTION, target.name)
+                        .text(Wire.ReceiveMany.QUEUE, queue).number(Wire.ReceiveMany.MAX, count)
+                        .bytes(Wire.ReceiveMany.ORDER_KEY, options.key()).number(Wire.ReceiveMany.WAIT_MS, waitMs)
+                        .message(Wire.ReceiveMany.BEGIN, begin)
+                    : new Encoder().message(Wire.Receive.TRANSACTION, target.name).text(Wire.Receive.QUEUE, queue)
+                        .number(Wire.Receive.WAIT_MS, waitMs).message(Wire.Receive.BEGIN, begin);
                 Supplier<Fields> wait =
                     () -> target.session.receiveWhile(many ? Ask.RECEIVE_MANY : Ask.RECEIVE, request, wanted);
                 batch = mustSucceed("a receive", () -> take(target.session, queue,
@@ -112,9 +114,10 @@ final class Work {
     Received receiveAt(String remote, Encoder request) {
         return inTurn(() -> {
             Target target = begin(remote);
-            Fields answer =
-                mayBeRefused("a receive", () -> target.session.ask(Ask.RECEIVE_AT, request.message(1, target.name)));
-            Received message = mustSucceed("a receive", () -> take(target.session, answer.text(1), answer)).get(0);
+            Fields answer = mayBeRefused("a receive",
+                () -> target.session.ask(Ask.RECEIVE_AT, request.message(Wire.ReceiveAt.TRANSACTION, target.name)));
+            Received message =
+                mustSucceed("a receive", () -> take(target.session, answer.text(Wire.Received.QUEUE), answer)).get(0);
             checkNotEnding("receive");
             return message;
         });
@@ -129,15 +132,16 @@ final class Work {
             returnSession.accept(session);
             session = null;
         }
-        if (answer == null || answer.tag() == Ask.Answer.NO_MESSAGE) {
+        if (answer == null || answer.is(Wire.Reply.NO_MESSAGE)) {
             return List.of();
         }
-        boolean many = answer.tag() == Ask.Answer.RECEIVED_MANY;
+        boolean many = answer.is(Wire.Reply.RECEIVED_MANY);
         if (name == null) {
-            begun(answer.message(many ? 2 : 13).text(1), timeoutMs);
+            Fields begun = answer.message(many ? Wire.ReceivedMany.BEGUN : Wire.Received.BEGUN);
+            begun(begun.text(Wire.Begun.GTRID), timeoutMs);
         }
         List<Received> batch = new ArrayList<>();
-        for (Fields each : many ? answer.messages(1) : List.of(answer)) {
+        for (Fields each : many ? answer.messages(Wire.ReceivedMany.MESSAGES) : List.of(answer)) {
             Received message = Received.read(from, each);
             receivedBytes += message.body().length;
             hasCiphertext |= !Received.valuesOf(message.allHeaders(), Encryption.HEADER).isEmpty();
@@ -158,8 +162,8 @@ final class Work {
         return inTurn(() -> {
             Target target = begin(remote);
             outgoing.giveUpAt(waitsEnd());
-            Sent sent = mayBeRefused("a send",
-                () -> outgoing.send(target.session, () -> new Encoder().message(1, target.name), () -> !ending));
+            Supplier<Encoder> head = () -> new Encoder().message(Wire.Send.TRANSACTION, target.name);
+            Sent sent = mayBeRefused("a send", () -> outgoing.send(target.session, head, () -> !ending));
             if (sent == null) {
                 checkNotEnding("send");
                 throw fail("a send", new WaitInterruptedException());
@@ -196,17 +200,18 @@ final class Work {
     }
 
     private void flush() {
-        session.ask(Ask.SEND, new Encoder().message(1, name).messages(3, lastSends));
+        session.ask(
+            Ask.SEND, new Encoder().message(Wire.Send.TRANSACTION, name).messages(Wire.Send.MESSAGES, lastSends));
         lastSends.clear();
         lastSendsBytes = 0;
     }
 
-    /** Sends a request whose first field is the transaction. */
-    Fields ask(String remote, String call, Ask ask, Function<Session, Encoder> request) {
+    /** Sends a request with the transaction in the field {@code transaction}. */
+    Fields ask(String remote, String call, Ask ask, Field.Message transaction, Function<Session, Encoder> request) {
         return inTurn(() -> {
             Target target = begin(remote);
             return mayBeRefused(
-                call, () -> target.session.ask(ask, request.apply(target.session).message(1, target.name)));
+                call, () -> target.session.ask(ask, request.apply(target.session).message(transaction, target.name)));
         });
     }
 
@@ -240,7 +245,8 @@ final class Work {
 
     private Enlisted enlistAtCoordinator(String resource) {
         long until = waitsEnd();
-        Encoder request = new Encoder().text(1, id).text(2, resource).number(3, dependent);
+        Encoder request = new Encoder().text(Wire.Enlist.GTRID, id).text(Wire.Enlist.RESOURCE, resource)
+            .number(Wire.Enlist.DEPENDENT, dependent);
         Fields answer;
         try {
             answer = session.askWhile(Ask.ENLIST, request, Math.max(WAIT_MARGIN, until - Clock.now()), () -> !ending);
@@ -252,7 +258,8 @@ final class Work {
             throw Thread.currentThread().isInterrupted() ? new WaitInterruptedException()
                 : new JoinException(resource + " takes no more transactions for now", true, null);
         }
-        return new Enlisted(answer.message(2), answer.message(1), id, deadline, until);
+        return new Enlisted(
+            answer.message(Wire.Enlisted.RESOURCE), answer.message(Wire.Enlisted.XID), id, deadline, until);
     }
 
     String export() {
@@ -261,22 +268,25 @@ final class Work {
                 throw new IllegalStateException("only the owner exports; ask it for another token");
             }
             begin(null);
+            Encoder export = new Encoder().text(Wire.ExportTransaction.GTRID, id);
             return mayBeRefused(
-                "the export", () -> session.ask(Ask.EXPORT_TRANSACTION, new Encoder().text(1, id)).text(1));
+                "the export", () -> session.ask(Ask.EXPORT_TRANSACTION, export).text(Wire.Exported.TOKEN));
         });
     }
 
     void joinTransaction(String token) {
-        Fields joined = associate(Ask.JOIN_TRANSACTION, new Encoder().text(1, token));
-        dependent = joined.number(2);
-        begun(joined.text(1), joined.number(3));
+        Fields joined = associate(Ask.JOIN_TRANSACTION, new Encoder().text(Wire.JoinTransaction.TOKEN, token));
+        dependent = joined.number(Wire.JoinedTransaction.DEPENDENT);
+        begun(joined.text(Wire.JoinedTransaction.GTRID), joined.number(Wire.JoinedTransaction.REMAINING_MS));
     }
 
     /** Starts or joins a branch of another manager's transaction. Until its end, it depends on this session. */
     void startBranch(Ask ask, BranchId xid) {
         boolean starts = ask == Ask.BRANCH_START;
-        associate(ask, xid.request().number(2, starts ? timeoutMs : 0));
-        name = new Encoder().message(2, xid.encode());
+        associate(ask, starts
+            ? xid.request(Wire.BranchStart.XID).number(Wire.BranchStart.TIMEOUT_MS, timeoutMs)
+            : xid.request(Wire.BranchJoin.XID));
+        name = new Encoder().message(Wire.Transaction.XID, xid.encode());
         // The timeout of a joined branch is not known here. The server ends a waiting receive when it is up.
         deadline = Clock.now() + (starts ? timeoutMs : BRANCH_TIMEOUT_MAX);
     }
@@ -298,7 +308,7 @@ final class Work {
             if (fault != null) {
                 throw rolledBack("the branch can only be rolled back");
             }
-            session.ask(Ask.BRANCH_END, xid.request(), Session.ANSWERED_WITHIN);
+            session.ask(Ask.BRANCH_END, xid.request(Wire.BranchEnd.XID), Session.ANSWERED_WITHIN);
             over = true;
             returnSession.accept(session);
         } finally {
@@ -311,7 +321,9 @@ final class Work {
         lastTurn();
         try {
             over = true;
-            session.ask(Ask.BRANCH_ROLLBACK, xid.request().message(2, verdict.encode()), Session.PATIENCE);
+            session.ask(Ask.BRANCH_ROLLBACK,
+                xid.request(Wire.BranchRollback.XID).message(Wire.BranchRollback.BLAME, verdict.encode()),
+                Session.PATIENCE);
             return true;
         } catch (RequestException error) {
             session.close();
@@ -443,8 +455,8 @@ final class Work {
     private Target begin(String remote) {
         enter();
         if (name == null) {
-            Encoder request = new Encoder().number(1, timeoutMs);
-            begun(mustSucceed("the begin", () -> session.ask(Ask.BEGIN, request)).text(1), timeoutMs);
+            Encoder request = new Encoder().number(Wire.Begin.TIMEOUT_MS, timeoutMs);
+            begun(mustSucceed("the begin", () -> session.ask(Ask.BEGIN, request)).text(Wire.Begun.GTRID), timeoutMs);
         }
         if (remote == null) {
             return new Target(session, name);
@@ -458,7 +470,7 @@ final class Work {
 
     private void begun(String gtrid, long remainingMs) {
         id = gtrid;
-        name = new Encoder().text(1, gtrid);
+        name = new Encoder().text(Wire.Transaction.GTRID, gtrid);
         deadline = Clock.now() + remainingMs;
     }
 

@@ -89,14 +89,18 @@ class CryptoTest {
 
     private static Received message(JsonObject vector) {
         JsonObject given = vector.getAsJsonObject("message");
-        Encoder properties = new Encoder().text(1, text(given, "label")).bytes(2, bytes(given.get("correlation_id")))
-            .text(3, text(given, "response_queue")).explicitNumber(4, given.get("priority").getAsInt());
+        Encoder properties = new Encoder().text(Wire.Properties.LABEL, text(given, "label"))
+            .bytes(Wire.Properties.CORRELATION_ID, bytes(given.get("correlation_id")))
+            .text(Wire.Properties.RESPONSE_QUEUE, text(given, "response_queue"))
+            .explicitNumber(Wire.Properties.PRIORITY, given.get("priority").getAsInt());
         for (JsonElement header : given.getAsJsonArray("headers")) {
-            properties.message(7, new Encoder().text(1, header.getAsJsonArray().get(0).getAsString())
-                .bytes(2, bytes(header.getAsJsonArray().get(1))));
+            properties.message(Wire.Properties.EXTENSION,
+                new Encoder().text(Wire.Header.NAME, header.getAsJsonArray().get(0).getAsString())
+                .bytes(Wire.Header.VALUE, bytes(header.getAsJsonArray().get(1))));
         }
-        ByteBuffer encoded = new Encoder().text(1, text(vector, "queue")).message(4, properties)
-            .bytes(5, bytes(given.get("body"))).text(18, text(given, "key")).delimited();
+        ByteBuffer encoded = new Encoder().text(Wire.Received.QUEUE, text(vector, "queue"))
+            .message(Wire.Received.PROPERTIES, properties).bytes(Wire.Received.BODY, bytes(given.get("body")))
+            .text(Wire.Received.ORDER_KEY, text(given, "key")).delimited();
         // With a tag in front, the delimited message is a field.
         byte[] field = ByteBuffer.allocate(1 + encoded.remaining()).put((byte) 0x0a).put(encoded).array();
         return Received.read(null, new Fields(field).only());

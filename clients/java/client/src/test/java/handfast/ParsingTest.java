@@ -70,7 +70,7 @@ class ParsingTest {
             byte[] bytes = new byte[random.nextInt(12)];
             random.nextBytes(bytes);
             try {
-                new Fields(bytes).only().text(1);
+                new Fields(bytes).only().text(Wire.Begun.GTRID);
             } catch (UnreadableException error) {
                 unreadable++;
             }
