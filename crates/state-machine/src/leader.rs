@@ -173,6 +173,7 @@ impl Leader {
     }
 
     /// Executes a request that has been authorized.
+    #[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
     fn carry_out(
         &mut self,
         context: StepContext<'_>,

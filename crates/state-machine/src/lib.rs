@@ -42,6 +42,7 @@ mod readable_bodies;
 mod received_messages;
 mod remotes;
 mod request;
+mod request_fields;
 mod sizes;
 mod standing_permissions;
 mod state;

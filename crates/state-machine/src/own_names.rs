@@ -2,14 +2,14 @@
 //! server can use path names such as `central\private$\orders`. The names belong to the process and not to the
 //! replicated state, so a request is rewritten before it is authorized, and no command contains them.
 
+#![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
+
 use std::sync::Arc;
 
-use handfast_access as access;
 use handfast_protocol::{QueueName, RemoteName, Settings};
 use handfast_queue as queue;
-use handfast_queue::leader::{self, MessageSearch, MoveTarget, NewMessage};
+use handfast_queue::leader::{Messages, NewMessage, QueueNames};
 
-use crate::inspection::Inspection;
 use crate::request::Request;
 
 pub(crate) struct OwnNames<'a> {
@@ -19,80 +19,30 @@ pub(crate) struct OwnNames<'a> {
 
 impl OwnNames<'_> {
     pub fn resolve_request(&self, request: &mut Request) {
-        match request {
-            Request::Queue(request) => self.resolve_queue_request(request),
-            Request::SendCommit { messages, .. } => messages.iter_mut().for_each(|new| self.resolve_message(new)),
-            Request::BeginReceive { queue, .. }
-            | Request::BeginReceiveMany { queue, .. }
-            | Request::ListSubscriptions { queue, .. }
-            | Request::Access(
-                access::Request::Grant { on: Some(queue), .. }
-                | access::Request::ShowRights { on: Some(queue), .. }
-                | access::Request::SetOwner { queue, .. },
-            ) => self.resolve(queue),
-            Request::Inspect(inspection) => match &mut **inspection {
-                Inspection::Activity { first: Some(queue), .. }
-                | Inspection::Consumers { queue: Some(queue), .. }
-                | Inspection::Held { queue, .. }
-                | Inspection::Messages(MessageSearch { queue: Some(queue), .. }) => self.resolve(queue),
-                _ => {}
-            },
-            _ => {}
+        match request.messages_mut() {
+            Messages::Sent { messages, .. } => messages.iter_mut().for_each(|new| self.resolve_message(new)),
+            Messages::Delivered(_) | Messages::BodyPart(_) | Messages::None => {}
         }
-    }
-
-    fn resolve_queue_request(&self, request: &mut leader::Request) {
-        use leader::Request;
-        match request {
-            Request::Send { messages, .. }
-            | Request::SendPipelined { messages, .. }
-            | Request::SendOnce { messages, .. }
-            | Request::SendExpress { messages } => messages.iter_mut().for_each(|new| self.resolve_message(new)),
-            Request::CreateQueue { name, settings } => {
+        let Some(names) = request.queue_names_mut() else { return };
+        match names {
+            QueueNames::One(name) => self.resolve(name),
+            QueueNames::Two(first, second) => {
+                self.resolve(first);
+                self.resolve(second);
+            }
+            QueueNames::WithSettings(name, settings) => {
                 self.resolve(name);
                 let changes = self.with_local_dead_letter(&Settings::new(), settings.dead_letter_queue());
                 if let Some(changed) = changes.and_then(|changes| settings.changed(&changes).ok()) {
                     *settings = Arc::new(changed);
                 }
             }
-            Request::SetQueue { name, changes } | Request::CreateTemporaryQueue { name, changes } => {
+            QueueNames::WithChanges(name, changes) => {
                 self.resolve(name);
                 if let Some(changed) = self.with_local_dead_letter(changes, changes.dead_letter_queue()) {
                     *changes = changed;
                 }
             }
-            Request::DeleteQueue { name, .. }
-            | Request::Purge { name, .. }
-            | Request::ShowQueue { name }
-            | Request::ShowRecipient { name }
-            | Request::RemoveMessage { place: Some((name, _)), .. }
-            | Request::MoveReceived { way: MoveTarget::To(name), .. }
-            | Request::ReturnDeadLetters { to: Some(name), .. }
-            | Request::ReturnGroup { to: Some(name), .. } => self.resolve(name),
-            Request::ReserveCapacity { queue, .. }
-            | Request::Receive { queue, .. }
-            | Request::ReceiveMany { queue, .. }
-            | Request::ReceiveAt { queue, .. }
-            | Request::ListKeys { queue, .. }
-            | Request::ListStalls { queue: Some(queue) }
-            | Request::RejectStalled { queue, .. }
-            | Request::Cancel { queue, .. }
-            | Request::Peek { queue, .. }
-            | Request::PeekBack { queue, .. }
-            | Request::PeekNext { queue, .. }
-            | Request::OpenExclusive { queue, .. }
-            | Request::CloseExclusive { queue } => self.resolve(queue),
-            Request::ReportStall(report) => self.resolve(&mut report.queue),
-            Request::MoveQueue { name, to, .. } => {
-                self.resolve(name);
-                self.resolve(to);
-            }
-            Request::Subscription(subscription) => {
-                self.resolve(&mut subscription.topic);
-                self.resolve(&mut subscription.queue);
-            }
-            Request::SendReply(reply) => self.resolve_message(&mut reply.message),
-            _ => {}
         }
     }
 

@@ -77,6 +77,7 @@ impl Manager {
         out.extend(open.chain(self.deferred.drain()).map(unknown));
     }
 
+    #[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
     pub(super) fn request(
         &mut self,
         cx: &mut StepContext<'_>,

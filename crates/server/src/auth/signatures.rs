@@ -4,6 +4,8 @@
 //! This module finds only whether a signature matches its message. The state machine decides whose key it is, and
 //! whether the queue asks for one.
 
+#![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
+
 use std::collections::BTreeSet;
 use std::num::NonZero;
 use std::sync::{Arc, LazyLock};
@@ -11,10 +13,10 @@ use std::sync::{Arc, LazyLock};
 use bytes::Bytes;
 use handfast_crypto::{BodyDigest, PublicKey, Signed, verify};
 use handfast_protocol::{ConnectionId, EncodedKey, KeyId, Properties, SIGNATURE_HEADER, UserId};
-use handfast_queue::leader::{self, Incoming, IncomingMessage, NewBody, NewMessage};
+use handfast_queue::leader::{self, Incoming, IncomingMessage, Messages, NewBody, NewMessage};
 use handfast_queue::limits::BODY_PART_BYTES;
 use handfast_queue::{BodyId, SignatureCheck};
-use handfast_state_machine::{Fetched, RemoteRequest, Request, Response};
+use handfast_state_machine::{Request, Response};
 use tokio::sync::{Semaphore, oneshot};
 
 use crate::runtime::core_thread::{Core, Input, Waiter};
@@ -123,22 +125,12 @@ async fn off_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static
     tokio::task::spawn_blocking(work).await.ok()
 }
 
-/// A request that is missing here has its messages refused by every queue that requires signatures.
 #[inline]
 fn each_message<'a>(request: &'a mut Request, mut visit: impl FnMut(Submitted<'a>)) {
-    let sent = match request {
-        Request::Queue(
-            leader::Request::Send { messages, .. }
-            | leader::Request::SendPipelined { messages, .. }
-            | leader::Request::SendOnce { messages, .. }
-            | leader::Request::SendExpress { messages },
-        )
-        | Request::SendCommit { messages, .. } => messages.as_mut_slice(),
-        Request::Queue(leader::Request::SendReply(reply)) => std::slice::from_mut(&mut reply.message),
-        Request::Remote(
-            RemoteRequest::TakeIn(incoming) | RemoteRequest::TakeFetched { request: Fetched::Deliver(incoming), .. },
-        ) => return delivered(incoming).for_each(visit),
-        _ => return,
+    let sent = match request.messages_mut() {
+        Messages::Sent { messages, .. } => messages,
+        Messages::Delivered(incoming) => return delivered(incoming).for_each(visit),
+        Messages::BodyPart(_) | Messages::None => return,
     };
     for NewMessage { properties, order_key, body, signature, .. } in sent {
         visit(Submitted { properties, order_key, body, check: signature });

@@ -16,7 +16,6 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use handfast_access as access;
-use handfast_coordinator as coordinator;
 use handfast_coordinator::Note;
 use handfast_crash_points::{CrashPoint, is_armed, reach_about};
 use handfast_directory::{Directory, Order};
@@ -24,7 +23,7 @@ use handfast_protocol::{RequestId, Timestamp};
 use handfast_queue::leader;
 use handfast_state_machine::{
     Action, ClockReference, ClockStatus, EnvelopeTask, Event, Fatal, Node, Reading, Refusal, Request, Response,
-    SavedClock, Timekeeper,
+    SavedClock, Timekeeper, policy,
 };
 use handfast_store::{Deferred, Store, StoreError};
 use tokio::runtime::Builder;
@@ -265,12 +264,13 @@ impl<S: Store> CoreThread<S> {
                 waiter.respond(Err(Refusal::NotLeader));
             }
             Input::Request { caller, address, request: req, mut waiter } => {
-                if matches!(req, Request::SendCommit { .. }) {
-                    // From here on, the messages count towards their branch's memory. The commit may wait a long time
+                let is_commit = policy::is_commit(&req);
+                if is_commit {
+                    // From here on, its messages count towards their branch's memory. The commit may wait a long time
                     // for other branches, so release the reservation now.
                     waiter.release_messages();
                 }
-                let since = is_commit(&req).then(Instant::now);
+                let since = is_commit.then(Instant::now);
                 self.waiters.insert(caller.request, (waiter, since));
                 self.node.set_time_ahead(self.timekeeper.status(clocks, self.node.state()).ahead);
                 self.node.set_address(address.map(|address| address.to_canonical()));
@@ -399,16 +399,6 @@ impl<S: Store> CoreThread<S> {
     fn epoch(&self) -> Option<u64> {
         self.node.identity().map(|identity| identity.epoch)
     }
-}
-
-/// Whether the request commits a transaction or a branch.
-fn is_commit(req: &Request) -> bool {
-    matches!(
-        req,
-        Request::SendCommit { .. }
-            | Request::Coordinator(coordinator::Request::Commit { .. })
-            | Request::Queue(leader::Request::Commit { .. })
-    )
 }
 
 /// Logs a coordinator note. An in-doubt transaction resolves by itself, so it is not a warning. Every other note needs

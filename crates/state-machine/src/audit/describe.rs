@@ -1,6 +1,8 @@
 //! Describes the requests that the audit log records. Old values are those of the applied state when the request
 //! arrives. No match here has a `_` arm over requests, so a new request does not compile until it is classified.
 
+#![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
+
 use std::collections::BTreeSet;
 use std::fmt::Display;
 

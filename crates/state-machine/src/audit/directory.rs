@@ -1,5 +1,7 @@
 //! Describes the changes of the directory for the audit log. No record holds a token or its hash.
 
+#![deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
+
 use handfast_directory::Request;
 use handfast_protocol::AuditAction;
 use handfast_protocol::directory::{DirectoryChange, MachineAddress, MachineChange, SiteLink};

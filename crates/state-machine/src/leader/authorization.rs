@@ -8,12 +8,12 @@ use handfast_access::On;
 use handfast_coordinator as coordinator;
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{
-    Caller, CoordinatorId, DeadLetterReason, GlobalId, MessageId, Properties, QueueName, QueuePart, Rights, RightsOn,
-    SENDER_HEADER, Timestamp, UserId, UserName, Xid,
+    Caller, CoordinatorId, DeadLetterReason, GlobalId, MessageId, ProducerName, Properties, QueueName, QueuePart,
+    Rights, RightsOn, SENDER_HEADER, Timestamp, UserId, UserName, Xid,
 };
 use handfast_queue::leader::SubscriptionChange::{End, Remove};
 use handfast_queue::leader::limits::REQUEST_MESSAGES_MAX;
-use handfast_queue::leader::{self, QueueSearch, RequestRefused};
+use handfast_queue::leader::{self, Messages, QueueSearch, RequestRefused};
 use handfast_queue::limits::WAY_BACK_LEVEL;
 use handfast_queue::{Blame, GroupId, MessageKey, QueueId, QueueRecord, SignatureCheck};
 use handfast_store::StoreError;
@@ -22,7 +22,7 @@ use super::Leader;
 use super::sources::is_other_machine;
 use super::topics::rights_to_remove;
 use crate::event::Action;
-use crate::policy::{Ownership, Permission, Requirements, holds_memory, required_permissions};
+use crate::policy::{Ownership, Permission, Requirements, holds_memory, required_permissions, shows_bodies};
 use crate::remotes::RemoteRequest;
 use crate::request::{Denied, Refusal, Request, Response};
 use crate::state::local_branch;
@@ -56,18 +56,14 @@ impl Leader {
                 self.record_refusal(context, caller.user, queue, || cause(verb, missing));
             }
             out.push(Action::Response { request: caller.request, response: Err(refusal) });
-            if let Request::Queue(
-                leader::Request::SendPipelined { line, messages }
-                | leader::Request::SendOnce { line: line @ 1.., messages, .. },
-            ) = &req
-            {
+            if let Messages::Sent { messages, pipeline: Some(line), .. } = req.messages_mut() {
                 let (mut actions, queues) = (Vec::new(), &context.state.queue);
                 self.manager.refuse_pipeline(
                     queues,
                     context.store,
                     context.now,
                     &caller,
-                    (*line, messages),
+                    (line, messages),
                     &mut actions,
                 )?;
                 self.carry_manager(context, actions, out)?;
@@ -214,23 +210,13 @@ impl Leader {
     /// Records what later requests need for authorization, and restricts a peek at dead letters, a queue search or a
     /// list of branches to what the user may see (S12, P105).
     fn prepare(&mut self, context: StepContext<'_>, caller: Caller, req: Request, out: &mut Vec<Action>) -> Request {
-        match &req {
-            Request::Attach { coordinator_identity, .. }
-            | Request::Remote(RemoteRequest::Attach { coordinator_identity, .. }) => {
-                self.bind_coordinator(context, caller.user, coordinator_identity.coordinator, out)
-            }
-            Request::BeginReceive { .. }
-            | Request::BeginReceiveMany { .. }
-            | Request::Queue(
-                leader::Request::Receive { .. }
-                | leader::Request::ReceiveMany { .. }
-                | leader::Request::ReceiveAt { .. }
-                | leader::Request::Peek { .. }
-                | leader::Request::PeekBack { .. }
-                | leader::Request::PeekNext { .. }
-                | leader::Request::ShowDeadLetter { .. },
-            ) => self.shown.expect(caller),
-            _ => {}
+        if let Request::Attach { coordinator_identity, .. }
+        | Request::Remote(RemoteRequest::Attach { coordinator_identity, .. }) = &req
+        {
+            self.bind_coordinator(context, caller.user, coordinator_identity.coordinator, out);
+        }
+        if shows_bodies(&req) {
+            self.shown.expect(caller);
         }
         match req {
             Request::Queue(leader::Request::Peek { queue, after, limit, body_bytes, held: _ })
@@ -302,33 +288,22 @@ pub(super) fn cause(verb: &str, missing: Rights) -> String {
 /// Sets the sender header of each message to the user's name, replacing any value from the client. The local
 /// administrator's messages get no sender. Its producer names are moved to a separate namespace, so that no user can
 /// take them over (S11). Also marks the messages to whose response queue the user may send.
+#[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 fn name_sender(context: StepContext<'_>, user: UserId, req: &mut Request) {
-    let messages = match req {
-        Request::Queue(leader::Request::Send { producer, messages, .. }) => {
-            if let Some(at) =
-                producer.as_mut().filter(|_| user == UserId::ADMINISTRATOR && context.state.access.has_users())
-            {
-                at.producer = at.producer.clone().of_administrator();
-            }
-            messages.as_mut_slice()
+    let scope = |producer: &mut ProducerName| {
+        if user == UserId::ADMINISTRATOR && context.state.access.has_users() {
+            *producer = producer.clone().of_administrator();
         }
-        Request::Queue(leader::Request::SendOnce { id, messages, .. }) => {
-            if user == UserId::ADMINISTRATOR && context.state.access.has_users() {
-                *id = id.clone().of_administrator();
-            }
-            messages.as_mut_slice()
-        }
-        Request::Queue(leader::Request::ShowProducer { producer }) => {
-            if user == UserId::ADMINISTRATOR && context.state.access.has_users() {
-                *producer = producer.clone().of_administrator();
-            }
-            return;
-        }
-        Request::Queue(leader::Request::SendPipelined { messages, .. } | leader::Request::SendExpress { messages })
-        | Request::SendCommit { messages, .. } => messages.as_mut_slice(),
-        Request::Queue(leader::Request::SendReply(reply)) => std::slice::from_mut(&mut reply.message),
-        _ => return,
     };
+    if let Request::Queue(leader::Request::ShowProducer { producer }) = req {
+        return scope(producer);
+    }
+    let (messages, producer) = match req.messages_mut() {
+        Messages::Sent { messages, producer, .. } => (messages, producer),
+        // The admission of a delivery names its sender.
+        Messages::Delivered(_) | Messages::BodyPart(_) | Messages::None => return,
+    };
+    producer.into_iter().for_each(scope);
     let name = (user != UserId::ADMINISTRATOR).then(|| context.state.access.name_of(user));
     for message in messages {
         message.may_reply = may_reply(context, user, message.properties.response_queue.as_ref());

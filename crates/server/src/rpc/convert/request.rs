@@ -87,6 +87,7 @@ pub enum ClusterRequest {
 
 /// Validates and decodes a request from a client.
 #[expect(clippy::too_many_lines, reason = "one arm for each request")]
+#[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 pub fn request(wire: v1::Request) -> Result<Decoded, Malformed> {
     let request = match wire.ask.ok_or(Malformed::Missing("ask"))? {
         Ask::Hello(hello) => return Ok(Decoded::Hello(hello)),
