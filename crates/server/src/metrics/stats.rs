@@ -7,9 +7,9 @@ use std::time::SystemTime;
 use handfast_access::On;
 use handfast_protocol::{Gauge, Rights};
 use handfast_queue::QueueId;
-use handfast_queue::leader;
+use handfast_queue::leader::{Messages, NewMessage};
 use handfast_replica::{LOG_MEMORY_BYTES_MAX, Replica, UNFLUSHED_BYTES_MAX};
-use handfast_state_machine::{Recovery, RemoteRequest, Request};
+use handfast_state_machine::{Recovery, Request};
 use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
 
 use super::histogram::Times;
@@ -51,7 +51,7 @@ pub struct ServerStats {
 impl ServerStats {
     /// Reserves memory for the request's messages, waiting if the server-wide limit is reached. Dropping the permit
     /// releases the reservation.
-    pub async fn hold_messages(&self, request: &Request) -> Result<Option<OwnedSemaphorePermit>, AcquireError> {
+    pub async fn hold_messages(&self, request: &mut Request) -> Result<Option<OwnedSemaphorePermit>, AcquireError> {
         // A request above the limit reserves all permits, and is refused later.
         let kib = message_bytes(request).div_ceil(1 << 10).min(REQUESTED_KIB_MAX);
         let kib = u32::try_from(kib).expect("the bound is far below");
@@ -117,18 +117,13 @@ impl ServerStats {
 }
 
 /// Returns the size of the request's messages, including their bodies.
-fn message_bytes(request: &Request) -> usize {
-    match request {
-        Request::Queue(
-            leader::Request::Send { messages, .. }
-            | leader::Request::SendPipelined { messages, .. }
-            | leader::Request::SendOnce { messages, .. }
-            | leader::Request::SendExpress { messages },
-        )
-        | Request::SendCommit { messages, .. } => messages.iter().map(leader::NewMessage::bytes).sum(),
-        Request::Queue(leader::Request::StageBody { bytes, .. }) => bytes.len(),
-        Request::Remote(RemoteRequest::TakeIn(incoming)) => incoming.bytes(),
-        _ => 0,
+#[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
+fn message_bytes(request: &mut Request) -> usize {
+    match request.messages_mut() {
+        Messages::Sent { messages, .. } => messages.iter().map(NewMessage::bytes).sum(),
+        Messages::Delivered(incoming) => incoming.bytes(),
+        Messages::BodyPart(bytes) => bytes.len(),
+        Messages::None => 0,
     }
 }
 
@@ -152,4 +147,33 @@ pub fn allocated(directory: &Path) -> std::io::Result<u64> {
         bytes += entry?.metadata().map_or(0, |file| file.blocks() * BLOCK_BYTES);
     }
     Ok(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use handfast_protocol::{Bqual, Gtrid, MessageId, Properties, QueueName, Xid};
+    use handfast_queue::leader::{self, NewBody, NewReply};
+    use handfast_queue::{MessageKey, SignatureCheck};
+
+    use super::*;
+
+    #[test]
+    fn a_reply_reserves_memory_for_its_message() {
+        let message = NewMessage {
+            queue: QueueName::dead_letter(),
+            properties: Properties::default(),
+            body: NewBody::Inline(vec![0; 60 << 10].into()),
+            deliver: None,
+            order_key: None,
+            options: None,
+            may_reply: false,
+            signature: SignatureCheck::default(),
+        };
+        let bytes = message.bytes();
+        let xid = Xid { format_id: 1, gtrid: Gtrid::new("g").unwrap(), bqual: Bqual::new("b").unwrap() };
+        let id = MessageId { manager: uuid::Uuid::nil(), ordinal: 1 };
+        let key = MessageKey { queue: QueueId(1), priority_level: 0, sequence: 1 };
+        let reply = NewReply { xid, request: (id, key), message, needs_mark: true };
+        assert_eq!(message_bytes(&mut Request::Queue(leader::Request::SendReply(Box::new(reply)))), bytes);
+    }
 }

@@ -197,7 +197,7 @@ impl Reader {
                 let units = units(&req);
                 let Ok(permit) = self.window.acquire_many(units).await else { return false };
                 permit.forget();
-                let Ok(messages) = self.resources.stats.hold_messages(&req).await else { return false };
+                let Ok(messages) = self.resources.stats.hold_messages(&mut req).await else { return false };
                 // The session's later requests wait meanwhile, so they stay in order.
                 if has_signatures(&mut req) {
                     Box::pin(verify_signatures(&self.core, (self.connection, self.principal.user), &mut req)).await;

@@ -371,7 +371,7 @@ impl AdminService {
 
     /// Makes a request outside any session.
     pub async fn send_request(&self, mut request: Request, principal: &Principal) -> v1::Reply {
-        let Ok(messages) = self.stats.hold_messages(&request).await else { return convert::stopping() };
+        let Ok(messages) = self.stats.hold_messages(&mut request).await else { return convert::stopping() };
         if has_signatures(&mut request) {
             verify_signatures(&self.core, (UNARY, principal.user), &mut request).await;
         }
