@@ -95,9 +95,7 @@ impl<'a> Value<'a> {
             (ValueKind::Number, Expected::Text) if self.is_untyped => {
                 Cow::Owned(Value::string(self.text()).untyped(true))
             }
-            (ValueKind::String, Expected::Number)
-                if self.is_untyped && self.text().parse::<serde_json::Number>().is_ok() =>
-            {
+            (ValueKind::String, Expected::Number) if self.is_untyped && is_number(self.text()) => {
                 let source = Cow::Owned(self.text().to_owned());
                 Cow::Owned(Value { kind: ValueKind::Number, source, is_untyped: true, ..Value::NULL })
             }
@@ -147,4 +145,10 @@ impl<'a> Value<'a> {
     pub fn text(&self) -> &str {
         self.string.as_deref().unwrap_or(&self.source)
     }
+}
+
+/// Whether `text` is a JSON number of any size. The range of `serde_json::Number` depends on that crate's features.
+fn is_number(text: &str) -> bool {
+    serde_json::from_str::<&RawValue>(text)
+        .is_ok_and(|raw| raw.get() == text && ValueKind::of(raw) == ValueKind::Number)
 }
