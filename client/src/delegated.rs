@@ -1,10 +1,14 @@
 //! Delegated transactions, whose only remaining work is at one database.
 
+#[cfg(feature = "mysql")]
 use handfast_db_mysql::MysqlBranch;
+#[cfg(feature = "postgres")]
 use handfast_db_postgres::PostgresBranch;
+#[cfg(feature = "sqlite")]
 use handfast_db_sqlite::SqliteBranch;
 use handfast_protocol::{Blame, GlobalId, ResourceName};
 
+#[cfg(any(feature = "mysql", feature = "postgres", feature = "sqlite"))]
 use crate::enlist::EnlistError;
 use crate::error::RequestError;
 use crate::outcome::{CommitOutcome, NotCommitted};
@@ -18,6 +22,7 @@ use crate::transaction::Transaction;
 #[must_use = "a transaction that is dropped rolls back"]
 pub struct Delegated {
     transaction: Transaction,
+    #[cfg_attr(not(any(feature = "mysql", feature = "postgres", feature = "sqlite")), expect(dead_code))]
     database: ResourceName,
 }
 
@@ -31,16 +36,19 @@ impl Delegated {
     }
 
     /// Returns the branch at the database, which must be PostgreSQL.
+    #[cfg(feature = "postgres")]
     pub async fn postgres(&mut self) -> Result<&mut PostgresBranch, EnlistError> {
         self.transaction.postgres(self.database.as_str()).await
     }
 
     /// Returns the branch at the database, which must be SQLite.
+    #[cfg(feature = "sqlite")]
     pub async fn sqlite(&mut self) -> Result<&mut SqliteBranch, EnlistError> {
         self.transaction.sqlite(self.database.as_str()).await
     }
 
     /// Returns the branch at the database, which must be MariaDB or MySQL.
+    #[cfg(feature = "mysql")]
     pub async fn mysql(&mut self) -> Result<&mut MysqlBranch, EnlistError> {
         self.transaction.mysql(self.database.as_str()).await
     }

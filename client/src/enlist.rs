@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use handfast_db::{JoinError, RollbackCause, Secrets};
+use handfast_db::{JoinError, RollbackCause};
+#[cfg(feature = "postgres")]
 use handfast_db_postgres::postgres_text;
 use handfast_protocol::{GlobalId, Resource, ResourceKind, ResourceName, Xid};
 use handfast_wire::{Malformed, v1};
@@ -59,15 +60,17 @@ pub enum EnlistError {
     #[error("a transaction can enlist at most {BRANCHES_MAX} resources")]
     TooManyBranches,
     /// The address is invalid. The error text omits it because it may contain a password.
+    #[cfg(feature = "postgres")]
     #[error("the address of {resource} cannot be used: {cause}")]
     Address { resource: ResourceName, cause: tokio_postgres::Error },
     /// No longer returned: the client uses TLS whenever the address requires it.
     #[error("{resource} asks for TLS (sslmode={mode})")]
     Tls { resource: ResourceName, mode: &'static str },
+    #[cfg(feature = "postgres")]
     #[error(
         "{resource} cannot be reached: {}; a password comes from a secret file, {}, PGPASSWORD or ~/.pgpass",
         postgres_text(cause),
-        Secrets::variable_of(resource)
+        handfast_db::Secrets::variable_of(resource)
     )]
     Postgres { resource: ResourceName, cause: tokio_postgres::Error },
     /// The connection does not meet the address's TLS requirements, or the password may not be sent to this address.
@@ -75,6 +78,7 @@ pub enum EnlistError {
     Withheld { resource: ResourceName, reason: String },
     #[error("{resource} did not respond within {within:?}")]
     TimedOut { resource: ResourceName, within: Duration },
+    #[cfg(feature = "sqlite")]
     #[error("{resource} cannot be opened: {cause}")]
     Sqlite { resource: ResourceName, cause: rusqlite::Error },
     #[error("{resource} cannot be used: {cause}")]
@@ -119,6 +123,9 @@ pub enum EnlistError {
     Thread { resource: ResourceName, cause: std::io::Error },
     #[error("the connection to {resource} broke")]
     Broken { resource: ResourceName },
+    /// The resource's database driver was left out of this build.
+    #[error("{resource} needs a driver that this program lacks; enable the feature `{feature}` of handfast-client")]
+    NoDriver { resource: ResourceName, feature: &'static str },
 }
 
 impl EnlistError {
@@ -128,10 +135,14 @@ impl EnlistError {
         let address = &resource.address;
         let resource = resource.name.clone();
         match error {
-            JoinError::Address(cause) => match cause.downcast() {
-                Ok(cause) => EnlistError::Address { resource, cause: *cause },
-                Err(cause) => EnlistError::Withheld { resource, reason: cause.to_string() },
-            },
+            JoinError::Address(cause) => {
+                #[cfg(feature = "postgres")]
+                let cause = match cause.downcast() {
+                    Ok(cause) => return EnlistError::Address { resource, cause: *cause },
+                    Err(cause) => cause,
+                };
+                EnlistError::Withheld { resource, reason: cause.to_string() }
+            }
             JoinError::Database(cause) => EnlistError::database(resource, cause),
             JoinError::Withheld { reason } => EnlistError::Withheld { resource, reason },
             JoinError::TimedOut { within } => EnlistError::TimedOut { resource, within },
@@ -148,14 +159,17 @@ impl EnlistError {
     }
 
     fn database(resource: ResourceName, cause: Box<dyn std::error::Error + Send + Sync>) -> EnlistError {
+        #[cfg(feature = "postgres")]
         let cause = match cause.downcast() {
             Ok(cause) => return EnlistError::Postgres { resource, cause: *cause },
             Err(cause) => cause,
         };
-        match cause.downcast() {
-            Ok(cause) => EnlistError::Sqlite { resource, cause: *cause },
-            Err(cause) => EnlistError::Database { resource, cause },
-        }
+        #[cfg(feature = "sqlite")]
+        let cause = match cause.downcast() {
+            Ok(cause) => return EnlistError::Sqlite { resource, cause: *cause },
+            Err(cause) => cause,
+        };
+        EnlistError::Database { resource, cause }
     }
 
     /// Returns whether retrying the transaction later may succeed without operator action.
@@ -163,9 +177,13 @@ impl EnlistError {
         match self {
             EnlistError::Request(error) => error.is_retryable(),
             EnlistError::RollbackOnly(cause) => cause.is_retryable(),
-            EnlistError::Postgres { .. }
-            | EnlistError::TimedOut { .. }
-            | EnlistError::Sqlite { .. }
+            #[cfg(feature = "postgres")]
+            EnlistError::Address { .. } => false,
+            #[cfg(feature = "postgres")]
+            EnlistError::Postgres { .. } => true,
+            #[cfg(feature = "sqlite")]
+            EnlistError::Sqlite { .. } => true,
+            EnlistError::TimedOut { .. }
             | EnlistError::Database { .. }
             | EnlistError::ReadOnly { .. }
             | EnlistError::OtherResource { .. }
@@ -183,7 +201,7 @@ impl EnlistError {
             EnlistError::Kind { .. }
             | EnlistError::Joined { .. }
             | EnlistError::TooManyBranches
-            | EnlistError::Address { .. }
+            | EnlistError::NoDriver { .. }
             | EnlistError::Tls { .. }
             | EnlistError::Withheld { .. }
             | EnlistError::NoFile { .. }

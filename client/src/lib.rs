@@ -39,6 +39,12 @@
 //! - [`Sender`] pipelines and batches sends for throughput.
 //! - [`Producer`] numbers its sends, so that the server can deduplicate retries.
 //!
+//! # Cargo features
+//!
+//! `postgres`, `mysql` and `sqlite` each add a database driver. `ring` and `aws-lc-rs` select the cryptography provider
+//! for TLS; without them, the client uses the one that the application has installed in rustls. All but `aws-lc-rs` are
+//! on by default.
+//!
 //! # How a commit is decided
 //!
 //! The client keeps no log and never decides the outcome of a transaction. Either the coordinator decides, or the *last
@@ -144,8 +150,11 @@ pub use handfast_crypto::{
 };
 pub use handfast_db::sql::{Dialect, Nature, TransactionControl, check as check_statement};
 pub use handfast_db::{Fault, Lent, RollbackCause};
+#[cfg(feature = "mysql")]
 pub use handfast_db_mysql::{MysqlBranch, MysqlStatementError, blame_of_mysql};
+#[cfg(feature = "postgres")]
 pub use handfast_db_postgres::{PostgresBranch, PostgresStatementError, blame_of};
+#[cfg(feature = "sqlite")]
 pub use handfast_db_sqlite::{SqliteBranch, SqliteRow, SqliteStatementError, blame_of_sqlite};
 pub use handfast_protocol::{
     Acknowledge, AcknowledgmentClass, BadSignature, Blame, Bqual, Closed, CoordinatorId, DeadLetter, DeadLetterReason,
@@ -157,8 +166,13 @@ pub use handfast_protocol::{
 };
 pub use handfast_protocol::{AuditAction, AuditFilter, AuditPage, AuditRecord};
 pub use handfast_protocol::{MsmqReason, NameError, QueueList};
+#[cfg(feature = "mysql")]
+pub use mysql_async;
+#[cfg(feature = "sqlite")]
+pub use rusqlite;
+#[cfg(feature = "postgres")]
+pub use tokio_postgres;
 pub use uuid::Uuid;
-pub use {mysql_async, rusqlite, tokio_postgres};
 
 #[deprecated(note = "use QueuePosition")]
 pub type Place = QueuePosition;

@@ -8,7 +8,9 @@ pub use handfast_db::limits::{
     DATABASE_COMMIT_WITHIN, DATABASE_CONNECT_WITHIN, DATABASE_HEARD_WITHIN, EXAMINED_AFTER_FAILURE,
     IDLE_CONNECTIONS_MAX, STATEMENTS_KEPT_MAX,
 };
+#[cfg(feature = "postgres")]
 pub use handfast_db_postgres::limits::IDLE_CONNECTION_AGE_MAX;
+#[cfg(feature = "sqlite")]
 pub use handfast_db_sqlite::limits::{SQLITE_BUSY_TIMEOUT, SQLITE_COMMANDS_MAX, SQLITE_COMMIT_ATTEMPTS};
 
 /// Maximum number of requests queued for the session task. Further callers wait.

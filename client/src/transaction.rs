@@ -8,9 +8,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use handfast_db::{BranchFailure, DatabaseBranch, Lent, RollbackCause};
+#[cfg(any(feature = "mysql", feature = "postgres", feature = "sqlite"))]
+use handfast_db::Lent;
+use handfast_db::{BranchFailure, DatabaseBranch, RollbackCause};
+#[cfg(feature = "mysql")]
 use handfast_db_mysql::{LentConn, MysqlBranch};
+#[cfg(feature = "postgres")]
 use handfast_db_postgres::{LentClient, PostgresBranch};
+#[cfg(feature = "sqlite")]
 use handfast_db_sqlite::{LentConnection, SqliteBranch};
 use handfast_protocol::{Blame, GlobalId, MessageId, PreparedName, Resource, ResourceKind, ResourceName, Timestamp};
 use handfast_wire::v1::move_message::To;
@@ -302,16 +307,19 @@ impl Transaction {
     }
 
     /// Returns the branch at a registered PostgreSQL database, enlisting the database on first use.
+    #[cfg(feature = "postgres")]
     pub async fn postgres(&mut self, name: &str) -> Result<&mut PostgresBranch, EnlistError> {
         self.branch_of(name, "postgres").await
     }
 
     /// Like [`Self::postgres`], for SQLite. Waits while another transaction in this process is writing to the database.
+    #[cfg(feature = "sqlite")]
     pub async fn sqlite(&mut self, name: &str) -> Result<&mut SqliteBranch, EnlistError> {
         self.branch_of(name, "sqlite").await
     }
 
     /// Like [`Self::postgres`], for MariaDB or MySQL.
+    #[cfg(feature = "mysql")]
     pub async fn mysql(&mut self, name: &str) -> Result<&mut MysqlBranch, EnlistError> {
         self.branch_of(name, "mysql").await
     }
@@ -362,6 +370,7 @@ impl Transaction {
     ///
     /// The connection must pass the same checks as a pooled connection and must not be in a transaction. The returned
     /// [`Lent`] gives the connection back when the transaction ends.
+    #[cfg(feature = "postgres")]
     pub async fn enlist_postgres(
         &mut self,
         name: &str,
@@ -378,6 +387,7 @@ impl Transaction {
 
     /// Like [`Self::enlist_postgres`], for SQLite. Sets the connection's busy timeout and `synchronous` pragma. The
     /// connection must have no attached databases.
+    #[cfg(feature = "sqlite")]
     pub async fn enlist_sqlite(
         &mut self,
         name: &str,
@@ -395,6 +405,7 @@ impl Transaction {
 
     /// Like [`Self::enlist_postgres`], for MariaDB or MySQL. Session settings that Handfast changes are restored
     /// afterwards.
+    #[cfg(feature = "mysql")]
     pub async fn enlist_mysql(
         &mut self,
         name: &str,

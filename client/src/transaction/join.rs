@@ -5,6 +5,7 @@ use std::any::Any;
 use std::sync::Arc;
 
 use handfast_db::{DatabaseBranch, Joining};
+use handfast_drivers::databases::{self, NoDriver};
 use handfast_protocol::{Resource, ResourceKind, ResourceName};
 use tokio::time::Instant;
 
@@ -18,6 +19,7 @@ const JOINING: &str = "joining a resource";
 
 impl Transaction {
     /// The branch at the database `name`, as the type that has the functions of this kind of database.
+    #[cfg_attr(not(any(feature = "mysql", feature = "postgres", feature = "sqlite")), expect(dead_code))]
     pub(super) async fn branch_of<B: DatabaseBranch>(
         &mut self,
         name: &str,
@@ -71,8 +73,9 @@ impl Transaction {
         lent: Option<Box<dyn Any + Send>>,
     ) -> Result<Box<dyn DatabaseBranch>, EnlistError> {
         let other = |asked| other_kind(resource.name.clone(), resource.kind, asked);
-        let database =
-            handfast_drivers::databases::of(resource.kind).ok_or_else(|| other(asked.unwrap_or("database")))?;
+        let database = databases::find(resource.kind)
+            .map_err(|NoDriver { feature }| EnlistError::NoDriver { resource: resource.name.clone(), feature })?
+            .ok_or_else(|| other(asked.unwrap_or("database")))?;
         if let Some(asked) = asked.filter(|asked| *asked != database.name()) {
             return Err(other(asked));
         }

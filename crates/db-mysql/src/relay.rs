@@ -15,8 +15,8 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
+use handfast_tls::Connector;
 use handfast_tls::database::explain_handshake;
-use handfast_tls::{Connector, provider};
 use mysql_async::consts::CapabilityFlags;
 use mysql_async::{Conn, Error, Opts, OptsBuilder};
 use socket2::{SockRef, TcpKeepalive};
@@ -92,10 +92,7 @@ impl Greeted {
         let local = listener.local_addr()?;
         // Any local process can connect to the port, but only the driver knows this random prefix of the user name.
         let mut random = [0; 16];
-        provider()
-            .secure_random
-            .fill(&mut random)
-            .map_err(|_| io::Error::other("the system's random number generator failed"))?;
+        getrandom::fill(&mut random).map_err(|_| io::Error::other("the system's random number generator failed"))?;
         let token = format!("{:032x}", u128::from_le_bytes(random));
         let user = format!("{token}{}", opts.user().unwrap_or_default());
         let to_relay = OptsBuilder::from_opts(opts.clone()).user(Some(user)).tcp_keepalive(None::<Duration>);

@@ -3,19 +3,43 @@
 use std::time::Duration;
 
 use handfast_db::{AdminConnection, AdminError, Database};
+#[cfg(feature = "mysql")]
 use handfast_db_mysql::Mysql;
+#[cfg(feature = "postgres")]
 use handfast_db_postgres::Postgres;
+#[cfg(feature = "sqlite")]
 use handfast_db_sqlite::Sqlite;
 use handfast_protocol::ResourceKind;
 
+/// The database's driver was left out of this build.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("this program was built without the feature `{feature}`")]
+pub struct NoDriver {
+    pub feature: &'static str,
+}
+
 /// Returns the database for a resource kind; `None` for a gRPC service or a participant.
-pub fn of(kind: ResourceKind) -> Option<&'static dyn Database> {
+pub fn find(kind: ResourceKind) -> Result<Option<&'static dyn Database>, NoDriver> {
     match kind {
-        ResourceKind::PostgresMarker | ResourceKind::PostgresTwoPhase => Some(&Postgres),
-        ResourceKind::SqliteMarker => Some(&Sqlite),
-        ResourceKind::MysqlMarker | ResourceKind::MysqlTwoPhase => Some(&Mysql),
-        ResourceKind::Service | ResourceKind::Participant => None,
+        ResourceKind::PostgresMarker | ResourceKind::PostgresTwoPhase => cfg_select! {
+            feature = "postgres" => Ok(Some(&Postgres)),
+            _ => Err(NoDriver { feature: "postgres" }),
+        },
+        ResourceKind::SqliteMarker => cfg_select! {
+            feature = "sqlite" => Ok(Some(&Sqlite)),
+            _ => Err(NoDriver { feature: "sqlite" }),
+        },
+        ResourceKind::MysqlMarker | ResourceKind::MysqlTwoPhase => cfg_select! {
+            feature = "mysql" => Ok(Some(&Mysql)),
+            _ => Err(NoDriver { feature: "mysql" }),
+        },
+        ResourceKind::Service | ResourceKind::Participant => Ok(None),
     }
+}
+
+/// Like [`find`], but also `None` for a database without a driver.
+pub fn of(kind: ResourceKind) -> Option<&'static dyn Database> {
+    find(kind).ok().flatten()
 }
 
 /// A database product and an address, as given by the user.
@@ -29,15 +53,18 @@ pub struct DatabaseLocation {
 impl DatabaseLocation {
     /// `postgres://app@127.0.0.1/shop`, `mysql://app@127.0.0.1/shop`, or `sqlite:ledger.db`. `None` for another database's URL.
     pub fn by_url(url: &str) -> Option<DatabaseLocation> {
-        let all: [&'static dyn Database; 3] = [&Postgres, &Sqlite, &Mysql];
-        all.into_iter()
+        ResourceKind::ALL
+            .into_iter()
+            .filter_map(of)
             .find_map(|database| Some(DatabaseLocation { database, address: database.address(url)?.to_owned() }))
     }
 
+    #[cfg(feature = "postgres")]
     pub fn postgres(url: String) -> DatabaseLocation {
         DatabaseLocation { database: &Postgres, address: url }
     }
 
+    #[cfg(feature = "sqlite")]
     pub fn sqlite(path: String) -> DatabaseLocation {
         DatabaseLocation { database: &Sqlite, address: path }
     }
@@ -56,7 +83,7 @@ impl DatabaseLocation {
     }
 }
 
-#[cfg(test)]
+#[cfg(all(test, feature = "mysql", feature = "postgres", feature = "sqlite"))]
 mod tests {
     use super::*;
 

@@ -20,7 +20,8 @@ mod votes;
 
 use std::sync::Arc;
 
-use handfast_protocol::{Resource, ResourceKind};
+use async_trait::async_trait;
+use handfast_protocol::{CallFailed, Resource, ResourceKind, ResourceRequest, ResourceResponse};
 
 pub use handfast_db::{
     BranchStatus, Driver, Finding, InstallError, Installed, Secrets, Target, conformance, service_key,
@@ -37,11 +38,24 @@ pub fn driver(resource: &Resource, secrets: &Secrets) -> Arc<dyn Driver> {
 const FIRST_MEMBER: u64 = 1;
 
 fn driver_of_member(resource: &Resource, secrets: &Secrets, member: u64, votes: votes::Votes) -> Arc<dyn Driver> {
-    match crate::databases::of(resource.kind) {
-        Some(database) => database.driver(resource, secrets, member),
-        None if resource.kind == ResourceKind::Participant => {
+    match crate::databases::find(resource.kind) {
+        Err(cause) => {
+            Arc::new(Refusing(CallFailed::Refused { resource: resource.name.clone(), cause: cause.to_string() }))
+        }
+        Ok(Some(database)) => database.driver(resource, secrets, member),
+        Ok(None) if resource.kind == ResourceKind::Participant => {
             Arc::new(participant::Participant::new(resource, secrets, votes))
         }
-        None => Arc::new(service::Service::new(resource, secrets, votes)),
+        Ok(None) => Arc::new(service::Service::new(resource, secrets, votes)),
+    }
+}
+
+/// Takes the place of a driver that was left out of this build.
+struct Refusing(CallFailed);
+
+#[async_trait]
+impl Driver for Refusing {
+    async fn call(&self, _: ResourceRequest) -> Result<ResourceResponse, CallFailed> {
+        Err(self.0.clone())
     }
 }

@@ -28,10 +28,13 @@ pub async fn install(registration: Registration<'_>, secrets: &Secrets) -> Resul
 
 /// Runs the checks of `resource test`, which change no data.
 pub async fn examine(target: Target<'_>, secrets: &Secrets) -> Vec<Finding> {
-    let examined = match crate::databases::of(target.kind()) {
-        Some(database) => catch_panic(database.examine(target, secrets)).await,
-        None if target.kind() == ResourceKind::Participant => catch_panic(participant::examine(target, secrets)).await,
-        None => catch_panic(service::examine(target, secrets)).await,
+    let examined = match crate::databases::find(target.kind()) {
+        Err(cause) => Ok(vec![Finding::bad(cause.to_string(), "build it with that feature")]),
+        Ok(Some(database)) => catch_panic(database.examine(target, secrets)).await,
+        Ok(None) if target.kind() == ResourceKind::Participant => {
+            catch_panic(participant::examine(target, secrets)).await
+        }
+        Ok(None) => catch_panic(service::examine(target, secrets)).await,
     };
     let remedy = "this is a bug: report it with the server's log; other resources are not affected";
     examined.unwrap_or_else(|panic| vec![Finding::bad(panic.to_string(), remedy)])

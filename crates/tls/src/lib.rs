@@ -1,7 +1,7 @@
 //! Client-side TLS for connections to Handfast servers and databases: trusted CAs and server certificate verification.
 //!
-//! This crate always selects the `ring` provider explicitly, so an application can use a different provider for its own
-//! connections.
+//! This crate always passes its cryptography provider to rustls and never installs one, so an application can use a
+//! different provider for its own connections.
 
 pub mod database;
 mod fingerprint;
@@ -22,10 +22,28 @@ pub use subject::{SubjectError, canonical_subject};
 pub use tokio_rustls::client::TlsStream;
 pub use trust::{Trust, TrustError};
 
-/// Returns the cryptography provider for all of Handfast's TLS connections.
+/// Returns the cryptography provider of the server and the connectors.
+#[cfg(feature = "ring")]
 #[expect(deprecated, reason = "aws-lc-rs has an exchange against quantum computers, and takes much longer to build")]
 pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "TLS needs a cryptography provider; enable the feature `ring` or `aws-lc-rs` of handfast-client, or call rustls' \
+     CryptoProvider::install_default first"
+)]
+pub struct NoProvider;
+
+/// Returns the provider that the features select, or else the one that the application has installed.
+fn client_provider() -> Result<Arc<CryptoProvider>, NoProvider> {
+    let selected = cfg_select! {
+        feature = "ring" => Some(provider()),
+        feature = "aws-lc-rs" => Some(Arc::new(rustls::crypto::aws_lc_rs::default_provider())),
+        _ => CryptoProvider::get_default().cloned(),
+    };
+    selected.ok_or(NoProvider)
 }
 
 /// Establishes TLS connections. Clones share the same configuration.

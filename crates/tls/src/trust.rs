@@ -5,8 +5,8 @@ use std::sync::{Arc, OnceLock};
 use rustls::{ClientConfig, RootCertStore};
 
 use crate::fingerprint::Fingerprint;
-use crate::provider;
 use crate::verifier::{Check, Verifier};
+use crate::{NoProvider, client_provider};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Trust {
@@ -23,6 +23,8 @@ pub enum TrustError {
     #[error("this host has no trusted CA certificates; name a file of them in SSL_CERT_FILE")]
     NoSystem,
     #[error(transparent)]
+    NoProvider(#[from] NoProvider),
+    #[error(transparent)]
     Tls(#[from] rustls::Error),
 }
 
@@ -33,7 +35,7 @@ impl Trust {
             Trust::Authorities => Check::Authorities(of_machine()?),
             Trust::Pinned(fingerprint) => Check::Pinned(*fingerprint),
         };
-        let provider = provider();
+        let provider = client_provider()?;
         let verifier = Verifier { check, algorithms: provider.signature_verification_algorithms };
         let config = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
         let config = config.dangerous().with_custom_certificate_verifier(Arc::new(verifier));

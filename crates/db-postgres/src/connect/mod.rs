@@ -178,6 +178,7 @@ impl Search<'_> {
         let allows_cleartext = is_local || !passwords_bound;
         let (tls, tls_failure) = match protection.client_config() {
             Ok(tls) => (tls.map(Arc::new), None),
+            Err(error @ TlsSettingError::NoProvider(_)) => return Err(error.into()),
             Err(error) if protection.mode == Mode::Require => return Err(error.into()),
             Err(error) => (None, Some(error.to_string())),
         };

@@ -15,6 +15,7 @@ use super::certificate::Certificate;
 use super::chain::Checks;
 use super::revocation::RevocationList;
 use super::{ClientIdentity, Verification};
+use crate::NoProvider;
 
 /// The file size limit, which exceeds the largest revocation lists of public CAs.
 const FILE_BYTES_MAX: u64 = 64 << 20;
@@ -28,6 +29,8 @@ pub enum TlsSettingError {
     Missing { place: String, wanted: &'static str },
     #[error("{} is not the key of the certificate {}", identity.key.display(), identity.certificate.display())]
     OtherKey { identity: ClientIdentity },
+    #[error(transparent)]
+    NoProvider(#[from] NoProvider),
     #[error(transparent)]
     Tls(#[from] rustls::Error),
 }

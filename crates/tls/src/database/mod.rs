@@ -21,7 +21,7 @@ use rustls::{AlertDescription, ClientConfig, Error};
 
 pub use files::TlsSettingError;
 
-use crate::{Connector, provider};
+use crate::{Connector, client_provider};
 use verifier::DatabaseVerifier;
 
 /// TLS settings for a database connection. By default, the connection is encrypted but the server is not verified.
@@ -60,7 +60,7 @@ impl DatabaseTls {
     /// Builds the rustls configuration from the files. It is called for every connection, so renewed files take effect
     /// without a restart.
     pub fn client_config(&self) -> Result<ClientConfig, TlsSettingError> {
-        let provider = provider();
+        let provider = client_provider()?;
         let checks = self.verification.as_ref().map(files::checks).transpose()?;
         let verifier = DatabaseVerifier { checks, algorithms: provider.signature_verification_algorithms };
         let identity = self.identity.as_ref().map(|identity| files::identity(identity, &provider)).transpose()?;
@@ -107,5 +107,5 @@ pub fn verify_der(server: &[u8], root: &[u8], list: &[u8], now: UnixTime) -> Opt
     let checks =
         chain::Checks { roots: [parse(root)?].into(), roots_from: String::new(), revocation_lists, checks_name: true };
     let host = ServerName::try_from("localhost").ok()?;
-    Some(checks.verify(&parse(server)?, &[], &host, now, provider().signature_verification_algorithms.all))
+    Some(checks.verify(&parse(server)?, &[], &host, now, client_provider().ok()?.signature_verification_algorithms.all))
 }
