@@ -1,0 +1,11 @@
+//! Tests that the client changes nothing in an application that links it, and that it works in such a build.
+
+#[path = "../../../../crates/drivers/tests/drivers/certificates.rs"]
+#[expect(dead_code, reason = "the drivers' tests use the rest")]
+mod certificates;
+#[cfg(all(feature = "aws-lc-rs", feature = "databases"))]
+mod databases;
+#[cfg(feature = "aws-lc-rs")]
+mod json;
+mod provider;
+mod server;

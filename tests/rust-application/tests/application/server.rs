@@ -1,0 +1,48 @@
+//! Starts the server that `HANDFAST_PROGRAM` names.
+
+use std::io::{BufRead, BufReader};
+use std::process::{Child, Command, Stdio};
+
+use crate::certificates::Certificates;
+
+/// Dropping it kills the server.
+pub struct Server {
+    process: Child,
+    /// An `https://` URL with the fingerprint of the CA.
+    pub url: String,
+    /// Has the certificate for 127.0.0.1 in `server.pem`, which databases use too.
+    pub files: Certificates,
+}
+
+impl Server {
+    pub fn start() -> Server {
+        let files = Certificates::new();
+        files.issue("host", "host", "ca", 2, "subjectAltName=IP:127.0.0.1");
+        files.serve(&["host", "ca"]);
+        let digest = "openssl x509 -in ca.pem -noout -pubkey | openssl pkey -pubin -outform der | sha256sum";
+        let digest = Command::new("sh").args(["-c", digest]).current_dir(files.path("")).output().unwrap().stdout;
+        let fingerprint = str::from_utf8(&digest[..64]).unwrap();
+
+        let process = Command::new(std::env::var("HANDFAST_PROGRAM").unwrap())
+            .args(["serve", "--data", "data", "--listen", "127.0.0.1:0"])
+            .args(["--certificate", "server.pem", "--certificate-key", "server.key"])
+            .current_dir(files.path(""))
+            .env("RUST_LOG", "warn")
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        let mut server = Server { process, url: String::new(), files };
+        let mut ready = String::new();
+        BufReader::new(server.process.stdout.as_mut().unwrap()).read_line(&mut ready).unwrap();
+        let address = ready.split_whitespace().find_map(|word| word.strip_prefix("http://")).expect(&ready);
+        server.url = format!("https://{address}#sha256:{fingerprint}");
+        server
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        self.process.kill().unwrap();
+        self.process.wait().unwrap();
+    }
+}
