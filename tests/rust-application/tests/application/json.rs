@@ -21,7 +21,7 @@ async fn a_tagged_enum_takes_a_decimal() {
     assert_eq!(serde_json::from_str::<Event>(body).unwrap(), Event::Order { amount: 9.9 });
 
     let server = Server::start();
-    let handfast = Handfast::connect(&server.url).await.unwrap();
+    let handfast = Handfast::connect(&server.plain_url).await.unwrap();
     handfast.create_queue("orders", QueueSettings::default()).await.unwrap();
     handfast.send("orders", Message::text(body)).await.unwrap();
     let received = handfast.receive("orders", Duration::from_secs(30)).await.unwrap().unwrap();

@@ -5,7 +5,6 @@
 mod certificates;
 #[cfg(all(feature = "aws-lc-rs", feature = "databases"))]
 mod databases;
-#[cfg(feature = "aws-lc-rs")]
 mod json;
 mod provider;
 mod server;

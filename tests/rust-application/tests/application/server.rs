@@ -10,6 +10,7 @@ pub struct Server {
     process: Child,
     /// An `https://` URL with the fingerprint of the CA.
     pub url: String,
+    pub plain_url: String,
     /// Has the certificate for 127.0.0.1 in `server.pem`, which databases use too.
     pub files: Certificates,
 }
@@ -31,11 +32,12 @@ impl Server {
             .stdout(Stdio::piped())
             .spawn()
             .unwrap();
-        let mut server = Server { process, url: String::new(), files };
+        let mut server = Server { process, url: String::new(), plain_url: String::new(), files };
         let mut ready = String::new();
         BufReader::new(server.process.stdout.as_mut().unwrap()).read_line(&mut ready).unwrap();
         let address = ready.split_whitespace().find_map(|word| word.strip_prefix("http://")).expect(&ready);
         server.url = format!("https://{address}#sha256:{fingerprint}");
+        server.plain_url = format!("http://{address}");
         server
     }
 }
