@@ -12,6 +12,7 @@ pub struct Server {
     pub url: String,
     pub plain_url: String,
     /// Has the certificate for 127.0.0.1 in `server.pem`, which databases use too.
+    #[cfg_attr(not(all(feature = "aws-lc-rs", feature = "databases")), expect(dead_code))]
     pub files: Certificates,
 }
 
