@@ -7,11 +7,7 @@
 //! - [`world`]: the simulator. [`trial`] runs a plan and checks its history.
 //! - [`exhaustive`]: every single fault in a scenario. [`swarm`]: random plans generated from seeds.
 //! - [`delivery`]: forwarding between two queue managers. [`routing`]: the same over the routers of a directory.
-//! - [`times`]: scheduled messages, cancellation and idempotent sends.
-//! - [`parties`]: joined branches of external transaction managers, and transactions with dependents.
-//! - [`express`]: express sends, with power failures and clean stops.
-//! - [`replies`]: replies to queues that come and go.
-//! - [`signatures`]: the ways into a queue that requires signatures.
+//! - [`features`]: express sends, joined transactions, replies, signatures, scheduled messages and topics together.
 //! - [`throughput`]: simulated crash recoveries per second.
 //! - [`fixture`]: the data directories that upgrade tests keep.
 //! - [`reduce`]: shrinks a failing plan.
@@ -29,28 +25,23 @@ pub mod clocks;
 mod database;
 pub mod delivery;
 pub mod exhaustive;
-pub mod express;
+pub mod features;
 pub mod fixture;
 pub mod limits;
 pub mod lost_commits;
 mod member;
 mod names;
-pub mod parties;
 mod payload;
 pub mod plan;
 pub mod probes;
 pub mod reduce;
 mod replicated_log;
-pub mod replies;
 pub mod restores;
 pub mod routing;
 mod server;
-pub mod signatures;
 #[allow(clippy::disallowed_methods, reason = "runs are spread over the processors; each is on one thread")]
 pub mod swarm;
 pub mod throughput;
-pub mod times;
-pub mod topics;
 pub mod trial;
 mod watcher;
 pub mod world;

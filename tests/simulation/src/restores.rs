@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use handfast_coordinator::{self as coordinator, CallFailed, KnownOutcome, ResourceRequest, ResourceResponse};
 use handfast_protocol::{
-    ConnectionId, GlobalId, Incarnation, Outcome, PrepareVote, Resource, ResourceKind, ResourceName, SettingsInForce,
-    Timestamp,
+    ConnectionId, GlobalId, Incarnation, Outcome, PrepareVote, QueueName, Resource, ResourceKind, ResourceName,
+    SettingsInForce, Timestamp, Xid,
 };
 use handfast_queue::leader;
 use handfast_state_machine::{Action, Approach, Event, Request, Response};
@@ -15,8 +15,8 @@ use handfast_wal::disk::SplitMix64;
 use uuid::Uuid;
 
 use crate::delivery::Violation;
+use crate::features::message;
 use crate::member::Member;
-use crate::parties::{orders, send, violation};
 use crate::server::{Next, Progress, asked_of_queues, next};
 
 const NORTH: usize = 0;
@@ -76,6 +76,14 @@ fn name(index: usize) -> ResourceName {
     ResourceName::new(RESOURCES[index]).expect("it is a name")
 }
 
+fn orders() -> QueueName {
+    QueueName::new("orders").expect("it is a name")
+}
+
+fn send(xid: Option<Xid>) -> leader::Request {
+    leader::Request::Send { xid, producer: None, messages: vec![message(orders())] }
+}
+
 impl World {
     fn new(seed: u64) -> World {
         let (now, random) = (Timestamp(1_000), SplitMix64::new(seed));
@@ -87,7 +95,7 @@ impl World {
             world.ask(server, Request::Queue(leader::Request::CreateQueue { name: orders(), settings }));
             world.ask(server, Request::Attach { coordinator_identity, approach: Approach::First });
         }
-        world.ask(NORTH, Request::Queue(send(None, "order".to_owned())));
+        world.ask(NORTH, Request::Queue(send(None)));
         (0..RESOURCES.len()).for_each(|index| world.register(index));
         world
     }
@@ -130,7 +138,7 @@ impl World {
             let xid = id.branch(name(server).bqual());
             let work = match server {
                 NORTH => leader::Request::Receive { xid: Some(xid.clone()), queue: orders(), wait: Duration::ZERO },
-                _ => send(Some(xid.clone()), "order".to_owned()),
+                _ => send(Some(xid.clone())),
             };
             for request in [leader::Request::Start { xid: xid.clone(), timeout }, work, leader::Request::End { xid }] {
                 self.ask(server, Request::Queue(request)).expect("nothing has failed yet");
@@ -262,6 +270,9 @@ impl World {
             ("A9", (dead == 1) != (fault == Fault::Veto)),
             ("invariant", self.servers.iter().any(|server| server.node.check_invariants().is_err())),
         ];
-        broken.into_iter().find(|(_, is_broken)| *is_broken).map_or(Ok(()), |(property, _)| violation(property, fact))
+        broken
+            .into_iter()
+            .find(|(_, is_broken)| *is_broken)
+            .map_or(Ok(()), |(property, _)| Err(Violation { property, fact }))
     }
 }

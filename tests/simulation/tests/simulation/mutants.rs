@@ -117,8 +117,8 @@ const IN_CLUSTERS: [(&str, &str); 6] = [
     ("outcome-unasked", "A25"),
 ];
 
-/// These mutants are covered by `cluster.rs`, `delivery.rs`, `express.rs`, `parties.rs`, `replies.rs`, `times.rs`,
-/// `routing.rs`, `signatures.rs`, `topics.rs`, `catches.rs` and `impostors.rs`.
+/// These mutants are covered by `cluster.rs`, `delivery.rs`, `features.rs`, `routing.rs`, `catches.rs` and
+/// `impostors.rs`.
 const OF_OTHERS: &[&str] = &[
     "forgives-prepared",
     "forgives-lost-association",

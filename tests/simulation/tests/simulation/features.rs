@@ -1,0 +1,132 @@
+//! Tests express sends, joined transactions, replies, signatures, scheduled messages and topics, alone and together.
+//!
+//! `cargo test -p handfast-simulation --features mutants --test simulation features::`
+
+use std::panic::catch_unwind;
+
+use handfast_simulation::features::{EXPRESS, Features, PARTIES, REPLIES, SIGNATURES, TIMES, TOPICS};
+use handfast_simulation::features::{Reached, features_of, is_cluster, largest_entry, play};
+
+const VARIABLE: &str = "HANDFAST_FEATURES_SEEDS";
+
+/// So many seeds have each set of features once, on a single server and on a cluster.
+const ROUND: u64 = 126;
+const SEEDS: u64 = 2 * ROUND;
+
+/// A backlog with 2,400 copies, and the most that one entry may make of them.
+const BACKLOG: usize = 800;
+const COPIES_MAX: u64 = 1_000;
+
+/// Messages that must arrive, with the features that they have used.
+const MEETINGS: [(Features, &str); 18] = [
+    (EXPRESS | PARTIES, "an express send beside a prepared branch"),
+    (EXPRESS | REPLIES, "a reply to an express request"),
+    (EXPRESS | SIGNATURES, "a signed express send"),
+    (EXPRESS | TIMES, "a scheduled express send"),
+    (EXPRESS | TOPICS, "an express send to a topic"),
+    (PARTIES | REPLIES, "a reply from a connection that has joined the branch"),
+    (PARTIES | SIGNATURES, "a signed message in a joined transaction"),
+    (PARTIES | TIMES, "a scheduled message in a joined transaction"),
+    (PARTIES | TOPICS, "a joined transaction that publishes"),
+    (REPLIES | SIGNATURES, "a signed reply"),
+    (REPLIES | TIMES, "a scheduled reply"),
+    (REPLIES | TOPICS, "a reply to a topic"),
+    (SIGNATURES | TIMES, "a signed scheduled message"),
+    (SIGNATURES | TOPICS, "a signed message through a topic"),
+    (TIMES | TOPICS, "a scheduled message to a topic"),
+    (SIGNATURES | TIMES | TOPICS, "a signed scheduled message through a topic"),
+    (PARTIES | TIMES | TOPICS, "a joined transaction that schedules a message for a topic"),
+    (REPLIES | SIGNATURES | TOPICS, "a signed reply through a topic"),
+];
+
+#[test]
+fn the_properties_hold_where_features_meet() {
+    let (mut runs, mut failed) = (Vec::new(), Vec::new());
+    for seed in crate::seeds(VARIABLE, SEEDS, 400 * ROUND) {
+        let repeat = format!("repeat it with {VARIABLE}={seed}..{}", seed + 1);
+        match catch_unwind(|| play(seed)) {
+            Ok(Ok(reached)) => runs.push((seed, reached)),
+            Ok(Err(violation)) => failed.push(format!("{violation}; {repeat}")),
+            Err(_) => failed.push(format!("a run has panicked; {repeat}")),
+        }
+    }
+    assert!(failed.is_empty(), "{}", failed.join("\n"));
+    if runs.len() as u64 >= SEEDS {
+        for cluster in [false, true] {
+            assert_enough(&Vec::from_iter(runs.iter().filter(|(seed, _)| is_cluster(*seed) == cluster)));
+        }
+    }
+}
+
+fn assert_enough(runs: &[&(u64, Reached)]) {
+    let total = |count: &dyn Fn(&Reached) -> usize| runs.iter().map(|(_, reached)| count(reached)).sum::<usize>();
+    let with = |feature: Features| runs.iter().filter(|(seed, _)| features_of(*seed) & feature != 0).count();
+    assert!(total(&|reached| reached.lost) > 0, "no power failure has lost an express message");
+    assert!(total(&|reached| reached.replies) > 5 * with(REPLIES), "there are few replies");
+    assert!(total(&|reached| reached.admitted) > 3 * with(SIGNATURES), "few messages are admitted");
+    assert!(total(&|reached| reached.copies) > 9 * with(TOPICS), "the runs have made few copies");
+    for (features, what) in MEETINGS {
+        let count = total(&|reached| reached.arrivals.iter().filter(|used| **used == features).count());
+        println!("{count:6} times {what}");
+        assert!(count > 0, "no run has {what}");
+    }
+}
+
+#[test]
+fn a_seed_repeats_its_run() {
+    (ROUND - 2..ROUND).for_each(|seed| assert_eq!(play(seed), play(seed)));
+}
+
+#[test]
+fn an_entry_makes_a_bounded_number_of_copies() {
+    assert!(largest_entry(BACKLOG) <= COPIES_MAX);
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn each_mutant_is_detected() {
+    use handfast_mutants::{Mutant, choose};
+
+    let expected = [
+        (Mutant::ExpressIgnoresDelete, EXPRESS, "A45", "has survived"),
+        (Mutant::ExpressIgnoresRemoval, EXPRESS, "A45", "has survived"),
+        (Mutant::ExpressWhileStopping, EXPRESS, "A45", "stopped cleanly"),
+        (Mutant::ForgivesLostAssociation, PARTIES, "A55", ""),
+        (Mutant::OvertakesCommand, PARTIES, "A13", ""),
+        (Mutant::ForgivesPrepared, PARTIES, "A9", ""),
+        (Mutant::CommitsUnfinished, PARTIES, "A55", ""),
+        (Mutant::ReusesTokens, PARTIES, "A55", ""),
+        (Mutant::RefusesLateReplies, REPLIES, "A44", "was refused"),
+        (Mutant::DropsUndeliverableReplies, REPLIES, "A44", "is lost"),
+        (Mutant::RepliesAnywhere, REPLIES, "A44", "may not be in payments"),
+        (Mutant::AdmitsAnyKey, SIGNATURES, "A52", "no current key of its sender"),
+        (Mutant::AdmitsOtherQueues, SIGNATURES, "A52", "was signed for inbox"),
+        (Mutant::MovesIntoSigned, SIGNATURES, "A52", "is not signed"),
+        (Mutant::DeliversCancelled, TIMES, "A20", ""),
+        (Mutant::RemembersRefusals, TIMES, "A47", ""),
+        (Mutant::DropsRejectedSends, TIMES, "A47", ""),
+        (Mutant::IgnoresUnknownCauses, TIMES, "A9", ""),
+        (Mutant::CopiesKeepId, TOPICS, "A46", "has the id of a copy"),
+        (Mutant::DistributesInTwo, TOPICS, "A46", "has no copy"),
+        (Mutant::DropsRefusedCopies, TOPICS, "A46", "small was subscribed"),
+        (Mutant::CopiesOlderMessages, TOPICS, "A46", "was not subscribed"),
+    ];
+    let mut missed = Vec::new();
+    for (mutant, feature, property, words) in expected {
+        // The runs with few features are the shortest.
+        let mut seeds: Vec<u64> = (0..SEEDS).filter(|seed| features_of(*seed) & feature != 0).collect();
+        seeds.sort_by_key(|seed| features_of(*seed).count_ones());
+        choose(Some(mutant));
+        let seen = seeds.into_iter().find(|seed| {
+            matches!(catch_unwind(|| play(*seed)), Ok(Err(seen)) if seen.property == property && seen.fact.contains(words))
+        });
+        choose(None);
+        println!("{mutant:?}: seed {seen:?}");
+        missed.extend(seen.is_none().then_some(mutant));
+    }
+    assert_eq!(missed, []);
+    choose(Some(Mutant::DistributesAllAtOnce));
+    let largest = largest_entry(BACKLOG);
+    choose(None);
+    assert!(largest > COPIES_MAX);
+}
