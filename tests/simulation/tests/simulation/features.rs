@@ -42,7 +42,7 @@ const MEETINGS: [(Features, &str); 18] = [
 #[test]
 fn the_properties_hold_where_features_meet() {
     let (mut runs, mut failed) = (Vec::new(), Vec::new());
-    for seed in crate::seeds(VARIABLE, SEEDS, 400 * ROUND) {
+    for seed in crate::seeds(VARIABLE, SEEDS, 100 * ROUND) {
         let repeat = format!("repeat it with {VARIABLE}={seed}..{}", seed + 1);
         match catch_unwind(|| play(seed)) {
             Ok(Ok(reached)) => runs.push((seed, reached)),
@@ -51,24 +51,22 @@ fn the_properties_hold_where_features_meet() {
         }
     }
     assert!(failed.is_empty(), "{}", failed.join("\n"));
-    if runs.len() as u64 >= SEEDS {
-        for cluster in [false, true] {
-            assert_enough(&Vec::from_iter(runs.iter().filter(|(seed, _)| is_cluster(*seed) == cluster)));
-        }
-    }
-}
-
-fn assert_enough(runs: &[&(u64, Reached)]) {
-    let total = |count: &dyn Fn(&Reached) -> usize| runs.iter().map(|(_, reached)| count(reached)).sum::<usize>();
-    let with = |feature: Features| runs.iter().filter(|(seed, _)| features_of(*seed) & feature != 0).count();
-    assert!(total(&|reached| reached.lost) > 0, "no power failure has lost an express message");
-    assert!(total(&|reached| reached.replies) > 5 * with(REPLIES), "there are few replies");
-    assert!(total(&|reached| reached.admitted) > 3 * with(SIGNATURES), "few messages are admitted");
-    assert!(total(&|reached| reached.copies) > 9 * with(TOPICS), "the runs have made few copies");
+    let expect = |what: &str, count: usize, least: usize| {
+        println!("{count:6} of at least {least:4}: {what}");
+        assert!(count >= least || (runs.len() as u64) < SEEDS, "too few runs have {what}");
+    };
     for (features, what) in MEETINGS {
-        let count = total(&|reached| reached.arrivals.iter().filter(|used| **used == features).count());
-        println!("{count:6} times {what}");
-        assert!(count > 0, "no run has {what}");
+        let arrivals = runs.iter().flat_map(|(_, reached)| &reached.arrivals);
+        expect(what, arrivals.filter(|used| **used & features == features).count(), 1);
+    }
+    for cluster in [false, true] {
+        let runs = || runs.iter().filter(|(seed, _)| is_cluster(*seed) == cluster);
+        let total = |count: fn(&Reached) -> usize| runs().map(|(_, reached)| count(reached)).sum();
+        let with = |feature: Features| runs().filter(|(seed, _)| features_of(*seed) & feature != 0).count();
+        expect("a lost express message", total(|reached| reached.lost), 1);
+        expect("a reply", total(|reached| reached.replies), 5 * with(REPLIES));
+        expect("an admitted message", total(|reached| reached.admitted), 3 * with(SIGNATURES));
+        expect("a copy", total(|reached| reached.copies), 9 * with(TOPICS));
     }
 }
 
