@@ -116,7 +116,8 @@ fn each_mutant_is_detected() {
         seeds.sort_by_key(|seed| features_of(*seed).count_ones());
         choose(Some(mutant));
         let seen = seeds.into_iter().find(|seed| {
-            matches!(catch_unwind(|| play(*seed)), Ok(Err(seen)) if seen.property == property && seen.fact.contains(words))
+            let played = catch_unwind(|| play(*seed));
+            matches!(played, Ok(Err(seen)) if seen.property == property && seen.fact.contains(words))
         });
         choose(None);
         println!("{mutant:?}: seed {seen:?}");
