@@ -66,9 +66,14 @@ pub const ELECTION_TIMEOUTS: RangeInclusive<Duration> = Duration::from_millis(10
 /// A follower misses this many heartbeats before it votes for another member.
 pub(crate) const HEARTBEATS_PER_TIMEOUT: u64 = 6;
 
-/// The capacity of a member's queues of notifications and of commands for the state machine. They never fill, because
-/// a follower stops reading appends at [`UNFLUSHED_BYTES_MAX`].
-pub(crate) const MEMBER_QUEUED_MAX: u64 = 65_536;
+/// The capacity of a member's queues of notifications and of commands for the state machine. The Raft core blocks when
+/// one is full. The unit tests have short queues, which a scenario can fill.
+pub(crate) const MEMBER_QUEUED_MAX: u64 = if cfg!(test) { 1024 } else { 65_536 };
+
+/// The number of committed and unapplied entries at which a follower stops reading appends (P84). openraft queues one
+/// command for each advance of the commit index, so each entry may take a place. The other half of the queue is for the
+/// entries that the follower has read already. A leader needs no limit: the server has only a few entries in flight.
+pub(crate) const UNAPPLIED_ENTRIES_MAX: u64 = MEMBER_QUEUED_MAX / 2;
 
 /// The unanswered requests on one connection to a member, by number and by size.
 pub(crate) const REQUESTS_IN_FLIGHT_MAX: usize = 64;

@@ -5,14 +5,19 @@ use std::sync::atomic::Ordering;
 
 use futures_util::stream::FuturesOrdered;
 use futures_util::{FutureExt, StreamExt};
+use openraft::async_runtime::WatchReceiver;
+use openraft::{LogIdOptionExt, RaftMetrics};
 use tokio::task::unconstrained;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::member::Member;
 use super::requests::Rpc;
+use super::type_config::TypeConfig;
 use crate::codec::messages::{Reply, encode_reply};
 use crate::error::StopReason;
-use crate::limits::{REQUESTS_IN_FLIGHT_MAX, TENURE_CHECK_EVERY, UNFLUSHED_BYTES_MAX};
+use crate::limits::{
+    REPLY_WITHIN, REQUESTS_IN_FLIGHT_MAX, TENURE_CHECK_EVERY, UNAPPLIED_ENTRIES_MAX, UNFLUSHED_BYTES_MAX,
+};
 use crate::link::Link;
 use crate::peers::Channel;
 
@@ -27,10 +32,15 @@ impl Member {
     }
 
     async fn serve_requests(&self, channel: Channel, Link { mut reader, mut writer }: Link) -> io::Result<()> {
-        let mut replies = FuturesOrdered::new();
+        let (mut replies, metrics) = (FuturesOrdered::new(), self.replica.node().raft.metrics());
+        let mut backlogged_since = None;
         loop {
-            // The log must not grow without bound while the store lags (P84).
-            let is_backlogged = channel == Channel::Log && self.replica.unflushed_bytes() >= UNFLUSHED_BYTES_MAX;
+            let is_backlogged = channel == Channel::Log && self.is_backlogged(&metrics.borrow_watched());
+            backlogged_since = is_backlogged.then(|| backlogged_since.unwrap_or_else(Instant::now));
+            // The leader gives up such a link and opens another. Without a read, its end would go unnoticed here.
+            if backlogged_since.is_some_and(|since| since.elapsed() > REPLY_WITHIN) {
+                return Err(io::Error::other("this member's store lags, so it takes no appends"));
+            }
             tokio::select! {
                 biased;
                 Some(reply) = replies.next() => {
@@ -48,6 +58,15 @@ impl Member {
                 () = sleep(TENURE_CHECK_EVERY), if is_backlogged => {}
             }
         }
+    }
+
+    /// Whether the store lags so far that the log or openraft's queue of commands must not grow (P84). Uncommitted
+    /// entries do not count, because it may take another append to commit them.
+    fn is_backlogged(&self, metrics: &RaftMetrics<TypeConfig>) -> bool {
+        let unapplied = metrics.local_committed.next_index().saturating_sub(metrics.last_applied.next_index());
+        #[cfg(test)]
+        let unapplied = if super::members_test::Mutant::IgnoresUnappliedEntries.is_on() { 0 } else { unapplied };
+        unapplied >= UNAPPLIED_ENTRIES_MAX || self.replica.unflushed_bytes() >= UNFLUSHED_BYTES_MAX
     }
 
     async fn handle(&self, rpc: Rpc) -> Reply {

@@ -194,6 +194,10 @@ impl Process {
         self.runtime.block_on(async { drop(SeededRuntime::spawn(task)) });
     }
 
+    pub fn tasks(&mut self) -> usize {
+        self.runtime.block_on(async { tokio::runtime::Handle::current().metrics().num_alive_tasks() })
+    }
+
     /// Whether the queue manager serves requests.
     pub fn serves(&self) -> bool {
         self.shell.state().node.identity().is_some()

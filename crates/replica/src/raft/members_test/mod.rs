@@ -228,6 +228,11 @@ fn p69_a_new_leader_completes_a_change() {
 }
 
 #[test]
+fn p84_a_follower_whose_store_hangs_answers_heartbeats() {
+    check(scenarios::follower_store_hung, &[(Mutant::IgnoresUnappliedEntries, "the follower answers heartbeats")]);
+}
+
+#[test]
 fn a27_every_transfer_ends_with_a_leader() {
     check(scenarios::transfers, &[]);
 }

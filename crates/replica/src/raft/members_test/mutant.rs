@@ -37,6 +37,8 @@ pub(crate) enum Mutant {
     PurgesUnderSnapshot,
     /// The leader goes on sending entries that are to be purged (P66).
     WaitsForSlowMember,
+    /// A follower reads appends, however many entries wait for its store (P84).
+    IgnoresUnappliedEntries,
 }
 
 thread_local! {

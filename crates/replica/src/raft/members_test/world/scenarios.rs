@@ -4,9 +4,10 @@ use std::ops::Range;
 
 use handfast_wal::disk::{Crash, Survival};
 
-use super::super::TIMEOUT;
 use super::super::checker::Violation;
+use super::super::{TIMEOUT, time_of};
 use super::World;
+use crate::limits::MEMBER_QUEUED_MAX;
 
 /// A fault of this length lasts until the scenario ends.
 const FOREVER: u64 = 1_000 * TIMEOUT;
@@ -157,6 +158,32 @@ pub fn follower_disk_hung(world: &mut World) -> Result<(), Violation> {
     world.until_served(2 * TIMEOUT)?;
     world.host(follower).flush();
     world.host(follower).crash(Crash::PowerLoss(Survival::Nothing), 0);
+    Ok(())
+}
+
+/// More entries are committed, one by one, than openraft's queue of commands holds. Then the leader needs the follower
+/// for its quorum. At the end the follower catches up, either after a restart or when its store goes on.
+pub fn follower_store_hung(world: &mut World) -> Result<(), Violation> {
+    // The entries that the follower misses arrive at once, and must fit in one segment of its log.
+    const FILLING: u64 = MEMBER_QUEUED_MAX + MEMBER_QUEUED_MAX / 8;
+    let [leader, hung, other] = world.form()?;
+    world.process(hung).expect("it runs").shell.state().apply_time = time_of(FILLING + 8 * TIMEOUT);
+    world.plan.fillers = Some(1);
+    let tasks = world.process(hung).expect("it runs").tasks();
+    world.pass(FILLING)?;
+
+    world.is_idle = true;
+    world.crash_for(other, Crash::ProcessKill, FOREVER);
+    for _ in 0..3 {
+        world.pass(2 * TIMEOUT)?;
+        world.until(0, "the follower answers heartbeats", |world| world.leader() == Some(leader))?;
+    }
+    if world.process(hung).expect("it runs").tasks() > tasks + 1 {
+        return Err(Violation("the follower keeps the links that the leader has given up".to_owned()));
+    }
+    if world.plan.seed.is_multiple_of(2) {
+        world.crash_for(hung, Crash::ProcessKill, 1);
+    }
     Ok(())
 }
 
