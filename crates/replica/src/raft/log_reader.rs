@@ -111,7 +111,8 @@ impl RaftLogReader<TypeConfig> for LogReader {
     }
 
     /// Returns nothing if `start` is purged, which happens when a deposed leader purges while its replication tasks
-    /// still run.
+    /// still run. The trait forbids that, but an error would stop the member. openraft sends a heartbeat instead, which
+    /// the test `openraft_tolerates_an_empty_read` checks.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
         let (first, range, log) = (log_index(start), self.present(start..end), self.log.clone());
         let read = move || log.read(range, READ_BYTES_MAX);
@@ -120,7 +121,10 @@ impl RaftLogReader<TypeConfig> for LogReader {
         } else {
             read()
         };
-        if first < self.log.first_index() {
+        let is_purged = first < self.log.first_index();
+        #[cfg(test)]
+        let is_purged = is_purged || super::members_test::Mutant::ReadsNothing.is_on();
+        if is_purged {
             return Ok(Vec::new());
         }
         let chunk = chunk.map_err(|error| self.failure.record(StopReason::Log(error)))?;

@@ -233,6 +233,11 @@ fn p84_a_follower_whose_store_hangs_answers_heartbeats() {
 }
 
 #[test]
+fn openraft_tolerates_an_empty_read() {
+    check(scenarios::reads_empty, &[]);
+}
+
+#[test]
 fn a27_every_transfer_ends_with_a_leader() {
     check(scenarios::transfers, &[]);
 }

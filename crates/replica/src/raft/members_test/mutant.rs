@@ -39,6 +39,8 @@ pub(crate) enum Mutant {
     WaitsForSlowMember,
     /// A follower reads appends, however many entries wait for its store (P84).
     IgnoresUnappliedEntries,
+    /// The leader reads no entries for its followers, as if they were purged. The cluster must survive this one.
+    ReadsNothing,
 }
 
 thread_local! {

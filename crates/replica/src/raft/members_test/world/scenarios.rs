@@ -5,7 +5,7 @@ use std::ops::Range;
 use handfast_wal::disk::{Crash, Survival};
 
 use super::super::checker::Violation;
-use super::super::{TIMEOUT, time_of};
+use super::super::{Mutant, TIMEOUT, time_of};
 use super::World;
 use crate::limits::MEMBER_QUEUED_MAX;
 
@@ -185,6 +185,20 @@ pub fn follower_store_hung(world: &mut World) -> Result<(), Violation> {
         world.crash_for(hung, Crash::ProcessKill, 1);
     }
     Ok(())
+}
+
+/// openraft's trait forbids the empty result that `LogReader` has for purged entries.
+pub fn reads_empty(world: &mut World) -> Result<(), Violation> {
+    let [leader, ..] = world.form()?;
+    world.plan.fillers = Some(4);
+    Mutant::ReadsNothing.during(|| {
+        world.pass(TIMEOUT / 4)?;
+        let committed = world.checker.committed();
+        world.pass(TIMEOUT)?;
+        world.until(0, "nothing is replicated", |world| world.checker.committed() == committed)
+    })?;
+    world.until_served(2 * TIMEOUT)?;
+    world.until(0, "the leader stays", |world| world.leader() == Some(leader))
 }
 
 /// While the snapshot is sent, the log grows by about twice the amount that is usually kept.
