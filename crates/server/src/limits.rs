@@ -129,7 +129,7 @@ pub const UNAUTHENTICATED_OF_ADDRESS_MAX: u64 = 4096;
 /// How long an unauthenticated connection waits for a slot.
 pub const SLOT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The timeout for each step of an unauthenticated connection: first byte, TLS handshake and first request.
+/// The timeout for each step of an unauthenticated connection: first bytes, TLS handshake and first request.
 pub const AUTHENTICATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The number of such timeouts that a step may take while other connections from the same address make progress. A busy
@@ -230,8 +230,8 @@ pub const MEMBER_HELLO_BYTES_MAX: usize = 80 << 10;
 /// and as many from elsewhere. Relays open one for each client.
 pub const MEMBER_HANDSHAKES_MAX: usize = 128;
 
-/// The number of bytes in which the listener looks for a member's TLS hello.
-pub const TLS_HELLO_PEEKED_BYTES: usize = 1024;
+/// The number of bytes in which the listener looks for a peer's TLS hello. One with a post-quantum key share fits.
+pub const TLS_HELLO_PEEKED_BYTES: usize = 4096;
 
 /// The intervals at which a member reads the cluster's state, sends its status, and stores what it knows (P70).
 pub const SUPERVISE_EVERY: Duration = Duration::from_millis(100);

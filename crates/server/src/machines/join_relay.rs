@@ -8,13 +8,12 @@ use tokio::net::TcpStream;
 
 use super::Machines;
 use super::keys::is_applicant_hello;
-use crate::limits::TLS_HELLO_PEEKED_BYTES;
+use crate::net::peer_tls::peek_first_bytes;
 
 impl Machines {
     pub(super) async fn relay_applicant(&self, stream: std::net::TcpStream) -> io::Result<()> {
-        let (mut stream, mut first) = (TcpStream::from_std(stream)?, [0; TLS_HELLO_PEEKED_BYTES]);
-        let length = stream.peek(&mut first).await?;
-        if !is_applicant_hello(&first[..length]) {
+        let mut stream = TcpStream::from_std(stream)?;
+        if !is_applicant_hello(&peek_first_bytes(&stream).await?) {
             return Ok(());
         }
         let leader = self.cluster.other_leader().ok_or_else(|| io::Error::other("there is no leader"))?;

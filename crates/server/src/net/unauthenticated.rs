@@ -28,7 +28,7 @@ struct Address {
     /// The number of connections that are being served or are waiting for a slot.
     connections: u64,
     turns: Arc<Semaphore>,
-    /// The number of steps that the address's connections have completed: first TLS byte, handshake, authentication.
+    /// The number of steps that the address's connections have completed: TLS hello, handshake, authentication.
     progress: Arc<AtomicU64>,
 }
 

@@ -4,25 +4,21 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures_util::FutureExt;
 use tokio::net::TcpStream;
 use tokio_rustls::server::TlsStream;
 
 use super::{Admission, Route};
 use crate::cluster::{LocalMember, is_member_hello};
-use crate::limits::TLS_HELLO_PEEKED_BYTES;
 use crate::machines::{Machines, is_machine_hello};
 use crate::net::handshakes::Handshakes;
 use crate::net::log_throttle::LogThrottle;
+use crate::net::peer_tls::{HANDSHAKE, peek_first_bytes};
 
 /// A connection whose transport, plain or TLS, is established.
 pub(super) enum Greeted {
     Plain(TcpStream),
     Protected(Box<TlsStream<TcpStream>>),
 }
-
-/// The first byte of every TLS connection.
-const HANDSHAKE: u8 = 0x16;
 
 /// How MSMQ's binary protocol begins: its version, three bytes of flags, and its signature (MS-MQMQ 2.2.19.1).
 fn is_msmq(first: &[u8]) -> bool {
@@ -49,18 +45,12 @@ async fn plain(stream: TcpStream, admission: Admission, warnings: &LogThrottle) 
 
 /// Resolves if the connection begins with a member's TLS hello.
 async fn comes_from_member(stream: &TcpStream) {
-    let mut first = [0; TLS_HELLO_PEEKED_BYTES];
-    if !stream.peek(&mut first).await.is_ok_and(|length| is_member_hello(&first[..length])) {
+    if !peek_first_bytes(stream).await.is_ok_and(|first| is_member_hello(&first)) {
         std::future::pending::<()>().await;
     }
 }
 
-async fn comes_from_machine(stream: &TcpStream) -> bool {
-    let mut first = [0; TLS_HELLO_PEEKED_BYTES];
-    stream.peek(&mut first).await.is_ok_and(|length| is_machine_hello(&first[..length]))
-}
-
-/// Waits for a slot, for the connection's first byte, and for its TLS handshake if there is one. Another member needs
+/// Waits for a slot, for the connection's first bytes, and for its TLS handshake if there is one. Another member needs
 /// neither a slot nor a client's descriptor, so that clients cannot keep it from voting. Machines of the
 /// directory use TLS also where clients do not.
 pub(super) async fn greet(
@@ -75,37 +65,32 @@ pub(super) async fn greet(
         return plain(stream, admission, &warnings).await;
     }
     let from = admission.connection_info.from.map(tracing::field::display);
-    let first = async {
-        if admission.refusal.is_none() && admission.unauthenticated.await_slot().await.is_none() {
-            if let Some(suppressed) = warnings.pass("turn") {
-                tracing::warn!(from, suppressed, "a connection is closed: too many others have not authenticated yet");
-            }
-            return None;
-        }
-        let mut first = [0];
-        admission.in_time(stream.peek(&mut first)).await?.ok().map(|_| first)
-    };
-    let first = tokio::select! {
+    let slot = async { admission.refusal.is_some() || admission.unauthenticated.await_slot().await.is_some() };
+    let may_go_on = tokio::select! {
         biased;
-        () = comes_from_member(&stream), if member.is_some() => None,
-        first = first => Some(first?),
+        () = comes_from_member(&stream), if member.is_some() => true,
+        has_slot = slot => has_slot,
     };
-    // The first byte may have arrived between the two checks.
-    let is_member =
-        || member.is_some() && tokio::task::unconstrained(comes_from_member(&stream)).now_or_never().is_some();
-    let Some(first) = first.filter(|_| !is_member()) else {
-        member?.accept(stream);
+    if !may_go_on {
+        if let Some(suppressed) = warnings.pass("turn") {
+            tracing::warn!(from, suppressed, "a connection is closed: too many others have not authenticated yet");
+        }
         return None;
-    };
-    if let Some(machines) = machines.filter(|_| first == [HANDSHAKE])
-        && comes_from_machine(&stream).await
-    {
+    }
+    let first = admission.in_time(peek_first_bytes(&stream)).await?.ok()?;
+    if let Some(member) = member.filter(|_| is_member_hello(&first)) {
+        member.accept(stream);
+        return None;
+    }
+    if let Some(machines) = machines.filter(|_| is_machine_hello(&first)) {
         if admission.refusal.is_none() {
             machines.accept(stream, admission.unauthenticated);
         }
         return None;
     }
-    let Some(tls) = tls.filter(|_| first == [HANDSHAKE]) else { return plain(stream, admission, &warnings).await };
+    let Some(tls) = tls.filter(|_| first.starts_with(&[HANDSHAKE])) else {
+        return plain(stream, admission, &warnings).await;
+    };
     admission.unauthenticated.report_progress();
     let shaken = admission.in_time(tls.shake(stream)).await;
     match shaken.unwrap_or_else(|| Err("the client has not finished it in time".to_owned())) {
