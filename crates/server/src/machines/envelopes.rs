@@ -13,8 +13,7 @@ use handfast_queue::leader::{Incoming, NewBody};
 use handfast_state_machine::{EnvelopeTask, Opened, Outbound, RemoteRequest, Request, Seal};
 use handfast_wire::v1;
 use handfast_wire::v1::new_message::Content;
-use prost::Message;
-use prost::encoding::{DecodeContext, WireType, decode_key, skip_field};
+use prost::{Message, decode_length_delimiter};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_blocking;
 
@@ -31,7 +30,13 @@ const KEY_BYTES: usize = 65;
 const SIGNATURE_BYTES: usize = 64;
 
 /// The numbers of the fields from a [`Letter`] over its delivery, bundles and messages to their headers.
-const TO_HEADERS: [u32; 6] = [2, 7, 3, 2, 2, 7];
+const TO_HEADERS: [usize; 6] = [2, 7, 3, 2, 2, 7];
+
+/// The wire types of proto3, which are the lowest three bits of a field's key.
+const VARINT: usize = 0;
+const FIXED_64: usize = 1;
+const LENGTH_DELIMITED: usize = 2;
+const FIXED_32: usize = 5;
 
 #[derive(Clone, PartialEq, Message)]
 struct Letter {
@@ -117,17 +122,23 @@ fn open(encryption: &PrivateKey, sealed: &[u8]) -> Option<Opened> {
 }
 
 /// Counts the nested messages along a path of field numbers, without decoding them. An empty one takes two bytes in an
-/// envelope and hundreds in memory. Returns `None` if the bytes are not protobuf.
-fn count(mut bytes: &[u8], path: &[u32]) -> Option<usize> {
+/// envelope and hundreds in memory. Returns `None` if the bytes are not proto3.
+fn count(mut bytes: &[u8], path: &[usize]) -> Option<usize> {
     let Some((wanted, deeper)) = path.split_first() else { return Some(0) };
     let mut found = 0;
     while !bytes.is_empty() {
-        match decode_key(&mut bytes).ok()? {
-            (tag, WireType::LengthDelimited) if tag == *wanted => {
-                let length = prost::decode_length_delimiter(&mut bytes).ok()?;
-                found += 1 + count(bytes.split_off(..length)?, deeper)?;
-            }
-            (tag, wire_type) => skip_field(wire_type, tag, &mut bytes, DecodeContext::default()).ok()?,
+        // A key is a varint, like a length.
+        let key = decode_length_delimiter(&mut bytes).ok()?;
+        let length = match key & 7 {
+            VARINT => bytes.iter().position(|&byte| byte < 0x80)? + 1,
+            FIXED_64 => 8,
+            LENGTH_DELIMITED => decode_length_delimiter(&mut bytes).ok()?,
+            FIXED_32 => 4,
+            _ => return None,
+        };
+        let value = bytes.split_off(..length)?;
+        if key == (wanted << 3) | LENGTH_DELIMITED {
+            found += 1 + count(value, deeper)?;
         }
     }
     Some(found)
@@ -162,6 +173,10 @@ mod tests {
         assert_eq!(count(&letter, &TO_HEADERS[..3]), Some(1 + 2 + 6));
         assert_eq!(count(&letter, &TO_HEADERS), Some(1 + 2 + 6 * (3 + 10)));
         assert_eq!(count(&letter[..letter.len() - 1], &TO_HEADERS), None);
+
+        let unknown_fields = [&[0x78, 0xff, 0x12][..], &[0x79], &[0x12; 8], &[0x7d], &[0x12; 4], &letter].concat();
+        assert_eq!(Letter::decode(&unknown_fields[..]), Letter::decode(&letter[..]));
+        assert_eq!(count(&unknown_fields, &TO_HEADERS), count(&letter, &TO_HEADERS));
     }
 
     #[test]
