@@ -87,5 +87,6 @@ pub const OPENING_THREADS: i32 = 4;
 /// RocksDB starts writeback in steps of this size, so that the final fsync of a file does not delay the log's fsyncs.
 pub const SYNC_STEP: u64 = MIB as u64;
 
-/// The MANIFEST is rewritten when it exceeds this size. RocksDB's default is 1 GiB.
-pub const MANIFEST: usize = 16 * MIB;
+/// RocksDB rewrites the MANIFEST when it exceeds both this size and six times its size after the last rewrite. The
+/// default is 1 GiB.
+pub const MANIFEST_REWRITE_MIN: usize = 16 * MIB;

@@ -30,7 +30,7 @@ pub fn database() -> Options {
     options.set_max_file_opening_threads(limits::OPENING_THREADS);
     options.set_db_write_buffer_size(limits::MEMTABLES_WRITTEN);
     options.set_bytes_per_sync(limits::SYNC_STEP);
-    options.set_max_manifest_file_size(limits::MANIFEST);
+    options.set_max_manifest_file_size(limits::MANIFEST_REWRITE_MIN);
     options.set_info_logger(logger());
     options.set_stats_dump_period_sec(0);
     options.set_stats_persist_period_sec(0);
