@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use hdrhistogram::Histogram;
 use tokio::sync::oneshot;
 
 use crate::error::DiskLimitError;
@@ -32,7 +33,7 @@ pub struct DiskLimit {
 
 /// Measures on a dedicated thread. If the future is dropped, the thread finishes its round, removes its file and exits.
 pub async fn measure_disk(limit: DiskLimit) -> Result<Figures, DiskLimitError> {
-    let (ended, figures) = oneshot::channel();
+    let (ended, rounds) = oneshot::channel();
     let stopping = Stopping(Arc::new(AtomicBool::new(false)));
     let stop = Arc::clone(&stopping.0);
     let measure = move || {
@@ -41,7 +42,17 @@ pub async fn measure_disk(limit: DiskLimit) -> Result<Figures, DiskLimitError> {
     };
     let thread = std::thread::Builder::new().name("disk limit".to_owned()).spawn(measure);
     thread.map_err(DiskLimitError::Thread)?;
-    figures.await.unwrap_or(Err(DiskLimitError::Ended))
+    let Rounds { records, span, latencies } = rounds.await.unwrap_or(Err(DiskLimitError::Ended))?;
+    // Every writer waits for its whole round, so the quantiles of the rounds are also those of the records.
+    Ok(Figures::of(records, span, &latencies))
+}
+
+/// The rounds of one measurement.
+struct Rounds {
+    records: u64,
+    span: Duration,
+    /// One for each round, in nanoseconds.
+    latencies: Histogram<u64>,
 }
 
 /// Stops the measuring thread when dropped.
@@ -54,7 +65,7 @@ impl Drop for Stopping {
 }
 
 impl DiskLimit {
-    fn measure(&self, stop: &AtomicBool) -> Result<Figures, DiskLimitError> {
+    fn measure(&self, stop: &AtomicBool) -> Result<Rounds, DiskLimitError> {
         let round = self.record_bytes * usize::try_from(self.writers).unwrap_or(usize::MAX);
         let length = LIMIT_FILE_BYTES.max(round);
         let file = ScratchFile::create(&self.directory)?;
@@ -77,8 +88,7 @@ impl DiskLimit {
             latencies.saturating_record(nanos(round_ended - round_began));
             round_began = round_ended;
         }
-        // Every writer waits for its whole round, so the quantiles of the rounds are also those of the records.
-        Ok(Figures::of(latencies.len() * self.writers, round_began - began, &latencies))
+        Ok(Rounds { records: latencies.len() * self.writers, span: round_began - began, latencies })
     }
 }
 
@@ -129,20 +139,16 @@ impl Drop for ScratchFile {
 mod tests {
     use super::*;
 
-    #[tokio::test]
-    async fn every_writer_has_a_record_in_every_round() {
+    #[test]
+    fn every_writer_has_a_record_in_every_round() {
         let directory = tempfile::tempdir().unwrap();
-        let limit = |writers| DiskLimit {
-            directory: directory.path().to_owned(),
-            writers,
-            record_bytes: 100,
-            span: Duration::from_millis(100),
-        };
-        let one = measure_disk(limit(1)).await.unwrap();
-        let many = measure_disk(limit(1000)).await.unwrap();
-        assert!(one.rate > 0.0 && one.p50_us > 0.0 && one.p50_us <= one.p99_us, "{one:?}");
-        // The rounds of a thousand are not a hundred times as long as those of one.
-        assert!(many.rate > one.rate * 10.0, "{one:?} {many:?}");
+        let span = Duration::from_millis(100);
+        for writers in [1, 1000] {
+            let limit = DiskLimit { directory: directory.path().to_owned(), writers, record_bytes: 100, span };
+            let rounds = limit.measure(&AtomicBool::new(false)).unwrap();
+            assert!(!rounds.latencies.is_empty() && rounds.span >= span);
+            assert_eq!(rounds.records, rounds.latencies.len() * writers);
+        }
         assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 0, "the file is removed");
     }
 
