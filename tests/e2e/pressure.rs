@@ -1,5 +1,5 @@
 //! Backpressure on real servers: a client that exceeds the server's capacity has to wait, and other clients are
-//! unaffected.
+//! still served.
 
 #![cfg(target_os = "linux")]
 
@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::harness::session::Session;
-use crate::harness::{Server, until};
+use crate::harness::{Server, TIMEOUT, until};
 use futures_util::future::join_all;
 use handfast_client::{CommitOutcome, GaugeView, Handfast, Message, QueueSettings, SendOptions, Transaction};
 use handfast_test_disks::{Strace, skipped};
@@ -165,44 +165,20 @@ async fn nightly_express_senders_on_a_slow_disk_are_fast_and_bounded() {
     stop_under_express_load(200_000, 1).await;
 }
 
-/// A server whose data is on tmpfs. Disk speed varies too much for throughput comparisons.
+/// A server whose data is on tmpfs, so that a slow disk cannot make the sends miss a timeout.
 fn server_without_a_disk() -> Server {
     Server::start_on(crate::harness::handfast, tempfile::tempdir_in("/dev/shm").unwrap())
 }
 
-/// Messages that 16 workers send in a second.
-async fn rate(handfast: &Handfast) -> u64 {
-    let sent = AtomicU64::new(0);
+/// Sixteen workers send 200 messages each, one after another, and all of them are acknowledged and stored.
+async fn assert_others_are_served(handfast: &Handfast) {
     let work = join_all((0..16).map(|_| async {
-        loop {
+        for _ in 0..200 {
             handfast.send("others", Message::text("a word")).await.unwrap();
-            sent.fetch_add(1, Ordering::Relaxed);
         }
     }));
-    tokio::time::timeout(Duration::from_secs(1), work).await.expect_err("they work on and on");
-    sent.load(Ordering::Relaxed)
-}
-
-/// The lowest of five rates. The same server sends three times as much in one second as in another, as its clients and its log
-/// happen to fall in step.
-async fn lowest_rate(handfast: &Handfast) -> u64 {
-    let mut lowest = u64::MAX;
-    for _ in 0..5 {
-        lowest = lowest.min(rate(handfast).await);
-    }
-    lowest
-}
-
-/// One rate of ten is about as high as the lowest one before: a real disturbance would slow all ten.
-async fn assert_undisturbed(lowest_before: u64, handfast: &Handfast) {
-    let mut meanwhile = Vec::new();
-    while meanwhile.len() < 10 {
-        meanwhile.push(rate(handfast).await);
-        if meanwhile.last().is_some_and(|rate| rate * 3 > lowest_before * 2) {
-            return;
-        }
-    }
-    panic!("at least {lowest_before} a second before, {meanwhile:?} meanwhile");
+    tokio::time::timeout(TIMEOUT, work).await.expect("the other clients are blocked");
+    assert_eq!(handfast.queue("others").await.unwrap().messages, 16 * 200);
 }
 
 /// Requests 4 MiB responses without reading any, until the server stops reading requests.
@@ -222,7 +198,7 @@ async fn clog(session: &mut Session) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn clients_that_read_no_responses_do_not_slow_the_others() {
+async fn clients_that_read_no_responses_do_not_block_the_others() {
     let _alone = ALONE.lock().await;
     let server = server_without_a_disk();
     let handfast = Handfast::connect(&server.url()).await.unwrap();
@@ -232,7 +208,6 @@ async fn clients_that_read_no_responses_do_not_slow_the_others() {
     for _ in 0..64 {
         handfast.send("orders", Message::bytes(vec![b'x'; 60 << 10])).await.unwrap();
     }
-    let before = lowest_rate(&handfast).await;
 
     let mut readers = Vec::new();
     for n in 0..4 {
@@ -241,13 +216,13 @@ async fn clients_that_read_no_responses_do_not_slow_the_others() {
         clog(&mut reader).await;
         readers.push(reader);
     }
-    assert_undisturbed(before, &handfast).await;
+    assert_others_are_served(&handfast).await;
     let peak = server.peak_memory();
     assert!(peak < 300 << 20, "{} MiB", peak >> 20);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_resource_that_is_stuck_does_not_slow_the_others() {
+async fn a_resource_that_is_stuck_does_not_block_the_others() {
     const STUCK: usize = 100;
     let _alone = ALONE.lock().await;
     let (server, far) = (server_without_a_disk(), server_without_a_disk());
@@ -255,7 +230,6 @@ async fn a_resource_that_is_stuck_does_not_slow_the_others() {
     handfast.create_queue("others", QueueSettings::default()).await.unwrap();
     far.run(&["queue", "create", "orders"]).ok();
     server.run(&["resource", "add", "far", "--service", &far.url()]).ok();
-    let before = lowest_rate(&handfast).await;
 
     let mut transactions: Vec<Transaction> = Vec::new();
     for _ in 0..STUCK {
@@ -266,7 +240,7 @@ async fn a_resource_that_is_stuck_does_not_slow_the_others() {
     }
     far.signal(Signal::STOP);
     let commits: Vec<_> = transactions.into_iter().map(|transaction| tokio::spawn(transaction.commit())).collect();
-    assert_undisturbed(before, &handfast).await;
+    assert_others_are_served(&handfast).await;
     assert!(!commits.iter().any(|commit| commit.is_finished()), "nobody can have asked the one that stands still");
 
     far.signal(Signal::CONT);

@@ -19,7 +19,7 @@ pub use process::{Run, Running, crash_point, handfast, handfast_coordinator, mem
 pub use server::{Launcher, Program, Server, copy_of, free_address, free_port, ready_line};
 
 /// The timeout of a wait, generous enough for a busy host.
-const TIMEOUT: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The full size in the nightly run, and otherwise the sample.
 pub fn sized<T>(sample: T, full: T) -> T {
