@@ -39,11 +39,11 @@ const MEETINGS: [(Features, &str); 18] = [
     (REPLIES | SIGNATURES | TOPICS, "a signed reply through a topic"),
 ];
 
-#[test]
-fn the_properties_hold_where_features_meet() {
+/// Plays each seed, and panics with all violations.
+fn play_all(seeds: impl Iterator<Item = u64>) -> Vec<(u64, Reached)> {
     let (mut runs, mut failed) = (Vec::new(), Vec::new());
-    for seed in crate::seeds(VARIABLE, SEEDS, 100 * ROUND) {
-        let repeat = format!("repeat it with {VARIABLE}={seed}..{}", seed + 1);
+    for seed in seeds {
+        let repeat = format!("repeat it with {VARIABLE}={seed}..{} ./check where_features_meet", seed + 1);
         match catch_unwind(|| play(seed)) {
             Ok(Ok(reached)) => runs.push((seed, reached)),
             Ok(Err(violation)) => failed.push(format!("{violation}; {repeat}")),
@@ -51,6 +51,20 @@ fn the_properties_hold_where_features_meet() {
         }
     }
     assert!(failed.is_empty(), "{}", failed.join("\n"));
+    runs
+}
+
+/// These workloads have rare interleavings of their own, and their runs alone are short.
+#[test]
+fn the_properties_hold_for_one_feature_alone() {
+    for (feature, runs) in [(TIMES, 2_000), (PARTIES, 1_000), (EXPRESS, 400)] {
+        play_all((SEEDS..).filter(|seed| features_of(*seed) == feature).take(runs));
+    }
+}
+
+#[test]
+fn the_properties_hold_where_features_meet() {
+    let runs = play_all(crate::seeds(VARIABLE, SEEDS, 100 * ROUND));
     let expect = |what: &str, count: usize, least: usize| {
         println!("{count:6} of at least {least:4}: {what}");
         assert!(count >= least || (runs.len() as u64) < SEEDS, "too few runs have {what}");
