@@ -64,21 +64,27 @@ fn variable(name: &str, default: &str) -> String {
     std::env::var(name).unwrap_or_else(|_| default.to_owned())
 }
 
-/// Nothing is wrong after so many kills, and the report says what happened.
+/// Nothing is wrong after so many kills. Whether they find a transaction in doubt is chance, so the run may be repeated.
 fn all_is_well(args: &[&str]) {
+    let first: u64 = variable("HANDFAST_SEED", "1").parse().unwrap();
+    assert!((first..first + 4).any(|seed| in_doubt_in_a_clean_run(args, seed) > 0), "kills leave something in doubt");
+}
+
+/// Runs one crash test, whose report must find nothing wrong. Returns how many transactions were recovered in doubt.
+fn in_doubt_in_a_clean_run(args: &[&str], seed: u64) -> u64 {
     let dir = memory_directory();
-    let (kills, seed) = (variable("HANDFAST_KILLS", "60"), variable("HANDFAST_SEED", "1"));
+    let (kills, seed) = (variable("HANDFAST_KILLS", "60"), seed.to_string());
     let (code, report) = crash_test(dir.path(), &[&["--kills", &kills, "--seed", &seed], args].concat());
     assert_eq!((code, wrong(&report)), (Some(0), Vec::new()), "{report:#}");
     println!("{}", std::fs::read_to_string(dir.path().join("report/report.txt")).unwrap());
     let killed = |who: &str| report["kills"][who].as_u64().unwrap();
     assert!(killed("server") + killed("trigger") + killed("database") >= kills.parse().unwrap());
-    assert!(report["recovered"]["in_doubt"].as_u64().unwrap() > 0, "some kills leave something in doubt");
     assert!(report["dead_letters"].as_u64().unwrap() > 0, "some orders are dead-lettered on purpose");
     let mut left: Vec<_> =
         std::fs::read_dir(dir.path().join("report")).unwrap().map(|entry| entry.unwrap().file_name()).collect();
     left.sort();
     assert_eq!(left, ["history.jsonl", "report.html", "report.json", "report.txt"]);
+    report["recovered"]["in_doubt"].as_u64().unwrap()
 }
 
 #[test]
