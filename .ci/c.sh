@@ -2,8 +2,7 @@
 # Checks libhandfast: compiles the headers as C and C++, runs the C test programs against real servers, one of them in
 # valgrind, and runs the library's part of the conformance suite. .ci/python.sh lints the Python code here.
 #
-# HANDFAST_PROGRAM and HANDFAST_LIBRARY name the server and the library (default: those that `cargo test --profile ci` has
-# built).
+# HANDFAST_PROGRAM and HANDFAST_LIBRARY name the server and the library (default: those that ./check has built).
 set -eu
 cd "$(dirname -- "$0")/.."
 
@@ -11,7 +10,7 @@ cache=${HANDFAST_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/handfast}
 export HANDFAST_PROGRAM="${HANDFAST_PROGRAM:-${CARGO_TARGET_DIR:-$cache/target}/ci/handfast}"
 export HANDFAST_LIBRARY="${HANDFAST_LIBRARY:-$(dirname -- "$HANDFAST_PROGRAM")/examples/libhandfast.so}"
 for file in "$HANDFAST_PROGRAM" "$HANDFAST_LIBRARY"; do
-    [ -e "$file" ] || { echo "$file is missing: run cargo test --profile ci --workspace --no-run" >&2 && exit 1; }
+    [ -e "$file" ] || { echo "$file is missing: run .ci/run c" >&2 && exit 1; }
 done
 
 scratch=$(mktemp -d)

@@ -1,7 +1,7 @@
 # What the checks of the Java, Node and .NET clients share. They source this file from the same directory, and remove
 # $scratch when they exit.
 #
-# HANDFAST_PROGRAM names the server binary (default: the one that `cargo test --profile ci` has built).
+# HANDFAST_PROGRAM names the server binary (default: the one that ./check has built).
 
 checkout=$(CDPATH='' cd -- "$(dirname -- "$0")/.." && pwd)
 cache=${HANDFAST_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/handfast}

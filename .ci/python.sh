@@ -3,8 +3,8 @@
 # against a real server and temporary databases. Then runs the conformance suite for every client. Also lints that suite and the
 # Python scripts in packaging/ and examples/. With arguments, which go to pytest, it skips the conformance suite.
 #
-# HANDFAST_PROGRAM names the server binary (default: the one that `cargo test --profile ci` has built). The Rust client's driver
-# is taken from the same build.
+# HANDFAST_PROGRAM names the server binary (default: the one that ./check has built). The Rust client's driver is
+# taken from the same build.
 set -eu
 
 checkout=$(CDPATH='' cd -- "$(dirname -- "$0")/.." && pwd)

@@ -6,22 +6,23 @@
 # HANDFAST_PROGRAM names the server binary, as in .ci/clients.sh. After a change to the client's dependencies, run this
 # script with UPDATE=1 to update the application's Cargo.lock.
 set -eu
-# shellcheck source=.ci/clients.sh
-. "$(dirname -- "$0")/clients.sh"
+checkout=$(CDPATH='' cd -- "$(dirname -- "$0")/.." && pwd)
+cache=${HANDFAST_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/handfast}
+export HANDFAST_PROGRAM="${HANDFAST_PROGRAM:-${CARGO_TARGET_DIR:-$cache/target}/ci/handfast}"
 cd "$checkout/tests/rust-application"
 
 # resolve OPTION...: lists the packages of a build with their features, for `has` and `lacks`.
 resolve() {
     build=$*
-    cargo tree --locked --edges normal --prefix none --format '{p} ,{f},' "$@" >"$scratch/packages"
+    packages=$(cargo tree --locked --edges normal --prefix none --format '{p} ,{f},' "$@")
 }
 
 has() {
-    grep -Eq "$1" "$scratch/packages" || { echo "the build with $build must have $1" >&2; exit 1; }
+    echo "$packages" | grep -E "$1" >/dev/null || { echo "the build with $build must have $1" >&2; exit 1; }
 }
 
 lacks() {
-    ! grep -E "$1" "$scratch/packages" || { echo "the build with $build must not have $1" >&2; exit 1; }
+    ! echo "$packages" | grep -E "$1" || { echo "the build with $build must not have $1" >&2; exit 1; }
 }
 
 [ -z "${UPDATE:-}" ] || cargo update --workspace

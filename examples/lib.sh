@@ -67,11 +67,7 @@ build() {
     [ -z "${HANDFAST:-}" ] || return 0
     command -v cargo >/dev/null || missing cargo 'install Rust, or name a handfast binary in HANDFAST'
     "$checkout/scripts/setup.sh" build >&2 || missing 'what the build needs' 'see above'
-    # The same features as in ./demo and .ci/run, so that all share one build.
-    # shellcheck source=/dev/null
-    (cd "$checkout" && . scripts/env.sh &&
-        CARGO_INCREMENTAL=0 cargo build --locked --profile ci --workspace --test repository "$@") >&2 ||
-        fail 'The build has failed.'
+    programs=$("$checkout/scripts/demo-build.sh" "$@") || fail 'The build has failed.'
 }
 
 is_stale() {
@@ -287,9 +283,8 @@ done
 
 need jq jq
 need sqlite3 sqlite3
-build --bin handfast
-cache=${HANDFAST_CACHE:-${XDG_CACHE_HOME:-${HOME:-}/.cache}/handfast}
-binary=$(command -v "${HANDFAST:-${CARGO_TARGET_DIR:-$cache/target}/ci/handfast}" || true)
+build -p handfast --bin handfast
+binary=$(command -v "${HANDFAST:-$programs/handfast}" || true)
 [ -x "$binary" ] || fail "HANDFAST is not a program: ${HANDFAST:-}"
 programs=$(CDPATH='' cd -- "$(dirname -- "$binary")" && pwd)
 

@@ -1,13 +1,15 @@
 #!/bin/sh
 # Builds RocksDB's static library once per host, outside the checkout, and prints the variables that make cargo link it:
 #
-#     eval "$(scripts/rocksdb.sh)"  # about four minutes on two cores
+#     eval "$(scripts/rocksdb.sh)"                        # for releases and benchmarks
+#     eval "$(scripts/rocksdb.sh unoptimised)"            # for ./demo and ./check
+#     eval "$(scripts/rocksdb.sh unoptimised variables)"  # builds nothing: enough until a program is linked
 #
 # The sources and settings are those of the librocksdb-sys version in Cargo.lock. This is a unity build, which RocksDB tests
-# too ("make unity_test"): each unit includes about twenty sources, so the compiler parses the headers 17 times, not 342.
+# too ("make unity_test"): each unit includes many sources, so the compiler parses the headers a few times, not 342.
 # On an unknown platform the script prints nothing, and cargo builds the library itself, which takes six times as long.
 #
-# Progress goes to standard error.
+# HANDFAST_JOBS limits the compilers that run at once. Progress goes to standard error.
 set -eu
 
 checkout=$(CDPATH='' cd -- "$(dirname -- "$0")/.." && pwd)
@@ -25,7 +27,18 @@ case "$(uname -sm)" in
         ;;
     *) exit 0 ;;
 esac
-settings="-O2 -std=c++20 -w -fPIC -ffunction-sections -fdata-sections -include cstdint -DNDEBUG=1 -DLZ4=1 -DHAVE_ALIGNED_NEW
+case $* in
+    '') level=2 unit_bytes=500000 ;;
+    unoptimised | 'unoptimised variables')
+        # Without optimisation, most of the time goes into headers, so there are only two units.
+        level=0 unit_bytes=4100000
+        ;;
+    *)
+        echo "usage: $0 [unoptimised [variables]]" >&2
+        exit 2
+        ;;
+esac
+settings="-O$level -std=c++20 -w -fPIC -ffunction-sections -fdata-sections -include cstdint -DNDEBUG=1 -DLZ4=1 -DHAVE_ALIGNED_NEW
     -DHAVE_UINT128_EXTENSION -DROCKSDB_PLATFORM_POSIX -DROCKSDB_LIB_IO_POSIX $platform"
 
 # version CRATE: prints the crate's version from Cargo.lock.
@@ -38,25 +51,39 @@ built=$cache/rocksdb/$rocksdb-$(printf '%s' "$settings" | cksum | cut -d ' ' -f 
 
 # build DIRECTORY: leaves librocksdb.a there.
 build() {
-    echo "building RocksDB into $built: this takes a few minutes, once per host" >&2
+    echo "building RocksDB into $built, once per host" >&2
+    # Clang writes unoptimised code faster than GCC, but on some hosts it finds no C++ library that it can read.
+    compiler=c++
+    if [ "$level" = 0 ] && echo '#include <chrono>' | clang++ -std=c++20 -fsyntax-only -x c++ - 2>/dev/null; then
+        compiler=clang++
+    fi
     # Downloads the crates if necessary, and lists their directories.
     manifests=$(cd "$checkout" && cargo metadata --locked --format-version 1 | tr ',' '\n' |
         sed -n 's/^"manifest_path":"\(.*\)\/Cargo.toml"$/\1/p')
     rocksdb_sources=$(printf '%s\n' "$manifests" | grep "/$rocksdb\$")
     lz4_sources=$(printf '%s\n' "$manifests" | grep "/$lz4\$")
-    # Neighbouring sources share most headers, so they are combined into units of half a megabyte.
+    # Neighbouring sources share most headers, so they go into one unit.
     (cd "$rocksdb_sources/rocksdb" && grep -v 'build_version.cc' ../rocksdb_lib_sources.txt | xargs wc -c) |
-        awk -v directory="$1" '$2 != "total" {
+        awk -v directory="$1" -v unit_bytes="$unit_bytes" '$2 != "total" {
             bytes += $1
-            print "#include \"" $2 "\"" > (directory "/unit" int(bytes / 500000) ".cc")
+            print "#include \"" $2 "\"" > (directory "/unit" int(bytes / unit_bytes) ".cc")
         }'
     cp "$rocksdb_sources/build_version.cc" "$1/version.cc"
     # The settings are separate words.
     # shellcheck disable=SC2086
-    (cd "$1" && printf '%s\n' *.cc | xargs -P "$(nproc)" -I UNIT "${CXX:-c++}" $settings -I"$rocksdb_sources/rocksdb/include" \
-        -I"$rocksdb_sources/rocksdb" -I"$rocksdb_sources" -I"$lz4_sources/liblz4/lib" -c UNIT && ar crs librocksdb.a ./*.o) >&2
+    (cd "$1" && printf '%s\n' *.cc | xargs -P "${HANDFAST_JOBS:-$(nproc)}" -I UNIT "${CXX:-$compiler}" $settings \
+        -I"$rocksdb_sources/rocksdb/include" -I"$rocksdb_sources/rocksdb" -I"$rocksdb_sources" \
+        -I"$lz4_sources/liblz4/lib" -c UNIT && ar crs librocksdb.a ./*.o) >&2
     rm -f "$1"/*.cc "$1"/*.o
+    # A linker script. GNU ld reads each library once, and would have passed LZ4 before it learns that RocksDB needs it.
+    [ "$level" != 0 ] || echo 'INPUT(librocksdb.a -llz4)' >"$1/librocksdb.so"
 }
+
+# With ROCKSDB_STATIC, rustc copies the library into the crate of its bindings. Without it, only the linker reads the
+# library, which can therefore be built while the crates compile.
+echo "export ROCKSDB_LIB_DIR='$built'"
+if [ "$level" = 0 ]; then echo 'unset ROCKSDB_STATIC'; else echo 'export ROCKSDB_STATIC=1'; fi
+[ "${2:-}" != variables ] || exit 0
 
 if [ ! -f "$built/librocksdb.a" ]; then
     mkdir -p "$cache/rocksdb"
@@ -74,4 +101,3 @@ static() {
 }
 static libstdc++.a libstdc++.a
 static libgcc_eh.a libgcc_s.a
-printf "export ROCKSDB_LIB_DIR='%s'\nexport ROCKSDB_STATIC=1\n" "$built"

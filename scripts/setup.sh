@@ -2,13 +2,21 @@
 # Installs the missing Debian packages that the build and the tests need, and prints the reason for each. It needs root or
 # sudo only if something is missing, and never reads standard input.
 #
-#     scripts/setup.sh          # for the build and all tests
+#     scripts/setup.sh          # for .ci/run: the build, the Rust tests, the packages and the clients
+#     scripts/setup.sh check    # for the build and the Rust tests
 #     scripts/setup.sh nightly  # also for .ci/nightly
 #     scripts/setup.sh build    # for the build and the demo only
 #     scripts/setup.sh package  # for the build and the packages
 set -eu
 
 purpose=${1:-tests}
+case $purpose in
+    build | check | package | tests | nightly) ;;
+    *)
+        echo "usage: $0 [build | check | package | nightly]" >&2
+        exit 2
+        ;;
+esac
 
 checkout=$(CDPATH='' cd -- "$(dirname -- "$0")/.." && pwd)
 packages=''
@@ -38,15 +46,28 @@ found /usr/lib/llvm-*/lib/libclang.so || found /usr/lib/*/libclang.so || found /
     need libclang-dev 'reads the headers of RocksDB for its Rust bindings'
 found /usr/lib/postgresql/*/bin/initdb || have initdb ||
     need postgresql 'the tests and the demo start a private PostgreSQL from its binaries'
-if [ "$purpose" != build ]; then
+if [ "$purpose" != build ] && [ "$purpose" != package ]; then
+    have mariadbd || [ -x /usr/sbin/mariadbd ] || need mariadb-server-core 'tests start a private MariaDB from its binaries'
+    have mariadb || need mariadb-client-core 'tests install the tables of MariaDB'
+    have nginx || [ -x /usr/sbin/nginx ] || need nginx-light "a test runs the manual's configuration of nginx"
+    [ -x /usr/lib/dovecot/imap ] || need dovecot-imapd 'tests start a private IMAP server from its binaries'
+    /usr/bin/python3 -c 'import aiosmtpd' 2>/dev/null || need python3-aiosmtpd 'tests start a private SMTP server'
+    have jq || need jq './check and the examples read JSON'
+    have openssl || need openssl 'tests make certificates'
+    have curl || need curl 'tests speak HTTP/2 over TLS'
+    have ip || [ -x /usr/sbin/ip ] || need iproute2 "a test runs the manual's cluster in network namespaces"
+    have valgrind || need valgrind 'a test counts instructions'
+    have faketime || need faketime 'tests give servers wrong clocks'
+    have strace || need strace 'tests fail and kill at the nth system call'
+    have xfs_io || have /usr/sbin/xfs_io || need xfsprogs 'tests cut the power of a file system'
+fi
+if [ "$purpose" != build ] && [ "$purpose" != check ]; then
     have dh || need debhelper 'makes the .deb'
     [ -d /usr/share/build-essential ] || need build-essential 'dpkg-buildpackage refuses to run without it'
     python3 -m pip --version >/dev/null 2>&1 || need python3-pip 'makes the wheel'
 fi
 if [ "$purpose" = tests ] || [ "$purpose" = nightly ]; then
     have mmdebstrap || need mmdebstrap 'a test installs the packages into an empty system'
-    have mariadbd || [ -x /usr/sbin/mariadbd ] || need mariadb-server-core 'tests start a private MariaDB from its binaries'
-    have mariadb || need mariadb-client-core 'tests install the tables of MariaDB'
     python3 -c 'import ensurepip' 2>/dev/null || need python3-venv 'the Python client is tested in an environment of its own'
     pkg-config --exists libmariadb 2>/dev/null || pkg-config --exists mysqlclient 2>/dev/null ||
         need libmariadb-dev 'the tests of the Python client compile mysqlclient'
@@ -65,18 +86,7 @@ if [ "$purpose" = tests ] || [ "$purpose" = nightly ]; then
     found /usr/lib/*/odbc/psqlodbcw.so || need odbc-postgresql 'the tests of the .NET package reach PostgreSQL'
     found /usr/lib/*/odbc/libmaodbc.so || need odbc-mariadb 'the tests of the .NET package reach MariaDB'
     found /usr/lib/mono/4.5/Mono.Data.Sqlite.dll || need libmono-sqlite4.0-cil 'the tests of the .NET package open SQLite'
-    have nginx || [ -x /usr/sbin/nginx ] || need nginx-light "a test runs the manual's configuration of nginx"
-    [ -x /usr/lib/dovecot/imap ] || need dovecot-imapd 'tests start a private IMAP server from its binaries'
-    /usr/bin/python3 -c 'import aiosmtpd' 2>/dev/null || need python3-aiosmtpd 'tests start a private SMTP server'
-    have jq || need jq "the examples read the command line's JSON"
-    have shellcheck || need shellcheck 'lints the scripts of the examples'
-    have openssl || need openssl 'tests make certificates'
-    have curl || need curl 'tests speak HTTP/2 over TLS'
-    have ip || [ -x /usr/sbin/ip ] || need iproute2 "a test runs the manual's cluster in network namespaces"
-    have valgrind || need valgrind 'a test counts instructions'
-    have faketime || need faketime 'tests give servers wrong clocks'
-    have strace || need strace 'tests fail and kill at the nth system call'
-    have xfs_io || have /usr/sbin/xfs_io || need xfsprogs 'tests cut the power of a file system'
+    have shellcheck || need shellcheck 'lints the scripts'
 fi
 if [ "$purpose" = nightly ]; then
     have chromium || need chromium 'tests open web pages'

@@ -9,8 +9,7 @@ use handfast_protocol::settings::{SETTINGS, SettingsInForce};
 
 use crate::harness::{Server, http_get, until};
 
-const NOTICE: &str =
-    "<!-- Generated. To update: UPDATE=1 cargo test --profile ci --workspace --test e2e reference:: -->";
+const NOTICE: &str = "<!-- Generated. To update: UPDATE=1 ./check reference:: -->";
 
 #[test]
 fn the_command_reference_is_current() {

@@ -40,7 +40,7 @@ fn no_path_costs_more_than_it_did() {
         counted.insert(path.name().to_owned(), a_message);
     }
     if std::env::var_os("UPDATE").is_some() {
-        let head = "# Instructions per message on each path. To update: UPDATE=1 cargo test -p handfast-hot-paths\n";
+        let head = "# Instructions per message on each path. To update: UPDATE=1 ./check hot-paths\n";
         std::fs::write(baseline_file(), format!("{head}{}", toml::to_string(&counted).unwrap())).unwrap();
         return;
     }

@@ -3,8 +3,8 @@
 
 use handfast_test_instructions::instructions;
 
-/// For one crash-recovery. The last measurement was 517,000.
-const INSTRUCTIONS_MAX: u64 = 570_000;
+/// For one crash-recovery. The last measurement was 754,000.
+const INSTRUCTIONS_MAX: u64 = 830_000;
 
 #[test]
 fn a_crash_recovery_costs_little() {

@@ -58,7 +58,7 @@ fn seeds() -> Range<u64> {
 /// Each scenario runs with this many seeds, and one of them must expose each of its mutants.
 const SEEDS_PER_SCENARIO: u64 = 3;
 
-const REPLAY: &str = "cargo test --profile ci -p handfast-replica --lib a_cluster_survives_every_seed -- --nocapture";
+const REPLAY: &str = "scripts/cargo.sh test -p handfast-replica --lib a_cluster_survives_every_seed -- --nocapture";
 
 /// Events that must happen in some run. Otherwise the runs prove too little.
 const REACHED: [&str; 24] = [

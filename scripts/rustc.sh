@@ -1,7 +1,11 @@
 #!/usr/bin/env bash
 # A rustc wrapper (RUSTC_WRAPPER) that compiles tests without optimisation, which a Cargo profile cannot do apart from their
-# libraries. Most tests take far longer to optimise than to run. The libraries and programs that they call stay optimised.
+# libraries. Most tests take far longer to optimise than to run. The libraries that they call keep their settings.
 # It needs bash, because dash drops variables such as CARGO_BIN_EXE_hot-paths from the environment.
+
+# Huge pages save rustc about a tenth of its time on hosts that give them only on request.
+export MALLOC_CONF=thp:always,metadata_thp:always
+
 case " $* " in
     # These spend their time in their own code.
     *" --crate-name handfast_replica "*) ;;

@@ -1,4 +1,4 @@
-//! Checks that this package reaches all dependencies of the workspace, with all their features.
+//! Checks that `tests/features` reaches all dependencies of the workspace, with all their features.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -24,7 +24,7 @@ fn dependencies(selection: &str) -> BTreeSet<String> {
 }
 
 #[test]
-fn this_package_selects_the_features_of_the_workspace() {
+fn one_package_selects_the_features_of_the_workspace() {
     let (workspace, own) = (dependencies("--workspace"), dependencies("--package=handfast-test-features"));
     assert!(!own.is_empty());
     let missing: Vec<_> = workspace.difference(&own).collect();
