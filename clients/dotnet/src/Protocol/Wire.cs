@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: 2d37461d9d75d7ec0260b6b1aee0d23535c3a3976d3d3695a29c8c66f2469e79
+// Digest of its definitions: 29be53e194e44cca0db928f2b764ff5321c84f4921b4e81dd1cd9ec2487baa4c
 namespace Handfast;
 
 /// <summary>The fields of the protocol's messages, and the values of its enums.</summary>
@@ -124,6 +124,7 @@ internal static class Wire
         public const TextField Queue = (TextField)2;
         public const NumberField WaitMs = (NumberField)3;
         public const MessageField Begin = (MessageField)4;
+        public const FlagField InOrder = (FlagField)5;
     }
 
     internal static class MessageKey
@@ -192,6 +193,7 @@ internal static class Wire
         public const TextField Gtrid = (TextField)1;
         public const TextField Resource = (TextField)2;
         public const NumberField Dependent = (NumberField)3;
+        public const NumberField Marker = (NumberField)4;
     }
 
     internal static class Resource
@@ -224,6 +226,7 @@ internal static class Wire
     {
         public const TextField Gtrid = (TextField)1;
         public const MessageField Blame = (MessageField)2;
+        public const FlagField Ahead = (FlagField)3;
     }
 
     internal static class AskOutcome
@@ -316,6 +319,7 @@ internal static class Wire
         public const MessageField Begin = (MessageField)4;
         public const NumberField Max = (NumberField)5;
         public const BytesField OrderKey = (BytesField)6;
+        public const FlagField InOrder = (FlagField)7;
     }
 
     internal static class PeekNext
@@ -324,6 +328,7 @@ internal static class Wire
         public const MessageField After = (MessageField)2;
         public const FlagField Held = (FlagField)3;
         public const NumberField WaitMs = (NumberField)4;
+        public const FlagField InOrder = (FlagField)5;
     }
 
     internal static class CreateTemporaryQueue
@@ -670,6 +675,8 @@ internal static class Wire
         public const TextField AcknowledgmentClass = (TextField)20;
         public const NumberField ClassNumber = (NumberField)21;
         public const TextField Topic = (TextField)22;
+        public const NumberField Deliveries = (NumberField)23;
+        public const FlagField MaybeRedelivered = (FlagField)24;
     }
 
     internal static class Peeked
@@ -686,11 +693,13 @@ internal static class Wire
     {
         public const MessageField Xid = (MessageField)1;
         public const MessageField Resource = (MessageField)2;
+        public const TextField Sql = (TextField)3;
     }
 
     internal static class Go
     {
         public const FlagField Verifies = (FlagField)1;
+        public const TextField Sql = (TextField)2;
     }
 
     internal static class TransactionBranch
@@ -707,6 +716,8 @@ internal static class Wire
         public const TextField Reason = (TextField)2;
         public const NumberField Heuristic = (NumberField)3;
         public const MessageField Untold = (MessageField)4;
+        public const FlagField DatabaseOpen = (FlagField)5;
+        public const FlagField RowsStored = (FlagField)6;
     }
 
     internal static class Exported
@@ -903,6 +914,14 @@ internal static class Wire
         public const int Message = 1;
         public const int Reject = 2;
         public const int Unknown = 3;
+        public const int Outage = 4;
+    }
+
+    internal static class EnlistMarker
+    {
+        public const int Last = 0;
+        public const int Joined = 1;
+        public const int Within = 2;
     }
 
     internal static class RefusalCode
@@ -944,6 +963,7 @@ internal static class Wire
         public const int HeuristicCommit = 70;
         public const int HeuristicRollback = 71;
         public const int TokenInvalid = 72;
+        public const int MarkerAbsent = 73;
     }
 
     internal static class TransactionOutcomeKind

@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: 2d37461d9d75d7ec0260b6b1aee0d23535c3a3976d3d3695a29c8c66f2469e79
+// Digest of its definitions: 29be53e194e44cca0db928f2b764ff5321c84f4921b4e81dd1cd9ec2487baa4c
 
 export interface Hello {
   version: number;
@@ -110,6 +110,7 @@ export interface Receive {
   queue: string;
   waitMs: number;
   begin?: Begin;
+  inOrder: boolean;
 }
 
 export interface MessageKey {
@@ -176,6 +177,7 @@ export interface Enlist {
   gtrid: string;
   resource: string;
   dependent: number;
+  marker: number;
 }
 
 export interface Resource {
@@ -204,6 +206,7 @@ export interface ReportOutcome {
 export interface Rollback {
   gtrid: string;
   blame?: Blame;
+  ahead: boolean;
 }
 
 export interface AskOutcome {
@@ -286,6 +289,7 @@ export interface ReceiveMany {
   begin?: Begin;
   max: number;
   orderKey: Buffer;
+  inOrder: boolean;
 }
 
 export interface ListKeys {
@@ -300,6 +304,7 @@ export interface PeekNext {
   after?: MessageKey;
   held: boolean;
   waitMs: number;
+  inOrder: boolean;
 }
 
 export interface CreateTemporaryQueue {
@@ -514,6 +519,8 @@ export interface Received {
   acknowledgmentClass: string;
   classNumber: number;
   topic: string;
+  deliveries: number;
+  maybeRedelivered: boolean;
 }
 
 export interface NoMessage {
@@ -530,10 +537,12 @@ export interface BodyPart {
 export interface Enlisted {
   xid?: Xid;
   resource?: Resource;
+  sql: string[];
 }
 
 export interface Go {
   verifies: boolean;
+  sql: string[];
 }
 
 export interface TransactionBranch {
@@ -548,6 +557,8 @@ export interface TransactionOutcome {
   reason: string;
   heuristic: number;
   untold: TransactionBranch[];
+  databaseOpen: boolean;
+  rowsStored: boolean;
 }
 
 export interface Exported {
@@ -703,6 +714,13 @@ export const BlameKind = {
   MESSAGE: 1,
   REJECT: 2,
   UNKNOWN: 3,
+  OUTAGE: 4,
+} as const;
+
+export const EnlistMarker = {
+  LAST: 0,
+  JOINED: 1,
+  WITHIN: 2,
 } as const;
 
 export const RefusalCode = {
@@ -743,6 +761,7 @@ export const RefusalCode = {
   HEURISTIC_COMMIT: 70,
   HEURISTIC_ROLLBACK: 71,
   TOKEN_INVALID: 72,
+  MARKER_ABSENT: 73,
 } as const;
 
 export const TransactionOutcomeKind = {
@@ -854,6 +873,7 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
     [2, "queue", "string", "plain"],
     [3, "waitMs", "number", "plain"],
     [4, "begin", "Begin", "optional"],
+    [5, "inOrder", "boolean", "plain"],
   ],
   MessageKey: [
     [1, "queue", "number", "plain"],
@@ -907,6 +927,7 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
     [1, "gtrid", "string", "plain"],
     [2, "resource", "string", "plain"],
     [3, "dependent", "number", "plain"],
+    [4, "marker", "number", "plain"],
   ],
   Resource: [
     [1, "name", "string", "plain"],
@@ -931,6 +952,7 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
   Rollback: [
     [1, "gtrid", "string", "plain"],
     [2, "blame", "Blame", "optional"],
+    [3, "ahead", "boolean", "plain"],
   ],
   AskOutcome: [
     [1, "gtrid", "string", "plain"],
@@ -999,6 +1021,7 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
     [4, "begin", "Begin", "optional"],
     [5, "max", "number", "plain"],
     [6, "orderKey", "Buffer", "plain"],
+    [7, "inOrder", "boolean", "plain"],
   ],
   ListKeys: [
     [1, "queue", "string", "plain"],
@@ -1011,6 +1034,7 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
     [2, "after", "MessageKey", "optional"],
     [3, "held", "boolean", "plain"],
     [4, "waitMs", "number", "plain"],
+    [5, "inOrder", "boolean", "plain"],
   ],
   CreateTemporaryQueue: [
     [1, "settings", "Setting", "repeated"],
@@ -1201,6 +1225,8 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
     [20, "acknowledgmentClass", "string", "plain"],
     [21, "classNumber", "number", "plain"],
     [22, "topic", "string", "plain"],
+    [23, "deliveries", "number", "plain"],
+    [24, "maybeRedelivered", "boolean", "plain"],
   ],
   NoMessage: [
   ],
@@ -1213,9 +1239,11 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
   Enlisted: [
     [1, "xid", "Xid", "optional"],
     [2, "resource", "Resource", "optional"],
+    [3, "sql", "string", "repeated"],
   ],
   Go: [
     [1, "verifies", "boolean", "plain"],
+    [2, "sql", "string", "repeated"],
   ],
   TransactionBranch: [
     [1, "resource", "string", "plain"],
@@ -1228,6 +1256,8 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
     [2, "reason", "string", "plain"],
     [3, "heuristic", "number", "plain"],
     [4, "untold", "TransactionBranch", "repeated"],
+    [5, "databaseOpen", "boolean", "plain"],
+    [6, "rowsStored", "boolean", "plain"],
   ],
   Exported: [
     [1, "token", "string", "plain"],

@@ -1,5 +1,5 @@
 # Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-# Digest of its definitions: 2d37461d9d75d7ec0260b6b1aee0d23535c3a3976d3d3695a29c8c66f2469e79
+# Digest of its definitions: 29be53e194e44cca0db928f2b764ff5321c84f4921b4e81dd1cd9ec2487baa4c
 """The protocol messages that this client uses."""
 
 from __future__ import annotations
@@ -165,6 +165,7 @@ class Receive(Ask):
     queue: str = protobuf.plain(2, str)
     wait_ms: int = protobuf.plain(3, int)
     begin: Begin | None = protobuf.optional(4, Begin)
+    in_order: bool = protobuf.plain(5, bool)
 
 
 @dataclasses.dataclass
@@ -230,6 +231,7 @@ class Blame(protobuf.Message):
     MESSAGE = 1
     REJECT = 2
     UNKNOWN = 3
+    OUTAGE = 4
     kind: int = protobuf.plain(1, int)
     error: str = protobuf.plain(2, str)
 
@@ -270,9 +272,13 @@ class ReturnDeadLetters(Ask):
 @dataclasses.dataclass
 class Enlist(Ask):
     ASKS = 51
+    LAST = 0
+    JOINED = 1
+    WITHIN = 2
     gtrid: str = protobuf.plain(1, str)
     resource: str = protobuf.plain(2, str)
     dependent: int = protobuf.plain(3, int)
+    marker: int = protobuf.plain(4, int)
 
 
 @dataclasses.dataclass
@@ -308,6 +314,7 @@ class Rollback(Ask):
     ASKS = 54
     gtrid: str = protobuf.plain(1, str)
     blame: Blame | None = protobuf.optional(2, Blame)
+    ahead: bool = protobuf.plain(3, bool)
 
 
 @dataclasses.dataclass
@@ -417,6 +424,7 @@ class ReceiveMany(Ask):
     begin: Begin | None = protobuf.optional(4, Begin)
     max: int = protobuf.plain(5, int)
     order_key: bytes = protobuf.plain(6, bytes)
+    in_order: bool = protobuf.plain(7, bool)
 
 
 @dataclasses.dataclass
@@ -435,6 +443,7 @@ class PeekNext(Ask):
     after: MessageKey | None = protobuf.optional(2, MessageKey)
     held: bool = protobuf.plain(3, bool)
     wait_ms: int = protobuf.plain(4, int)
+    in_order: bool = protobuf.plain(5, bool)
 
 
 @dataclasses.dataclass
@@ -550,6 +559,7 @@ class Refusal(Answer):
     HEURISTIC_COMMIT = 70
     HEURISTIC_ROLLBACK = 71
     TOKEN_INVALID = 72
+    MARKER_ABSENT = 73
     code: int = protobuf.plain(1, int)
     text: str = protobuf.plain(2, str)
     expected: int = protobuf.plain(3, int)
@@ -676,6 +686,8 @@ class Received(Answer):
     acknowledgment_class: str = protobuf.plain(20, str)
     class_number: int = protobuf.plain(21, int)
     topic: str = protobuf.plain(22, str)
+    deliveries: int = protobuf.plain(23, int)
+    maybe_redelivered: bool = protobuf.plain(24, bool)
 
 
 @dataclasses.dataclass
@@ -712,12 +724,14 @@ class Enlisted(Answer):
     ANSWERS = 51
     xid: Xid | None = protobuf.optional(1, Xid)
     resource: Resource | None = protobuf.optional(2, Resource)
+    sql: list[str] = protobuf.repeated(3, str)
 
 
 @dataclasses.dataclass
 class Go(Answer):
     ANSWERS = 52
     verifies: bool = protobuf.plain(1, bool)
+    sql: list[str] = protobuf.repeated(2, str)
 
 
 @dataclasses.dataclass
@@ -740,6 +754,8 @@ class TransactionOutcome(Answer):
     reason: str = protobuf.plain(2, str)
     heuristic: int = protobuf.plain(3, int)
     untold: list[TransactionBranch] = protobuf.repeated(4, TransactionBranch)
+    database_open: bool = protobuf.plain(5, bool)
+    rows_stored: bool = protobuf.plain(6, bool)
 
 
 @dataclasses.dataclass

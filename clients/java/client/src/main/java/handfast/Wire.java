@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: 2d37461d9d75d7ec0260b6b1aee0d23535c3a3976d3d3695a29c8c66f2469e79
+// Digest of its definitions: 29be53e194e44cca0db928f2b764ff5321c84f4921b4e81dd1cd9ec2487baa4c
 package handfast;
 
 /** The fields of the protocol's messages, and the values of its enums. */
@@ -109,6 +109,7 @@ final class Wire {
         Field.Text QUEUE = new Field.Text(2);
         Field.Number WAIT_MS = new Field.Number(3);
         Field.Message BEGIN = new Field.Message(4);
+        Field.Flag IN_ORDER = new Field.Flag(5);
     }
 
     interface MessageKey {
@@ -188,6 +189,7 @@ final class Wire {
         Field.Text GTRID = new Field.Text(1);
         Field.Text RESOURCE = new Field.Text(2);
         Field.Number DEPENDENT = new Field.Number(3);
+        Field.Number MARKER = new Field.Number(4);
     }
 
     interface Resource {
@@ -216,6 +218,7 @@ final class Wire {
     interface Rollback {
         Field.Text GTRID = new Field.Text(1);
         Field.Message BLAME = new Field.Message(2);
+        Field.Flag AHEAD = new Field.Flag(3);
     }
 
     interface AskOutcome {
@@ -295,6 +298,7 @@ final class Wire {
         Field.Message BEGIN = new Field.Message(4);
         Field.Number MAX = new Field.Number(5);
         Field.Bytes ORDER_KEY = new Field.Bytes(6);
+        Field.Flag IN_ORDER = new Field.Flag(7);
     }
 
     interface PeekNext {
@@ -302,6 +306,7 @@ final class Wire {
         Field.Message AFTER = new Field.Message(2);
         Field.Flag HELD = new Field.Flag(3);
         Field.Number WAIT_MS = new Field.Number(4);
+        Field.Flag IN_ORDER = new Field.Flag(5);
     }
 
     interface CreateTemporaryQueue {
@@ -517,6 +522,8 @@ final class Wire {
         Field.Text ACKNOWLEDGMENT_CLASS = new Field.Text(20);
         Field.Number CLASS_NUMBER = new Field.Number(21);
         Field.Text TOPIC = new Field.Text(22);
+        Field.Number DELIVERIES = new Field.Number(23);
+        Field.Flag MAYBE_REDELIVERED = new Field.Flag(24);
     }
 
     interface Peeked {
@@ -538,10 +545,12 @@ final class Wire {
     interface Enlisted {
         Field.Message XID = new Field.Message(1);
         Field.Message RESOURCE = new Field.Message(2);
+        Field.Text SQL = new Field.Text(3);
     }
 
     interface Go {
         Field.Flag VERIFIES = new Field.Flag(1);
+        Field.Text SQL = new Field.Text(2);
     }
 
     interface TransactionBranch {
@@ -556,6 +565,8 @@ final class Wire {
         Field.Text REASON = new Field.Text(2);
         Field.Number HEURISTIC = new Field.Number(3);
         Field.Message UNTOLD = new Field.Message(4);
+        Field.Flag DATABASE_OPEN = new Field.Flag(5);
+        Field.Flag ROWS_STORED = new Field.Flag(6);
     }
 
     interface Exported {
@@ -677,6 +688,13 @@ final class Wire {
         int MESSAGE = 1;
         int REJECT = 2;
         int UNKNOWN = 3;
+        int OUTAGE = 4;
+    }
+
+    interface EnlistMarker {
+        int LAST = 0;
+        int JOINED = 1;
+        int WITHIN = 2;
     }
 
     interface RefusalCode {
@@ -717,6 +735,7 @@ final class Wire {
         int HEURISTIC_COMMIT = 70;
         int HEURISTIC_ROLLBACK = 71;
         int TOKEN_INVALID = 72;
+        int MARKER_ABSENT = 73;
     }
 
     interface PrepareVote {
