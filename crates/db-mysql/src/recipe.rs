@@ -6,6 +6,7 @@ use std::time::Duration;
 use handfast_db::{fill, recipe};
 use handfast_protocol::Xid;
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 
 use crate::limits::WAIT_LONGER;
 
@@ -14,6 +15,9 @@ use crate::limits::WAIT_LONGER;
 pub struct Recipe {
     pub session: SessionRecipe,
     pub transaction: TransactionRecipe,
+    /// Only for the clients that join an application's connection.
+    #[serde(rename = "join")]
+    _join: IgnoredAny,
     pub xa: XaRecipe,
     pub condition: ConditionRecipe,
     pub answer: ResponseRecipe,

@@ -4,12 +4,16 @@ use std::sync::LazyLock;
 
 use handfast_db::{fill, recipe};
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Recipe {
     pub session: SessionRecipe,
     pub transaction: TransactionRecipe,
+    /// Only for the clients that join an application's connection.
+    #[serde(rename = "join")]
+    _join: IgnoredAny,
     pub condition: ConditionRecipe,
     pub blame: BlameRecipe,
 }
