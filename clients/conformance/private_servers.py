@@ -203,6 +203,9 @@ class Handfast:
     def add(self, name: str, *args: str) -> None:
         """Registers a resource, and waits until the server has reached it."""
         self.run("resource", "add", name, *args)
+        self.await_resource(name)
+
+    def await_resource(self, name: str) -> None:
         until = time.monotonic() + 30
         while not any(each["name"] == name and each["attached"] for each in self.resources()):
             assert time.monotonic() < until, self.resources()

@@ -16,12 +16,12 @@ import pymysql
 from private_servers import Handfast
 
 
-def eventually(condition: Callable[[], object]) -> None:
+def eventually(condition: Callable[[], object], longest_pause: float = 0.1) -> None:
     until, pause = time.monotonic() + 60, 0.005
     while not condition():
         assert time.monotonic() < until, "the condition has not come true within a minute"
         time.sleep(pause)
-        pause = min(2 * pause, 0.1)
+        pause = min(2 * pause, longest_pause)
 
 
 class Queue:

@@ -65,6 +65,38 @@ class Connection:
         self.handle.call("close")
 
 
+class Framework:
+    """A connection in the driver on which the suite begins and ends transactions, as a framework does."""
+
+    def __init__(self, driver: Driver, database: Database) -> None:
+        self.handle = driver.create("open", url=database.url(), autocommit=True)
+        self._fields = {"resource": database.name, "connection": self.handle}
+
+    def start(self, sql: str) -> Call:
+        return self.handle.start("execute", sql=sql)
+
+    def run(self, *statements: str) -> None:
+        for sql in statements:
+            self.start(sql).result()
+
+    def insert(self, body: str) -> None:
+        self.run(INSERT.replace("?", f"'{body}'"))
+
+    def enter(self, tx: Handle, **options: str) -> None:
+        """Starts the `within` of a transaction. Its body lasts until `leave`."""
+        tx.call("enter", **self._fields, **options)
+
+    def enter_client(self, hf: Handle) -> Handle:
+        """Starts the `within` of a client, and returns the transaction of its body."""
+        return hf.create("enter", **self._fields)
+
+    def send(self, hf: Handle, queue: Queue, body: str) -> None:
+        """Sends a message if the open transaction commits."""
+        tx = self.enter_client(hf)
+        tx.send(queue, body)
+        tx.call("leave")
+
+
 class Fault:
     """Calls `action` while the proxies hold back the request with this number, counted from `arm`."""
 

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 from driver import Handle, fails
-from stored import Database, Queue
+from stored import Database
 from work import INSERT, KINDS, Connection, Queues, on
 
 # MySQL itself refuses to end an XA transaction in this way.
@@ -38,13 +38,13 @@ def test_a_statement_that_ends_the_transaction_neither_loses_nor_repeats_the_wor
     elif database.bodies():
         assert (orders.texts(), dead.texts(), error.is_retryable) == ([], ["order"], False)
     else:
-        assert orders.texts() == ["order"]
+        assert (orders.texts(), dead.texts()) in [(["order"], []), ([], ["order"])]
 
 
 @pytest.mark.needs("shared-connections")
 @on(*ENDED_BY_PROGRAM)
 @pytest.mark.parametrize("then", ["commit", "abandon", "close"])
-def test_a_commit_of_the_application_dead_letters_the_message(
+def test_a_commit_of_the_application_is_refused_or_dead_letters_the_message(
     hf: Handle, queues: Queues, database: Database, db: Connection, then: str
 ) -> None:
     dead, tx = queues(), hf.begin()
@@ -52,7 +52,10 @@ def test_a_commit_of_the_application_dead_letters_the_message(
     orders.put("order")
     db.book(tx, tx.receive_text(orders))
     tx.send(orders, "never")
-    db.handle.call("end_connection", by="commit")
+    if refusal := db.handle.start("end_connection", by="commit").error():
+        tx.start("abandon", command=refusal.command, text=refusal.text).error()
+        assert (orders.texts() + dead.texts(), database.bodies()) == (["order"], [])
+        return
     if then == "close":
         db.handle.call("end_connection", by="close")
     else:
@@ -64,13 +67,17 @@ def test_a_commit_of_the_application_dead_letters_the_message(
 
 @pytest.mark.needs("shared-connections")
 @on(*ENDED_BY_PROGRAM)
-def test_a_rollback_of_the_application_counts_an_attempt(
-    hf: Handle, queue: Queue, database: Database, db: Connection
+def test_a_rollback_of_the_application_is_refused_or_dead_letters_the_message(
+    hf: Handle, queues: Queues, database: Database, db: Connection
 ) -> None:
-    queue.put("order")
-    tx = hf.begin()
-    db.book(tx, tx.receive_text(queue))
-    db.handle.call("end_connection", by="rollback")
+    dead, tx = queues(), hf.begin()
+    orders = queues(dead_letter=dead)
+    orders.put("order")
+    db.book(tx, tx.receive_text(orders))
+    if refusal := db.handle.start("end_connection", by="rollback").error():
+        tx.start("abandon", command=refusal.command, text=refusal.text).error()
+        assert (orders.texts() + dead.texts(), database.bodies()) == (["order"], [])
+        return
     with fails("rolled-back", retryable=False):
         tx.commit()
-    assert (queue.counts(), database.bodies()) == ([(1, 0)], [])
+    assert (orders.texts(), dead.texts(), database.bodies()) == ([], ["order"], [])

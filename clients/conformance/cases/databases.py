@@ -15,6 +15,11 @@ from stored import Database, Queue
 from work import KINDS, Connection, Databases, Queues, Shop, on
 
 
+def has_early_marker(to_database: Proxy) -> bool:
+    """Whether the client has inserted the marker row already, before its commit."""
+    return any(re.search(rb"INSERT INTO \S*handfast_outcome\S? .*X'", each) for each in to_database.requests)
+
+
 @on(*KINDS)
 def test_rows_and_messages_commit_together(hf: Handle, queue: Queue, database: Database, db: Connection) -> None:
     queue.put("one", "two")
@@ -100,6 +105,7 @@ def test_the_statements_are_those_of_the_vectors(
 ) -> None:
     proxy, tx = proxies(database.port), hf.begin()
     Connection(driver, database, proxy.port).book(tx, "row")
+    is_early = has_early_marker(proxy)
     tx.commit()
     sent = b"".join(proxy.requests).decode("latin-1")
 
@@ -113,7 +119,10 @@ def test_the_statements_are_those_of_the_vectors(
 
     if database.kind == "mariadb":
         vectors = read_toml("crates/db-mysql/vectors.toml")
-        expected = [*vectors["begin"].split("; ")[1:], *vectors["commit"].split("; ")]
+        is_begun, decide, mark, commit = vectors["commit"].split("; ")
+        expected = [*vectors["begin"].split("; ")[1:], is_begun, decide, mark, commit]
+        if is_early:
+            expected = ["XA START", "SAVEPOINT handfast_begun", decide, mark, is_begun, "XA END", "ONE PHASE"]
     else:
         vectors = read_toml("crates/db-postgres/vectors.toml")
         expected = [vectors["mark"], vectors["prepare"] if database.is_two_phase else "COMMIT"]
@@ -141,6 +150,12 @@ def test_a_commit_that_recovery_has_overtaken_is_rolled_back(
     to_database, tx = proxies(database.port), far.begin()
     queue.put("order")
     Connection(driver, database, to_database.port).book(tx, tx.receive_text(queue))
+    if has_early_marker(to_database):
+        # Recovery cannot overtake a marker that is open, so the order follows the database.
+        to_database.before_request = lambda: proxy.cut() if b"COMMIT" in to_database.requests[-1] else None
+        tx.commit()
+        assert (queue.texts(), database.bodies()) == ([], ["order"])
+        return
     seen: list[list[str]] = []
 
     def let_recovery_decide() -> None:

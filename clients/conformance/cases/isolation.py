@@ -1,0 +1,71 @@
+from __future__ import annotations
+
+from contextlib import closing
+
+import pytest
+from driver import Handle, fails
+from stored import Database, Queue, eventually
+from work import Connection, Queues, on
+
+LEVELS = ("read committed", "repeatable read", "serializable")
+
+
+def join(tx: Handle, database: Database, db: Connection, level: str) -> None:
+    tx.call("join", resource=database.name, connection=db.handle, isolation=level)
+
+
+@on("postgres", nightly=("two-phase",))
+def test_the_level_applies_to_one_transaction(hf: Handle, database: Database, db: Connection) -> None:
+    for level in (*LEVELS, None):
+        tx = hf.begin()
+        join(tx, database, db, level) if level else db.join(tx)
+        db.start_execute(tx, "insert into booking values (current_setting('transaction_isolation'))").result()
+        tx.commit()
+    assert database.has(["read committed", *LEVELS])
+
+
+@on("mariadb")
+def test_the_level_applies_at_mariadb(hf: Handle, database: Database, db: Connection) -> None:
+    def levels() -> list[str]:
+        with closing(database.connect()) as other, other.cursor() as cursor:
+            cursor.execute("select trx_isolation_level from information_schema.innodb_trx where trx_rows_modified > 0")
+            return [row[0] for row in cursor.fetchall()]
+
+    tx = hf.begin()
+    join(tx, database, db, "serializable")
+    db.insert(tx, "row")
+    # The table is refreshed only after it has not been read for 0.1 s.
+    eventually(lambda: levels() == ["SERIALIZABLE"], longest_pause=0.2)
+    tx.commit()
+    assert database.bodies() == ["row"]
+
+
+@on("postgres", "mariadb", nightly=("two-phase",))
+def test_a_commit_of_the_application_is_refused(hf: Handle, queues: Queues, database: Database, db: Connection) -> None:
+    dead, tx = queues(), hf.begin()
+    orders = queues(dead_letter=dead)
+    orders.put("order")
+    order = tx.receive_text(orders)
+    join(tx, database, db, "read committed")
+    db.insert(tx, order)
+    refusal = db.start_execute(tx, "COMMIT").error()
+    assert refusal
+    tx.start("abandon", command=refusal.command, text=refusal.text).error()
+    assert (orders.texts() + dead.texts(), database.bodies()) == (["order"], [])
+
+
+@on("sqlite")
+def test_sqlite_is_always_serializable(hf: Handle, queue: Queue, database: Database, db: Connection) -> None:
+    tx = hf.begin()
+    join(tx, database, db, "serializable")
+    db.insert(tx, "row")
+    tx.send(queue, "row")
+    tx.commit()
+    assert (queue.texts(), database.bodies()) == (["row"], ["row"])
+
+
+@pytest.mark.needs("dynamic-types")
+@on("postgres")
+def test_an_unknown_level_is_refused(hf: Handle, database: Database, db: Connection) -> None:
+    with fails("invalid", "join", retryable=False, text="serializable"):
+        join(hf.begin(), database, db, "snapshot")

@@ -1,0 +1,552 @@
+"""The suite acts as a framework that owns the database's transaction, and calls `within` in it."""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from dataclasses import replace
+from typing import Callable, NamedTuple
+
+import pytest
+from driver import Driver, Failed, Handle, fails
+from private_servers import IS_NIGHTLY, Handfast
+from proxy import ANY, Proxy
+from stored import Database, Queue, eventually
+from work import Connection, Databases, Framework, Queues, at_each_request, on
+
+ALL = ("postgres", "mariadb", "sqlite")
+
+
+def first(kind: str) -> pytest.MarkDecorator:
+    """Runs a case at this database, and at night also at the others."""
+    return on(kind, nightly=tuple(other for other in ALL if other != kind))
+
+
+class Stored(NamedTuple):
+    orders: list[str]
+    shipments: list[str]
+    dead: list[str]
+    rows: list[str]
+
+
+DONE = Stored(orders=[], shipments=["order"], dead=[], rows=["order"])
+RETURNED = Stored(orders=["order"], shipments=[], dead=[], rows=[])
+REJECTED = Stored(orders=[], shipments=[], dead=["order"], rows=[])
+REJECTED_WITH_ROW = REJECTED._replace(rows=["order"])
+
+
+class Job:
+    """One order, for which a program inserts a row and sends a shipment."""
+
+    def __init__(self, queues: Queues, database: Database, db: Framework) -> None:
+        self.shipments, self.dead = queues(), queues()
+        self.orders = queues(dead_letter=self.dead)
+        self.orders.put("order")
+        self.database, self._db = database, db
+
+    def receive(self, hf: Handle, **options: int) -> Handle:
+        tx = hf.begin(**options)
+        tx.receive(self.orders)
+        return tx
+
+    def work(self, tx: Handle) -> Handle:
+        """Begins the database's transaction, and stops before the end of the body."""
+        self._db.run("begin")
+        self._db.enter(tx)
+        self._db.insert("order")
+        tx.send(self.shipments, "order")
+        return tx
+
+    def enter(self, hf: Handle) -> Handle:
+        return self.work(self.receive(hf))
+
+    def prepare(self, hf: Handle) -> Handle:
+        tx = self.enter(hf)
+        tx.call("leave")
+        return tx
+
+    def outlast_timeout(self, hf: Handle, steps: Callable[[Handle], object]) -> Handle:
+        """Takes these steps within a short timeout, which is doubled if the machine is too slow, and lets it pass."""
+        for timeout in (0.25, 0.5, 1, 2, 4, 8):
+            tx = self.receive(hf, timeout_ms=int(timeout * 1000))
+            passed = time.monotonic() + timeout + 0.1
+            try:
+                steps(tx)
+            except Failed:
+                tx.start("leave", text="too slow").answer.result()
+                self._db.start("rollback").error()
+                tx.start("rollback").error()
+            else:
+                time.sleep(max(0, passed - time.monotonic()))
+                return tx
+        pytest.fail("the steps fail with every timeout")
+
+    def is_held(self) -> bool:
+        shown = self.orders.show()
+        return bool(shown["locked"] or shown["in_doubt"])
+
+    def stored(self) -> Stored:
+        return Stored(self.orders.texts(), self.shipments.texts(), self.dead.texts(), self.database.bodies())
+
+
+@pytest.fixture
+def db(driver: Driver, database: Database) -> Framework:
+    return Framework(driver, database)
+
+
+@pytest.fixture
+def job(queues: Queues, database: Database, db: Framework) -> Job:
+    return Job(queues, database, db)
+
+
+def give_up(tx: Handle, error: Failed) -> Failed | None:
+    """Lets the error end the transaction. Returns the error that the client reports in its place, if any."""
+    return tx.start("abandon", command=error.command, text=error.text).error()
+
+
+def arrived(queue: Queue, count: int) -> list[str]:
+    """Waits for messages whose outcome the server reads by itself."""
+    eventually(lambda: queue.show()["messages"] >= count)
+    return queue.texts()
+
+
+@on(*ALL)
+def test_rows_and_messages_commit_with_the_framework(hf: Handle, job: Job, db: Framework) -> None:
+    tx = job.prepare(hf)
+    assert (job.is_held(), job.shipments.show()["messages"]) == (True, 0)
+    db.run("commit")
+    assert hf.call("outcome", transaction=tx.commit()["transaction"]) == {"state": "committed"}
+    assert job.stored() == DONE
+
+
+@first("mariadb")
+def test_an_error_of_the_body_counts_as_abandoned(hf: Handle, job: Job, db: Framework) -> None:
+    tx = job.enter(hf)
+    with fails("application", text="a bug") as raised:
+        tx.call("leave", text="a bug")
+    db.run("rollback")
+    tx.abandon(raised.value)
+    assert (job.stored(), job.orders.counts()) == (RETURNED, [(0, 1)])
+
+
+@on(*ALL)
+def test_a_refused_value_counts_an_attempt(hf: Handle, job: Job, db: Framework) -> None:
+    tx = job.enter(hf)
+    with fails("database") as refused:
+        db.insert("bad")
+    with fails("database", text="(?i)check|constraint") as raised:
+        tx.call("leave", command=refused.value.command, text=refused.value.text)
+    db.run("rollback")
+    tx.abandon(raised.value)
+    assert (job.stored(), job.orders.counts()) == (RETURNED, [(1, 0)])
+
+
+@on("postgres")
+def test_a_swallowed_database_error_is_an_ordinary_failure(hf: Handle, job: Job, db: Framework) -> None:
+    tx = job.enter(hf)
+    with fails("database"):
+        db.insert("bad")
+    error = tx.start("leave").error()
+    assert error
+    db.run("rollback")
+    give_up(tx, error)
+    assert job.stored() == RETURNED
+    assert job.orders.counts() in ([(1, 0)], [(0, 1)])
+
+
+@first("sqlite")
+def test_a_rollback_after_the_prepare_returns_the_message(hf: Handle, job: Job, db: Framework) -> None:
+    tx = job.prepare(hf)
+    db.run("rollback")
+    with fails("rolled-back"):
+        tx.commit()
+    assert job.stored() == RETURNED
+
+
+@first("postgres")
+def test_an_error_after_the_commit_undoes_nothing(hf: Handle, job: Job, db: Framework) -> None:
+    tx = job.prepare(hf)
+    db.run("commit")
+    error = tx.start("abandon", text="a bug").error()
+    assert job.stored() == DONE
+    assert error is None or (error.kind != "rolled-back" and not error.is_retryable), error
+
+
+@first("mariadb")
+def test_a_client_that_is_lost_before_the_prepare_rolls_back(
+    far: Handle, proxy: Proxy, job: Job, db: Framework
+) -> None:
+    tx = job.enter(far)
+    proxy.cut()
+    assert tx.start("leave").error()
+    assert job.is_held()
+    db.run("rollback")
+    assert job.stored() == RETURNED
+
+
+@first("postgres")
+@pytest.mark.parametrize(("end", "stored"), [("commit", DONE), ("rollback", RETURNED)], ids=["commit", "rollback"])
+def test_a_client_that_is_lost_after_the_prepare_follows_the_database(
+    far: Handle, proxy: Proxy, job: Job, db: Framework, end: str, stored: Stored
+) -> None:
+    tx = job.prepare(far)
+    proxy.cut()
+    db.run(end)
+    assert job.stored() == stored
+    error = tx.start("commit").error()
+    assert (error and error.kind) == {"commit": None, "rollback": "rolled-back"}[end]
+
+
+@on(nightly=ALL)
+@pytest.mark.parametrize("end", ["commit", "rollback", "no prepare"])
+def test_a_server_that_dies_follows_the_database(
+    server: Handfast, hf: Handle, job: Job, db: Framework, end: str
+) -> None:
+    tx = job.enter(hf) if end == "no prepare" else job.prepare(hf)
+    server.kill()
+    server.start()
+    server.await_resource(job.database.name)
+    if end == "no prepare":
+        assert tx.start("leave").error()
+    else:
+        assert job.is_held()
+    db.run("commit" if end == "commit" else "rollback")
+    error = tx.start("commit").error()
+    assert (job.stored(), error and error.kind) == ((DONE, None) if end == "commit" else (RETURNED, "rolled-back"))
+
+
+@on(nightly=ALL)
+@pytest.mark.parametrize("lost", ["lose_request", "lose_answer_to"])
+def test_the_server_is_lost_at_each_step(
+    driver: Driver, proxy: Proxy, queues: Queues, database: Database, db: Framework, lost: str
+) -> None:
+    for fault in at_each_request([proxy], lambda: setattr(proxy, lost, ANY)):
+        database.run("delete from booking")
+        job = Job(queues, database, db)
+        tx = job.receive(driver.connect(proxy.url))
+        fault.arm()
+        try:
+            job.work(tx).call("leave")
+        except Failed as failed:
+            tx.start("leave", command=failed.command, text=failed.text).answer.result()
+            db.run("rollback")
+            give_up(tx, failed)
+            assert job.stored() == RETURNED
+        else:
+            db.run("commit")
+            error = tx.start("commit").error()
+            assert job.stored() == DONE
+            assert error is None or error.kind == "unknown", error
+
+
+@on("postgres", "mariadb")
+def test_a_function_that_runs_outside_of_a_transaction_fails_at_once(hf: Handle, job: Job, db: Framework) -> None:
+    tx = job.receive(hf)
+    with fails("database", "join") as raised:
+        db.enter(tx)
+    give_up(tx, raised.value)
+    assert job.stored() == RETURNED
+
+
+@on("sqlite")
+def test_a_function_that_runs_outside_of_a_transaction_dead_letters_at_sqlite(
+    hf: Handle, job: Job, db: Framework
+) -> None:
+    tx = job.receive(hf)
+    db.enter(tx)
+    db.insert("order")
+    assert tx.start("leave").error()
+    with fails("rolled-back", retryable=False):
+        tx.commit()
+    assert job.stored() == REJECTED_WITH_ROW
+
+
+@on("postgres")
+def test_the_guard_refuses_a_commit_in_the_body(hf: Handle, job: Job, db: Framework) -> None:
+    tx = job.enter(hf)
+    with fails("database", text="commit before Handfast has prepared") as raised:
+        db.run("commit")
+    assert tx.start("leave", command=raised.value.command, text=raised.value.text).error()
+    give_up(tx, raised.value)
+    assert job.stored() == RETURNED
+
+
+@on("mariadb", "sqlite")
+def test_a_commit_in_the_body_dead_letters_without_a_guard(hf: Handle, job: Job, db: Framework) -> None:
+    tx = job.enter(hf)
+    db.run("commit")
+    with fails("rolled-back", retryable=False):
+        tx.call("leave")
+    with fails("rolled-back", retryable=False):
+        tx.commit()
+    assert job.stored() == REJECTED_WITH_ROW
+
+
+def commit_without_prepare(job: Job, db: Framework, tx: Handle) -> None:
+    """The framework commits although `within` has failed. Only PostgreSQL has a guard that refuses this."""
+    is_guarded = job.database.kind == "postgres"
+    assert bool(db.start("commit").error()) == is_guarded
+    with fails("rolled-back", retryable=None if is_guarded else False):
+        tx.commit()
+    assert job.stored() == (RETURNED if is_guarded else REJECTED_WITH_ROW)
+
+
+@on(*ALL)
+def test_a_swallowed_error_of_within_stores_no_row_twice(hf: Handle, job: Job, db: Framework) -> None:
+    tx = job.enter(hf)
+    with fails("application"):
+        tx.call("leave", text="a bug")
+    commit_without_prepare(job, db, tx)
+
+
+@first("mariadb")
+def test_a_timeout_holds_the_message_while_the_database_can_commit(hf: Handle, job: Job, db: Framework) -> None:
+    tx = job.outlast_timeout(hf, job.work)
+    eventually(lambda: tx.start_send(job.shipments, "never").error())
+    assert job.is_held()
+    assert tx.start("leave").error()
+    commit_without_prepare(job, db, tx)
+
+
+@on(nightly=ALL)
+def test_a_timeout_after_the_prepare_decides_nothing(hf: Handle, job: Job, db: Framework) -> None:
+    tx = job.outlast_timeout(hf, lambda tx: job.work(tx).call("leave"))
+    assert job.is_held()
+    db.run("commit")
+    tx.commit()
+    assert job.stored() == DONE
+
+
+def reject_after_a_later_row(job: Job, db: Framework, tx: Handle) -> None:
+    """The body goes on after its transaction has rolled back, so its next statement commits by itself."""
+    db.insert("later")
+    with fails("rolled-back", "refused", retryable=False) as raised:
+        tx.call("leave")
+    give_up(tx, raised.value)
+    assert job.stored() == REJECTED._replace(rows=["later"])
+
+
+@on(*ALL)
+def test_a_rollback_in_the_body_dead_letters(hf: Handle, job: Job, db: Framework) -> None:
+    tx = job.enter(hf)
+    db.run("rollback")
+    reject_after_a_later_row(job, db, tx)
+
+
+@on(nightly=("mariadb",))
+def test_a_swallowed_deadlock_dead_letters(hf: Handle, job: Job, db: Framework) -> None:
+    job.database.run("alter table booking add primary key (body)")
+    tx = job.enter(hf)
+    with contextlib.closing(job.database.connect()) as rival:
+        # InnoDB rolls back the transaction that has changed fewer rows.
+        rival.cursor().execute("insert into booking select seq from seq_1_to_20")
+        waiting = db.start("insert into booking values ('1')")
+        rival.cursor().execute("insert into booking values ('order')")
+        with fails("database", text="Deadlock"):
+            waiting.result()
+    reject_after_a_later_row(job, db, tx)
+
+
+@on("postgres", nightly=("mariadb",))
+def test_a_function_that_runs_nothing_dead_letters(hf: Handle, job: Job, db: Framework) -> None:
+    tx = job.receive(hf)
+    db.run("begin")
+    db.enter(tx, execute="nothing")
+    db.insert("order")
+    with fails("rolled-back", "refused", retryable=False) as raised:
+        tx.call("leave")
+    db.run("rollback")
+    give_up(tx, raised.value)
+    assert job.stored() == REJECTED
+
+
+@first("postgres")
+def test_a_retried_callback_sends_once_within_a_client(hf: Handle, queue: Queue, db: Framework) -> None:
+    db.run("begin")
+    tx = db.enter_client(hf)
+    tx.send(queue, "thrown")
+    with fails("application"):
+        tx.call("leave", text="a conflict")
+    db.run("rollback")
+    for end in ("rollback", "commit"):
+        db.run("begin")
+        db.send(hf, queue, end)
+        db.run(end)
+    assert arrived(queue, 1) == ["commit"]
+
+
+@first("sqlite")
+@pytest.mark.parametrize(("end", "stored"), [("commit", DONE), ("rollback", RETURNED)], ids=["commit", "rollback"])
+def test_a_second_within_of_a_transaction_is_refused(
+    hf: Handle, job: Job, db: Framework, end: str, stored: Stored
+) -> None:
+    tx = job.prepare(hf)
+    db.run(end, "begin")
+    with fails("rolled-back", retryable=True if end == "rollback" else None):
+        db.enter(tx)
+    db.run("rollback")
+    error = tx.start("commit").error()
+    assert (job.stored(), error and error.kind) == (stored, {"commit": None, "rollback": "rolled-back"}[end])
+
+
+@first("postgres")
+def test_a_savepoint_around_within_rolls_back_its_messages(hf: Handle, job: Job, db: Framework) -> None:
+    tx = job.receive(hf)
+    db.run("begin", "insert into booking values ('own')", "savepoint s")
+    db.enter(tx)
+    db.insert("order")
+    tx.send(job.shipments, "order")
+    tx.call("leave")
+    db.run("rollback to savepoint s", "commit")
+    with fails("rolled-back"):
+        tx.commit()
+    assert job.stored() == RETURNED._replace(rows=["own"])
+
+
+@first("mariadb")
+def test_a_savepoint_in_the_body_rolls_back_only_what_a_client_has_sent_within_it(
+    hf: Handle, queue: Queue, job: Job, db: Framework
+) -> None:
+    tx = job.enter(hf)
+    db.run("savepoint s")
+    db.insert("undone")
+    tx.send(job.shipments, "stays")
+    db.send(hf, queue, "undone")
+    db.run("rollback to savepoint s")
+    db.send(hf, queue, "kept")
+    tx.call("leave")
+    db.run("commit")
+    tx.commit()
+    assert (job.stored(), arrived(queue, 1)) == (DONE._replace(shipments=["order", "stays"]), ["kept"])
+
+
+@first("postgres")
+def test_the_outcome_is_unknown_while_an_outer_transaction_is_open(hf: Handle, job: Job, db: Framework) -> None:
+    tx = job.prepare(hf)
+    with fails("unknown", retryable=False, text="open"):
+        tx.commit()
+    assert job.is_held()
+    db.run("commit")
+    assert (job.stored(), tx.call("ask_again")) == (DONE, {"state": "committed"})
+
+
+@first("sqlite")
+def test_a_client_may_close_before_the_framework_commits(hf: Handle, queue: Queue, db: Framework) -> None:
+    db.run("begin")
+    db.send(hf, queue, "order")
+    hf.call("close")
+    db.run("commit")
+    assert arrived(queue, 1) == ["order"]
+
+
+@first("postgres")
+def test_successive_transactions_arrive_in_order(hf: Handle, queue: Queue, db: Framework) -> None:
+    bodies = [str(number) for number in range(1_000 if IS_NIGHTLY else 10)]
+    for body in bodies:
+        db.run("begin")
+        db.send(hf, queue, body)
+        db.run("commit")
+    assert arrived(queue, len(bodies)) == bodies
+
+
+@on("postgres", nightly=("mariadb",))
+def test_open_transactions_delay_no_other(driver: Driver, hf: Handle, queue: Queue, job: Job, db: Framework) -> None:
+    # Either way there are more open markers than the server has sessions at a database.
+    connections, markers = (50, 1) if IS_NIGHTLY else (1, 17)
+    others = [Framework(driver, job.database) for _ in range(connections)]
+    for other in others:
+        other.run("begin")
+        for _ in range(markers):
+            other.send(hf, queue, "late")
+    tx = job.prepare(hf)
+    db.run("commit")
+    tx.commit()
+    assert (job.stored(), queue.show()["messages"]) == (DONE, 0)
+    for other in others:
+        other.run("commit")
+    assert arrived(queue, connections * markers) == ["late"] * connections * markers
+
+
+@on("two-phase")
+def test_a_two_phase_resource_is_refused(hf: Handle, job: Job, db: Framework) -> None:
+    tx = job.receive(hf)
+    with fails("refused", "join", retryable=False, text="two.phase") as raised:
+        job.work(tx)
+    db.run("rollback")
+    give_up(tx, raised.value)
+    assert job.stored() == RETURNED
+
+
+@on("sqlite")
+def test_an_unknown_resource_is_refused(driver: Driver, hf: Handle, database: Database) -> None:
+    with fails("refused", "join", retryable=False, text="no-ledger"):
+        Framework(driver, replace(database, name="no-ledger")).enter(hf.begin())
+
+
+@pytest.mark.needs("databases")
+@on("sqlite")
+def test_a_second_marker_resource_is_refused(
+    driver: Driver, hf: Handle, databases: Databases, job: Job, db: Framework
+) -> None:
+    tx, ledger = job.receive(hf), databases("postgres")
+    Connection(driver, ledger).book(tx, "order")
+    with fails("refused", "join", retryable=False, text="two.phase") as raised:
+        job.work(tx)
+    db.run("rollback")
+    give_up(tx, raised.value)
+    assert (job.stored(), ledger.bodies()) == (RETURNED, [])
+
+
+@pytest.mark.needs("databases")
+@on("sqlite")
+def test_a_two_phase_database_commits_with_the_framework(
+    driver: Driver, hf: Handle, databases: Databases, job: Job, db: Framework
+) -> None:
+    tx, ledger = job.receive(hf), databases("two-phase")
+    Connection(driver, ledger).book(tx, "order")
+    job.work(tx).call("leave")
+    db.run("commit")
+    tx.commit()
+    assert (job.stored(), ledger.has(["order"])) == (DONE, True)
+
+
+@pytest.mark.needs("tokens")
+@on("sqlite")
+def test_a_dependent_is_refused(hf: Handle, db: Framework) -> None:
+    dependent = hf.create("join_transaction", token=hf.begin().call("export")["token"])
+    db.run("begin")
+    with fails("refused", "join", "invalid", retryable=False):
+        db.enter(dependent)
+
+
+@first("sqlite")
+def test_queue_work_after_the_prepare_is_refused(hf: Handle, job: Job, db: Framework) -> None:
+    tx = job.prepare(hf)
+    with fails("refused", "invalid", retryable=False):
+        tx.send(job.shipments, "late")
+    db.run("commit")
+    tx.commit()
+    assert job.stored() == DONE
+
+
+@first("postgres")
+def test_a_commit_without_the_prepare_rolls_back(hf: Handle, job: Job, db: Framework) -> None:
+    tx = job.enter(hf)
+    db.run("rollback")
+    with fails("rolled-back", "invalid"):
+        tx.commit()
+    tx.start("leave", text="a bug").answer.result()
+    tx.start("rollback").error()
+    assert job.stored() == RETURNED
+
+
+@first("sqlite")
+def test_the_opening_sql_fails_at_another_database(driver: Driver, hf: Handle, databases: Databases, job: Job) -> None:
+    other = Framework(driver, replace(databases(job.database.kind, 2), name=job.database.name))
+    tx = job.receive(hf)
+    other.run("begin")
+    with fails("database", "join") as raised:
+        other.enter(tx)
+    other.run("rollback")
+    give_up(tx, raised.value)
+    assert job.stored() == RETURNED
