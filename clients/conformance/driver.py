@@ -165,6 +165,12 @@ class Driver:
             self._launch()
         self.call("reset")
 
+    def kill(self) -> None:
+        """Lets the application die, and starts another."""
+        self._process.kill()
+        self._stop()
+        self._launch()
+
     def _stop(self) -> None:
         assert self._process.stdin
         with contextlib.suppress(BrokenPipeError):

@@ -14,6 +14,9 @@ else:
 
 ROOT = Path(__file__).resolve().parents[2]
 
+# The name of the driver that uses no client library.
+HTTP = "http"
+
 
 def read_toml(path: str) -> dict[str, Any]:
     return tomllib.loads((ROOT / path).read_text("utf-8"))
@@ -23,12 +26,19 @@ class Row(NamedTuple):
     title: str
     clients: list[str]
     gaps: dict[str, str]
+    is_over_http: bool
+
+    def applies_to(self, driver: str) -> bool:
+        return self.is_over_http if driver == HTTP else driver in self.clients
 
 
 _FILE = read_toml("clients/features.toml")
 CLIENTS: dict[str, str] = _FILE["clients"]
 FEATURES, CAPABILITIES = (
-    {name: Row(row["title"], row["clients"], row.get("gaps", {})) for name, row in _FILE[table].items()}
+    {
+        name: Row(row["title"], row["clients"], row.get("gaps", {}), name in _FILE[HTTP]["passes"])
+        for name, row in _FILE[table].items()
+    }
     for table in ("features", "capabilities")
 )
 

@@ -14,7 +14,7 @@ from pathlib import Path
 import features
 import pytest
 from driver import Driver, DriverError
-from features import CAPABILITIES, CLIENTS, FEATURES
+from features import CAPABILITIES, CLIENTS, FEATURES, HTTP
 from private_servers import IS_NIGHTLY
 
 # What a case can name in `needs`.
@@ -58,7 +58,7 @@ class Suite:
         def applies(item: pytest.Function) -> bool:
             name, feature = self._groups[item.nodeid] = str(item.callspec.params["driver"]), item.path.stem
             rows = [FEATURES[feature], *(NEEDED[mark.args[0]] for mark in item.iter_markers("needs"))]
-            is_listed = name not in self._drivers or all(name in row.clients for row in rows)
+            is_listed = name not in self._drivers or all(row.applies_to(name) for row in rows)
             return is_listed and (IS_NIGHTLY or not item.get_closest_marker("nightly"))
 
         items[:] = filter(applies, items)
@@ -87,9 +87,9 @@ class Suite:
 def client_of(driver: Driver) -> str:
     hello = driver.call("hello")
     client: str = hello["client"]
-    if client not in CLIENTS:
+    if client not in (*CLIENTS, HTTP):
         raise DriverError(f"clients/features.toml does not list the client {client}; add it")
-    listed = sorted(name for name, row in CAPABILITIES.items() if client in row.clients)
+    listed = sorted(name for name, row in CAPABILITIES.items() if row.applies_to(client))
     if sorted(hello["capabilities"]) != listed:
         raise DriverError(f"{client} declares the capabilities {hello['capabilities']}, but features.toml has {listed}")
     return client

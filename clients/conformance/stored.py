@@ -15,6 +15,9 @@ import psycopg
 import pymysql
 from private_servers import Handfast
 
+# What one peek over HTTP returns for certain. That is much cheaper than the command, which reads any amount.
+PAGE_MESSAGES, PAGE_BYTES = 1_000, 100_000
+
 
 def eventually(condition: Callable[[], object], longest_pause: float = 0.1) -> None:
     until, pause = time.monotonic() + 60, 0.005
@@ -51,7 +54,12 @@ class Queue:
             shown = self.show()
             if shown["locked"] or shown["in_doubt"]:
                 return False
-            found[:] = json.loads(self._server.run("peek", name, "--output", "json")) if shown[count] else []
+            if not shown[count]:
+                found.clear()
+            elif not scheduled and shown[count] <= PAGE_MESSAGES and shown["bytes"] <= PAGE_BYTES:
+                found[:] = json.loads(self._server.request("GET", f"/v1/queues/{self}/messages?limit={PAGE_MESSAGES}"))
+            else:
+                found[:] = json.loads(self._server.run("peek", name, "--output", "json"))
             # A peek omits a message while it is locked, also for counting a failure.
             return bool(len(found) == shown[count])
 
@@ -122,6 +130,10 @@ class Database:
             cursor = db.cursor()
             cursor.execute("select body from booking order by body")
             return [row[0] for row in cursor.fetchall()]
+
+    def has_no_prepared_transaction(self) -> bool:
+        with closing(self.connect()) as db:
+            return not db.execute("select from pg_prepared_xacts where database = current_database()").rowcount
 
     def has(self, bodies: list[str]) -> bool:
         """Whether the table has these rows. Those of a prepared transaction come a moment after its outcome."""

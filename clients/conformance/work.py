@@ -45,11 +45,11 @@ class Connection:
         self.handle = driver.create("open", url=database.url(port))
         self._fields = {"resource": database.name, "connection": self.handle}
 
-    def start_join(self, tx: Handle) -> Call:
-        return tx.start("join", **self._fields)
+    def start_join(self, tx: Handle, **options: str) -> Call:
+        return tx.start("join", **self._fields, **options)
 
-    def join(self, tx: Handle) -> None:
-        self.start_join(tx).result()
+    def join(self, tx: Handle, **options: str) -> None:
+        self.start_join(tx, **options).result()
 
     def start_execute(self, tx: Handle, sql: str, **value: str) -> Call:
         return tx.start("execute", sql=sql, **self._fields, **value)

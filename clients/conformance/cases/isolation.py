@@ -10,15 +10,11 @@ from work import Connection, Queues, on
 LEVELS = ("read committed", "repeatable read", "serializable")
 
 
-def join(tx: Handle, database: Database, db: Connection, level: str) -> None:
-    tx.call("join", resource=database.name, connection=db.handle, isolation=level)
-
-
 @on("postgres", nightly=("two-phase",))
 def test_the_level_applies_to_one_transaction(hf: Handle, database: Database, db: Connection) -> None:
     for level in (*LEVELS, None):
         tx = hf.begin()
-        join(tx, database, db, level) if level else db.join(tx)
+        db.join(tx, isolation=level) if level else db.join(tx)
         db.start_execute(tx, "insert into booking values (current_setting('transaction_isolation'))").result()
         tx.commit()
     assert database.has(["read committed", *LEVELS])
@@ -32,7 +28,7 @@ def test_the_level_applies_at_mariadb(hf: Handle, database: Database, db: Connec
             return [row[0] for row in cursor.fetchall()]
 
     tx = hf.begin()
-    join(tx, database, db, "serializable")
+    db.join(tx, isolation="serializable")
     db.insert(tx, "row")
     # The table is refreshed only after it has not been read for 0.1 s.
     eventually(lambda: levels() == ["SERIALIZABLE"], longest_pause=0.2)
@@ -46,7 +42,7 @@ def test_a_commit_of_the_application_is_refused(hf: Handle, queues: Queues, data
     orders = queues(dead_letter=dead)
     orders.put("order")
     order = tx.receive_text(orders)
-    join(tx, database, db, "read committed")
+    db.join(tx, isolation="read committed")
     db.insert(tx, order)
     refusal = db.start_execute(tx, "COMMIT").error()
     assert refusal
@@ -57,7 +53,7 @@ def test_a_commit_of_the_application_is_refused(hf: Handle, queues: Queues, data
 @on("sqlite")
 def test_sqlite_is_always_serializable(hf: Handle, queue: Queue, database: Database, db: Connection) -> None:
     tx = hf.begin()
-    join(tx, database, db, "serializable")
+    db.join(tx, isolation="serializable")
     db.insert(tx, "row")
     tx.send(queue, "row")
     tx.commit()
@@ -68,4 +64,4 @@ def test_sqlite_is_always_serializable(hf: Handle, queue: Queue, database: Datab
 @on("postgres")
 def test_an_unknown_level_is_refused(hf: Handle, database: Database, db: Connection) -> None:
     with fails("invalid", "join", retryable=False, text="serializable"):
-        join(hf.begin(), database, db, "snapshot")
+        db.join(hf.begin(), isolation="snapshot")

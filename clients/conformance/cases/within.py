@@ -172,6 +172,7 @@ def test_an_error_after_the_commit_undoes_nothing(hf: Handle, job: Job, db: Fram
     assert error is None or (error.kind != "rolled-back" and not error.is_retryable), error
 
 
+@pytest.mark.needs("transactions")
 @first("mariadb")
 def test_a_client_that_is_lost_before_the_prepare_rolls_back(
     far: Handle, proxy: Proxy, job: Job, db: Framework

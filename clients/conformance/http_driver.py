@@ -1,0 +1,202 @@
+"""The driver of a program that has no client library, and takes the steps of `docs/guides/http.md` itself.
+
+It has only the commands that the cases of `[http]` in `features.toml` need, and runs them one after the other.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import http.client
+import json
+import sqlite3
+import sys
+import traceback
+from base64 import b64decode
+from typing import Any, Callable
+from urllib.parse import urlsplit
+
+import psycopg
+import pymysql
+from driver import Json, encode
+
+DATABASE_ERRORS = (psycopg.Error, pymysql.Error, sqlite3.Error)
+MARIADB_CHECK_FAILED = 4025
+
+
+class ProgramError(Exception):
+    """An error in the terms of the driver protocol, with the blame that a rollback gives for it."""
+
+    def __init__(self, kind: str, text: str, *, code: str = "", blame: str = "unknown") -> None:
+        super().__init__(text)
+        self.kind, self.code, self.blame = kind, code, blame
+        self.is_retryable = False
+
+
+class Server:
+    def __init__(self, url: str) -> None:
+        self._address = urlsplit(url).netloc
+
+    def request(self, method: str, path: str, body: bytes | None = None, **headers: str) -> tuple[Any, str]:
+        """Returns the response's JSON, if it has any, and the ID of the transaction that it has begun."""
+        try:
+            with contextlib.closing(http.client.HTTPConnection(self._address, timeout=60)) as web:
+                web.request(method, f"/v1{path}", body, {name.replace("_", "-"): headers[name] for name in headers})
+                response = web.getresponse()
+                answer = json.loads(response.read() or "null")
+        except (OSError, http.client.HTTPException) as error:
+            raise ProgramError("lost", str(error), blame="outage") from None
+        if response.status >= 300:
+            kinds = {(409, "ROLLED_BACK"): "rolled-back", (503, "UNKNOWN"): "unknown"}
+            kind = kinds.get((response.status, answer["code"]), "refused")
+            raise ProgramError(kind, answer["detail"], code=answer["code"])
+        return answer, response.getheader("Handfast-Transaction", "")
+
+    def close(self) -> None:
+        """No connection is kept."""
+
+
+@dataclasses.dataclass
+class Transaction:
+    server: Server
+    id: str
+    execute: Callable[[str], None] = lambda _: None
+
+    def post(self, path: str, body: bytes | None = None) -> Any:
+        return self.server.request("POST", f"/transactions/{self.id}/{path}", body)[0]
+
+    def roll_back(self, blame: str, error: str) -> None:
+        self.server.request("DELETE", f"/transactions/{self.id}", json.dumps({"blame": blame, "error": error}).encode())
+
+    def close(self) -> None:
+        self.roll_back("none", "")
+
+
+def run(db: Any, sql: str) -> None:
+    try:
+        db.cursor().execute(sql)
+    except DATABASE_ERRORS as error:
+        blame = "unknown"
+        if isinstance(error, (psycopg.IntegrityError, sqlite3.IntegrityError)) or error.args[0] == MARIADB_CHECK_FAILED:
+            blame = "message"
+        elif isinstance(error, psycopg.errors.SerializationFailure):
+            blame = "outage"
+        raise ProgramError("database", str(error), blame=blame) from None
+
+
+class Commands:
+    def __init__(self) -> None:
+        self._objects: dict[str, Any] = {}
+        self._errors: dict[int, ProgramError] = {}
+
+    def answer(self, command: Json) -> Json:
+        try:
+            target = self._objects[command["on"]] if "on" in command else None
+            return {"ok": getattr(self, command["op"])(target, command) or {}}
+        except ProgramError as error:
+            self._errors[command["id"]] = error
+            return {"error": error.kind, "text": str(error), "retryable": error.is_retryable}
+        except Exception:
+            return {"error": "driver", "text": traceback.format_exc()}
+
+    def _thrown(self, command: Json) -> ProgramError:
+        return (
+            self._errors[command["command"]] if "command" in command else ProgramError("application", command["text"])
+        )
+
+    def hello(self, _: None, command: Json) -> Json:
+        return {"client": "http", "capabilities": ["postgres", "mysql", "sqlite"]}
+
+    def reset(self, _: None, command: Json) -> None:
+        # The server answers a rollback only after the database's transaction has ended.
+        for target in sorted(self._objects.values(), key=lambda each: isinstance(each, Transaction)):
+            with contextlib.suppress(ProgramError, pymysql.Error):
+                target.close()
+        self._objects.clear()
+        self._errors.clear()
+
+    def connect(self, _: None, command: Json) -> None:
+        self._objects[command["name"]] = Server(command["url"])
+
+    def open(self, _: None, command: Json) -> None:
+        url = urlsplit(command["url"])
+        db: Any
+        if url.scheme == "sqlite":
+            db = sqlite3.connect(url.path, isolation_level=None)
+        elif url.scheme == "mysql":
+            place: Json = {"host": url.hostname, "port": url.port, "user": url.username, "database": url.path[1:]}
+            db = pymysql.connect(**place, autocommit=True, ssl_disabled=True)
+        else:
+            db = psycopg.connect(command["url"], autocommit=True, sslmode="disable", gssencmode="disable")
+        self._objects[command["name"]] = db
+
+    def close(self, target: Any, command: Json) -> None:
+        target.close()
+
+    def execute(self, db: Any, command: Json) -> None:
+        run(db, command["sql"])
+
+    def begin(self, server: Server, command: Json) -> None:
+        _, begun = server.request("POST", f"/transactions?timeout={command.get('timeout_ms', 60_000)}ms")
+        self._objects[command["name"]] = Transaction(server, begun)
+
+    def receive(self, tx: Transaction, command: Json) -> Json:
+        path = f"/queues/{command['queue']}/receive?wait={command.get('wait_ms', 0)}ms"
+        found, _ = tx.server.request("POST", path, Handfast_Transaction=tx.id)
+        return {"messages": [{**found, "body": encode(found["body"])}] if found else []}
+
+    def send(self, tx: Transaction, command: Json) -> Json:
+        [message] = command["messages"]
+        return {"ids": tx.post(f"messages?queue={command['queue']}", b64decode(message["body"]))["ids"]}
+
+    def enter(self, target: Server | Transaction, command: Json) -> None:
+        if isinstance(target, Server):
+            self.begin(target, command)
+        tx, db = self._objects[command.get("name", command["on"])], self._objects[command["connection"]]
+        if command.get("execute") != "nothing":
+            tx.execute = lambda sql: run(db, sql)
+        try:
+            opening = tx.post(f"enlist?resource={command['resource']}")["sql"]
+        except ProgramError as error:
+            error.is_retryable = error.kind == "rolled-back"
+            raise
+        for sql in opening:
+            tx.execute(sql)
+
+    def leave(self, tx: Transaction, command: Json) -> None:
+        if "text" in command:
+            raise self._thrown(command)
+        try:
+            for sql in tx.post("prepare")["sql"]:
+                tx.execute(sql)
+        except ProgramError as error:
+            if error.code == "MARKER_ABSENT" or error.kind == "database":
+                with contextlib.suppress(ProgramError):
+                    tx.execute("SELECT 1")
+                    error.blame = "reject"
+                error.kind = "rolled-back"
+            raise
+
+    def commit(self, tx: Transaction, command: Json) -> Json:
+        tx.post("commit")
+        return {"transaction": tx.id}
+
+    def rollback(self, tx: Transaction, command: Json) -> None:
+        tx.roll_back(command.get("blame", "none"), command.get("text", ""))
+
+    def abandon(self, tx: Transaction, command: Json) -> None:
+        error = self._thrown(command)
+        tx.roll_back(error.blame, str(error))
+
+    def outcome(self, server: Server, command: Json) -> Json:
+        return {"state": server.request("GET", f"/transactions/{command['transaction']}")[0]["outcome"]}
+
+    def ask_again(self, tx: Transaction, command: Json) -> Json:
+        return self.outcome(tx.server, {"transaction": tx.id})
+
+
+if __name__ == "__main__":
+    commands = Commands()
+    for line in sys.stdin:
+        given = json.loads(line)
+        print(json.dumps({"id": given["id"], **commands.answer(given)}), flush=True)
