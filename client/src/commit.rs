@@ -16,6 +16,7 @@ mod classify;
 mod finish;
 mod ready;
 pub(crate) mod request;
+mod within;
 
 use std::sync::Arc;
 
@@ -36,7 +37,7 @@ use crate::outcome::{CommitOutcome, InDoubt, KnownOutcome, known};
 use crate::pool::Pool;
 use crate::send::SendError;
 use crate::session::{Answer, Ask, Session};
-use crate::transaction::Role;
+use crate::transaction::{Role, Within};
 
 /// The first protocol version in which an exclusive reader's next receive does not wait for phase two (P23).
 const READS_AHEAD_SINCE: u32 = 8;
@@ -63,6 +64,7 @@ pub(crate) struct Ending {
     pub hides_errors: bool,
     /// The request to commit, if it has gone out already.
     pub request: Option<CommitRequest>,
+    pub within: Option<Within>,
     /// Wakes the caller when the last resource has committed.
     pub decided: Option<oneshot::Sender<()>>,
 }
@@ -71,6 +73,9 @@ impl Ending {
     pub async fn commit(mut self) -> CommitOutcome {
         if let Role::Dependent(_) = self.role {
             return self.fail(finish::misuse("only the owner commits; a dependent calls finish")).await;
+        }
+        if let Some(within) = self.within.take() {
+            return self.commit_within(&within).await;
         }
         if let Some(failure) = self.failure.take() {
             return self.fail(failure).await;
@@ -210,8 +215,13 @@ impl Ending {
     }
 
     async fn send_rollback(&self, blame: v1::Blame) -> Result<(), RequestError> {
-        let ask = v1::Rollback { gtrid: self.id.to_string(), blame: Some(blame) };
+        let blame = match &self.within {
+            Some(within) => within.blame(blame),
+            None => blame,
+        };
+        let ask = v1::Rollback { gtrid: self.id.to_string(), blame: Some(blame), ahead: false };
         match self.session.send_request(Ask::Rollback(ask)).await {
+            Ok(Answer::Outcome(outcome)) if self.within.is_some() => within::check_rolled_back(&outcome),
             Ok(_) => Ok(()),
             // The transaction has ended already, without a commit.
             Err(error) if matches!(error.code(), Some(RefusalCode::TransactionNotActive | RefusalCode::RolledBack)) => {

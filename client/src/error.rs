@@ -221,6 +221,7 @@ impl Refused {
             | RefusalCode::HeuristicCommit
             | RefusalCode::HeuristicRollback
             | RefusalCode::TokenInvalid
+            | RefusalCode::MarkerAbsent
             | RefusalCode::NoDirectory
             | RefusalCode::NotFounder
             | RefusalCode::DirectoryConflict

@@ -131,7 +131,7 @@ pub use sender::{Receipt, Sender};
 pub use session::{InProcess, ServerFrames};
 pub use signing_keys::SigningKeyView;
 pub use topics::SubscriptionView;
-pub use transaction::{FinishError, Transaction};
+pub use transaction::{FinishError, Transaction, WithinError};
 #[doc(hidden)]
 pub use unread::Unread;
 pub use users::{MadeKey, NewKey, RightsView, UserKeyView, UserView};

@@ -144,3 +144,13 @@ pub(crate) fn known(outcome: &v1::TransactionOutcome) -> KnownOutcome {
         Kind::Forgotten => KnownOutcome::Forgotten,
     }
 }
+
+/// The cause of a rollback that the server reports.
+pub(crate) fn cause_of(outcome: &v1::TransactionOutcome) -> RollbackCause {
+    let reason = outcome.reason.clone();
+    if outcome.rows_stored || outcome.database_open {
+        RollbackCause::RowsMayBeStored { reason }
+    } else {
+        RollbackCause::Server { reason }
+    }
+}

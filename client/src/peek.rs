@@ -91,7 +91,7 @@ impl Handfast {
             return Ok(page);
         }
         let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
-        let ask = Ask::PeekNext(v1::PeekNext { queue: queue(), after, held, wait_ms });
+        let ask = Ask::PeekNext(v1::PeekNext { queue: queue(), after, held, wait_ms, in_order: false });
         let mut page = self.peeked(ask, "this server is too old for a peek that waits; upgrade the server").await?;
         page.iter_mut().for_each(|peeked| peeked.message.message.body.truncate(body_bytes as usize));
         Ok(page)

@@ -21,6 +21,8 @@ use crate::send_options::{OLDER_THAN_TIMES, SendOptions, WhenFull};
 use crate::session::{Ask, Session, expect_response};
 use crate::unread::Unread;
 
+pub(crate) const AFTER_PREPARE: &str = "the transaction is prepared; send and receive before the prepare";
+
 #[derive(Debug)]
 pub(crate) struct QueueWork {
     pub session: Session,
@@ -34,6 +36,8 @@ pub(crate) struct QueueWork {
     pub received: Option<MessageId>,
     /// A call failed with a transient error, such as a full queue, which explains a later rollback (P103).
     pub has_met_outage: bool,
+    /// The work has been logged, and only waits for the application's database.
+    pub is_prepared: bool,
 }
 
 impl QueueWork {
@@ -46,6 +50,7 @@ impl QueueWork {
             calling: None,
             received: None,
             has_met_outage: false,
+            is_prepared: false,
         }
     }
 
@@ -227,6 +232,7 @@ impl QueueWork {
     pub fn enter(&mut self, call: &'static str) -> Result<(), RollbackCause> {
         match self.failure() {
             Some(failure) => Err(failure.cause),
+            None if self.is_prepared => Err(RollbackCause::OtherRole { text: AFTER_PREPARE }),
             None => {
                 self.calling = Some(call);
                 Ok(())

@@ -44,8 +44,13 @@ pub async fn receive(
     queue: &str,
     wait: Duration,
 ) -> Result<Option<Received>, RequestError> {
-    let ask =
-        v1::Receive { transaction: Some(transaction), queue: queue.to_owned(), wait_ms: millis(wait), begin: None };
+    let ask = v1::Receive {
+        transaction: Some(transaction),
+        queue: queue.to_owned(),
+        wait_ms: millis(wait),
+        begin: None,
+        in_order: false,
+    };
     match ask_for(session, ask).await? {
         Some(wire) => whole(session, *wire).await.map(Some),
         None => Ok(None),

@@ -88,12 +88,13 @@ impl ReceiveOptions {
             if self.key.is_some() {
                 return Err(invalid(&OLDER_THAN_KEYS));
             }
-            let mut single = receive::ask_for(session, v1::Receive { transaction, queue, wait_ms, begin }).await?;
+            let mut single =
+                receive::ask_for(session, v1::Receive { transaction, queue, wait_ms, begin, in_order: false }).await?;
             let begun = single.as_mut().and_then(|message| message.begun.take());
             return Ok(v1::ReceivedMany { messages: single.into_iter().map(|message| *message).collect(), begun });
         }
         let (max, order_key) = (self.max as u32, self.key.unwrap_or_default());
-        let request = v1::ReceiveMany { transaction, queue, wait_ms, begin, max, order_key };
+        let request = v1::ReceiveMany { transaction, queue, wait_ms, begin, max, order_key, in_order: false };
         match session.send_request(Ask::ReceiveMany(request)).await? {
             Answer::NoMessage(_) => Ok(v1::ReceivedMany::default()),
             response => expect_response!(session, response, ReceivedMany, "receive many"),

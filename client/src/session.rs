@@ -264,7 +264,7 @@ fn unheard(answer: &Answer) -> Option<Ask> {
         Answer::TemporaryQueue(queue) => return Some(delete_request(&queue.name)),
         _ => return None,
     };
-    Some(Ask::Rollback(v1::Rollback { gtrid: gtrid.clone(), blame: Some(Blame::None.into()) }))
+    Some(Ask::Rollback(v1::Rollback { gtrid: gtrid.clone(), blame: Some(Blame::None.into()), ahead: false }))
 }
 
 /// Extracts the expected response variant, or returns an error.

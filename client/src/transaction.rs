@@ -3,6 +3,7 @@
 mod abandon;
 mod join;
 mod shared;
+mod within;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,6 +26,8 @@ pub use shared::FinishError;
 pub(crate) use shared::Role;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
+pub(crate) use within::Within;
+pub use within::WithinError;
 
 use crate::branch::Branch;
 use crate::commit::Ending;
@@ -38,7 +41,7 @@ use crate::outcome::{CommitOutcome, InDoubt, NotCommitted};
 use crate::phase_two::PhaseTwo;
 use crate::pool::Pool;
 use crate::position::QueuePosition;
-use crate::queue_work::QueueWork;
+use crate::queue_work::{AFTER_PREPARE, QueueWork};
 use crate::queues::QueuesBranch;
 use crate::receive::{self, ReceiveError, millis};
 use crate::receive_options::ReceiveOptions;
@@ -67,6 +70,7 @@ pub struct Transaction {
     last_sends: LastSends,
     /// The request to commit, if it went out ahead of the work at the last resource.
     commit_request: Option<CommitRequest>,
+    within: Option<Within>,
     counts_cuts: bool,
     counts_attempts: bool,
     counts_refusals: bool,
@@ -98,7 +102,8 @@ impl Transaction {
     ) -> Result<Option<(Transaction, Received)>, RequestError> {
         let timeout = TRANSACTION_TIMEOUT_DEFAULT;
         let begin = Some(v1::Begin { timeout_ms: millis(timeout) });
-        let ask = v1::Receive { transaction: None, queue: queue.to_owned(), wait_ms: millis(wait), begin };
+        let ask =
+            v1::Receive { transaction: None, queue: queue.to_owned(), wait_ms: millis(wait), begin, in_order: false };
         let Some(mut wire) = receive::ask_for(&session, ask).await? else { return Ok(None) };
         let begun = wire.begun.take().ok_or_else(|| session.unreadable(Malformed::Missing("begun")))?;
         // From here on a drop rolls the transaction back.
@@ -144,6 +149,7 @@ impl Transaction {
             joining,
             last_sends,
             commit_request,
+            within: None,
             counts_cuts,
             counts_attempts,
             counts_refusals: true,
@@ -297,13 +303,22 @@ impl Transaction {
     /// Sends a message as part of the commit request, saving the round trip of [`Self::send`]. If the server refuses
     /// the message, the transaction rolls back and the commit returns the reason. Unless a retry can succeed, as with
     /// a full queue, this counts against the received messages like [`Self::abandon`].
+    ///
+    /// # Panics
+    ///
+    /// After [`Self::prepare`], which has carried the last messages.
     pub fn send_with_commit(&mut self, queue: &str, message: Message) {
-        self.last_sends.push(queue, message, None);
+        self.push_last_send(queue, message, None);
     }
 
     /// Like [`Self::send_with_commit`], with a key. See [`SendOptions::key`].
     pub fn send_keyed_with_commit(&mut self, queue: &str, message: Message, key: impl Into<String>) {
-        self.last_sends.push(queue, message, Some(key.into()));
+        self.push_last_send(queue, message, Some(key.into()));
+    }
+
+    fn push_last_send(&mut self, queue: &str, message: Message, key: Option<String>) {
+        assert!(!self.is_prepared(), "{AFTER_PREPARE}");
+        self.last_sends.push(queue, message, key);
     }
 
     /// Returns the branch at a registered PostgreSQL database, enlisting the database on first use.
@@ -515,7 +530,8 @@ impl Transaction {
     ///
     /// Returns the blame actually reported, which is [`Blame::None`] if the database was at fault or is no longer the
     /// registered database. On error, the server may not have received the request, but the transaction still rolls
-    /// back.
+    /// back. The exception is a transaction after [`Self::prepare`], which follows its database: the error then says that
+    /// it has committed, or that its outcome is not known.
     pub async fn rollback(self, blame: Blame) -> Result<Blame, RequestError> {
         let (ending, in_doubt) = self.end();
         match in_doubt.runtime().spawn(ending.roll_back(blame)).await {
@@ -580,6 +596,7 @@ impl Transaction {
             counts_refusals: self.counts_refusals && self.counts_attempts,
             hides_errors: self.hides_errors,
             request: self.commit_request.take(),
+            within: self.within.take(),
             decided: None,
         }
     }

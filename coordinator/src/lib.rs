@@ -21,8 +21,8 @@ pub use command::{Branch, Command, Done, Refused};
 pub use coordinator::{Action, Coordinator, Ended, Event, Note, Proposal, ended_view};
 pub use handfast_protocol::{CallFailed, Identity, Resource, ResourceRequest, ResourceResponse};
 pub use request::{
-    BranchView, Enlisted, KnownOutcome, Report, Request, RequestRefused, ResourceView, Response, TransactionState,
-    TransactionStep, TransactionView, Votes,
+    BranchView, EarlyMarker, Enlisted, KnownOutcome, Report, Request, RequestRefused, ResourceView, Response,
+    TransactionState, TransactionStep, TransactionView, Votes, Within,
 };
 pub use resource::{CallId, Remembered};
 pub use token::Token;

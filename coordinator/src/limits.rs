@@ -42,6 +42,25 @@ pub const TIMEOUT_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 /// early aborts the client's transaction, while querying late only delays the outcome.
 pub const SILENCE_MAX: Duration = Duration::from_secs(30);
 
+/// The maximum number of early markers at one resource. One check covers them all, with about 1 MB of SQL.
+pub const EARLY_MARKERS_MAX: usize = 10_000;
+
+/// The pause before the coordinator checks a marker by itself (P127). It doubles up to [`CHECK_PAUSE_MAX`].
+pub const CHECK_PAUSE_MIN: Duration = Duration::from_millis(10);
+
+/// The longest pause between two checks of a marker that stays open.
+pub const CHECK_PAUSE_MAX: Duration = Duration::from_secs(1);
+
+/// The number of checks after whose failure a prepare fails. The first may have used a connection from before a restart
+/// of the database.
+pub const PREPARE_CHECKS_MAX: u32 = 2;
+
+/// How long a client waits for the outcome while its database's transaction is open.
+pub const OPEN_AWAITED_FOR: Duration = Duration::from_secs(2);
+
+/// How long the rollback of a prepared early marker waits for the client's blame (P127).
+pub const BLAME_AWAITED_FOR: Duration = Duration::from_secs(1);
+
 /// How long the response to a commit waits at most for services to acknowledge phase two (P19).
 pub const PHASE_TWO_ANSWER_MAX: Duration = Duration::from_secs(10);
 

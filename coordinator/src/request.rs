@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use handfast_protocol::{GlobalId, Heuristic, LostCommits, Outcome, ResourceName, RollbackReason, Timestamp, Xid};
+use handfast_protocol::{
+    GlobalId, Heuristic, LostCommits, Outcome, ResourceKind, ResourceName, RollbackReason, Timestamp, Xid,
+};
 
 use crate::{CallFailed, Identity, Refused, Remembered, Resource, Token};
 
@@ -17,6 +19,14 @@ pub enum Request {
     Enlist {
         id: GlobalId,
         resource: ResourceName,
+    },
+    /// Enlists a last resource whose marker row is inserted before the work. -> [`Response::Enlisted`], or for
+    /// [`EarlyMarker::Within`] [`Response::Opening`]
+    EnlistEarly {
+        id: GlobalId,
+        dependent: u32,
+        resource: ResourceName,
+        marker: EarlyMarker,
     },
     /// Requests the commit once the client's databases are ready. Only the session that started the transaction may
     /// send this (P11). The coordinator prepares the services. -> with a last resource, [`Response::Go`] once the
@@ -108,6 +118,24 @@ pub enum Request {
     },
 }
 
+/// Who commits a marker row that is inserted before the work.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum EarlyMarker {
+    /// The client, after [`Response::Go`].
+    Joined,
+    /// The application, after [`Response::Closing`]. The commit request only prepares (P126).
+    Within,
+}
+
+/// What the host needs to build the SQL that runs in an application's transaction.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Within {
+    pub id: GlobalId,
+    pub resource: Resource,
+    /// A small number that no other unfinished transaction at the resource has.
+    pub number: u32,
+}
+
 /// The databases that the client lists in its commit request.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Votes {
@@ -149,7 +177,17 @@ pub enum Response {
         /// The coordinator queries the database whatever the client reports (P124).
         verifies: bool,
     },
+    /// The resource is enlisted: run the opening SQL.
+    Opening(Box<Within>),
+    /// The delegation is durable: run the closing SQL.
+    Closing(Box<Within>),
     Outcome(KnownOutcome),
+    /// The database's transaction with the early marker has not ended. The outcome is undecided, unless it is a rollback
+    /// whose messages wait for that end.
+    DatabaseOpen {
+        resource: ResourceName,
+        rolled_back: Option<RollbackReason>,
+    },
     /// The operator's decision was recorded, but these branches have not been notified yet.
     Unnotified {
         outcome: Outcome,
@@ -272,6 +310,26 @@ pub enum RequestRefused {
          register one of them with --two-phase"
     )]
     SecondLastResource { name: ResourceName, other: ResourceName },
+    #[error("a dependent cannot use within at {name}; register {name} with --two-phase, and join it")]
+    WithinOfDependent { name: ResourceName },
+    #[error("{name} is registered as {kind}, and within needs a database that is registered without --two-phase")]
+    NotForWithin { name: ResourceName, kind: ResourceKind },
+    #[error(
+        "within cannot use {name}, because frameworks would misread the name of the schema with Handfast's tables; \
+         register it with a schema whose name has none of ? % : $ @ {{ \\ ;"
+    )]
+    SchemaNotForWithin { name: ResourceName },
+    #[error("a transaction uses {name} either with join or with within, not with both")]
+    JoinedAndWithin { name: ResourceName },
+    #[error("{limit} transactions are open at {name}; commit some of them first")]
+    TooManyMarkers { name: ResourceName, limit: usize },
+    #[error(
+        "{name} has no marker row of transaction {id}: the database's transaction has rolled back, or the opening SQL \
+         did not run in it; roll back"
+    )]
+    MarkerAbsent { id: GlobalId, name: ResourceName },
+    #[error("transaction {id} is still open at {name}, which decides it; end the application's transaction there")]
+    DatabaseOpen { id: GlobalId, name: ResourceName },
     #[error("{name} was re-registered while transaction {id} was using it; retry the transaction")]
     OtherResource { id: GlobalId, name: ResourceName },
     #[error("commit was requested, but {name} is not prepared")]

@@ -62,6 +62,22 @@ pub enum ResourceRequest {
     /// Allows a service to discard its record of a heuristically completed branch. The response is
     /// [`ResourceResponse::Done`].
     Forget { xid: Xid },
+    /// Finds out what has become of marker rows that were inserted early, without waiting for their locks. Without
+    /// `is_prompt`, it may take a moment to tell an open marker from an absent one. The response is
+    /// [`ResourceResponse::Inspected`].
+    Inspect { ids: Vec<GlobalId>, is_prompt: bool },
+    /// Like `Fence`, for several transactions with one flush. The response is [`ResourceResponse::FencedAll`].
+    FenceAll { ids: Vec<GlobalId> },
+}
+
+/// The state of a `committed` marker row.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum MarkerState {
+    /// A transaction that has not ended has inserted it.
+    Open,
+    /// It is committed, although perhaps not flushed.
+    Stored,
+    Absent,
 }
 
 /// A resource's response to a request.
@@ -88,6 +104,9 @@ pub enum ResourceResponse {
     Heuristic(Heuristic),
     Fenced(Outcome),
     Checked(MarkersFound),
+    /// One entry for each id of the request, in its order. So has `FencedAll`.
+    Inspected(Vec<MarkerState>),
+    FencedAll(Vec<Outcome>),
 }
 
 /// A request that produced no response. The request may or may not have taken effect, and is retried.

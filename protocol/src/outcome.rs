@@ -77,6 +77,9 @@ pub enum RollbackReason {
     Unfinished { dependent: u32 },
     /// Another coordinator rolled its branch back, for the given reason.
     Coordinator { reason: String },
+    /// The application committed at this database before the transaction was prepared. The received messages are dead
+    /// letters.
+    RowsStored { resource: String },
 }
 
 impl fmt::Display for RollbackReason {
@@ -92,6 +95,11 @@ impl fmt::Display for RollbackReason {
             RollbackReason::Fenced => f.write_str("it ended before its database had committed"),
             RollbackReason::Operator => f.write_str("an operator rolled it back"),
             RollbackReason::Coordinator { reason } => f.write_str(reason),
+            RollbackReason::RowsStored { resource } => write!(
+                f,
+                "the application committed at {resource} before Handfast had prepared: its rows are stored, nothing \
+                 was sent, and the received messages are dead letters"
+            ),
             RollbackReason::Unfinished { dependent } => {
                 write!(f, "dependent {dependent} had not finished when the commit was requested")
             }

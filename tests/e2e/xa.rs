@@ -147,7 +147,13 @@ async fn a_session_stops_its_own_waiting_receive() {
     let (mut session, mut other) = (Session::open(server.url()).await, Session::open(server.url()).await);
     let begin = Some(v1::Begin { timeout_ms: 0 });
     session
-        .send(Ask::Receive(v1::Receive { transaction: None, queue: "orders".into(), wait_ms: 600_000, begin }))
+        .send(Ask::Receive(v1::Receive {
+            transaction: None,
+            queue: "orders".into(),
+            wait_ms: 600_000,
+            begin,
+            in_order: false,
+        }))
         .await;
     let stop = Ask::StopWaiting(v1::StopWaiting { request: session.last_id() });
     until("it waits", || server.queue("orders")["waiting_receives"] == 1);

@@ -16,7 +16,7 @@ enum Ready {
 
 impl Ending {
     /// Makes all branches ready at the same time. Returns the names of the prepared ones, and the last resource if there is one.
-    pub(super) async fn make_ready(&mut self) -> Result<(Vec<String>, Option<Box<dyn LastResource>>), BranchFailure> {
+    pub(crate) async fn make_ready(&mut self) -> Result<(Vec<String>, Option<Box<dyn LastResource>>), BranchFailure> {
         let branches = std::mem::take(&mut self.branches);
         // Another queue manager can only record the blame before it prepares, so failures must be found now (P22).
         let is_early = branches.iter().any(|(_, branch)| matches!(branch, Branch::Queues(_)));

@@ -56,7 +56,8 @@ impl Transaction {
 
 impl Drop for Transaction {
     fn drop(&mut self) {
-        if self.is_ended {
+        // Without received messages, a prepared transaction has nothing to tell the server.
+        if self.is_ended || self.is_prepared() && self.own.received.is_none() {
             return;
         }
         let runtime = self.own.session.runtime().clone();
@@ -73,12 +74,19 @@ impl Drop for Transaction {
             }
             return;
         }
-        let blame = unknown.unwrap_or_else(|| blame.into());
+        let mut blame = unknown.unwrap_or_else(|| blame.into());
+        if let Some(within) = &self.within {
+            blame = within.blame(blame);
+        }
         for branch in self.branches.values() {
             if let Branch::Queues(branch) = branch {
                 branch.abandon(blame.clone());
             }
         }
-        self.own.session.tell(Ask::Rollback(v1::Rollback { gtrid: self.id.to_string(), blame: Some(blame) }));
+        self.own.session.tell(Ask::Rollback(v1::Rollback {
+            gtrid: self.id.to_string(),
+            blame: Some(blame),
+            ahead: false,
+        }));
     }
 }

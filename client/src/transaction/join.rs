@@ -121,6 +121,7 @@ impl Transaction {
     /// resource joins at once.
     async fn enlist_database(&mut self, name: &ResourceName) -> Result<Arc<Resource>, EnlistError> {
         if self.branches.is_empty()
+            && self.within.is_none()
             && self.dependent().is_none()
             && let Some(known) = self.pool.known(name)
         {

@@ -14,7 +14,10 @@ use handfast_wire::v1::transaction_outcome::Kind;
 async fn expect_begin_receive(peer: &mut Peer, wait_ms: u64) -> u64 {
     let (id, ask) = peer.next().await;
     let begin = Some(v1::Begin { timeout_ms: 60_000 });
-    assert_eq!(ask, Ask::Receive(v1::Receive { transaction: None, queue: "orders".into(), wait_ms, begin }));
+    assert_eq!(
+        ask,
+        Ask::Receive(v1::Receive { transaction: None, queue: "orders".into(), wait_ms, begin, in_order: false })
+    );
     id
 }
 

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use handfast_protocol::{GlobalId, RequestId, Timestamp, Xid};
 
 use super::calls::ResourceCall;
+use super::checks::Checks;
 use super::note::NoteTimes;
 use super::verification::Verification;
 use crate::limits::{IN_FLIGHT_MAX, NAMED_MAX, SLOTS_RESERVED};
@@ -41,6 +42,7 @@ pub(super) struct Attachment {
     /// Transactions whose marker row is being queried. The row must not be deleted meanwhile.
     pub fencing: BTreeSet<GlobalId>,
     pub markers: Markers,
+    pub checks: Checks,
     pub verification: Option<Verification>,
     pub noted: NoteTimes,
 }
@@ -116,6 +118,7 @@ impl Attachment {
             sweep: Sweep::default(),
             fencing: BTreeSet::new(),
             markers: Markers::default(),
+            checks: Checks::default(),
             verification: None,
             noted: NoteTimes::default(),
         }

@@ -84,12 +84,15 @@ impl Coordinator {
     }
 
     /// Checks whether the transaction may enlist the resource. `id` must be active.
-    fn may_join(&self, id: GlobalId, name: &ResourceName) -> Result<Joining, RequestRefused> {
+    pub(super) fn may_join(&self, id: GlobalId, name: &ResourceName) -> Result<Joining, RequestRefused> {
         let transaction = &self.transactions[&id];
         let Some(attachment) = self.attachments.get(name) else {
             return Err(RequestRefused::UnknownResource { name: name.clone() });
         };
         let unusable = |problem: String| Err(RequestRefused::NotAttached { name: name.clone(), problem });
+        if transaction.is_within() && transaction.last.as_ref() == Some(name) {
+            return Err(RequestRefused::JoinedAndWithin { name: name.clone() });
+        }
         if transaction.resources().any(|joined| joined == name) {
             return Ok(Joining::Now);
         }
@@ -147,7 +150,13 @@ impl Coordinator {
         }
     }
 
-    fn respond_enlisted(&mut self, cx: &mut Context<'_>, request: RequestId, id: GlobalId, name: &ResourceName) {
+    pub(super) fn respond_enlisted(
+        &mut self,
+        cx: &mut Context<'_>,
+        request: RequestId,
+        id: GlobalId,
+        name: &ResourceName,
+    ) {
         let resource = self.attachments[name].resource.clone();
         self.respond(cx, request, Ok(Response::Enlisted(Enlisted { xid: id.branch(name.bqual()), resource })));
     }
@@ -209,7 +218,7 @@ fn deadline(now: Timestamp, timeout: Duration) -> Timestamp {
     now.after(if timeout.is_zero() { TIMEOUT_DEFAULT } else { timeout.min(TIMEOUT_MAX) })
 }
 
-enum Joining {
+pub(super) enum Joining {
     Now,
     WhenASlotIsFree,
 }

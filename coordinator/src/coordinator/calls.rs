@@ -29,6 +29,17 @@ pub(super) enum ResourceCall {
     Fence {
         id: GlobalId,
     },
+    /// The check that these prepares wait for (P126).
+    CheckPrepares {
+        ids: Vec<GlobalId>,
+    },
+    /// The two calls of a round (P127).
+    Check {
+        ids: Vec<GlobalId>,
+    },
+    FenceAll {
+        ids: Vec<GlobalId>,
+    },
     /// Rolls back a branch of an unlogged transaction. If the call fails, the sweep rolls the branch back.
     Undo {
         id: GlobalId,
@@ -100,6 +111,12 @@ impl Coordinator {
                 self.attachments.get_mut(name).expect("only attached resources are called").fencing.insert(*id);
                 ResourceRequest::Fence { id: *id }
             }
+            ResourceCall::CheckPrepares { ids } => ResourceRequest::Inspect { ids: ids.clone(), is_prompt: true },
+            ResourceCall::Check { ids } => ResourceRequest::Inspect { ids: ids.clone(), is_prompt: false },
+            ResourceCall::FenceAll { ids } => {
+                self.attachments.get_mut(name).expect("only attached resources are called").fencing.extend(ids);
+                ResourceRequest::FenceAll { ids: ids.clone() }
+            }
             ResourceCall::Undo { id } => self.rollback_request(*id, name),
             ResourceCall::Sweep { xid, outcome: Outcome::Committed } => ResourceRequest::Commit { xid: xid.clone() },
             ResourceCall::Sweep { xid, outcome: Outcome::RolledBack } => ResourceRequest::Rollback { xid: xid.clone() },
@@ -127,6 +144,9 @@ impl Coordinator {
             ResourceCall::Attach { .. }
             | ResourceCall::Scan
             | ResourceCall::Prepare { .. }
+            | ResourceCall::CheckPrepares { .. }
+            | ResourceCall::Check { .. }
+            | ResourceCall::FenceAll { .. }
             | ResourceCall::Undo { .. }
             | ResourceCall::Sweep { .. }
             | ResourceCall::Clear { .. }
@@ -169,6 +189,9 @@ impl Coordinator {
             ResourceCall::Prepare { id } => self.voted(cx, id, &name, result)?,
             ResourceCall::Notify { id } => self.notified(cx, id, &name, result),
             ResourceCall::Fence { id } => self.fenced(cx, id, &name, result)?,
+            ResourceCall::CheckPrepares { ids } => self.prepares_checked(cx, &name, ids, &result),
+            ResourceCall::Check { ids } => self.markers_checked(cx, &name, ids, result),
+            ResourceCall::FenceAll { ids } => self.all_fenced(cx, &name, ids, result)?,
             ResourceCall::Undo { id } => self.undone(cx, id, &name, &result),
             ResourceCall::Sweep { xid, outcome } => self.swept(cx, &name, &xid, outcome, &result),
             ResourceCall::Clear { through, .. } => self.clear_markers_completed(cx, &name, through, &result),
@@ -210,6 +233,12 @@ fn check_response_type(
             matches!(reply, ResourceResponse::Done | ResourceResponse::Heuristic(_))
         }
         ResourceCall::Fence { .. } => matches!(reply, ResourceResponse::Fenced(_)),
+        ResourceCall::CheckPrepares { ids } | ResourceCall::Check { ids } => {
+            matches!(&reply, ResourceResponse::Inspected(found) if found.len() == ids.len())
+        }
+        ResourceCall::FenceAll { ids } => {
+            matches!(&reply, ResourceResponse::FencedAll(found) if found.len() == ids.len())
+        }
         ResourceCall::Verify(_) => matches!(reply, ResourceResponse::Checked(_) | ResourceResponse::Scanned(_)),
         ResourceCall::Clear { .. } | ResourceCall::Forget { .. } => matches!(reply, ResourceResponse::Done),
     };

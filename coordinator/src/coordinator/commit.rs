@@ -29,7 +29,7 @@ impl Coordinator {
         votes: Votes,
     ) -> Result<(), StoreError> {
         if !self.is_active(id) {
-            let response = self.committed_before(cx, id)?;
+            let response = self.committed_before(cx, caller, id)?;
             self.respond(cx, caller.request, response);
             return Ok(());
         }
@@ -53,6 +53,16 @@ impl Coordinator {
         transaction.phase = Phase::Preparing;
         transaction.reached.commit_requested = Some(cx.now);
         transaction.committers.push(caller.request);
+        if transaction.is_within() {
+            self.check_for_prepare(cx, id);
+        } else {
+            self.request_votes(cx, id);
+        }
+        Ok(())
+    }
+
+    pub(super) fn request_votes(&mut self, cx: &mut Context<'_>, id: GlobalId) {
+        let transaction = self.transactions.get_mut(&id).expect("it is being prepared");
         let mut voters = Vec::new();
         for (name, branch) in &mut transaction.branches {
             // The client's word is enough, unless its wait for a standby may have been cancelled (P124).
@@ -68,13 +78,21 @@ impl Coordinator {
             self.enqueue(cx, &name, ResourceCall::Prepare { id });
         }
         self.decide_if_prepared(cx, id);
-        Ok(())
     }
 
     /// Handles a commit request for a finished transaction. The client may be retrying after a lost response.
-    fn committed_before(&self, cx: &Context<'_>, id: GlobalId) -> Result<Result<Response, RequestRefused>, StoreError> {
-        if self.transactions.contains_key(&id) {
-            return Ok(Err(RequestRefused::CommitInProgress { id }));
+    fn committed_before(
+        &self,
+        cx: &Context<'_>,
+        caller: &Caller,
+        id: GlobalId,
+    ) -> Result<Result<Response, RequestRefused>, StoreError> {
+        if let Some(transaction) = self.transactions.get(&id) {
+            let is_prepared = transaction.is_within() && matches!(transaction.phase, Phase::Delegated | Phase::InDoubt);
+            if is_prepared && transaction.is_led_by(caller.connection) {
+                return Ok(Ok(Response::Closing(self.within(id))));
+            }
+            return self.not_active(cx, id).map(Err);
         }
         Ok(match self.known(cx, id)? {
             Ok(KnownOutcome::RolledBack(reason)) => Err(RequestRefused::RolledBack { id, reason }),

@@ -10,7 +10,7 @@ use super::proposals::Pending;
 use super::timer::{Timer, backoff};
 use super::transaction::Phase;
 use super::{Context, Coordinator};
-use crate::limits::{SILENCE_MAX, WAITING_FOR_ONE_MAX};
+use crate::limits::{OPEN_AWAITED_FOR, SILENCE_MAX, WAITING_FOR_ONE_MAX};
 use crate::state::Recorded;
 use crate::{CallFailed, Command, Done, Refused, Report, RequestRefused, ResourceResponse, Response};
 
@@ -25,9 +25,17 @@ impl Coordinator {
             // The client has disconnected and cannot receive `go`. Pending commit requests get the outcome instead.
             return self.doubt(cx, id);
         }
-        let committers = std::mem::take(&mut transaction.committers);
+        if transaction.early.as_ref().is_some_and(|early| early.has_reported) {
+            // The client has given up on the prepare, and all its requests wait for the outcome.
+            return self.doubt(cx, id);
+        }
+        let (committers, is_within) = (std::mem::take(&mut transaction.committers), transaction.is_within());
         transaction.deadline = cx.now.after(SILENCE_MAX);
         self.timers.set(transaction.deadline, Timer::Silence(id));
+        if is_within {
+            self.watch(cx.now, id);
+            return self.respond_all(cx, committers, &Ok(Response::Closing(self.within(id))));
+        }
         let verifies = self.must_verify(id);
         self.respond_all(cx, committers, &Ok(Response::Go { verifies }));
     }
@@ -58,6 +66,10 @@ impl Coordinator {
             Phase::Active | Phase::Preparing | Phase::Deciding | Phase::Delegating => {
                 self.respond(cx, caller.request, Err(RequestRefused::NotDelegated { id }));
             }
+            Phase::Holding => self.outcome_requested(cx, caller.request, id, OPEN_AWAITED_FOR)?,
+            Phase::Delegated | Phase::InDoubt if leads && transaction.is_within() => {
+                self.report_within(cx, caller.request, id);
+            }
             // This report is authoritative, so it is accepted even if too many other requests are waiting.
             Phase::Delegated | Phase::InDoubt if leads => {
                 transaction.committers.push(caller.request);
@@ -87,7 +99,9 @@ impl Coordinator {
             Phase::Delegated | Phase::InDoubt => transaction.committers.push(caller.request),
             Phase::Concluding { outcome } | Phase::Ending { outcome } => match (&transaction.last, report) {
                 (None, _) => self.respond(cx, caller.request, Err(RequestRefused::NotDelegated { id })),
-                (Some(last), Report::Committed | Report::CommittedAhead) if outcome == Outcome::RolledBack && leads => {
+                (Some(last), Report::Committed | Report::CommittedAhead)
+                    if outcome == Outcome::RolledBack && leads && !transaction.is_within() =>
+                {
                     let last = last.clone();
                     self.contradict(cx, id, last, Some(caller.request));
                 }
@@ -154,6 +168,11 @@ impl Coordinator {
         if transaction.phase != Phase::InDoubt || transaction.fence.in_flight {
             return;
         }
+        // The log does not say whether the marker of an earlier epoch is early.
+        if transaction.early.is_some() || transaction.reached.delegated.is_none() {
+            transaction.fence.is_inconclusive = false;
+            return self.check_now(cx, id);
+        }
         transaction.fence.in_flight = true;
         let last = transaction.last.clone().expect("only a transaction with a last resource is delegated");
         self.enqueue(cx, &last, ResourceCall::Fence { id });
@@ -173,21 +192,7 @@ impl Coordinator {
         }
         let phase = self.transactions.get(&id).map(|transaction| transaction.phase);
         match (result, phase) {
-            (Ok(ResourceResponse::Fenced(Outcome::RolledBack)), Some(Phase::InDoubt)) if !self.identity.made(id) => {
-                self.marker_is_missing(cx, id, name);
-            }
-            (Ok(ResourceResponse::Fenced(outcome)), Some(Phase::InDoubt)) => self.conclude(cx, id, outcome, false),
-            (Ok(ResourceResponse::Fenced(reply)), Some(Phase::Concluding { outcome } | Phase::Ending { outcome })) => {
-                if reply != outcome {
-                    self.contradict(cx, id, name.clone(), None);
-                }
-            }
-            (Ok(ResourceResponse::Fenced(reply)), None) => {
-                let recorded = cx.state.outcome(cx.store, id)?;
-                if matches!(recorded, Recorded::Decided { outcome, heuristic: None } if outcome != reply) {
-                    self.contradict(cx, id, name.clone(), None);
-                }
-            }
+            (Ok(ResourceResponse::Fenced(outcome)), _) => self.marker_decided(cx, id, name, outcome)?,
             (Err(_), Some(Phase::InDoubt)) if is(Mutant::TakesUnreachableForRollback) => {
                 self.conclude(cx, id, Outcome::RolledBack, false);
             }
@@ -201,6 +206,39 @@ impl Coordinator {
                 self.database_unavailable(cx, id, &failure);
             }
             (Ok(_) | Err(_), _) => {}
+        }
+        Ok(())
+    }
+
+    /// Acts on the outcome that a fence has made durable (P12).
+    pub(super) fn marker_decided(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: GlobalId,
+        name: &ResourceName,
+        marker: Outcome,
+    ) -> Result<(), StoreError> {
+        let logged = match self.transactions.get(&id).map(|transaction| transaction.phase) {
+            Some(Phase::Concluding { outcome } | Phase::Ending { outcome }) => outcome,
+            None => match cx.state.outcome(cx.store, id)? {
+                Recorded::Decided { outcome, heuristic: None } => outcome,
+                _ => return Ok(()),
+            },
+            Some(Phase::Holding) => {
+                self.release(cx, id, marker);
+                return Ok(());
+            }
+            Some(_) => {
+                match marker {
+                    Outcome::RolledBack if !self.identity.made(id) => self.marker_is_missing(cx, id, name),
+                    Outcome::RolledBack if self.awaits_blame(cx, id) => {}
+                    _ => self.conclude(cx, id, marker, false),
+                }
+                return Ok(());
+            }
+        };
+        if marker != logged {
+            self.contradict(cx, id, name.clone(), None);
         }
         Ok(())
     }
@@ -224,7 +262,7 @@ impl Coordinator {
             Err(_) => {
                 let transaction = self.transactions.get_mut(&id).expect("a proposed transaction stays live");
                 transaction.phase = Phase::InDoubt;
-                transaction.fence.in_flight = false;
+                (transaction.fence.in_flight, transaction.fence.is_rolled_back) = (false, false);
                 transaction.fence.attempts += 1;
                 self.timers.set(cx.now.after(backoff(transaction.fence.attempts)), Timer::Fence(id));
             }

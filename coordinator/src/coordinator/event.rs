@@ -23,6 +23,8 @@ pub enum Event {
         caller: Caller,
         id: GlobalId,
         blame: Option<CountedBlame>,
+        /// The response does not wait for the check of an early marker (P128).
+        is_ahead: bool,
     },
     /// The command was applied. The state passed with this event includes its effects.
     Applied {
@@ -79,6 +81,16 @@ pub enum Action {
         id: GlobalId,
         reason: RollbackReason,
         blame: Option<CountedBlame>,
+    },
+    /// The transaction has an early marker. Whatever ends its local branch, only [`Action::RollbackLocal`] may return
+    /// the messages (P128).
+    HoldLocal {
+        id: GlobalId,
+    },
+    /// The local branch after [`Action::HoldLocal`] must refuse further work, for this reason.
+    CloseLocal {
+        id: GlobalId,
+        reason: RollbackReason,
     },
     /// A message for the server's log.
     Note(Note),

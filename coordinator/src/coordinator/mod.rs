@@ -9,9 +9,11 @@ mod attaching;
 mod attachment;
 mod begin;
 mod calls;
+mod checks;
 mod commit;
 mod delegation;
 mod dependents;
+mod early;
 mod event;
 mod markers;
 mod note;
@@ -157,6 +159,7 @@ impl Coordinator {
         for transaction in state.transactions() {
             self.resume(transaction, now);
         }
+        self.resume_checks(state);
         self.note_found(state, now, out);
         self.timers.set(now, Timer::Forgetting);
     }
@@ -173,9 +176,9 @@ impl Coordinator {
         let mut cx = Context { state, store, now, out };
         match event {
             Event::Request { caller, request: req } => self.request(&mut cx, &caller, req),
-            Event::Rollback { caller, id, blame } => {
+            Event::Rollback { caller, id, blame, is_ahead } => {
                 assert!(self.open.insert(caller.request), "a request id is drawn once");
-                self.rollback_requested(&mut cx, &caller, id, blame)
+                self.rollback_requested(&mut cx, &caller, id, blame, is_ahead)
             }
             Event::Applied { proposal, result } => self.applied(&mut cx, proposal, result),
             Event::Called { call, result } => self.called(&mut cx, call, result),
@@ -261,12 +264,15 @@ impl Coordinator {
             }
             Request::Enlist { id, resource } => self.enlist(cx, caller, (id, OWNER), &resource)?,
             Request::EnlistAs { id, dependent, resource } => self.enlist(cx, caller, (id, dependent), &resource)?,
+            Request::EnlistEarly { id, dependent, resource, marker } => {
+                self.enlist_early(cx, caller, (id, dependent), &resource, marker)?;
+            }
             Request::Export { token } => self.export(cx, caller, token)?,
             Request::Join { token } => self.join_as_dependent(cx, caller, token.as_ref()),
             Request::Finish { id, dependent, prepared } => self.finish(cx, caller, (id, dependent), &prepared)?,
             Request::Commit { id, votes } => self.commit(cx, caller, id, votes)?,
             Request::Report { id, report } => self.report(cx, caller, id, report)?,
-            Request::Rollback { id } => self.rollback_requested(cx, caller, id, None)?,
+            Request::Rollback { id } => self.rollback_requested(cx, caller, id, None, false)?,
             Request::Outcome { id, wait } => self.outcome_requested(cx, request, id, wait)?,
             Request::AddResource { resource } => self.add_resource(cx, request, resource)?,
             Request::RemoveResource { name } => self.remove_resource(cx, request, name),
@@ -290,6 +296,9 @@ impl Coordinator {
                 Timer::Deadline(id) => self.deadline_passed(cx, id),
                 Timer::Silence(id) => self.silence_passed(cx, id),
                 Timer::Fence(id) => self.query_marker(cx, id),
+                Timer::Round(name) => self.start_round(cx, &name),
+                Timer::Open(id) => self.open_is_late(cx, id),
+                Timer::Blame(id) => self.blame_is_late(cx, id),
                 Timer::Notify(id, name) => self.retry_notify(cx, id, &name),
                 Timer::PhaseTwo(id) => self.phase_two_is_late(cx, id),
                 Timer::Abort(id) => self.respond_to_aborted(cx, id),

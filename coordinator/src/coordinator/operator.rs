@@ -39,7 +39,10 @@ impl Coordinator {
             Phase::Deciding | Phase::Delegating => {
                 self.respond(cx, request, Err(RequestRefused::CommitInProgress { id }));
             }
-            Phase::Delegated | Phase::InDoubt | Phase::Concluding { .. } => {
+            Phase::Holding if outcome == Outcome::Committed => {
+                self.respond(cx, request, Err(Refused::OtherwiseDecided { id, outcome: Outcome::RolledBack }.into()));
+            }
+            Phase::Holding | Phase::Delegated | Phase::InDoubt | Phase::Concluding { .. } => {
                 self.resolve_via_database(cx, id, Resolver { request, outcome, force });
             }
             Phase::Ending { outcome: decided } if decided != outcome => {
@@ -88,8 +91,15 @@ impl Coordinator {
         transaction.resolvers.push(resolver);
         // A committing client is not interrupted: wait until it reports, disconnects or times out (P11). If the outcome
         // is already being logged, the operator gets that outcome.
-        if transaction.phase == Phase::InDoubt {
-            self.doubt(cx, id);
+        match transaction.phase {
+            Phase::InDoubt => self.doubt(cx, id),
+            Phase::Delegated if transaction.is_within() => self.doubt(cx, id),
+            Phase::Holding => {
+                self.cause_named(cx, id, None);
+                self.check_now(cx, id);
+                self.fail_resolvers_if_detached(cx, id);
+            }
+            _ => {}
         }
     }
 
@@ -131,7 +141,10 @@ impl Coordinator {
             let resource =
                 self.transactions[&id].last.clone().expect("only a transaction with a last resource is delegated");
             cx.out.push(Action::Note(Note::Forced { id, outcome, resource }));
-            self.conclude(cx, id, outcome, true);
+            match self.transactions[&id].phase {
+                Phase::Holding => self.release(cx, id, outcome),
+                _ => self.conclude(cx, id, outcome, true),
+            }
         }
     }
 

@@ -71,8 +71,15 @@ impl Coordinator {
                     KnownOutcome::Undecided(transaction.state())
                 }
                 Phase::Ending { outcome } => ended_as(cx.state, id, outcome),
+                // Until a check has failed, the client learns whether the rows are stored by waiting for it.
+                Phase::Holding
+                    if let (Some(reason), Some(_)) = (transaction.held_for(), &transaction.fence.failure) =>
+                {
+                    KnownOutcome::RolledBack(reason)
+                }
                 Phase::Active
                 | Phase::Preparing
+                | Phase::Holding
                 | Phase::Deciding
                 | Phase::Delegating
                 | Phase::Delegated
@@ -99,8 +106,9 @@ impl Coordinator {
 
     /// Builds the refusal for a request that needs an active transaction, when the transaction is not active (P5).
     pub(super) fn not_active(&self, cx: &Context<'_>, id: GlobalId) -> Result<RequestRefused, StoreError> {
-        if self.transactions.contains_key(&id) {
-            return Ok(RequestRefused::CommitInProgress { id });
+        if let Some(transaction) = self.transactions.get(&id) {
+            let rolled_back = |reason| RequestRefused::RolledBack { id, reason };
+            return Ok(transaction.held_for().map_or(RequestRefused::CommitInProgress { id }, rolled_back));
         }
         Ok(match self.known(cx, id)? {
             Ok(KnownOutcome::RolledBack(reason)) => RequestRefused::RolledBack { id, reason },

@@ -234,8 +234,8 @@ impl Coordinator {
         }
     }
 
-    /// Resumes a transaction of an earlier leadership: queries the marker row if it is delegated, or notifies the
-    /// branches if it is decided. The calls wait until their resource is attached (P3).
+    /// Resumes a transaction of an earlier leadership: notifies the branches if it is decided. The
+    /// calls wait until their resource is attached (P3).
     pub(super) fn resume(&mut self, record: &state::Transaction, now: Timestamp) {
         if record.ended().is_some() {
             return;
@@ -244,12 +244,6 @@ impl Coordinator {
         let phase = record.outcome.map_or(Phase::InDoubt, |outcome| Phase::Ending { outcome });
         let mut transaction = LiveTransaction::new(None, record.since, now, phase);
         transaction.last = record.delegated_to.clone();
-        if let (Phase::InDoubt, Some(last)) = (phase, &record.delegated_to)
-            && let Some(attachment) = self.attachments.get_mut(last)
-        {
-            transaction.fence.in_flight = true;
-            attachment.queue.push_back(ResourceCall::Fence { id });
-        }
         if let Some(attachment) = record.delegated_to.as_ref().and_then(|last| self.attachments.get_mut(last)) {
             attachment.users.insert(id);
             attachment.markers.unended.insert(id);

@@ -14,7 +14,7 @@ use super::dependents::refused_by;
 use super::timer::Timer;
 use super::transaction::{BranchPhase, Phase};
 use super::{Action, Context, Coordinator};
-use crate::limits::OUTAGE_GRACE_PERIOD;
+use crate::limits::{OPEN_AWAITED_FOR, OUTAGE_GRACE_PERIOD};
 use crate::{CallFailed, KnownOutcome, RequestRefused, ResourceResponse, Response};
 
 impl Coordinator {
@@ -24,7 +24,16 @@ impl Coordinator {
         caller: &Caller,
         id: GlobalId,
         blame: Option<CountedBlame>,
+        is_ahead: bool,
     ) -> Result<(), StoreError> {
+        let early = self.transactions.get(&id).filter(|found| found.early.is_some());
+        if let Some(transaction) = early.filter(|found| found.is_led_by(caller.connection)) {
+            if matches!(transaction.phase, Phase::Ending { .. }) {
+                return self.outcome_requested(cx, caller.request, id, OPEN_AWAITED_FOR);
+            }
+            self.rollback_early(cx, (caller.request, id), blame, is_ahead);
+            return Ok(());
+        }
         if let Some(transaction) = self.transactions.get_mut(&id)
             && (transaction.phase, transaction.connection) == (Phase::Delegated, Some(caller.connection))
         {
@@ -48,7 +57,11 @@ impl Coordinator {
         let response = match self.not_active(cx, id)? {
             // The request was repeated, or the transaction has rolled back by itself.
             RequestRefused::RolledBack { reason, .. } => Ok(Response::Outcome(KnownOutcome::RolledBack(reason))),
-            refused => Err(refused),
+            // The application may have committed at its database, whatever it asks for now (P127).
+            refused => match cx.state.decided_by(cx.store, id)? {
+                Some((_, Some(_))) => self.known(cx, id)?.map(Response::Outcome),
+                _ => Err(refused),
+            },
         };
         self.respond(cx, caller.request, response);
         Ok(())
@@ -61,6 +74,8 @@ impl Coordinator {
         if let Some(Phase::Active | Phase::Preparing) = phase {
             let is_client_late = self.is_active(id) && !self.has_outage(cx.now, id);
             self.rollback_blaming(cx, id, RollbackReason::TimedOut, is_client_late.then(CountedBlame::timed_out));
+        } else if phase == Some(Phase::Holding) {
+            self.cause_named(cx, id, None);
         }
     }
 
@@ -90,8 +105,14 @@ impl Coordinator {
             let transaction = self.transactions.get_mut(&id).expect("who leaves is taken out of the led ones");
             let blame = has_vanished.then_some(CountedBlame::Vanished);
             transaction.connection = None;
-            transaction.blame = transaction.blame.take().or(blame.clone());
+            let has_reported = transaction.early.as_ref().is_some_and(|early| early.has_reported);
+            if !has_reported && transaction.phase != Phase::Holding {
+                transaction.blame = transaction.blame.take().or(blame.clone());
+            }
             match transaction.phase {
+                Phase::Holding => self.cause_named(cx, id, None),
+                // A client may leave after `within`.
+                Phase::Delegated if transaction.is_within() => self.check_now(cx, id),
                 Phase::Active => self.rollback_blaming(cx, id, RollbackReason::Disconnected, blame),
                 Phase::Preparing if transaction.last.is_some() => {
                     self.rollback_blaming(cx, id, RollbackReason::Disconnected, blame)
@@ -127,6 +148,21 @@ impl Coordinator {
         reason: RollbackReason,
         blame: Option<CountedBlame>,
     ) {
+        if self.transactions[&id].early.is_some() {
+            self.hold(cx, id, reason, blame);
+        } else {
+            self.discard(cx, id, reason, blame);
+        }
+    }
+
+    /// Ends an unlogged transaction whose last resource, if any, can no longer commit.
+    pub(super) fn discard(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: GlobalId,
+        reason: RollbackReason,
+        blame: Option<CountedBlame>,
+    ) {
         assert!(self.unrecorded.contains(&id), "what the log knows is not rolled back without it (P11)");
         self.ended.0.rolled_back += 1;
         cx.out.push(Action::RollbackLocal { id, reason: reason.clone(), blame: blame.clone() });
@@ -138,6 +174,9 @@ impl Coordinator {
             self.reasons.remember(id, reason.clone());
         }
         self.begin_abort(cx, id, &transaction, reason, blame);
+        for resolver in &transaction.resolvers {
+            self.respond(cx, resolver.request, Ok(Response::Done));
+        }
         for (name, branch) in &transaction.branches {
             match branch.phase {
                 // The client may have prepared the branch or be preparing it, or a service may hold its work.
@@ -167,6 +206,9 @@ impl Coordinator {
         for name in transaction.resources() {
             if let Some(attachment) = self.attachments.get_mut(name) {
                 attachment.markers.unended.remove(&id);
+                if let Some(early) = transaction.early.as_ref().filter(|_| transaction.last.as_ref() == Some(name)) {
+                    attachment.checks.numbers.remove(&early.number);
+                }
             }
         }
         if let Some(connection) = transaction.connection {

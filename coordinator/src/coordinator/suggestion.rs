@@ -14,6 +14,10 @@ pub(super) enum Waits<'a> {
     ForClient(&'a ResourceName),
     /// The resource's marker row is being queried (P12).
     ForRow(&'a ResourceName),
+    /// The application's transaction at the last resource is open (P127).
+    ForApplication(&'a ResourceName),
+    /// The messages of a rollback wait for the check of their early marker (P128).
+    ForCheck(&'a ResourceName),
     /// The resource is being notified of the outcome.
     ForNotification(&'a ResourceName),
     /// Neither the log nor a resource has the outcome (P115).
@@ -39,6 +43,12 @@ pub(super) fn suggestion(view: &TransactionView, waits: Waits<'_>) -> String {
              handfast transaction resolve {id} commit --force; otherwise use rollback --force. The wrong decision \
              loses messages or processes them twice. After a restore, a commit leaves out this server's own queues: \
              they deliver its received messages again, and lack those that it sent."
+        ),
+        _ if let Waits::ForCheck(name) = waits => format!(
+            "The transaction has rolled back. Its messages stay locked until {name} shows that the application's \
+             transaction there has ended: they then return, or become dead letters if it has committed. If it stays \
+             open, end its session at {name}. Only if {name} is permanently lost, run: handfast transaction resolve \
+             {id} rollback --force."
         ),
         (TransactionState::InDoubt, None) => undecided(waits),
         (TransactionState::InDoubt, Some(branch)) => format!(
@@ -94,7 +104,11 @@ fn undecided(waits: Waits<'_>) -> String {
          meantime."
             )
         }
-        Waits::Blocked(_) | Waits::ForNotification(_) | Waits::ForOperator | Waits::ForNothing => {
+        Waits::ForApplication(name) => format!(
+            "Wait: the application's transaction at {name} is still open, and its commit decides the outcome. If the \
+             application hangs, end its session at {name}, which rolls back."
+        ),
+        Waits::Blocked(_) | Waits::ForCheck(_) | Waits::ForNotification(_) | Waits::ForOperator | Waits::ForNothing => {
             "Wait: the outcome is being written to the log.".to_owned()
         }
     }

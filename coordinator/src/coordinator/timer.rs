@@ -16,6 +16,12 @@ pub(super) enum Timer {
     Silence(GlobalId),
     /// Retries the marker query at the last resource.
     Fence(GlobalId),
+    /// Starts the next check of a resource's watched markers (P127).
+    Round(ResourceName),
+    /// A client stops waiting for the end of its database's transaction.
+    Open(GlobalId),
+    /// A rollback stops waiting for the client's blame.
+    Blame(GlobalId),
     /// Retries the notification of a branch.
     Notify(GlobalId, ResourceName),
     /// The response to a commit stops waiting for services (P19).

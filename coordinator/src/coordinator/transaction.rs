@@ -6,6 +6,7 @@ use handfast_mutants::{Mutant, is};
 use handfast_protocol::{ConnectionId, CountedBlame, Outcome, RequestId, ResourceKind, ResourceName, Timestamp};
 
 use super::dependents::Dependents;
+use super::early::Early;
 use crate::{CallFailed, TransactionState};
 
 /// The phase of a transaction. Each variant says what the transaction is waiting for.
@@ -18,12 +19,16 @@ use crate::{CallFailed, TransactionState};
 ///   \---- rollback -----+------------------------v
 ///                                              (gone, without a record)
 /// ```
+///
+/// With an early marker, the rollback passes through `Holding`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Phase {
     /// Waiting for the client.
     Active,
-    /// Waiting for the services to vote.
+    /// Waiting for the check of an early marker (P126), and then for the services to vote.
     Preparing,
+    /// Rolled back, and waiting for the check that releases the messages (P128).
+    Holding,
     /// Waiting for `Decide` to be applied.
     Deciding,
     /// Waiting for `Delegate` to be applied.
@@ -53,6 +58,8 @@ pub(super) struct LiveTransaction {
     pub deadline: Timestamp,
     pub phase: Phase,
     pub last: Option<ResourceName>,
+    /// Set if the last resource's marker row is inserted before the work.
+    pub early: Option<Early>,
     /// The branches of two-phase resources.
     pub branches: BTreeMap<ResourceName, LiveBranch>,
     pub dependents: Dependents,
@@ -100,6 +107,12 @@ pub(super) struct Fence {
     pub in_flight: bool,
     /// Whether the marker row is missing, but may have been deleted in a history that a restore has lost (P115).
     pub is_inconclusive: bool,
+    /// Whether the marker is in the rounds of checks (P127).
+    pub is_watched: bool,
+    /// Whether the last check has found the marker open.
+    pub is_open: bool,
+    /// Whether a fence has rolled back, and only the client's blame is missing.
+    pub is_rolled_back: bool,
     pub attempts: u32,
     pub failure: Option<CallFailed>,
 }
@@ -147,6 +160,7 @@ impl LiveTransaction {
             deadline,
             phase,
             last: None,
+            early: None,
             branches: BTreeMap::new(),
             dependents: Dependents::default(),
             waiting: Vec::new(),
@@ -172,6 +186,7 @@ impl LiveTransaction {
             Phase::Active => TransactionState::Active,
             Phase::Preparing | Phase::Deciding | Phase::Delegating => TransactionState::Preparing,
             Phase::Delegated | Phase::InDoubt | Phase::Concluding { .. } => TransactionState::InDoubt,
+            Phase::Holding => TransactionState::Aborting,
             Phase::Ending { .. } if silent => TransactionState::CannotNotify,
             Phase::Ending { outcome: Outcome::Committed } => TransactionState::Committing,
             Phase::Ending { outcome: Outcome::RolledBack } => TransactionState::Aborting,

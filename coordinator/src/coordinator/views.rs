@@ -60,7 +60,7 @@ impl Coordinator {
         limit: usize,
     ) {
         let limit = limit.min(LISTED_MAX);
-        // In-doubt transactions are those with a record, and those whose record is lost (P115).
+        // In-doubt transactions are those with a record, those whose record is lost (P115), and held rollbacks (P128).
         let recorded = cx.state.transactions_after(after).map(|record| record.id);
         let start = after.map_or(std::ops::Bound::Unbounded, std::ops::Bound::Excluded);
         let live = self.transactions.range((start, std::ops::Bound::Unbounded)).map(|(id, _)| *id);
@@ -69,9 +69,7 @@ impl Coordinator {
             let unknown = attachment.sweep.unknown.range((start, std::ops::Bound::Unbounded));
             ids.extend(unknown.map(|(id, _)| *id).take(limit));
         }
-        if !in_doubt {
-            ids.extend(live.take(limit));
-        }
+        ids.extend(live.filter(|id| !in_doubt || self.transactions[id].phase == Phase::Holding).take(limit));
         ids.sort_unstable();
         ids.dedup();
         ids.truncate(limit);
@@ -162,6 +160,8 @@ impl Coordinator {
             return Waits::Blocked(name);
         }
         match (live.phase, &live.last, open.next()) {
+            (Phase::Holding, Some(name), _) => Waits::ForCheck(name),
+            (Phase::Delegated | Phase::InDoubt, Some(name), _) if live.fence.is_open => Waits::ForApplication(name),
             (Phase::Delegated, Some(name), _) => Waits::ForClient(name),
             (Phase::InDoubt, ..) if live.fence.is_inconclusive => Waits::ForOperator,
             (Phase::InDoubt, Some(name), _) => Waits::ForRow(name),
@@ -261,6 +261,9 @@ fn branch_state(phase: Phase, branch: &LiveBranch) -> &'static str {
 fn last_state(live: &LiveTransaction) -> &'static str {
     match live.phase {
         Phase::Active | Phase::Preparing | Phase::Deciding | Phase::Delegating => "enlisted",
+        Phase::Holding if live.fence.is_open => "still open in the application",
+        Phase::Holding => "it is being asked whether rows are stored",
+        Phase::Delegated | Phase::InDoubt if live.fence.is_open => "decides: still open in the application",
         Phase::Delegated => "decides: its client is committing",
         Phase::InDoubt if live.fence.is_inconclusive => "no marker row, outcome unknown",
         Phase::InDoubt => "decides: it is being asked",

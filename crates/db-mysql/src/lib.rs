@@ -37,7 +37,7 @@ use async_trait::async_trait;
 use handfast_db::sql::Dialect;
 use handfast_db::{
     AdminConnection, AdminError, BranchStatus, Columns, ConnectionPool, Database, Driver, Finding, InstallError,
-    Installed, JoinError, Reader, Registration, Secrets, Target,
+    Installed, JoinError, Reader, Registration, Secrets, Target, WithinSql,
 };
 use handfast_protocol::{CallFailed, GlobalId, Resource, ResourceKind};
 
@@ -84,6 +84,10 @@ impl Database for Mysql {
 
     async fn connect_admin(&self, address: &str, within: Duration) -> Result<Box<dyn AdminConnection>, AdminError> {
         Ok(Box::new(MysqlAdmin::connect(address, within).await?))
+    }
+
+    fn within_sql(&self, resource: &Resource, id: GlobalId, _number: u32) -> WithinSql {
+        coordinator::within_sql(resource, id)
     }
 
     fn columns(&self) -> Columns {

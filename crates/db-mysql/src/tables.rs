@@ -117,18 +117,43 @@ impl Tables {
         )
     }
 
-    /// SQL that determines an outcome by trying to insert the opposite row (P12). It waits for a commit in flight, and
-    /// is valid once its own COMMIT is acknowledged. It updates the row that it reads, so its flush covers that row.
-    /// The result holds the outcome and the resource id.
-    pub fn fence(&self, id: GlobalId) -> String {
-        let Tables { outcome, resource, .. } = self;
-        let gtrid = id.to_gtrid();
+    /// SQL that determines outcomes by trying to insert the opposite rows (P12). It waits for a commit in flight, and
+    /// is valid once its own COMMIT is acknowledged. It updates the rows that it finds, so its flush covers them. Each
+    /// insert has one row, because a statement with several would turn a null outcome into an empty one.
+    pub fn fence(&self, ids: &[GlobalId]) -> String {
         let (is_flushed, takes_writes) = (&RECIPE.condition.is_flushed, &RECIPE.condition.takes_writes);
+        let insert = |id: &GlobalId| {
+            format!(
+                "INSERT INTO {} (gtrid, outcome) VALUES (X'{}', @handfast_outcome) \
+                 ON DUPLICATE KEY UPDATE asked = asked + 1; ",
+                self.outcome,
+                id.to_gtrid()
+            )
+        };
         format!(
-            "START TRANSACTION; SET @handfast_outcome = IF({is_flushed} AND {takes_writes}, '{ROLLED_BACK}', NULL); \
-             INSERT INTO {outcome} (gtrid, outcome) VALUES (X'{gtrid}', @handfast_outcome) \
-             ON DUPLICATE KEY UPDATE asked = asked + 1; \
-             SELECT outcome, (SELECT resource_id FROM {resource}) FROM {outcome} WHERE gtrid = X'{gtrid}' FOR UPDATE; COMMIT"
+            "START TRANSACTION; SET @handfast_outcome = IF({is_flushed} AND {takes_writes}, '{ROLLED_BACK}', NULL); {}COMMIT",
+            ids.iter().map(insert).collect::<String>()
+        )
+    }
+
+    /// SQL that reads the gtrid and the outcome of these transactions, and locks nothing.
+    pub fn select_outcomes(&self, ids: &[GlobalId]) -> String {
+        self.select_among("gtrid, outcome", ids, "")
+    }
+
+    /// SQL that returns those of the ids that have a `committed` row.
+    pub fn select_stored(&self, ids: &[GlobalId]) -> String {
+        self.select_among("gtrid", ids, &format!(" AND outcome = '{COMMITTED}'"))
+    }
+
+    /// The explicit limit overrides the server's `sql_select_limit`.
+    fn select_among(&self, columns: &str, ids: &[GlobalId], also: &str) -> String {
+        let listed: Vec<String> = ids.iter().map(|id| format!("X'{}'", id.to_gtrid())).collect();
+        format!(
+            "SELECT {columns} FROM {} WHERE gtrid IN ({}){also} LIMIT {}",
+            self.outcome,
+            listed.join(", "),
+            ids.len()
         )
     }
 
@@ -147,10 +172,11 @@ impl Tables {
         )
     }
 
-    /// By their ids: a range would also lock the gaps, and clients' marker rows would wait.
+    /// By their ids, and one in each statement. A range, or a list that makes the optimizer scan the table, would also
+    /// lock the rows of open markers, and wait for them.
     pub fn delete(&self, gtrids: &[String]) -> String {
-        let listed: Vec<String> = gtrids.iter().map(|gtrid| format!("X'{gtrid}'")).collect();
-        format!("DELETE FROM {} WHERE gtrid IN ({})", self.outcome, listed.join(", "))
+        let delete = |gtrid: &String| format!("DELETE FROM {} WHERE gtrid = X'{gtrid}'; ", self.outcome);
+        format!("START TRANSACTION; {}COMMIT", gtrids.iter().map(delete).collect::<String>())
     }
 }
 

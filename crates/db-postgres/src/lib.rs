@@ -23,7 +23,7 @@ use async_trait::async_trait;
 use handfast_db::sql::Dialect;
 use handfast_db::{
     AdminConnection, AdminError, BranchStatus, Columns, ConnectionPool, Database, Driver, Finding, InstallError,
-    Installed, JoinError, Reader, Registration, Secrets, Target,
+    Installed, JoinError, Reader, Registration, Secrets, Target, WithinSql,
 };
 use handfast_protocol::{CallFailed, GlobalId, Resource, ResourceKind};
 
@@ -70,6 +70,10 @@ impl Database for Postgres {
 
     async fn connect_admin(&self, address: &str, within: Duration) -> Result<Box<dyn AdminConnection>, AdminError> {
         Ok(Box::new(PostgresAdmin::connect(address, within).await?))
+    }
+
+    fn within_sql(&self, resource: &Resource, id: GlobalId, number: u32) -> WithinSql {
+        coordinator::within_sql(resource, id, number)
     }
 
     fn columns(&self) -> Columns {

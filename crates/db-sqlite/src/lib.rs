@@ -37,7 +37,7 @@ use async_trait::async_trait;
 use handfast_db::sql::Dialect;
 use handfast_db::{
     AdminConnection, AdminError, BranchStatus, Columns, ConnectionPool, Database, Driver, Finding, InstallError,
-    Installed, JoinError, Reader, Registration, Secrets, Target,
+    Installed, JoinError, Reader, Registration, Secrets, Target, WithinSql,
 };
 use handfast_protocol::{CallFailed, GlobalId, Resource, ResourceKind};
 
@@ -92,6 +92,10 @@ impl Database for Sqlite {
     }
 
     /// A numeric column holds a float for a number with a point. A text keeps the digits.
+    fn within_sql(&self, resource: &Resource, id: GlobalId, _number: u32) -> WithinSql {
+        coordinator::within_sql(resource, id)
+    }
+
     fn columns(&self) -> Columns {
         Columns { position: "integer primary key autoincrement", exact: "text" }
     }

@@ -10,3 +10,9 @@ pub const SQLITE_BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Attempts at a COMMIT that finds the database busy. Its transaction stays open meanwhile (P15).
 pub const SQLITE_COMMIT_ATTEMPTS: u32 = 4;
+
+/// How long a check watches the write lock before it calls an invisible marker open (P125). Most writers end sooner.
+pub const WRITER_AWAITED_FOR: Duration = Duration::from_millis(50);
+
+/// The pause between two looks at the write lock.
+pub const WRITER_POLLED_EVERY: Duration = Duration::from_millis(2);

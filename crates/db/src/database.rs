@@ -11,6 +11,7 @@ use crate::admin::{AdminConnection, AdminError, Columns};
 use crate::branch::{ConnectionPool, JoinError};
 use crate::branch_status::BranchStatus;
 use crate::driver::Driver;
+use crate::early::WithinSql;
 use crate::findings::{Finding, Target};
 use crate::reader::Reader;
 use crate::registration::{InstallError, Installed, Registration};
@@ -52,6 +53,9 @@ pub trait Database: Debug + Send + Sync {
     /// Creates the coordinator's driver for a registered database. The driver connects on its first call. `member` is
     /// this server's number in its cluster, and selects the lock that it holds (P81).
     fn driver(&self, of: &Resource, secrets: &Secrets, member: u64) -> Arc<dyn Driver>;
+
+    /// The SQL of `within` at a last resource. No other unfinished transaction there has this `number`.
+    fn within_sql(&self, resource: &Resource, id: GlobalId, number: u32) -> WithinSql;
 
     /// Opens a connection outside any Handfast transaction, retrying for up to `within` while the server is
     /// unreachable.

@@ -21,6 +21,7 @@
 //! panics            converts driver panics into errors
 //! causes            the text of an error with its causes
 //! attachment        which coordinator may use a database (P3)
+//! early             marker rows that are inserted before the work (P125)
 //! watermark         SQL that verifies commits (P111)
 //! registration      `resource add`
 //! findings          `resource test`
@@ -43,6 +44,7 @@ mod causes;
 pub mod conformance;
 mod database;
 mod driver;
+mod early;
 mod error_code;
 mod fault;
 mod findings;
@@ -74,6 +76,7 @@ pub use branch_status::{BranchStatus, status_with_timeout};
 pub use causes::with_causes;
 pub use database::Database;
 pub use driver::{CallError, Class, Driver};
+pub use early::{WithinSql, fenced_outcomes, insert_marker, marker_states, read_outcome};
 pub use error_code::code_only;
 pub use fault::Fault;
 pub use findings::{Finding, Target};

@@ -32,9 +32,12 @@ pub enum RollbackCause {
     /// The client could not start its branch in the database.
     #[error("{resource} could not be used: {error}")]
     Enlist { resource: ResourceName, error: String },
-    /// A dependent asked to commit, or the owner to finish.
+    /// A call does not fit the transaction: a dependent asked to commit, for example.
     #[error("{text}")]
     OtherRole { text: &'static str },
+    /// The application has committed at its database without a prepare, or still can. A retry would repeat its writes.
+    #[error("{reason}")]
+    RowsMayBeStored { reason: String },
 }
 
 impl RollbackCause {
@@ -43,7 +46,9 @@ impl RollbackCause {
     pub fn is_retryable(&self) -> bool {
         match self {
             RollbackCause::Statement { blame, .. } => *blame == Blame::None,
-            RollbackCause::Send { .. } | RollbackCause::OtherRole { .. } => false,
+            RollbackCause::Send { .. } | RollbackCause::OtherRole { .. } | RollbackCause::RowsMayBeStored { .. } => {
+                false
+            }
             RollbackCause::Server { .. }
             | RollbackCause::Database { .. }
             | RollbackCause::Fenced { .. }

@@ -70,6 +70,10 @@ impl SessionWatch {
         SessionWatch { client: client.clone(), connection: client.connection_number() }
     }
 
+    pub fn client(&self) -> &Handfast {
+        &self.client
+    }
+
     pub fn has_ended(&self) -> bool {
         self.client.connection_number() != self.connection
     }

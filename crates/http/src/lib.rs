@@ -15,6 +15,7 @@ mod definitions;
 mod delivery_options;
 mod dependents;
 mod directory;
+mod enlist;
 mod events;
 mod forms;
 mod limits;
@@ -27,7 +28,6 @@ mod operation;
 mod order_keys;
 mod pages;
 mod parameters;
-mod participants;
 mod party;
 mod problem;
 mod properties;
@@ -151,7 +151,8 @@ fn described_routes() -> OpenApiRouter<Gateway> {
         .routes(routes!(transactions::outcome, transactions::roll_back))
         .routes(routes!(transactions::send))
         .routes(routes!(requests::reply))
-        .routes(routes!(participants::enlist))
+        .routes(routes!(enlist::enlist))
+        .routes(routes!(enlist::prepare))
         .routes(routes!(transactions::commit))
         .routes(routes!(dependents::export))
         .routes(routes!(dependents::join))

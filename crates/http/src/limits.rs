@@ -66,3 +66,7 @@ pub const RECORDS_MAX: usize = 50_000;
 
 /// How often a waiting commit checks that its session is still open.
 pub const SESSION_CHECK_INTERVAL: Duration = Duration::from_millis(200);
+
+/// How long a transaction with a database is kept beyond its deadline. The coordinator must time it out first, because
+/// it takes a requested rollback to mean that the program will not run the opening SQL any more (P128).
+pub const SERVER_TIMEOUT_AWAITED_FOR: Duration = Duration::from_secs(5);

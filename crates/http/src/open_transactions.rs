@@ -23,8 +23,8 @@ pub struct OpenTransactions<W> {
 struct Entry<W> {
     user: UserId,
     deadline: Timestamp,
-    /// The deadline by a clock that cannot be set.
-    due: Instant,
+    /// The deadline by a clock that cannot be set. A prepared transaction has none.
+    due: Option<Instant>,
     /// `None` while a request works in the transaction.
     work: Option<W>,
 }
@@ -47,12 +47,29 @@ impl<W> OpenTransactions<W> {
     }
 
     pub fn add(&mut self, id: Party, user: UserId, (deadline, due): (Timestamp, Instant), work: W) {
-        self.entries.insert(id, Entry { user, deadline, due, work: Some(work) });
+        self.entries.insert(id, Entry { user, deadline, due: Some(due), work: Some(work) });
     }
 
     /// `None` unless this user has the transaction open.
     pub fn deadline(&self, id: Party, user: UserId) -> Option<Timestamp> {
         self.entries.get(&id).filter(|entry| entry.user == user).map(|entry| entry.deadline)
+    }
+
+    /// Whether this user has the transaction open, and it can still time out.
+    pub fn is_active(&self, id: Party, user: UserId) -> bool {
+        self.entries.get(&id).is_some_and(|entry| entry.user == user && entry.due.is_some())
+    }
+
+    /// Changes the time at which the transaction is removed.
+    pub fn set_due(&mut self, id: Party, due: Option<Instant>) {
+        if let Some(entry) = self.entries.get_mut(&id) {
+            entry.due = due;
+        }
+    }
+
+    /// Removes a transaction that has been decided, and returns its handle unless a request uses it.
+    pub fn retire(&mut self, id: Party) -> Option<W> {
+        self.entries.remove(&id)?.work
     }
 
     /// Takes the work out for one request. The transaction stays open until [`Self::remove`].
@@ -89,7 +106,7 @@ impl<W> OpenTransactions<W> {
 
     /// Removes the timed-out transactions. The queue manager rolls them back on its own (D6).
     pub fn expire(&mut self, now: Instant) -> Vec<W> {
-        let is_over = |_: &Party, entry: &mut Entry<W>| entry.due <= now;
+        let is_over = |_: &Party, entry: &mut Entry<W>| entry.due.is_some_and(|due| due <= now);
         let mut over: Vec<(Party, Entry<W>)> = self.entries.extract_if(.., is_over).collect();
         over.sort_by_key(|(_, entry)| entry.due);
         self.timed_out.extend(over.iter().map(|(id, entry)| (*id, entry.deadline)));

@@ -106,6 +106,7 @@ fn status(code: RefusalCode) -> StatusCode {
         | RefusalCode::HeuristicCommit
         | RefusalCode::HeuristicRollback
         | RefusalCode::TokenInvalid
+        | RefusalCode::MarkerAbsent
         | RefusalCode::NotFounder
         | RefusalCode::DirectoryConflict
         | RefusalCode::JoinFailed

@@ -5,12 +5,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
-use handfast_client::{Properties, Received, RefusalCode, Transaction};
-use handfast_protocol::UserId;
+use handfast_client::{Handfast, InDoubt, KnownOutcome, Properties, Received, RefusalCode, Transaction};
+use handfast_protocol::{ResourceName, UserId};
 
 use super::Problem;
 use super::caller::SessionWatch;
-use super::limits::{TIMED_OUT_REMEMBERED, TIMEOUT_CHECK_INTERVAL};
+use super::limits::{SERVER_TIMEOUT_AWAITED_FOR, TIMED_OUT_REMEMBERED, TIMEOUT_CHECK_INTERVAL};
 use super::open_transactions::{NotOpen, OpenTransactions};
 use super::party::Party;
 use super::properties::{DEADLINE, TRANSACTION};
@@ -23,6 +23,8 @@ struct Held {
     transaction: Transaction,
     /// The message that it received last, without its body.
     last_received: Option<Received>,
+    /// The database that the last request has enlisted, with its opening SQL.
+    opening: Option<(ResourceName, Vec<String>)>,
     session: SessionWatch,
     _permit: SessionPermit,
 }
@@ -92,7 +94,7 @@ impl TransactionTable {
             id,
             user,
             (ends, Instant::now() + transaction.time_left()),
-            Held { transaction, last_received: last_of(received), session, _permit: permit },
+            Held { transaction, last_received: last_of(received), opening: None, session, _permit: permit },
         );
         let value = |text: String| HeaderValue::try_from(text).expect("an id and a time are ASCII");
         [(TRANSACTION, value(id.to_string())), (DEADLINE, value(ends.to_string()))]
@@ -118,7 +120,20 @@ impl TransactionTable {
     }
 
     pub fn is_open(&self, id: Party, user: UserId) -> bool {
-        self.open().deadline(id, user).is_some()
+        self.open().is_active(id, user)
+    }
+
+    /// Keeps a prepared transaction until its database has decided. The program need not end it.
+    pub fn keep_until_decided(self: &Arc<Self>, id: Party, in_doubt: InDoubt) {
+        self.open().set_due(id, None);
+        let table = Arc::clone(self);
+        tokio::spawn(async move {
+            while let Ok(KnownOutcome::Undecided { .. }) = in_doubt.ask_again().await {
+                tokio::time::sleep(TIMEOUT_CHECK_INTERVAL).await;
+            }
+            let held = table.open().retire(id);
+            drop(held);
+        });
     }
 
     pub fn take(&self, id: Party, user: UserId) -> Result<InUse<'_>, NotOpen> {
@@ -129,7 +144,29 @@ impl TransactionTable {
 
 impl InUse<'_> {
     pub fn transaction(&mut self) -> &mut Transaction {
-        &mut self.held.as_mut().expect("the transaction is held until the request ends").transaction
+        let held = self.held.as_mut().expect("the transaction is held until the request ends");
+        held.opening = None;
+        &mut held.transaction
+    }
+
+    pub fn client(&self) -> &Handfast {
+        self.held.as_ref().expect("the transaction is held until the request ends").session.client()
+    }
+
+    /// The opening SQL of this database, if no request has used the transaction since its enlist.
+    pub fn opening(&self, name: &ResourceName) -> Option<Vec<String>> {
+        let (enlisted, sql) = self.held.as_ref()?.opening.as_ref()?;
+        (enlisted == name).then(|| sql.clone())
+    }
+
+    /// Like [`Self::put_back`], after a database was enlisted.
+    pub fn put_back_enlisted(mut self, name: ResourceName, sql: Vec<String>) {
+        let due = Instant::now() + self.transaction().time_left() + SERVER_TIMEOUT_AWAITED_FOR;
+        self.table.open().set_due(self.id, Some(due));
+        if let Some(held) = &mut self.held {
+            held.opening = Some((name, sql));
+        }
+        self.put_back();
     }
 
     pub fn note_received(&mut self, received: &[Received]) {

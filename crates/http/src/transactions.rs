@@ -191,7 +191,15 @@ pub async fn commit(
         None => return Err(Problem::malformed(NO_QUEUE)),
     };
     let known = match gateway.transactions.take(id, caller.user()) {
-        Ok(in_use) => commit_with(in_use.end(), last).await?,
+        Ok(mut in_use) => {
+            if last.is_some() && in_use.transaction().is_prepared() {
+                in_use.put_back();
+                let text =
+                    format!("transaction {id} is prepared; send before the prepare, and commit without messages");
+                return Err(Problem::new(StatusCode::CONFLICT, RefusalCode::TransactionNotActive, text));
+            }
+            commit_with(in_use.end(), last).await?
+        }
         Err(NotOpen::Unknown) => caller.client().await?.outcome(id.transaction).await?,
         Err(reason) => return Err(not_open(id, reason)),
     };

@@ -124,6 +124,20 @@ mutants! {
     TakesDoubtForRollback = "takes-doubt-for-rollback",
     /// A database that does not answer is taken to have rolled back (P12).
     TakesUnreachableForRollback = "takes-unreachable-for-rollback",
+    /// A prepare delegates although its early marker is not open (P126).
+    PreparesUnchecked = "prepares-unchecked",
+    /// A client that has waited for the outcome of a prepared early marker is taken to have rolled back (P127).
+    BelievesRollback = "believes-rollback",
+    /// A stored early marker concludes without the write that flushes it (P127).
+    ConcludesUnflushed = "concludes-unflushed",
+    /// The markers of one check conclude in reverse (P127).
+    ConcludesOutOfOrder = "concludes-out-of-order",
+    /// The messages of a rollback return while their early marker is open (P128).
+    ReturnsWhileOpen = "returns-while-open",
+    /// The messages of a rollback return although their early marker is stored (P128).
+    ReturnsStored = "returns-stored",
+    /// The messages of a rollback return without a fence, although the client may still insert the marker (P128).
+    ReturnsBeforeInsert = "returns-before-insert",
     /// The sweep also ends branches of transactions that are still in progress (P8, P20).
     SweepsLive = "sweeps-live",
     /// The sweep stops scanning a resource once it has found nothing there (P8).

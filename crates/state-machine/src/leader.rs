@@ -132,7 +132,7 @@ impl Leader {
         }
         let mut actions = Vec::new();
         leader.coordinator.start(&context.state.coordinator, context.now, &mut actions);
-        leader.carry_coordinator(context, actions, out)?;
+        leader.carry_coordinator(context, actions, None, out)?;
         Ok(leader)
     }
 
@@ -214,7 +214,8 @@ impl Leader {
                 self.lingers = false;
                 result
             }
-            Request::Rollback { id, blame } => self.handle_rollback(context, caller, id, blame, out),
+            Request::Rollback { id, blame } => self.handle_rollback(context, caller, (id, false), blame, out),
+            Request::RollbackAhead { id, blame } => self.handle_rollback(context, caller, (id, true), blame, out),
             Request::Attach { coordinator_identity, approach } => {
                 self.attach(context, caller.request, coordinator_identity, approach, out);
                 Ok(())
@@ -437,8 +438,11 @@ impl Leader {
             }
             (Continuation::Coordinator { proposal, blame }, Applied::Coordinator { result, freed }) => {
                 let has_failed = matches!(result, Ok(coordinator::Done::Decided(Outcome::RolledBack)));
+                self.rollbacks.count = None;
                 self.wake(context, &freed, blame.filter(|_| has_failed), out)?;
-                self.step_coordinator(context, coordinator::Event::Applied { proposal, result }, out)
+                let (event, mut actions) = (coordinator::Event::Applied { proposal, result }, Vec::new());
+                self.coordinator.step(&context.state.coordinator, context.store, context.now, event, &mut actions)?;
+                self.carry_coordinator(context, actions, self.rollbacks.count, out)
             }
             (Continuation::Idle { proposal, xid }, Applied::Coordinator { result, .. }) => {
                 let how = if result.is_ok() { Resolved::Committed(Vec::new()) } else { Resolved::RolledBack };
@@ -527,16 +531,17 @@ impl Leader {
     ) -> Result<(), StoreError> {
         let mut actions = Vec::new();
         self.coordinator.step(&context.state.coordinator, context.store, context.now, event, &mut actions)?;
-        self.carry_coordinator(context, actions, out)
+        self.carry_coordinator(context, actions, None, out)
     }
 
+    /// Responses with an outcome wait for `count`, which returns the messages of a rollback.
     fn carry_coordinator(
         &mut self,
         context: StepContext<'_>,
         actions: Vec<coordinator::Action>,
+        mut count: Option<leader::Proposal>,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
-        let mut count = None;
         for action in actions {
             match action {
                 coordinator::Action::Propose { proposal, command } => {
@@ -554,7 +559,14 @@ impl Leader {
                 }
                 coordinator::Action::Barrier { barrier } => out.push(Action::Barrier { barrier }),
                 coordinator::Action::Note(note) => Leader::note(context, note, out)?,
+                coordinator::Action::HoldLocal { id } => {
+                    self.manager.hold_messages(&crate::state::local_branch(id), true)
+                }
+                coordinator::Action::CloseLocal { id, reason } => {
+                    self.rollback_local(context, id, reason, None, out)?
+                }
                 coordinator::Action::RollbackLocal { id, reason, blame } => {
+                    self.manager.hold_messages(&crate::state::local_branch(id), false);
                     self.rollbacks.count = None;
                     self.rollback_local(context, id, reason, blame, out)?;
                     count = self.rollbacks.count;
@@ -597,7 +609,7 @@ impl Leader {
     fn abandon(&mut self, context: StepContext<'_>, id: GlobalId, out: &mut Vec<Action>) -> Result<(), StoreError> {
         let mut actions = Vec::new();
         self.coordinator.abandon(&context.state.coordinator, context.store, context.now, id, &mut actions);
-        self.carry_coordinator(context, actions, out)
+        self.carry_coordinator(context, actions, None, out)
     }
 
     #[inline]

@@ -31,6 +31,9 @@ pub(crate) fn complete(response: &mut Response, context: StepContext<'_>, manage
         | Response::Exported(_)
         | Response::Joined { .. }
         | Response::Go { .. }
+        | Response::Opening(_)
+        | Response::Closing(_)
+        | Response::DatabaseOpen { .. }
         | Response::Outcome(_)
         | Response::Unnotified { .. } => Ok(()),
     }
@@ -45,6 +48,9 @@ fn add(view: &mut TransactionView, state: &State, manager: &Manager) {
         "committed: sent messages stay invisible until the databases have committed".to_owned()
     } else {
         match manager.locked_by(&xid) {
+            Some(received) if received > 0 && manager.keeps_locks(&xid) => {
+                format!("rolled back: {received} received messages are still locked")
+            }
             Some(received) if received > 0 => format!("active: {received} received messages are locked"),
             Some(_) | None => return,
         }

@@ -59,6 +59,11 @@ pub enum Request {
         id: GlobalId,
         blame: Option<queue::Blame>,
     },
+    /// Like [`Request::Rollback`], but the response does not wait for the check of an early marker (P128).
+    RollbackAhead {
+        id: GlobalId,
+        blame: Option<queue::Blame>,
+    },
     /// Attaches another coordinator that uses this queue manager as a resource (P3). -> [`Response::Attached`]
     Attach {
         coordinator_identity: coordinator::Identity,

@@ -42,6 +42,7 @@ impl Request {
             | Request::BeginReceive { .. }
             | Request::BeginReceiveMany { .. }
             | Request::ReportAhead { .. }
+            | Request::RollbackAhead { .. }
             | Request::Rollback { .. }
             | Request::Attach { .. }
             | Request::Recover { .. }
@@ -111,6 +112,7 @@ impl Request {
             | Request::Coordinator(_)
             | Request::SendCommit { .. }
             | Request::ReportAhead { .. }
+            | Request::RollbackAhead { .. }
             | Request::Rollback { .. }
             | Request::Attach { .. }
             | Request::Recover { .. }

@@ -28,6 +28,8 @@ pub enum Malformed {
     Priority(u32),
     #[error("{0} is not a prepare vote")]
     Vote(i32),
+    #[error("{0} is not a kind of marker")]
+    Marker(i32),
     #[error("a receive is in a transaction or begins one, not both")]
     BeginInTransaction,
     #[error("a receive returns 1 to {max} messages, not {0}", max = handfast_protocol::limits::RECEIVE_MESSAGES_MAX)]

@@ -45,7 +45,7 @@ impl v1::Blame {
     /// Returns `None` if nothing counts against the messages.
     pub fn counted(self) -> Option<CountedBlame> {
         match self.kind() {
-            Kind::None => None,
+            Kind::None | Kind::Outage => None,
             Kind::Message => Some(CountedBlame::Message { error: self.error }),
             Kind::Reject => Some(CountedBlame::Reject { error: self.error }),
             Kind::Unknown => Some(CountedBlame::Unknown { error: self.error }),

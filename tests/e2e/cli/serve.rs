@@ -270,7 +270,7 @@ async fn costs_a_bounded_memory(server: &Server, mut session: Session) {
 
     let Answer::Begun(begun) = session.request(Ask::Begin(v1::Begin { timeout_ms: 300_000 })).await else { panic!() };
     let transaction = Some(v1::Transaction { name: Some(v1::transaction::Name::Gtrid(begun.gtrid)) });
-    let receive = v1::Receive { transaction, queue: "orders".to_owned(), wait_ms: 0, begin: None };
+    let receive = v1::Receive { transaction, queue: "orders".to_owned(), wait_ms: 0, begin: None, in_order: false };
     assert!(matches!(session.request(Ask::Receive(receive)).await, Answer::Received(_)));
     for _ in 0..1000 {
         let peek = v1::Peek { queue: "orders".to_owned(), after: None, limit: 64, body_bytes: 64 << 10, held: false };

@@ -56,7 +56,8 @@ async fn hold_both(member: &Server) -> (Vec<Session>, Vec<u32>) {
     let mut abandoned = Vec::new();
     for (session, queue) in sessions.iter_mut().zip(QUEUES) {
         let begin = Some(v1::Begin { timeout_ms: 300_000 });
-        let receive = v1::Receive { transaction: None, queue: queue.to_owned(), wait_ms: 60_000, begin };
+        let receive =
+            v1::Receive { transaction: None, queue: queue.to_owned(), wait_ms: 60_000, begin, in_order: false };
         match session.request(Ask::Receive(receive)).await {
             Answer::Received(received) => abandoned.push(received.abandoned),
             answer => panic!("{queue}: {answer:?}"),

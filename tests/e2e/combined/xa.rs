@@ -47,7 +47,13 @@ async fn prepare_relayed(follower: &Server, xid: &Xid) {
     let messages = vec![v1::NewMessage { queue: "shipments".into(), content, ..Default::default() }];
     for ask in [
         Ask::BranchStart(v1::BranchStart { xid: xid(), timeout_ms: 600_000 }),
-        Ask::Receive(v1::Receive { transaction: transaction(), queue: "orders".into(), wait_ms: 60_000, begin: None }),
+        Ask::Receive(v1::Receive {
+            transaction: transaction(),
+            queue: "orders".into(),
+            wait_ms: 60_000,
+            begin: None,
+            in_order: false,
+        }),
         Ask::Send(v1::Send { transaction: transaction(), messages, ..Default::default() }),
         Ask::BranchEnd(v1::BranchEnd { xid: xid() }),
         Ask::BranchPrepare(v1::BranchPrepare { xid: xid() }),

@@ -188,10 +188,15 @@ impl Peer {
         let (id, ask) = self.next().await;
         assert_eq!(
             ask,
-            Ask::Enlist(v1::Enlist { gtrid: gtrid.to_string(), resource: resource.name.clone(), dependent: 0 })
+            Ask::Enlist(v1::Enlist {
+                gtrid: gtrid.to_string(),
+                resource: resource.name.clone(),
+                dependent: 0,
+                marker: 0
+            })
         );
         let xid = gtrid.branch(Bqual::new(resource.name.clone()).unwrap());
-        let enlisted = v1::Enlisted { xid: Some((&xid).into()), resource: Some(resource.clone()) };
+        let enlisted = v1::Enlisted { xid: Some((&xid).into()), resource: Some(resource.clone()), sql: Vec::new() };
         self.told = Some(resource.clone());
         self.enlists += 1;
         self.answer(id, Answer::Enlisted(enlisted)).await;

@@ -4,6 +4,7 @@ use async_trait::async_trait;
 use handfast_db::{Driver, Secrets, Sessions};
 use handfast_protocol::{CallFailed, Identity, Outcome, Resource, ResourceRequest, ResourceResponse};
 
+use super::early::inspect;
 use super::failure::Failure;
 use super::instance_lock::InstanceLock;
 use super::marker::{check_markers, clear_markers, fence};
@@ -60,11 +61,19 @@ impl MysqlDriver {
                 Ok(ResourceResponse::Scanned(xids))
             }
             ResourceRequest::Fence { id } if is_last => {
-                Ok(ResourceResponse::Fenced(fence(session, resource, id).await?))
+                Ok(ResourceResponse::Fenced(fence(session, resource, &[id]).await?[0]))
+            }
+            ResourceRequest::FenceAll { ids } if is_last => {
+                Ok(ResourceResponse::FencedAll(fence(session, resource, &ids).await?))
+            }
+            ResourceRequest::Inspect { ids, .. } if is_last => {
+                Ok(ResourceResponse::Inspected(inspect(session, resource, &ids).await?))
             }
             ResourceRequest::Commit { xid } if !is_last => finish(session, resource, xid, Outcome::Committed).await,
             ResourceRequest::Rollback { xid } if !is_last => finish(session, resource, xid, Outcome::RolledBack).await,
-            ResourceRequest::Fence { .. } => unsupported("fence"),
+            ResourceRequest::Fence { .. } | ResourceRequest::FenceAll { .. } | ResourceRequest::Inspect { .. } => {
+                unsupported("fence")
+            }
             ResourceRequest::Prepare { .. } => unsupported("prepare"),
             ResourceRequest::Commit { .. } => unsupported("commit of a prepared branch"),
             ResourceRequest::Rollback { .. } => unsupported("rollback of a prepared branch"),

@@ -1,39 +1,28 @@
 //! The coordinator's work on marker rows. At a last resource it learns an outcome with a fence, which also prevents an
 //! undecided transaction from committing later (P12).
 
-use handfast_db::CheckSql;
 use handfast_db::limits::CLEAR_ROWS;
-use handfast_protocol::marker::{COMMITTED, OUTCOME_TABLE, ROLLED_BACK};
+use handfast_db::{CheckSql, fenced_outcomes};
+use handfast_protocol::marker::OUTCOME_TABLE;
 use handfast_protocol::{GlobalId, MarkerCheck, MarkersFound, Outcome, Resource};
+use mysql_async::Error;
 use mysql_async::prelude::Queryable;
-use mysql_async::{Error, from_row_opt};
-use uuid::Uuid;
 
 use super::failure::{Failure, NULL};
 use super::session::Session;
 use crate::tables::Tables;
 
 /// A session that fails here is closed, and the server rolls back.
-pub async fn fence(session: &mut Session, resource: &Resource, id: GlobalId) -> Result<Outcome, Failure> {
-    let fenced = session.run(&Tables::of(resource).fence(id)).await;
-    match fenced.result {
+pub async fn fence(session: &mut Session, resource: &Resource, ids: &[GlobalId]) -> Result<Vec<Outcome>, Failure> {
+    let tables = Tables::of(resource);
+    match session.run(&tables.fence(ids)).await.result {
         Ok(()) => {}
         Err(Error::Server(db_error)) if db_error.code == NULL => return Err(Failure::Unfit),
         Err(error) => return Err(error.into()),
     }
-    let unreadable = |found| Failure::RowUnreadable { table: OUTCOME_TABLE, found };
-    let row = fenced.row.ok_or_else(|| unreadable("no row".to_owned()))?;
-    let (outcome, found) =
-        from_row_opt::<(String, Option<String>)>(row).map_err(|error| unreadable(error.to_string()))?;
-    let found = found.and_then(|text| Uuid::try_parse(&text).ok());
-    if found != Some(resource.id) {
-        return Err(Failure::WrongResource { found });
-    }
-    match outcome.as_str() {
-        COMMITTED => Ok(Outcome::Committed),
-        ROLLED_BACK => Ok(Outcome::RolledBack),
-        _ => Err(unreadable(outcome)),
-    }
+    let rows = session.conn.query(tables.select_outcomes(ids)).await?;
+    session.check_resource(resource).await?;
+    fenced_outcomes(ids, rows).map_err(|found| Failure::RowUnreadable { table: OUTCOME_TABLE, found })
 }
 
 /// Verifies commits (P111). The tables may have been replaced since the session was opened, and a replica may lack rows
@@ -71,6 +60,6 @@ pub async fn clear_markers(
         if gtrids.is_empty() {
             return Ok(());
         }
-        session.conn.query_drop(tables.delete(&gtrids)).await?;
+        session.run(&tables.delete(&gtrids)).await.result?;
     }
 }

@@ -4,6 +4,7 @@
 mod attachment;
 mod branch_status;
 mod driver;
+mod early;
 mod examination;
 mod failure;
 mod installation;
@@ -14,5 +15,6 @@ mod two_phase;
 
 pub use branch_status::branch_status;
 pub use driver::MysqlDriver;
+pub use early::within_sql;
 pub use examination::examine;
 pub use installation::install;

@@ -3,11 +3,12 @@
 //! committing later (P12).
 
 use async_trait::async_trait;
-use handfast_db::{Driver, Secrets, Sessions};
-use handfast_protocol::marker::{COMMITTED, OUTCOME_TABLE, ROLLED_BACK};
+use handfast_db::{Driver, Secrets, Sessions, fenced_outcomes};
+use handfast_protocol::marker::OUTCOME_TABLE;
 use handfast_protocol::{CallFailed, GlobalId, Identity, Outcome, Resource, ResourceRequest, ResourceResponse};
 use tokio_postgres::types::Type;
 
+use super::early::inspect;
 use super::failure::Failure;
 use super::instance_lock::InstanceLock;
 use super::session::{Session, expect_flushed, expect_resource, expect_setting, read_resource_id};
@@ -40,11 +41,13 @@ impl PostgresMarker {
                 lease.give_back();
                 Ok(verdict.response(None))
             }
-            ResourceRequest::Fence { id } => {
+            ResourceRequest::Fence { id } => Ok(ResourceResponse::Fenced(self.fence(&[id]).await?[0])),
+            ResourceRequest::FenceAll { ids } => Ok(ResourceResponse::FencedAll(self.fence(&ids).await?)),
+            ResourceRequest::Inspect { ids, .. } => {
                 let lease = self.sessions.take().await?;
-                let outcome = fence(&lease.session, &self.resource, id).await?;
+                let states = inspect(&lease.session, &self.resource, &ids).await?;
                 lease.give_back();
-                Ok(ResourceResponse::Fenced(outcome))
+                Ok(ResourceResponse::Inspected(states))
             }
             ResourceRequest::CheckMarkers(check) => {
                 let lease = self.sessions.take().await?;
@@ -74,6 +77,25 @@ impl PostgresMarker {
             ResourceRequest::Forget { .. } => unsupported("forget"),
         }
     }
+
+    /// Returns the outcomes of transactions, and ends those that are undecided (P12). The rows arrive before the
+    /// statement has committed; only the end of the stream confirms the commit, and `tokio_postgres` waits for it.
+    async fn fence(&self, ids: &[GlobalId]) -> Result<Vec<Outcome>, Failure> {
+        let lease = self.sessions.take().await?;
+        let gtrids: Vec<Vec<u8>> = ids.iter().map(|id| id.to_bytes().to_vec()).collect();
+        let fence = Tables::of(&self.resource).fence();
+        let rows = lease.session.client.query_typed(&fence, &[(&gtrids, Type::BYTEA_ARRAY)]).await?;
+        lease.session.check_replicated()?;
+        let mut found = Vec::new();
+        for row in rows {
+            expect_flushed(row.try_get(1)?)?;
+            expect_setting("transaction_isolation", "read committed", row.try_get(2)?)?;
+            expect_resource(&self.resource, row.try_get::<_, Option<&str>>(3)?.and_then(read_resource_id))?;
+            found.push((row.try_get(4)?, row.try_get(0)?));
+        }
+        lease.give_back();
+        fenced_outcomes(ids, found).map_err(|found| Failure::RowUnreadable { table: OUTCOME_TABLE, found })
+    }
 }
 
 #[async_trait]
@@ -88,22 +110,5 @@ impl Driver for PostgresMarker {
 
     async fn stand_by(&self, identity: Identity) -> Result<ResourceResponse, CallFailed> {
         self.sessions.within_time(self.instance_lock.stand_by(&self.sessions, identity)).await
-    }
-}
-
-/// Returns the outcome of a transaction, and ends the transaction if it is undecided (P12). The row arrives before the
-/// statement has committed; only the end of the stream confirms the commit, and `tokio_postgres` waits for it.
-async fn fence(session: &Session, resource: &Resource, id: GlobalId) -> Result<Outcome, Failure> {
-    let gtrid = id.to_bytes();
-    let fence = Tables::of(resource).fence();
-    let row = session.client.query_typed_one(&fence, &[(&gtrid.as_slice(), Type::BYTEA)]).await?;
-    session.check_replicated()?;
-    expect_flushed(row.try_get(1)?)?;
-    expect_setting("transaction_isolation", "read committed", row.try_get(2)?)?;
-    expect_resource(resource, row.try_get::<_, Option<&str>>(3)?.and_then(read_resource_id))?;
-    match row.try_get(0)? {
-        COMMITTED => Ok(Outcome::Committed),
-        ROLLED_BACK => Ok(Outcome::RolledBack),
-        other => Err(Failure::RowUnreadable { table: OUTCOME_TABLE, found: String::from(other) }),
     }
 }

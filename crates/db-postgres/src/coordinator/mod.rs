@@ -5,6 +5,7 @@
 
 mod address;
 mod branch_status;
+mod early;
 mod examination;
 mod failure;
 mod installation;
@@ -18,6 +19,7 @@ mod two_phase;
 
 pub use address::{AddressRefused, PostgresAddress};
 pub use branch_status::branch_status;
+pub use early::within_sql;
 pub use examination::examine;
 pub use failure::postgres_words;
 pub use installation::install;

@@ -108,13 +108,22 @@ impl Tables {
 
     /// SQL that reads an outcome, and records a rollback if there is none (P12). The result also shows whether this
     /// commit flushes, and identifies the database. An UPDATE always writes to the log, so the flush of its commit
-    /// covers the row that it read. `$1` is the gtrid.
+    /// covers the row that it read. `$1` is an array of gtrids.
     pub fn fence(&self) -> String {
         format!(
-            "INSERT INTO {} AS marker (gtrid, outcome) VALUES ($1, '{ROLLED_BACK}') \
+            "INSERT INTO {} AS marker (gtrid, outcome) SELECT unnest($1), '{ROLLED_BACK}' \
              ON CONFLICT (gtrid) DO UPDATE SET asked = marker.asked + 1 \
              RETURNING marker.outcome, current_setting('synchronous_commit'), current_setting('transaction_isolation'), \
-             (SELECT resource.resource_id::text FROM {} AS resource)",
+             (SELECT resource.resource_id::text FROM {} AS resource), marker.gtrid",
+            self.outcome, self.resource
+        )
+    }
+
+    /// SQL that returns those of the gtrids `$1` that have a `committed` row, and the resource id.
+    pub fn select_stored(&self) -> String {
+        format!(
+            "SELECT ARRAY (SELECT gtrid FROM {} WHERE gtrid = ANY ($1) AND outcome = '{COMMITTED}'), \
+             (SELECT resource_id::text FROM {})",
             self.outcome, self.resource
         )
     }

@@ -72,7 +72,9 @@ impl PostgresTwoPhase {
                 Ok(ResourceResponse::Done)
             }
             ResourceRequest::Prepare { xid } => self.verify_prepared(xid).await,
-            ResourceRequest::Fence { .. } => Err(Failure::Unsupported { kind: self.resource.kind, request: "fence" }),
+            ResourceRequest::Fence { .. } | ResourceRequest::FenceAll { .. } | ResourceRequest::Inspect { .. } => {
+                Err(Failure::Unsupported { kind: self.resource.kind, request: "fence" })
+            }
             ResourceRequest::Forget { .. } => Err(Failure::Unsupported { kind: self.resource.kind, request: "forget" }),
         }
     }

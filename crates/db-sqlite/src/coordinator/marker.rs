@@ -1,11 +1,13 @@
-//! The driver for a SQLite file. Calls share one connection and run one at a time on a blocking thread.
+//! The driver for a SQLite file. Calls run on blocking threads, one at a time for each connection.
 
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use handfast_db::limits::{CALL_TIMEOUT, CLEAR_ROWS};
-use handfast_db::{AttachVerdict, AttachmentRecord, CallError, CheckSql, Driver, attachment_record, incarnation_text};
-use handfast_protocol::marker::{COMMITTED, COORDINATOR_TABLE, OUTCOME_TABLE, ROLLED_BACK};
+use handfast_db::{
+    AttachVerdict, AttachmentRecord, CallError, CheckSql, Driver, attachment_record, incarnation_text, read_outcome,
+};
+use handfast_protocol::marker::{COORDINATOR_TABLE, OUTCOME_TABLE};
 use handfast_protocol::{
     CallFailed, GlobalId, Identity, MarkerCheck, Outcome, Resource, ResourceRequest, ResourceResponse,
 };
@@ -15,20 +17,28 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout};
 
 use super::database_file::DatabaseFile;
+use super::early::inspect;
 use super::failure::Failure;
 use super::tables::{CLEAR, FENCE, SELECT_ATTACHMENT, WRITE_ATTACHMENT};
+
+/// The open file, unless the last call failed. Each call takes it to its own thread. A call that ran out of time keeps it
+/// until SQLite returns, so that no two calls ever share the connection.
+type Slot = Arc<Mutex<Option<DatabaseFile>>>;
 
 #[derive(Debug)]
 pub struct SqliteMarker {
     resource: Arc<Resource>,
-    /// The open file, unless the last call failed. Each call takes it to its own thread. A call that ran out of time keeps it
-    /// until SQLite returns, so that no two calls ever share the connection.
-    file: Arc<Mutex<Option<DatabaseFile>>>,
+    file: Slot,
+    /// Checks of early markers must not wait behind a write, which waits for the application whose marker it is. Nor
+    /// does a prompt check wait behind another one.
+    for_checks: Slot,
+    for_prompt_checks: Slot,
 }
 
 impl SqliteMarker {
     pub fn new(resource: &Resource) -> SqliteMarker {
-        SqliteMarker { resource: Arc::new(resource.clone()), file: Arc::new(Mutex::new(None)) }
+        let (file, for_checks, for_prompt_checks) = Default::default();
+        SqliteMarker { resource: Arc::new(resource.clone()), file, for_checks, for_prompt_checks }
     }
 
     async fn respond(&self, request: ResourceRequest) -> Result<ResourceResponse, Failure> {
@@ -37,7 +47,19 @@ impl SqliteMarker {
             ResourceRequest::Attach { identity, adopt } => {
                 self.work(move |file, resource| attach(file, resource, identity, adopt)).await
             }
-            ResourceRequest::Fence { id } => self.work(move |file, _| fence(file, id)).await,
+            ResourceRequest::Fence { id } => {
+                self.work(move |file, _| Ok(ResourceResponse::Fenced(fence(file, &[id])?[0]))).await
+            }
+            ResourceRequest::FenceAll { ids } => {
+                self.work(move |file, _| fence(file, &ids).map(ResourceResponse::FencedAll)).await
+            }
+            ResourceRequest::Inspect { ids, is_prompt } => {
+                let slot = if is_prompt { &self.for_prompt_checks } else { &self.for_checks };
+                self.work_on(slot, move |file, resource| {
+                    inspect(file, resource, &ids, is_prompt).map(ResourceResponse::Inspected)
+                })
+                .await
+            }
             ResourceRequest::CheckMarkers(check) => {
                 self.work(move |file, resource| check_markers(file, resource, &check)).await
             }
@@ -63,7 +85,15 @@ impl SqliteMarker {
         &self,
         work: impl FnOnce(&mut DatabaseFile, &Resource) -> Result<ResourceResponse, Failure> + Send + 'static,
     ) -> Result<ResourceResponse, Failure> {
-        let mut held = Arc::clone(&self.file).lock_owned().await;
+        self.work_on(&self.file, work).await
+    }
+
+    async fn work_on(
+        &self,
+        slot: &Slot,
+        work: impl FnOnce(&mut DatabaseFile, &Resource) -> Result<ResourceResponse, Failure> + Send + 'static,
+    ) -> Result<ResourceResponse, Failure> {
+        let mut held = Arc::clone(slot).lock_owned().await;
         let resource = Arc::clone(&self.resource);
         let answered = spawn_blocking(move || {
             // If anything fails, `held` stays empty and the connection is closed, which rolls back.
@@ -137,18 +167,19 @@ pub fn write_attachment(connection: &Connection, identity: Identity) -> Result<(
     Ok(())
 }
 
-/// Returns the outcome of a transaction, and ends the transaction if it is undecided (P12). BUSY at BEGIN or COMMIT is
-/// not an outcome (P15): the call fails, and the coordinator retries.
-fn fence(file: &mut DatabaseFile, id: GlobalId) -> Result<ResourceResponse, Failure> {
+/// Returns the outcomes of transactions, and ends those that are undecided (P12). BUSY at BEGIN or COMMIT is not an
+/// outcome (P15): the call fails, and the coordinator retries.
+fn fence(file: &mut DatabaseFile, ids: &[GlobalId]) -> Result<Vec<Outcome>, Failure> {
     let transaction = file.connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
-    let outcome: String = transaction.query_row(FENCE, [id.to_bytes().as_slice()], |row| row.get(0))?;
-    // The flush of this commit also makes the row that was read durable.
-    transaction.commit()?;
-    match outcome.as_str() {
-        COMMITTED => Ok(ResourceResponse::Fenced(Outcome::Committed)),
-        ROLLED_BACK => Ok(ResourceResponse::Fenced(Outcome::RolledBack)),
-        _ => Err(Failure::RowUnreadable { table: OUTCOME_TABLE, found: outcome }),
+    let mut outcomes = Vec::new();
+    for id in ids {
+        let text: String =
+            transaction.prepare_cached(FENCE)?.query_row([id.to_bytes().as_slice()], |row| row.get(0))?;
+        outcomes.push(read_outcome(&text).map_err(|found| Failure::RowUnreadable { table: OUTCOME_TABLE, found })?);
     }
+    // The flush of this commit also makes the rows that were read durable.
+    transaction.commit()?;
+    Ok(outcomes)
 }
 
 /// Verifies commits (P111). It reads first, because only a write waits for the application's transactions.

@@ -2,6 +2,7 @@
 
 mod branch_status;
 mod database_file;
+mod early;
 mod examination;
 mod failure;
 mod foreign_keys;
@@ -11,6 +12,7 @@ mod network;
 mod tables;
 
 pub use branch_status::branch_status;
+pub use early::within_sql;
 pub use examination::examine;
 pub use foreign_keys::foreign_keys_finding;
 pub use installation::install;

@@ -99,7 +99,11 @@ impl Participant {
             }
             // A participant decides for itself how long it remembers a branch.
             ResourceRequest::Forget { .. } => return Ok(ResourceResponse::Done),
-            ResourceRequest::Fence { .. } | ResourceRequest::ClearMarkers { .. } | ResourceRequest::CheckMarkers(_) => {
+            ResourceRequest::Fence { .. }
+            | ResourceRequest::FenceAll { .. }
+            | ResourceRequest::Inspect { .. }
+            | ResourceRequest::ClearMarkers { .. }
+            | ResourceRequest::CheckMarkers(_) => {
                 return Err(Failure::NoMarkers);
             }
         };

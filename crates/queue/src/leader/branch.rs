@@ -31,6 +31,8 @@ pub(super) enum Phase {
     Idle,
     Ended,
     Deciding,
+    /// Rolled back, but its messages stay locked until the local coordinator releases them (P128).
+    Held,
 }
 
 #[derive(Debug, Clone)]
@@ -49,6 +51,8 @@ pub(super) struct LiveBranch {
     pub keys: BTreeMap<QueueId, BranchKeys>,
     /// Whether one of its receives returned several messages.
     pub has_batch: bool,
+    /// Whether a rollback only leads to [`Phase::Held`].
+    pub holds_messages: bool,
     /// For each queue, the connection through which the branch last received.
     pub readers: BTreeMap<QueueId, ConnectionId>,
     /// The out-of-line bodies that the branch's sends reference. They are deleted on rollback.
@@ -95,7 +99,7 @@ impl Phase {
     pub fn is_undecided(self) -> bool {
         match self {
             Phase::Active | Phase::Idle => true,
-            Phase::Ended | Phase::Deciding => false,
+            Phase::Ended | Phase::Deciding | Phase::Held => false,
         }
     }
 }
@@ -112,6 +116,7 @@ impl LiveBranch {
             receives: BTreeMap::new(),
             keys: BTreeMap::new(),
             has_batch: false,
+            holds_messages: false,
             readers: BTreeMap::new(),
             bodies: Vec::new(),
             waits: BTreeSet::new(),

@@ -58,7 +58,7 @@ impl LiveBranches {
         let (id, branch) = self.undecided(xid)?;
         match branch.phase {
             Phase::Active => Ok((id, branch)),
-            Phase::Idle | Phase::Ended | Phase::Deciding => {
+            Phase::Idle | Phase::Ended | Phase::Deciding | Phase::Held => {
                 Err(RequestRefused::TransactionNotActive { xid: xid.clone() })
             }
         }
@@ -70,7 +70,9 @@ impl LiveBranches {
         let (id, branch) = self.undecided(xid)?;
         match branch.phase {
             Phase::Idle => Ok((id, branch)),
-            Phase::Active | Phase::Ended | Phase::Deciding => Err(RequestRefused::NotEnded { xid: xid.clone() }),
+            Phase::Active | Phase::Ended | Phase::Deciding | Phase::Held => {
+                Err(RequestRefused::NotEnded { xid: xid.clone() })
+            }
         }
     }
 
@@ -84,6 +86,8 @@ impl LiveBranches {
         let branch = self.live.get_mut(&id).expect("both maps name the same branches");
         if branch.phase.is_undecided() {
             Ok((id, branch))
+        } else if branch.phase == Phase::Held {
+            Err(inactive())
         } else {
             Err(RequestRefused::TransactionNotActive { xid: xid.clone() })
         }

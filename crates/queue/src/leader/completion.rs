@@ -79,6 +79,16 @@ impl Manager {
         for wait in branch.waits.clone() {
             self.end_wait(cx, wait, Err(refused.clone()));
         }
+        let branch = self.branches.get_mut(id).expect("it was there above");
+        if branch.holds_messages {
+            branch.phase = Phase::Held;
+            let xid = branch.xid.clone();
+            self.branches.remember(xid, reason);
+            if let RespondTo::Caller(request) = to {
+                cx.respond(request, Ok(Response::Done));
+            }
+            return;
+        }
         let branch = self.remove_branch(id);
         if is(Mutant::LeaksMemoryBudget) {
             assert!(self.active.charge(branch.charge), "so much was released just above");

@@ -39,6 +39,7 @@ pub(crate) fn describe(context: StepContext<'_>, request: &Request) -> Result<Op
         | Request::BeginReceiveMany { .. }
         | Request::SendCommit { .. }
         | Request::ReportAhead { .. }
+        | Request::RollbackAhead { .. }
         | Request::Rollback { .. }
         | Request::Attach { .. }
         | Request::Recover { .. }
@@ -229,6 +230,7 @@ fn of_coordinator(context: StepContext<'_>, request: &coordinator::Request) -> O
         | Request::Export { .. }
         | Request::Join { .. }
         | Request::EnlistAs { .. }
+        | Request::EnlistEarly { .. }
         | Request::Finish { .. }
         | Request::ListResources
         | Request::ShowResource { .. }

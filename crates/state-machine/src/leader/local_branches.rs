@@ -162,7 +162,7 @@ impl Leader {
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         let xid = local_branch(id);
-        if !self.manager.is_active(&xid) {
+        if !self.manager.is_active(&xid) && !self.manager.keeps_locks(&xid) {
             return Ok(());
         }
         let mut actions = Vec::new();

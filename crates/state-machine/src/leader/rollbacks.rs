@@ -62,11 +62,11 @@ impl Leader {
         &mut self,
         context: StepContext<'_>,
         caller: Caller,
-        id: GlobalId,
+        (id, is_ahead): (GlobalId, bool),
         blame: Option<queue::Blame>,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         let blame = self.unless_outage(context.now, id, blame);
-        self.step_coordinator(context, coordinator::Event::Rollback { caller, id, blame }, out)
+        self.step_coordinator(context, coordinator::Event::Rollback { caller, id, blame, is_ahead }, out)
     }
 }

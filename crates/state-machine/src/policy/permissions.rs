@@ -149,7 +149,9 @@ pub(crate) fn required_permissions(request: &Request) -> Requirements<'_> {
         Request::SendCommit { id, messages, .. } => {
             Requirements { permission: Permission::Send(messages), ownership: Ownership::Transaction(*id) }
         }
-        Request::ReportAhead { id } | Request::Rollback { id, .. } => own(Ownership::Transaction(*id)),
+        Request::ReportAhead { id } | Request::Rollback { id, .. } | Request::RollbackAhead { id, .. } => {
+            own(Ownership::Transaction(*id))
+        }
         Request::Attach { coordinator_identity, .. } => {
             let ownership = Ownership::Coordinator(coordinator_identity.coordinator);
             Requirements { ownership, ..on_manager(Rights::COORDINATE, "lead transactions here") }
@@ -328,9 +330,13 @@ fn coordinator_permissions(request: &coordinator::Request) -> Requirements<'_> {
     match request {
         Request::Begin { .. } => ANY_USER,
         // The token is the permission, and the coordinator knows the connection that has used it (P106).
-        Request::Join { .. } | Request::EnlistAs { .. } | Request::Finish { .. } => ANY_USER,
+        Request::Join { .. }
+        | Request::EnlistAs { .. }
+        | Request::EnlistEarly { dependent: 1.., .. }
+        | Request::Finish { .. } => ANY_USER,
         Request::Export { token } => own(Ownership::Transaction(token.id)),
         Request::Enlist { id, .. }
+        | Request::EnlistEarly { id, dependent: 0, .. }
         | Request::Commit { id, .. }
         | Request::Report { id, .. }
         | Request::Rollback { id }

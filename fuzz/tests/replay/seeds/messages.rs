@@ -105,7 +105,13 @@ fn asks() -> Vec<(&'static str, Ask)> {
         ("stage", Ask::StageBody(v1::StageBody { body: 9, bytes: Bytes::from_static(b"part"), rejected: false })),
         (
             "receive",
-            Ask::Receive(v1::Receive { transaction: in_other, queue: queue.clone(), wait_ms: 5_000, begin: None }),
+            Ask::Receive(v1::Receive {
+                transaction: in_other,
+                queue: queue.clone(),
+                wait_ms: 5_000,
+                begin: None,
+                in_order: false,
+            }),
         ),
         (
             "peek",
@@ -166,7 +172,10 @@ fn asks() -> Vec<(&'static str, Ask)> {
         ("export", Ask::ExportTransaction(v1::ExportTransaction { gtrid: gtrid.clone() })),
         ("join_transaction", Ask::JoinTransaction(v1::JoinTransaction { token: format!("hft_{}", "07".repeat(56)) })),
         ("finish", Ask::FinishDependent(v1::FinishDependent { gtrid: gtrid.clone(), dependent: 1, prepared: vec![] })),
-        ("enlist", Ask::Enlist(v1::Enlist { gtrid: gtrid.clone(), resource: resource.clone(), dependent: 0 })),
+        (
+            "enlist",
+            Ask::Enlist(v1::Enlist { gtrid: gtrid.clone(), resource: resource.clone(), dependent: 0, marker: 0 }),
+        ),
         (
             "commit",
             Ask::Commit(v1::Commit {
@@ -185,7 +194,7 @@ fn asks() -> Vec<(&'static str, Ask)> {
             }),
         ),
         ("report", Ask::ReportOutcome(v1::ReportOutcome { gtrid: gtrid.clone(), committed: true, ahead: true })),
-        ("roll_back", Ask::Rollback(v1::Rollback { gtrid: gtrid.clone(), blame })),
+        ("roll_back", Ask::Rollback(v1::Rollback { gtrid: gtrid.clone(), blame, ahead: false })),
         (
             "add_resource",
             Ask::AddResource(v1::AddResource {
@@ -234,7 +243,16 @@ fn asks_about_places() -> Vec<(&'static str, Ask)> {
                 }),
             }),
         ),
-        ("peek_next", Ask::PeekNext(v1::PeekNext { queue: queue.clone(), after: Some(key()), held: true, wait_ms: 9 })),
+        (
+            "peek_next",
+            Ask::PeekNext(v1::PeekNext {
+                queue: queue.clone(),
+                after: Some(key()),
+                held: true,
+                wait_ms: 9,
+                in_order: false,
+            }),
+        ),
         (
             "peek_back",
             Ask::PeekBack(v1::PeekBack {

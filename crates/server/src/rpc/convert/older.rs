@@ -26,6 +26,7 @@ const CODES: &[(Code, u32, Code)] = &[
     (Code::NotFounder, 12, Code::Invalid),
     (Code::DirectoryConflict, 12, Code::Invalid),
     (Code::JoinFailed, 12, Code::Invalid),
+    (Code::MarkerAbsent, 14, Code::Invalid),
 ];
 
 /// Newer resource kinds, each with the first version that knows it. Older clients see the kind `service`.

@@ -15,7 +15,7 @@ use super::branches::{required_transaction, transaction};
 const PEEK_MAX: usize = 1000;
 
 pub fn receive(wire: v1::Receive) -> Result<Request, Malformed> {
-    let v1::Receive { transaction: within, begin, queue, wait_ms } = wire;
+    let v1::Receive { transaction: within, begin, queue, wait_ms, in_order: _ } = wire;
     let wait = Duration::from_millis(wait_ms);
     Ok(match begin {
         None => Request::Queue(leader::Request::Receive {
@@ -33,7 +33,7 @@ pub fn receive(wire: v1::Receive) -> Result<Request, Malformed> {
 }
 
 pub fn receive_many(wire: v1::ReceiveMany) -> Result<Request, Malformed> {
-    let v1::ReceiveMany { transaction: within, begin, queue, wait_ms, max, order_key } = wire;
+    let v1::ReceiveMany { transaction: within, begin, queue, wait_ms, max, order_key, in_order: _ } = wire;
     let (queue, wait, max) = (QueueName::to_read(queue)?, Duration::from_millis(wait_ms), max as usize);
     if !(1..=RECEIVE_MESSAGES_MAX).contains(&max) {
         return Err(Malformed::ReceiveCount(max));
@@ -72,7 +72,7 @@ pub fn peek(wire: v1::Peek) -> Result<leader::Request, Malformed> {
 }
 
 pub fn peek_next(wire: v1::PeekNext) -> Result<leader::Request, Malformed> {
-    let v1::PeekNext { queue, after, held, wait_ms } = wire;
+    let v1::PeekNext { queue, after, held, wait_ms, in_order: _ } = wire;
     let (queue, wait) = (QueueName::to_read(queue)?, Duration::from_millis(wait_ms));
     Ok(leader::Request::PeekNext { queue, after: after.map(message_key), held, wait })
 }
@@ -150,6 +150,8 @@ pub fn encode_received(received: Received) -> v1::Received {
         sent_at_ms: message.sent_at.0,
         arrived_at_ms: message.arrived_at.0,
         dead_letter: message.dead_letter.map(v1::DeadLetter::from),
+        deliveries: 0,
+        maybe_redelivered: false,
         begun: None,
         held_by: held_by.map(|xid| xid.to_string()).unwrap_or_default(),
         deliver_at_ms: deliver_at.map(|at| at.0),

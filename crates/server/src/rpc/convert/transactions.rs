@@ -2,9 +2,13 @@
 
 use std::time::Duration;
 
-use handfast_coordinator::{self as coordinator, KnownOutcome, Remembered, Token, TransactionState, Votes};
-use handfast_protocol::{GlobalId, Heuristic, Outcome, ResourceName, Timestamp};
+use handfast_coordinator::{
+    self as coordinator, EarlyMarker, KnownOutcome, Remembered, Token, TransactionState, Votes, Within,
+};
+use handfast_drivers::{WithinSql, databases};
+use handfast_protocol::{GlobalId, Heuristic, Outcome, ResourceName, RollbackReason, Timestamp};
 use handfast_state_machine::Request;
+use handfast_wire::v1::enlist::Marker;
 use handfast_wire::v1::refusal::Code;
 use handfast_wire::v1::reply::Answer as Wire;
 use handfast_wire::{Malformed, v1};
@@ -18,9 +22,15 @@ pub fn begin(wire: v1::Begin) -> coordinator::Request {
 
 pub fn enlist(wire: v1::Enlist) -> Result<coordinator::Request, Malformed> {
     let (id, resource) = (wire.gtrid.parse()?, ResourceName::new(wire.resource)?);
-    Ok(match wire.dependent {
-        0 => coordinator::Request::Enlist { id, resource },
-        dependent => coordinator::Request::EnlistAs { id, dependent, resource },
+    let marker = match Marker::try_from(wire.marker).map_err(|_| Malformed::Marker(wire.marker))? {
+        Marker::Last => None,
+        Marker::Joined => Some(EarlyMarker::Joined),
+        Marker::Within => Some(EarlyMarker::Within),
+    };
+    Ok(match (marker, wire.dependent) {
+        (Some(marker), dependent) => coordinator::Request::EnlistEarly { id, dependent, resource, marker },
+        (None, 0) => coordinator::Request::Enlist { id, resource },
+        (None, dependent) => coordinator::Request::EnlistAs { id, dependent, resource },
     })
 }
 
@@ -68,7 +78,8 @@ pub fn report_outcome(wire: &v1::ReportOutcome) -> Result<Request, Malformed> {
 }
 
 pub fn rollback(wire: v1::Rollback) -> Result<Request, Malformed> {
-    Ok(Request::Rollback { id: wire.gtrid.parse()?, blame: wire.blame.and_then(v1::Blame::counted) })
+    let (id, blame) = (wire.gtrid.parse()?, wire.blame.and_then(v1::Blame::counted));
+    Ok(if wire.ahead { Request::RollbackAhead { id, blame } } else { Request::Rollback { id, blame } })
 }
 
 pub fn outcome(wire: &v1::AskOutcome) -> Result<coordinator::Request, Malformed> {
@@ -108,14 +119,22 @@ pub fn encode_response(response: coordinator::Response) -> Wire {
         Response::Enlisted(enlisted) => Wire::Enlisted(v1::Enlisted {
             xid: Some((&enlisted.xid).into()),
             resource: Some((&enlisted.resource).into()),
+            sql: Vec::new(),
         }),
+        Response::Opening(within) => Wire::Enlisted(v1::Enlisted {
+            xid: Some((&within.id.branch(within.resource.name.bqual())).into()),
+            resource: Some((&within.resource).into()),
+            sql: within_sql(&within).opening,
+        }),
+        Response::Closing(within) => Wire::Go(v1::Go { verifies: false, sql: within_sql(&within).closing }),
+        Response::DatabaseOpen { resource, rolled_back } => Wire::Outcome(encode_open(&resource, rolled_back)),
         Response::Exported(token) => Wire::Exported(v1::Exported { token: token.to_string() }),
         Response::Joined { id, dependent, remaining } => Wire::JoinedTransaction(v1::JoinedTransaction {
             gtrid: id.to_string(),
             dependent,
             remaining_ms: milliseconds(remaining),
         }),
-        Response::Go { verifies } => Wire::Go(v1::Go { verifies }),
+        Response::Go { verifies } => Wire::Go(v1::Go { verifies, sql: Vec::new() }),
         Response::Outcome(outcome) => Wire::Outcome(encode_outcome(outcome)),
         Response::Unnotified { outcome, branches } => Wire::Outcome(encode_unnotified(outcome, branches)),
         Response::Resources(resources) => Wire::Resources(v1::Resources {
@@ -134,8 +153,24 @@ pub fn encode_begun(id: GlobalId, deadline: Timestamp) -> v1::Begun {
     v1::Begun { gtrid: id.to_string(), deadline_ms: deadline.0 }
 }
 
+fn within_sql(Within { id, resource, number }: &Within) -> WithinSql {
+    let database = databases::of(resource.kind).expect("a last resource was attached through its database's driver");
+    database.within_sql(resource, *id, *number)
+}
+
+fn encode_open(resource: &ResourceName, rolled_back: Option<RollbackReason>) -> v1::TransactionOutcome {
+    use v1::transaction_outcome::Kind;
+    let open = format!("the application's transaction at {resource} is still open");
+    let (kind, reason) = match rolled_back {
+        Some(reason) => (Kind::RolledBack, format!("{reason}; its messages stay locked while {open}")),
+        None => (Kind::Undecided, format!("{open}, and its commit decides; end it before the Handfast transaction")),
+    };
+    v1::TransactionOutcome { kind: kind.into(), reason, database_open: true, ..v1::TransactionOutcome::default() }
+}
+
 fn encode_outcome(outcome: KnownOutcome) -> v1::TransactionOutcome {
     use v1::transaction_outcome::Kind;
+    let rows_stored = matches!(outcome, KnownOutcome::RolledBack(RollbackReason::RowsStored { .. }));
     let (kind, reason, heuristic): (Kind, String, Option<Heuristic>) = match outcome {
         KnownOutcome::Committed => (Kind::Committed, String::new(), None),
         KnownOutcome::RolledBack(reason) => (Kind::RolledBack, reason.to_string(), None),
@@ -144,7 +179,14 @@ fn encode_outcome(outcome: KnownOutcome) -> v1::TransactionOutcome {
         KnownOutcome::Forgotten => (Kind::Forgotten, String::new(), None),
     };
     let heuristic = v1::Heuristic::from(heuristic).into();
-    v1::TransactionOutcome { kind: kind.into(), reason, heuristic, untold: Vec::new() }
+    v1::TransactionOutcome {
+        kind: kind.into(),
+        reason,
+        heuristic,
+        untold: Vec::new(),
+        database_open: false,
+        rows_stored,
+    }
 }
 
 /// An older client reads the outcome, and ignores `untold`.
@@ -156,9 +198,9 @@ fn encode_unnotified(outcome: Outcome, branches: Vec<coordinator::BranchView>) -
     };
     v1::TransactionOutcome {
         kind: kind.into(),
-        reason: String::new(),
         heuristic: v1::Heuristic::None.into(),
         untold: branches.into_iter().map(encode_branch).collect(),
+        ..v1::TransactionOutcome::default()
     }
 }
 
@@ -210,7 +252,13 @@ pub fn refusal_code(refused: &coordinator::RequestRefused) -> Code {
         RequestRefused::RolledBack { .. } => Code::RolledBack,
         RequestRefused::CommitInProgress { .. } => Code::CommitUnderWay,
         RequestRefused::TokenInvalid => Code::TokenInvalid,
-        RequestRefused::NotOwner { .. }
+        RequestRefused::MarkerAbsent { .. } => Code::MarkerAbsent,
+        RequestRefused::DatabaseOpen { .. } => Code::InDoubt,
+        RequestRefused::WithinOfDependent { .. }
+        | RequestRefused::NotForWithin { .. }
+        | RequestRefused::SchemaNotForWithin { .. }
+        | RequestRefused::JoinedAndWithin { .. }
+        | RequestRefused::NotOwner { .. }
         | RequestRefused::LastResourceOfDependent { .. }
         | RequestRefused::OtherParty { .. } => Code::Invalid,
         RequestRefused::TooManyTokens { .. } => Code::TooLarge,
@@ -228,7 +276,9 @@ pub fn refusal_code(refused: &coordinator::RequestRefused) -> Code {
         | RequestRefused::NeedsLevel { .. }
         | RequestRefused::NotInDoubt { .. } => Code::Invalid,
         RequestRefused::TooManyBranches { .. } | RequestRefused::TextTooLong { .. } => Code::TooLarge,
-        RequestRefused::TooManyTransactions { .. } | RequestRefused::TooManyWaiting { .. } => Code::TooMuch,
+        RequestRefused::TooManyMarkers { .. }
+        | RequestRefused::TooManyTransactions { .. }
+        | RequestRefused::TooManyWaiting { .. } => Code::TooMuch,
         RequestRefused::DatabaseDisagrees { .. } => Code::DatabaseDisagrees,
         RequestRefused::DatabaseUnavailable { .. } => Code::Resource,
         RequestRefused::Refused(refused) => command_refusal_code(refused),

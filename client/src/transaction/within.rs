@@ -1,0 +1,249 @@
+//! Database transactions that the application or its framework owns. The client only runs the server's SQL in them, and
+//! the server reads the outcome from the database (P127).
+
+use std::error::Error;
+
+use handfast_db::RollbackCause;
+use handfast_protocol::{Blame, ResourceName};
+use handfast_wire::v1;
+use tokio::time::timeout;
+
+use super::{Transaction, resource_name};
+use crate::commit::request::{CommitRequest, last_sends};
+use crate::enlist::{Enlisted, not_enlisted};
+use crate::error::{Cause, RefusalCode, Refused, RequestError, Unreadable};
+use crate::handfast::Handfast;
+use crate::limits::COMMIT_ANSWERED_WITHIN;
+use crate::outcome::InDoubt;
+use crate::session::{Answer, Ask, expect_response};
+
+/// The first protocol version with early markers.
+const WITHIN_SINCE: u32 = 14;
+
+const SECOND_WITHIN: &str = "within was called twice; begin a new transaction for each transaction of the database";
+
+type SqlError = Box<dyn Error + Send + Sync>;
+
+/// An error from [`Transaction::within`] or [`Transaction::prepare`]. Roll the database's transaction back, and then
+/// Handfast's.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum WithinError {
+    #[error(transparent)]
+    Request(#[from] RequestError),
+    #[error("a statement of Handfast failed at {resource}: {cause}")]
+    Sql { resource: ResourceName, cause: SqlError },
+    #[error("the transaction can only be rolled back: {0}")]
+    RollbackOnly(RollbackCause),
+}
+
+/// The state of a transaction after [`Transaction::within`].
+#[derive(Debug)]
+pub(crate) struct Within {
+    resource: ResourceName,
+    /// The response to the prepare: the closing SQL, or the refusal of an absent marker.
+    prepared: Option<Result<Vec<String>, Refused>>,
+    /// The failure that this client has seen, for a rollback that names none. A rejection always counts.
+    blame: Option<v1::Blame>,
+}
+
+impl Within {
+    pub fn is_prepared(&self) -> bool {
+        matches!(self.prepared, Some(Ok(_)))
+    }
+
+    pub fn blame(&self, named: v1::Blame) -> v1::Blame {
+        let prevails = |seen: &&v1::Blame| seen.kind() == v1::blame::Kind::Reject || named == Blame::None.into();
+        self.blame.as_ref().filter(prevails).cloned().unwrap_or(named)
+    }
+}
+
+impl Handfast {
+    /// Begins a transaction, and calls [`Transaction::within`]. After [`Transaction::prepare`] you may drop it: its
+    /// messages are sent if the database's transaction commits.
+    pub async fn within<T, E: Into<SqlError>>(
+        &self,
+        resource: &str,
+        execute: impl AsyncFnMut(String) -> Result<T, E>,
+    ) -> Result<Transaction, WithinError> {
+        let mut transaction = self.begin().await?;
+        transaction.within(resource, execute).await?;
+        Ok(transaction)
+    }
+}
+
+impl Transaction {
+    /// Makes this transaction follow a database transaction that you have begun, with any driver or ORM. `execute` runs
+    /// one statement in it.
+    ///
+    /// Call this before your first write, and [`Self::prepare`] before your commit. Afterwards [`Self::commit`] and
+    /// [`Self::rollback`] only ask the server what the database has done. If you commit there without `prepare`,
+    /// PostgreSQL refuses; at the other databases, the received messages become dead letters.
+    pub async fn within<T, E: Into<SqlError>>(
+        &mut self,
+        resource: &str,
+        mut execute: impl AsyncFnMut(String) -> Result<T, E>,
+    ) -> Result<(), WithinError> {
+        let sql = self.opening_sql(resource).await?;
+        self.own.enter("within").map_err(WithinError::RollbackOnly)?;
+        let result = run(sql, &mut execute).await;
+        self.own.leave();
+        result.map_err(|cause| self.sql_failed(cause))
+    }
+
+    /// Ends the queue work after [`Self::within`]. From here on, the database's commit decides. `execute` runs one
+    /// statement in the same database transaction.
+    pub async fn prepare<T, E: Into<SqlError>>(
+        &mut self,
+        mut execute: impl AsyncFnMut(String) -> Result<T, E>,
+    ) -> Result<(), WithinError> {
+        if self.is_prepared() {
+            return Ok(());
+        }
+        let error = match self.closing_sql().await {
+            Ok(sql) => match run(sql, &mut execute).await {
+                Ok(()) => return Ok(()),
+                Err(cause) => self.sql_failed(cause),
+            },
+            Err(WithinError::Request(error)) if error.code() == Some(RefusalCode::MarkerAbsent) => error.into(),
+            Err(error) => return Err(error),
+        };
+        // If the connection works without the marker, statements may have committed by themselves (P129).
+        let works = execute("SELECT 1".to_owned()).await.is_ok();
+        let error_text = error.to_string();
+        self.blame_within(if works {
+            Blame::Reject { error: error_text }.into()
+        } else {
+            v1::Blame::unknown(error_text)
+        });
+        Err(error)
+    }
+
+    /// The server's part of [`Self::within`]. Used by the HTTP API.
+    #[doc(hidden)]
+    pub async fn opening_sql(&mut self, resource: &str) -> Result<Vec<String>, WithinError> {
+        let resource = resource_name(&self.own.session, resource)?;
+        if self.within.is_some() {
+            let cause = RollbackCause::Server { reason: SECOND_WITHIN.to_owned() };
+            self.own.fail(cause.clone());
+            self.blame_within(v1::Blame::unknown(cause.to_string()));
+            return Err(WithinError::RollbackOnly(cause));
+        }
+        self.failure().map_or(Ok(()), |failure| Err(WithinError::RollbackOnly(failure.cause)))?;
+        self.own.enter("within").map_err(WithinError::RollbackOnly)?;
+        let enlisted = self.enlist_within(&resource).await;
+        self.own.leave();
+        if let Err(error) = &enlisted {
+            self.own.fail(not_enlisted(&resource, error));
+        }
+        let refusal = enlisted.as_ref().err().filter(|error| !error.is_retryable());
+        let blame = refusal.map(|error| v1::Blame::unknown(error.to_string()));
+        self.within = Some(Within { resource, prepared: None, blame });
+        Ok(enlisted?)
+    }
+
+    async fn enlist_within(&mut self, resource: &ResourceName) -> Result<Vec<String>, RequestError> {
+        let (session, dependent) = (&self.own.session, self.role.number());
+        if session.connection().await?.version < WITHIN_SINCE {
+            let text = "this server is too old for within; upgrade it".to_owned();
+            return Err(Refused { code: RefusalCode::Invalid, text, expected: 0 }.into());
+        }
+        // The coordinator must know of another last resource in order to refuse this one.
+        if let Some(joining) = self.joining.take() {
+            Enlisted::ask(session, self.id, dependent, &joining.name).await?;
+        }
+        let marker = v1::enlist::Marker::Within.into();
+        let ask = v1::Enlist { gtrid: self.id.to_string(), resource: resource.to_string(), dependent, marker };
+        Ok(expect_response!(session, session.send_request(Ask::Enlist(ask)).await?, Enlisted, "within")?.sql)
+    }
+
+    /// The server's part of [`Self::prepare`]. A repetition has the same result. Used by the HTTP API.
+    #[doc(hidden)]
+    pub async fn closing_sql(&mut self) -> Result<Vec<String>, WithinError> {
+        let Some(within) = &self.within else {
+            let text = "there is nothing to prepare; enlist a database with within first".to_owned();
+            return Err(RequestError::from(Refused { code: RefusalCode::Invalid, text, expected: 0 }).into());
+        };
+        if let Some(prepared) = within.prepared.clone() {
+            return prepared.map_err(|refused| RequestError::from(refused).into());
+        }
+        self.failure().map_or(Ok(()), |failure| Err(WithinError::RollbackOnly(failure.cause)))?;
+        self.own.enter("prepare").map_err(WithinError::RollbackOnly)?;
+        let result = self.request_prepare().await;
+        self.own.leave();
+        let within = self.within.as_mut().expect("it was there above");
+        match &result {
+            Ok(sql) => (within.prepared, self.own.is_prepared) = (Some(Ok(sql.clone())), true),
+            Err(WithinError::Request(RequestError::Refused(refused))) if refused.code == RefusalCode::MarkerAbsent => {
+                within.prepared = Some(Err(refused.clone()));
+            }
+            Err(WithinError::RollbackOnly(cause)) => {
+                within.blame = (!cause.is_retryable()).then(|| v1::Blame::unknown(cause.to_string()));
+                self.own.fail(cause.clone());
+            }
+            Err(error) => self.own.fail(RollbackCause::Server { reason: error.to_string() }),
+        }
+        result
+    }
+
+    async fn request_prepare(&mut self) -> Result<Vec<String>, WithinError> {
+        let session = self.own.session.clone();
+        let sends = last_sends(&session, self.id, std::mem::take(&mut self.last_sends)).await;
+        let sends = sends.map_err(|error| WithinError::RollbackOnly(error.into()))?;
+        let within = self.within.take();
+        let mut ending = self.ending();
+        (self.is_ended, self.within) = (false, within);
+        let ready = ending.make_ready().await;
+        self.branches = ending.branches.into_iter().collect();
+        let (prepared, _) = ready.map_err(|failure| WithinError::RollbackOnly(failure.cause))?;
+        let is_sending = !sends.is_empty();
+        let asking = async { CommitRequest::start(&session, self.id, prepared, sends, None).await?.answer().await };
+        let late = |_| RequestError::Lost { server: session.server().clone(), cause: Cause::TimedOut };
+        match timeout(COMMIT_ANSWERED_WITHIN, asking).await.map_err(late)? {
+            Ok(Answer::Go(go)) => Ok(go.sql),
+            Ok(Answer::Outcome(outcome)) => Err(WithinError::RollbackOnly(crate::outcome::cause_of(&outcome))),
+            Ok(_) => Err(session.unreadable(Unreadable::OtherAnswer { asked: "prepare" }).into()),
+            Err(error) if is_sending && !error.is_retryable() && error.code() != Some(RefusalCode::MarkerAbsent) => {
+                self.blame_within(v1::Blame::unknown(error.to_string()));
+                Err(error.into())
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Whether [`Self::prepare`] has succeeded at the server. Used by the HTTP API.
+    #[doc(hidden)]
+    pub fn is_prepared(&self) -> bool {
+        self.within.as_ref().is_some_and(Within::is_prepared)
+    }
+
+    /// Returns a handle that asks for the outcome over this transaction's session. Used by the HTTP API.
+    #[doc(hidden)]
+    pub fn in_doubt(&self) -> InDoubt {
+        InDoubt::new(self.own.session.clone(), self.id)
+    }
+
+    fn sql_failed(&mut self, cause: SqlError) -> WithinError {
+        let resource = self.within.as_ref().expect("SQL follows the enlist").resource.clone();
+        self.own.fail(RollbackCause::Database { resource: resource.clone(), error: cause.to_string() });
+        let error = WithinError::Sql { resource, cause };
+        self.blame_within(v1::Blame::unknown(error.to_string()));
+        error
+    }
+
+    fn blame_within(&mut self, blame: v1::Blame) {
+        if let Some(within) = &mut self.within {
+            within.blame = Some(within.blame(blame));
+        }
+    }
+}
+
+async fn run<T, E: Into<SqlError>>(
+    sql: Vec<String>,
+    execute: &mut impl AsyncFnMut(String) -> Result<T, E>,
+) -> Result<(), SqlError> {
+    for statement in sql {
+        execute(statement).await.map_err(Into::into)?;
+    }
+    Ok(())
+}

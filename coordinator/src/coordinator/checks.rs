@@ -1,0 +1,277 @@
+//! Checks of markers that may be open (P125). A fence would wait for the lock of such a marker, and use up the
+//! resource's sessions.
+//!
+//! A resource has one round at a time: a check of all watched markers, and then one fence for those that are not open.
+//! They conclude in the order in which they were delegated (P127). Prepares have checks of their own, because their
+//! clients hold locks for which a round may wait.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use handfast_mutants::{Mutant, is};
+use handfast_protocol::{GlobalId, MarkerState, Outcome, ResourceName, RollbackReason, Timestamp};
+use handfast_store::StoreError;
+
+use super::calls::ResourceCall;
+use super::timer::{Timer, backoff};
+use super::transaction::{LiveTransaction, Phase};
+use super::{Context, Coordinator};
+use crate::limits::{CHECK_PAUSE_MAX, CHECK_PAUSE_MIN, PREPARE_CHECKS_MAX};
+use crate::state::State;
+use crate::{CallFailed, RequestRefused, ResourceResponse};
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Checks {
+    /// The numbers of the resource's early markers.
+    pub numbers: BTreeSet<u32>,
+    /// The prepares that wait for the next check.
+    preparing: Vec<GlobalId>,
+    is_checking_prepares: bool,
+    /// The markers of the next round, in order. Those that need no check any more are dropped when it starts.
+    watched: Vec<GlobalId>,
+    /// Whether the check or the fence of a round is queued or in flight.
+    is_in_round: bool,
+    /// Whether the next round is to follow at once.
+    is_wanted: bool,
+    next_round: Option<Timestamp>,
+    pause: Duration,
+    failures: u32,
+}
+
+impl LiveTransaction {
+    fn needs_check(&self) -> bool {
+        match self.phase {
+            Phase::Holding => self.early.as_ref().is_some_and(|early| !early.awaits_cause),
+            Phase::Delegated | Phase::InDoubt => !self.fence.is_rolled_back && !self.fence.is_inconclusive,
+            _ => false,
+        }
+    }
+}
+
+impl Coordinator {
+    fn checks(&mut self, name: &ResourceName) -> &mut Checks {
+        &mut self.attachments.get_mut(name).expect("a resource in use stays registered").checks
+    }
+
+    /// Starts the check that a prepare waits for (P126).
+    pub(super) fn check_for_prepare(&mut self, cx: &mut Context<'_>, id: GlobalId) {
+        let name = self.transactions[&id].last.clone().expect("it has an early marker");
+        self.checks(&name).preparing.push(id);
+        self.check_prepares(cx, &name);
+    }
+
+    fn check_prepares(&mut self, cx: &mut Context<'_>, name: &ResourceName) {
+        let checks = self.checks(name);
+        if !checks.is_checking_prepares && !checks.preparing.is_empty() {
+            checks.is_checking_prepares = true;
+            let ids = std::mem::take(&mut checks.preparing);
+            self.enqueue(cx, name, ResourceCall::CheckPrepares { ids });
+        }
+    }
+
+    pub(super) fn prepares_checked(
+        &mut self,
+        cx: &mut Context<'_>,
+        name: &ResourceName,
+        ids: Vec<GlobalId>,
+        result: &Result<ResourceResponse, CallFailed>,
+    ) {
+        for (index, id) in ids.into_iter().enumerate() {
+            let Some(transaction) = self.transactions.get_mut(&id).filter(|it| it.phase == Phase::Preparing) else {
+                continue;
+            };
+            transaction.fence.attempts += 1;
+            match result {
+                Ok(ResourceResponse::Inspected(found)) => self.checked_for_prepare(cx, id, found[index]),
+                Ok(_) => unreachable!("the type of the response was checked"),
+                Err(_) if transaction.fence.attempts < PREPARE_CHECKS_MAX => self.checks(name).preparing.push(id),
+                Err(failure) => {
+                    let (participant, reason) = (name.to_string(), failure.to_string());
+                    self.rollback(cx, id, RollbackReason::Refused { participant, reason });
+                }
+            }
+        }
+        self.checks(name).is_checking_prepares = false;
+        self.check_prepares(cx, name);
+    }
+
+    /// Queues a round for the undecided transactions of earlier leaderships, in the order of their delegation.
+    pub(super) fn resume_checks(&mut self, state: &State) {
+        let mut undecided: Vec<_> = state.transactions().filter(|record| record.is_undecided()).collect();
+        undecided.sort_by_key(|record| (record.since, record.id));
+        for record in undecided {
+            if let Some(attachment) = record.delegated_to.as_ref().and_then(|last| self.attachments.get_mut(last)) {
+                self.transactions.get_mut(&record.id).expect("it was resumed").fence.is_watched = true;
+                attachment.checks.watched.push(record.id);
+            }
+        }
+        for attachment in self.attachments.values_mut().filter(|found| !found.checks.watched.is_empty()) {
+            attachment.checks.is_in_round = true;
+            attachment.queue.push_back(ResourceCall::Check { ids: attachment.checks.watched.clone() });
+        }
+    }
+
+    /// Adds the transaction's marker to the rounds of its resource, the next of which follows shortly.
+    pub(super) fn watch(&mut self, now: Timestamp, id: GlobalId) -> ResourceName {
+        let transaction = self.transactions.get_mut(&id).expect("the caller found it");
+        let name = transaction.last.clone().expect("only a last resource has a marker that decides");
+        let is_new = !std::mem::replace(&mut transaction.fence.is_watched, true);
+        let checks = self.checks(&name);
+        checks.watched.extend(is_new.then_some(id));
+        checks.pause = CHECK_PAUSE_MIN;
+        if !checks.is_in_round && checks.failures == 0 {
+            self.schedule_round(now.after(CHECK_PAUSE_MIN), &name);
+        }
+        name
+    }
+
+    /// Like [`Self::watch`], for a caller who waits. It does not shorten the pause after a failure.
+    pub(super) fn check_now(&mut self, cx: &mut Context<'_>, id: GlobalId) {
+        let name = self.watch(cx.now, id);
+        if self.checks(&name).failures == 0 {
+            self.start_round(cx, &name);
+        }
+    }
+
+    fn schedule_round(&mut self, at: Timestamp, name: &ResourceName) {
+        if self.checks(name).next_round.is_none_or(|next| at < next) {
+            self.cancel_round(name);
+            self.checks(name).next_round = Some(at);
+            self.timers.set(at, Timer::Round(name.clone()));
+        }
+    }
+
+    fn cancel_round(&mut self, name: &ResourceName) {
+        if let Some(at) = self.checks(name).next_round.take() {
+            self.timers.cancel(at, Timer::Round(name.clone()));
+        }
+    }
+
+    pub(super) fn start_round(&mut self, cx: &mut Context<'_>, name: &ResourceName) {
+        let Some(checks) = self.attachments.get_mut(name).map(|attachment| &mut attachment.checks) else { return };
+        checks.is_wanted = checks.is_in_round;
+        if checks.is_in_round {
+            return;
+        }
+        checks.watched.retain(|id| match self.transactions.get_mut(id) {
+            Some(transaction) => {
+                transaction.fence.is_watched = transaction.needs_check();
+                transaction.fence.is_watched
+            }
+            None => false,
+        });
+        let ids = checks.watched.clone();
+        checks.is_in_round = !ids.is_empty();
+        self.cancel_round(name);
+        if ids.is_empty() {
+            self.checks(name).failures = 0;
+        } else {
+            self.enqueue(cx, name, ResourceCall::Check { ids });
+        }
+    }
+
+    pub(super) fn markers_checked(
+        &mut self,
+        cx: &mut Context<'_>,
+        name: &ResourceName,
+        ids: Vec<GlobalId>,
+        result: Result<ResourceResponse, CallFailed>,
+    ) {
+        let found = match result {
+            Ok(ResourceResponse::Inspected(found)) => found,
+            Ok(_) => unreachable!("the type of the response was checked"),
+            Err(failure) => return self.round_failed(cx, name, &ids, &failure),
+        };
+        let mut closed: Vec<GlobalId> = ids
+            .into_iter()
+            .zip(found)
+            .filter(|(id, found)| self.needs_fence(cx, *id, *found))
+            .map(|(id, _)| id)
+            .collect();
+        if is(Mutant::ConcludesOutOfOrder) {
+            closed.reverse();
+        }
+        if closed.is_empty() {
+            self.end_round(cx, name);
+        } else {
+            self.enqueue(cx, name, ResourceCall::FenceAll { ids: closed });
+        }
+    }
+
+    /// Acts on what a check has found, unless a fence must decide.
+    fn needs_fence(&mut self, cx: &mut Context<'_>, id: GlobalId, found: MarkerState) -> bool {
+        let Some(transaction) = self.transactions.get_mut(&id).filter(|it| it.needs_check()) else { return false };
+        (transaction.fence.is_open, transaction.fence.failure) = (found == MarkerState::Open, None);
+        let is_past_insert = transaction.early.as_ref().is_some_and(|early| early.is_past_insert);
+        match (found, transaction.phase) {
+            (MarkerState::Open, Phase::Holding) if is(Mutant::ReturnsWhileOpen) => {
+                self.release(cx, id, Outcome::RolledBack);
+            }
+            (MarkerState::Open, _) => {
+                let name = transaction.last.clone().expect("it has a marker");
+                let requests = transaction.resolvers.drain(..).map(|resolver| resolver.request).collect();
+                self.respond_all(cx, requests, &Err(RequestRefused::DatabaseOpen { id, name }));
+            }
+            (MarkerState::Stored, Phase::Holding) => self.release(cx, id, Outcome::Committed),
+            (MarkerState::Absent, Phase::Holding) if is_past_insert || is(Mutant::ReturnsBeforeInsert) => {
+                self.release(cx, id, Outcome::RolledBack);
+            }
+            (MarkerState::Stored, _) if is(Mutant::ConcludesUnflushed) => {
+                self.conclude(cx, id, Outcome::Committed, false);
+            }
+            (MarkerState::Stored | MarkerState::Absent, _) => return true,
+        }
+        false
+    }
+
+    pub(super) fn all_fenced(
+        &mut self,
+        cx: &mut Context<'_>,
+        name: &ResourceName,
+        ids: Vec<GlobalId>,
+        result: Result<ResourceResponse, CallFailed>,
+    ) -> Result<(), StoreError> {
+        let fencing = &mut self.attachments.get_mut(name).expect("the caller found it").fencing;
+        ids.iter().for_each(|id| _ = fencing.remove(id));
+        match result {
+            Ok(ResourceResponse::FencedAll(outcomes)) => {
+                for (id, outcome) in ids.into_iter().zip(outcomes) {
+                    self.marker_decided(cx, id, name, outcome)?;
+                }
+                self.end_round(cx, name);
+            }
+            Ok(_) => unreachable!("the type of the response was checked"),
+            Err(failure) => self.round_failed(cx, name, &ids, &failure),
+        }
+        Ok(())
+    }
+
+    fn end_round(&mut self, cx: &mut Context<'_>, name: &ResourceName) {
+        let checks = self.checks(name);
+        (checks.is_in_round, checks.failures) = (false, 0);
+        if checks.is_wanted {
+            return self.start_round(cx, name);
+        }
+        let pause = checks.pause.max(CHECK_PAUSE_MIN);
+        checks.pause = (2 * pause).min(CHECK_PAUSE_MAX);
+        self.schedule_round(cx.now.after(pause), name);
+    }
+
+    /// Handles a database that did not respond. Its transactions stay as they are, however long it takes (P11).
+    fn round_failed(&mut self, cx: &mut Context<'_>, name: &ResourceName, ids: &[GlobalId], failure: &CallFailed) {
+        let checks = self.checks(name);
+        checks.is_in_round = false;
+        checks.failures += 1;
+        let again = cx.now.after(backoff(checks.failures));
+        self.schedule_round(again, name);
+        for &id in ids {
+            let Some(transaction) = self.transactions.get_mut(&id).filter(|it| it.needs_check()) else { continue };
+            (transaction.fence.is_open, transaction.fence.failure) = (false, Some(failure.clone()));
+            match transaction.phase {
+                Phase::Holding => self.hold_is_stuck(cx, id, failure),
+                _ if is(Mutant::TakesUnreachableForRollback) => self.conclude(cx, id, Outcome::RolledBack, false),
+                _ => self.database_unavailable(cx, id, failure),
+            }
+        }
+    }
+}

@@ -1,0 +1,305 @@
+//! Early markers: the marker row is inserted before the work, so the application can commit it at any time. The
+//! coordinator therefore takes no client's word for a rollback, and reads what became of the row (P125 to P129).
+//! [`super::checks`] schedules these reads.
+
+use handfast_mutants::{Mutant, is};
+use handfast_protocol::{
+    Caller, CountedBlame, GlobalId, MarkerState, Outcome, RequestId, ResourceKind, ResourceName, RollbackReason,
+};
+use handfast_store::StoreError;
+
+use super::dependents::OWNER;
+use super::timer::Timer;
+use super::transaction::{LiveTransaction, Phase};
+use super::{Action, Context, Coordinator};
+use crate::limits::{BLAME_AWAITED_FOR, EARLY_MARKERS_MAX, OPEN_AWAITED_FOR, WAITING_FOR_ONE_MAX};
+use crate::{CallFailed, EarlyMarker, KnownOutcome, RequestRefused, Response, Within};
+
+/// Frameworks read these characters as parameters, escapes or the end of a statement, even between quotes.
+const SPECIAL_CHARACTERS: [char; 8] = ['?', '%', ':', '$', '@', '{', '\\', ';'];
+
+#[derive(Debug, Clone)]
+pub(super) struct Early {
+    pub marker: EarlyMarker,
+    /// The lowest number that no other early marker at the resource had.
+    pub number: u32,
+    /// Whether the client will not insert the marker from now on. Only then is "absent" final without a fence (P128).
+    pub is_past_insert: bool,
+    /// Whether the owner has reported, or requested a rollback, since the prepare.
+    pub has_reported: bool,
+    /// Whether the prepare has found the marker absent, and the owner has yet to name the cause (P129).
+    pub awaits_cause: bool,
+    /// The reason for the rollback, in [`Phase::Holding`].
+    pub reason: RollbackReason,
+}
+
+impl LiveTransaction {
+    pub fn is_within(&self) -> bool {
+        self.early.as_ref().is_some_and(|early| early.marker == EarlyMarker::Within)
+    }
+
+    /// The reason for a rollback whose messages wait for a check.
+    pub fn held_for(&self) -> Option<RollbackReason> {
+        self.early.as_ref().filter(|_| self.phase == Phase::Holding).map(|early| early.reason.clone())
+    }
+
+    fn early_mut(&mut self) -> &mut Early {
+        self.early.as_mut().expect("the caller found an early marker")
+    }
+}
+
+impl Coordinator {
+    pub(super) fn enlist_early(
+        &mut self,
+        cx: &mut Context<'_>,
+        caller: &Caller,
+        (id, party): (GlobalId, u32),
+        name: &ResourceName,
+        marker: EarlyMarker,
+    ) -> Result<(), StoreError> {
+        // A client does not know the kind before its first enlist. PostgreSQL's joins insert their marker last.
+        let kind = self.attachments.get(name).map(|attachment| attachment.resource.kind);
+        let joins_early =
+            party == OWNER && matches!(kind, Some(ResourceKind::MysqlMarker | ResourceKind::SqliteMarker));
+        if !self.is_active(id) || marker == EarlyMarker::Joined && !joins_early {
+            return self.enlist(cx, caller, (id, party), name);
+        }
+        if let Err(refused) = self.may_enlist_early(caller, (id, party), name, marker) {
+            self.respond(cx, caller.request, Err(refused));
+            return Ok(());
+        }
+        self.join(id, name);
+        let transaction = self.transactions.get_mut(&id).expect("it is active");
+        if transaction.early.is_none() {
+            let numbers = &mut self.attachments.get_mut(name).expect("it has joined").checks.numbers;
+            let number = (1..).find(|number| numbers.insert(*number)).expect("the early markers are limited");
+            let (is_past_insert, has_reported, awaits_cause) = (false, false, false);
+            let reason = RollbackReason::Requested;
+            transaction.early = Some(Early { marker, number, is_past_insert, has_reported, awaits_cause, reason });
+            cx.out.push(Action::HoldLocal { id });
+        }
+        match marker {
+            EarlyMarker::Joined => self.respond_enlisted(cx, caller.request, id, name),
+            EarlyMarker::Within => self.respond(cx, caller.request, Ok(Response::Opening(self.within(id)))),
+        }
+        Ok(())
+    }
+
+    fn may_enlist_early(
+        &self,
+        caller: &Caller,
+        (id, party): (GlobalId, u32),
+        name: &ResourceName,
+        marker: EarlyMarker,
+    ) -> Result<(), RequestRefused> {
+        let (transaction, name) = (&self.transactions[&id], name.clone());
+        if party != OWNER {
+            return Err(RequestRefused::WithinOfDependent { name });
+        }
+        if !transaction.is_led_by(caller.connection) {
+            return Err(self.not_owner(id, caller.connection));
+        }
+        if transaction.last.as_ref() == Some(&name) {
+            let joined = transaction.early.as_ref().map_or(EarlyMarker::Joined, |early| early.marker);
+            return if joined == marker { Ok(()) } else { Err(RequestRefused::JoinedAndWithin { name }) };
+        }
+        let Some(attachment) = self.attachments.get(&name) else {
+            return Err(RequestRefused::UnknownResource { name });
+        };
+        if !attachment.resource.kind.is_last_resource() {
+            return Err(RequestRefused::NotForWithin { name, kind: attachment.resource.kind });
+        }
+        if marker == EarlyMarker::Within && attachment.resource.schema.contains(SPECIAL_CHARACTERS) {
+            return Err(RequestRefused::SchemaNotForWithin { name });
+        }
+        if attachment.checks.numbers.len() >= EARLY_MARKERS_MAX {
+            return Err(RequestRefused::TooManyMarkers { name, limit: EARLY_MARKERS_MAX });
+        }
+        self.may_join(id, &name).map(drop)
+    }
+
+    pub(super) fn within(&self, id: GlobalId) -> Box<Within> {
+        let transaction = &self.transactions[&id];
+        let (name, early) = transaction.last.as_ref().zip(transaction.early.as_ref()).expect("it has an early marker");
+        Box::new(Within { id, resource: self.attachments[name].resource.clone(), number: early.number })
+    }
+
+    /// Handles the check that a prepare has waited for (P126).
+    pub(super) fn checked_for_prepare(&mut self, cx: &mut Context<'_>, id: GlobalId, found: MarkerState) {
+        let transaction = self.transactions.get_mut(&id).expect("the caller found it");
+        transaction.early_mut().is_past_insert = true;
+        match found {
+            MarkerState::Open => self.request_votes(cx, id),
+            _ if is(Mutant::PreparesUnchecked) => self.request_votes(cx, id),
+            MarkerState::Stored => self.release(cx, id, Outcome::Committed),
+            MarkerState::Absent => {
+                let name = transaction.last.clone().expect("it has an early marker");
+                let (committers, deadline) = (std::mem::take(&mut transaction.committers), transaction.deadline);
+                transaction.early_mut().awaits_cause = true;
+                self.respond_all(cx, committers, &Err(RequestRefused::MarkerAbsent { id, name }));
+                self.hold(cx, id, RollbackReason::Fenced, None);
+                self.timers.set(deadline, Timer::Deadline(id));
+            }
+        }
+    }
+
+    /// Rolls back, but keeps the messages locked until a check shows whether the rows were stored (P128).
+    pub(super) fn hold(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: GlobalId,
+        reason: RollbackReason,
+        blame: Option<CountedBlame>,
+    ) {
+        cx.out.push(Action::CloseLocal { id, reason: reason.clone() });
+        for waiting in self.leave_queues(id) {
+            self.respond(cx, waiting, Err(RequestRefused::RolledBack { id, reason: reason.clone() }));
+        }
+        let transaction = self.transactions.get_mut(&id).expect("the caller found it");
+        (transaction.phase, transaction.blame) = (Phase::Holding, blame);
+        transaction.early_mut().reason = reason.clone();
+        let awaits_cause = transaction.early_mut().awaits_cause;
+        // A prepare does not wait for the check, because its client keeps the marker open until the response.
+        let committers = std::mem::take(&mut transaction.committers);
+        self.respond_all(cx, committers, &Ok(Response::Outcome(KnownOutcome::RolledBack(reason))));
+        if !awaits_cause {
+            self.check_now(cx, id);
+        }
+    }
+
+    /// Ends the wait for the cause of an absent marker. Without one, later statements may have committed by themselves,
+    /// so the messages must not return (P129).
+    pub(super) fn cause_named(&mut self, cx: &mut Context<'_>, id: GlobalId, blame: Option<CountedBlame>) {
+        let transaction = self.transactions.get_mut(&id).expect("the caller found it");
+        if std::mem::take(&mut transaction.early_mut().awaits_cause) {
+            let error = "the database's transaction had ended before the prepare; rows that were written after its end \
+                         may be stored";
+            transaction.blame = blame.or_else(|| Some(CountedBlame::Reject { error: error.to_owned() }));
+            self.check_now(cx, id);
+        } else if let Some(CountedBlame::Reject { .. }) = blame {
+            transaction.blame = blame;
+        }
+    }
+
+    /// Ends a rollback once the fate of its marker is known.
+    pub(super) fn release(&mut self, cx: &mut Context<'_>, id: GlobalId, marker: Outcome) {
+        let transaction = self.transactions.get_mut(&id).expect("the caller found it");
+        let (mut reason, mut blame) = (transaction.early_mut().reason.clone(), transaction.blame.take());
+        if marker == Outcome::Committed && !is(Mutant::ReturnsStored) {
+            let resource = transaction.last.clone().expect("it has an early marker");
+            self.attachments.get_mut(&resource).expect("it is in use").markers.due = true;
+            reason = RollbackReason::RowsStored { resource: resource.to_string() };
+            blame = Some(CountedBlame::Reject { error: reason.to_string() });
+        }
+        self.discard(cx, id, reason, blame);
+    }
+
+    /// Handles the owner's request for a rollback, which is only its blame. Unless the request is `ahead`, the response
+    /// waits for the check.
+    pub(super) fn rollback_early(
+        &mut self,
+        cx: &mut Context<'_>,
+        (request, id): (RequestId, GlobalId),
+        blame: Option<CountedBlame>,
+        is_ahead: bool,
+    ) {
+        let transaction = self.transactions.get_mut(&id).expect("the caller found it");
+        match transaction.phase {
+            Phase::Active | Phase::Preparing => {
+                transaction.early_mut().is_past_insert = true;
+                self.hold(cx, id, RollbackReason::Requested, blame);
+            }
+            Phase::Holding => self.cause_named(cx, id, blame),
+            Phase::Deciding | Phase::Delegating | Phase::Delegated | Phase::InDoubt => {
+                (transaction.blame, transaction.early_mut().has_reported) = (blame, true);
+            }
+            Phase::Concluding { .. } | Phase::Ending { .. } => {}
+        }
+        self.await_outcome(cx, request, id, is_ahead);
+    }
+
+    /// Handles the owner's report at the end of `within`, which only asks for the outcome (P127).
+    pub(super) fn report_within(&mut self, cx: &mut Context<'_>, request: RequestId, id: GlobalId) {
+        self.assume_blame(cx, id);
+        self.await_outcome(cx, request, id, false);
+    }
+
+    /// Sets the blame for a database's rollback that the client has not explained.
+    fn assume_blame(&mut self, cx: &Context<'_>, id: GlobalId) {
+        let has_outage = self.has_outage(cx.now, id);
+        let transaction = self.transactions.get_mut(&id).expect("the caller found it");
+        if !std::mem::replace(&mut transaction.early_mut().has_reported, true) && !has_outage {
+            let error = "the database's transaction did not commit after the prepare".to_owned();
+            transaction.blame = Some(CountedBlame::Unknown { error });
+        }
+    }
+
+    fn await_outcome(&mut self, cx: &mut Context<'_>, request: RequestId, id: GlobalId, is_ahead: bool) {
+        let transaction = self.transactions.get_mut(&id).expect("the caller found it");
+        let (phase, is_fenced) = (transaction.phase, transaction.fence.is_rolled_back);
+        let undecided = KnownOutcome::Undecided(transaction.state());
+        if is_ahead || transaction.committers.len() >= WAITING_FOR_ONE_MAX {
+            let known = transaction.held_for().map_or(undecided, KnownOutcome::RolledBack);
+            self.respond(cx, request, Ok(Response::Outcome(known)));
+        } else {
+            transaction.committers.push(request);
+            self.timers.set(cx.now.after(OPEN_AWAITED_FOR), Timer::Open(id));
+        }
+        match phase {
+            Phase::Delegated | Phase::InDoubt if is_fenced || is(Mutant::BelievesRollback) && !is_ahead => {
+                self.conclude(cx, id, Outcome::RolledBack, false);
+            }
+            Phase::Delegated | Phase::InDoubt | Phase::Holding => self.check_now(cx, id),
+            _ => {}
+        }
+    }
+
+    /// Answers the requests that have waited too long for the end of the database's transaction. The application may be
+    /// waiting for this answer before it ends that transaction.
+    pub(super) fn open_is_late(&mut self, cx: &mut Context<'_>, id: GlobalId) {
+        let Some(transaction) = self.transactions.get_mut(&id).filter(|found| !found.committers.is_empty()) else {
+            return;
+        };
+        let resource = transaction.last.clone().expect("it has an early marker");
+        let response = match (transaction.phase, transaction.held_for(), transaction.fence.is_open) {
+            (Phase::Holding | Phase::Delegated | Phase::InDoubt, rolled_back, true) => {
+                Response::DatabaseOpen { resource, rolled_back }
+            }
+            (_, Some(reason), false) => Response::Outcome(KnownOutcome::RolledBack(reason)),
+            _ => return self.timers.set(cx.now.after(OPEN_AWAITED_FOR), Timer::Open(id)),
+        };
+        let committers = std::mem::take(&mut transaction.committers);
+        self.respond_all(cx, committers, &Ok(response));
+    }
+
+    /// Tells those who wait for a held rollback that it has rolled back, because its database cannot be checked now.
+    pub(super) fn hold_is_stuck(&mut self, cx: &mut Context<'_>, id: GlobalId, failure: &CallFailed) {
+        let transaction = self.transactions.get_mut(&id).expect("the caller found it");
+        let reason = transaction.early_mut().reason.clone();
+        let requests = transaction.committers.drain(..).chain(transaction.watchers.drain(..)).collect();
+        self.respond_all(cx, requests, &Ok(Response::Outcome(KnownOutcome::RolledBack(reason))));
+        self.database_unavailable(cx, id, failure);
+    }
+
+    /// Handles a fence that has rolled back. Returns whether the conclusion waits for the blame of the client (P127).
+    pub(super) fn awaits_blame(&mut self, cx: &mut Context<'_>, id: GlobalId) -> bool {
+        let transaction = self.transactions.get_mut(&id).expect("the caller found it");
+        let is_awaited =
+            transaction.connection.is_some() && transaction.early.as_ref().is_some_and(|it| !it.has_reported);
+        if is_awaited {
+            transaction.fence.is_rolled_back = true;
+            self.timers.set(cx.now.after(BLAME_AWAITED_FOR), Timer::Blame(id));
+        }
+        is_awaited
+    }
+
+    pub(super) fn blame_is_late(&mut self, cx: &mut Context<'_>, id: GlobalId) {
+        let Some(transaction) = self.transactions.get(&id) else { return };
+        if matches!(transaction.phase, Phase::Delegated | Phase::InDoubt) {
+            if transaction.connection.is_some() {
+                self.assume_blame(cx, id);
+            }
+            self.conclude(cx, id, Outcome::RolledBack, false);
+        }
+    }
+}

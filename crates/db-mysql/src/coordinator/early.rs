@@ -1,0 +1,43 @@
+//! Early markers at MariaDB and MySQL. A marker is open if only READ UNCOMMITTED sees it (P125).
+
+use std::collections::BTreeSet;
+
+use handfast_db::{WithinSql, insert_marker, marker_states};
+use handfast_protocol::{GlobalId, MarkerState, Resource};
+use mysql_async::prelude::Queryable;
+
+use super::failure::Failure;
+use super::session::Session;
+use crate::tables::Tables;
+
+/// Outside a transaction, the savepoint is gone before its release, so the marker is not inserted.
+pub fn within_sql(resource: &Resource, id: GlobalId) -> WithinSql {
+    let tables = Tables::of(resource);
+    let insert = insert_marker((&tables.outcome, &tables.resource), resource, &format!("X'{}'", id.to_gtrid()), "");
+    let opening = vec!["SAVEPOINT handfast".to_owned(), "RELEASE SAVEPOINT handfast".to_owned(), insert];
+    WithinSql { opening, closing: Vec::new() }
+}
+
+pub async fn inspect(
+    session: &mut Session,
+    resource: &Resource,
+    ids: &[GlobalId],
+) -> Result<Vec<MarkerState>, Failure> {
+    let select = Tables::of(resource).select_stored(ids);
+    // The level lasts for the next statement.
+    session.conn.query_drop("SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED").await?;
+    let open = read(session, &select).await?;
+    let stored = read(session, &select).await?;
+    let states = marker_states(ids, &open, &stored);
+    // A replica or another database would lack the rows as well.
+    if states.contains(&MarkerState::Absent) {
+        session.check_resource(resource).await?;
+        session.check_writable().await?;
+    }
+    Ok(states)
+}
+
+async fn read(session: &mut Session, select: &str) -> Result<BTreeSet<GlobalId>, Failure> {
+    let gtrids: Vec<Vec<u8>> = session.conn.query(select).await?;
+    Ok(gtrids.iter().filter_map(|gtrid| GlobalId::from_bytes(gtrid)).collect())
+}

@@ -1,0 +1,80 @@
+//! Early markers at SQLite. An invisible marker may be open for as long as the same writer holds the write lock (P125).
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use handfast_db::{WithinSql, insert_marker, marker_states};
+use handfast_protocol::marker::{COMMITTED, OUTCOME_TABLE, RESOURCE_TABLE};
+use handfast_protocol::{GlobalId, MarkerState, Resource};
+use rusqlite::{Connection, ErrorCode, OptionalExtension, TransactionBehavior};
+
+use super::database_file::DatabaseFile;
+use super::failure::Failure;
+use super::tables::SELECT_OUTCOME;
+use crate::limits::{WRITER_AWAITED_FOR, WRITER_POLLED_EVERY};
+
+/// The prepare cannot tell whose write lock it meets, so the closing SQL fails if the marker is gone.
+pub fn within_sql(resource: &Resource, id: GlobalId) -> WithinSql {
+    let gtrid = format!("X'{}'", id.to_gtrid());
+    let closing = format!(
+        "INSERT INTO {OUTCOME_TABLE} (gtrid, outcome) SELECT {gtrid}, NULL WHERE NOT EXISTS \
+         (SELECT 1 FROM {OUTCOME_TABLE} WHERE gtrid = {gtrid} AND outcome = '{COMMITTED}')"
+    );
+    let opening = insert_marker((OUTCOME_TABLE, RESOURCE_TABLE), resource, &gtrid, "");
+    WithinSql { opening: vec![opening], closing: vec![closing] }
+}
+
+/// Unless it `is_prompt`, it watches the lock for a moment. On a busy database, every absent marker would look open.
+pub fn inspect(
+    file: &mut DatabaseFile,
+    resource: &Resource,
+    ids: &[GlobalId],
+    is_prompt: bool,
+) -> Result<Vec<MarkerState>, Failure> {
+    file.check_resource(resource)?;
+    let connection = &mut file.connection;
+    let stored = read_stored(connection, ids)?;
+    if ids.iter().all(|id| stored.contains(id)) {
+        return Ok(vec![MarkerState::Stored; ids.len()]);
+    }
+    // Markers that are already stored do not wait for the writer of the others.
+    let wait = if is_prompt || !stored.is_empty() { Duration::ZERO } else { WRITER_AWAITED_FOR };
+    let open = if has_writer_ended(connection, wait)? { BTreeSet::new() } else { ids.iter().copied().collect() };
+    Ok(marker_states(ids, &open, &read_stored(connection, ids)?))
+}
+
+/// Whether the write lock has been free, or someone has committed, since this call began.
+fn has_writer_ended(connection: &mut Connection, wait: Duration) -> Result<bool, Failure> {
+    let version = |connection: &Connection| connection.query_row("PRAGMA data_version", [], |row| row.get::<_, i64>(0));
+    let (first, began) = (version(connection)?, Instant::now());
+    while is_locked(connection)? && version(connection)? == first {
+        if began.elapsed() >= wait {
+            return Ok(false);
+        }
+        std::thread::sleep(WRITER_POLLED_EVERY);
+    }
+    Ok(true)
+}
+
+fn is_locked(connection: &mut Connection) -> Result<bool, Failure> {
+    connection.busy_timeout(Duration::ZERO)?;
+    let taken = connection.transaction_with_behavior(TransactionBehavior::Immediate).map(drop);
+    connection.busy_timeout(handfast_db::limits::LOCK_TIMEOUT)?;
+    match taken {
+        Ok(()) => Ok(false),
+        Err(error) if error.sqlite_error_code() == Some(ErrorCode::DatabaseBusy) => Ok(true),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Reads all rows in one snapshot.
+fn read_stored(connection: &mut Connection, ids: &[GlobalId]) -> Result<BTreeSet<GlobalId>, Failure> {
+    let snapshot = connection.transaction()?;
+    let mut select = snapshot.prepare_cached(SELECT_OUTCOME)?;
+    let mut stored = BTreeSet::new();
+    for id in ids {
+        let outcome: Option<String> = select.query_row([id.to_bytes().as_slice()], |row| row.get(0)).optional()?;
+        stored.extend((outcome.as_deref() == Some(COMMITTED)).then_some(*id));
+    }
+    Ok(stored)
+}

@@ -1,0 +1,53 @@
+//! Marker rows that are inserted before the work: the SQL that runs in an application's transaction, and what the
+//! drivers share to check such rows (P125).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use handfast_protocol::marker::{COMMITTED, ROLLED_BACK};
+use handfast_protocol::{GlobalId, MarkerState, Outcome, Resource};
+
+/// The statements that a client runs in order, through any framework. Each is a single statement without parameters or
+/// results, and has no character that a framework could take for a parameter.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct WithinSql {
+    /// Runs before the work, and inserts the marker row.
+    pub opening: Vec<String>,
+    /// Runs after the prepare.
+    pub closing: Vec<String>,
+}
+
+/// SQL that inserts the marker row. In another database, or unless `also` holds, the outcome is null and is refused.
+pub fn insert_marker((outcome, identity): (&str, &str), resource: &Resource, gtrid: &str, also: &str) -> String {
+    format!(
+        "INSERT INTO {outcome} (gtrid, outcome) \
+         VALUES ({gtrid}, (SELECT '{COMMITTED}' FROM {identity} WHERE resource_id = '{}'{also}))",
+        resource.id
+    )
+}
+
+/// Combines a test for "open" with a later read of the rows. A row that was read is stored, even if its transaction had
+/// yet to release its locks, so the markers of one commit are all found at once.
+pub fn marker_states(ids: &[GlobalId], open: &BTreeSet<GlobalId>, stored: &BTreeSet<GlobalId>) -> Vec<MarkerState> {
+    let state = |id| match (stored.contains(id), open.contains(id)) {
+        (true, _) => MarkerState::Stored,
+        (false, true) => MarkerState::Open,
+        (false, false) => MarkerState::Absent,
+    };
+    ids.iter().map(state).collect()
+}
+
+/// Reads the `outcome` column of a marker row. The error is the text that was found.
+pub fn read_outcome(text: &str) -> Result<Outcome, String> {
+    match text {
+        COMMITTED => Ok(Outcome::Committed),
+        ROLLED_BACK => Ok(Outcome::RolledBack),
+        other => Err(other.to_owned()),
+    }
+}
+
+/// Puts the rows of a fence, each a gtrid and an outcome, into the order of `ids`.
+pub fn fenced_outcomes(ids: &[GlobalId], rows: Vec<(Vec<u8>, String)>) -> Result<Vec<Outcome>, String> {
+    let rows: BTreeMap<Vec<u8>, String> = rows.into_iter().collect();
+    let outcome = |id: &GlobalId| read_outcome(rows.get(id.to_bytes().as_slice()).ok_or("no row")?);
+    ids.iter().map(outcome).collect()
+}

@@ -1,0 +1,123 @@
+//! The routes that add a resource to a transaction: a participant, or a database whose transaction the program owns.
+
+use axum::Json;
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode};
+use handfast_client::{Blame, EnlistError, RefusalCode, WithinError};
+use handfast_protocol::{ResourceKind, ResourceName};
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+
+use super::caller::Caller;
+use super::openapi::{ErrorResponses, TransactionHeaders};
+use super::parameters::{Parameters, TransactionInPath};
+use super::transaction_table::{InUse, not_open};
+use super::{Gateway, Problem};
+
+#[derive(Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub struct EnlistQuery {
+    /// The name under which the participant or the database is registered.
+    resource: Option<String>,
+}
+
+/// A resource's part of a transaction.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct Enlisted {
+    /// For a participant: the name to pass in your requests to it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    branch: Option<String>,
+    /// For a database: the statements to run in your transaction there, in order, before your first write.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    sql: Option<Vec<String>>,
+}
+
+/// The last step before the database's commit.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct Prepared {
+    /// The statements to run in your transaction at the database, in order, before its COMMIT.
+    sql: Vec<String>,
+}
+
+/// Enlists a participant or a database. A repetition has the same response; for a database, only before any other request.
+#[utoipa::path(
+    post, path = "/transactions/{id}/enlist", tag = "transactions", operation_id = "enlist",
+    params(TransactionInPath, EnlistQuery, TransactionHeaders),
+    responses(
+        (status = OK, description = "The resource is enlisted", body = Enlisted),
+        ErrorResponses,
+    ),
+)]
+pub async fn enlist(
+    State(gateway): State<Gateway>,
+    caller: Caller,
+    TransactionInPath(id): TransactionInPath,
+    Parameters(query): Parameters<EnlistQuery>,
+    headers: HeaderMap,
+) -> Result<Json<Enlisted>, Problem> {
+    gateway.transactions.named(&headers, Some(id), caller.user())?;
+    let name = query.resource.ok_or_else(|| Problem::malformed("specify the resource, as in ?resource=shop"))?;
+    let name = ResourceName::new(name).map_err(|error| Problem::malformed(error.to_string()))?;
+    let mut in_use = gateway.transactions.take(id, caller.user()).map_err(|reason| not_open(id, reason))?;
+    let registered = in_use.client().resource(name.as_str()).await?;
+    if registered.is_some_and(|view| ResourceKind::is_database(view.resource.kind)) {
+        return Ok(Json(Enlisted { branch: None, sql: Some(enlist_database(in_use, name).await?) }));
+    }
+    let branch = in_use.transaction().enlist(name.as_str()).await;
+    in_use.put_back();
+    branch.map(|branch| Json(Enlisted { branch: Some(branch), sql: None })).map_err(|error| match error {
+        EnlistError::Request(error) => error.into(),
+        EnlistError::RollbackOnly(_) => Problem::new(StatusCode::CONFLICT, RefusalCode::RolledBack, error.to_string()),
+        error => Problem::malformed(error.to_string()),
+    })
+}
+
+async fn enlist_database(mut in_use: InUse<'_>, name: ResourceName) -> Result<Vec<String>, Problem> {
+    let opening = match in_use.opening(&name) {
+        Some(sql) => Ok(sql),
+        None => in_use.transaction().opening_sql(name.as_str()).await,
+    };
+    match &opening {
+        Ok(sql) => in_use.put_back_enlisted(name, sql.clone()),
+        // The program repeats its database's transaction, and would repeat its sends with it.
+        Err(WithinError::RollbackOnly(_)) => in_use.end().0.rollback(Blame::None).await.map(drop)?,
+        Err(_) => in_use.put_back(),
+    }
+    Ok(opening?)
+}
+
+/// Ends the queue work of a transaction with a database, whose commit then decides. A repetition has the same response.
+#[utoipa::path(
+    post, path = "/transactions/{id}/prepare", tag = "transactions", operation_id = "prepare",
+    params(TransactionInPath, TransactionHeaders),
+    responses(
+        (status = OK, description = "The transaction commits if the database does", body = Prepared),
+        ErrorResponses,
+    ),
+)]
+pub async fn prepare(
+    State(gateway): State<Gateway>,
+    caller: Caller,
+    TransactionInPath(id): TransactionInPath,
+    headers: HeaderMap,
+) -> Result<Json<Prepared>, Problem> {
+    gateway.transactions.named(&headers, Some(id), caller.user())?;
+    let mut in_use = gateway.transactions.take(id, caller.user()).map_err(|reason| not_open(id, reason))?;
+    let transaction = in_use.transaction();
+    let was_prepared = transaction.is_prepared();
+    let closing = transaction.closing_sql().await;
+    if closing.is_ok() && !was_prepared {
+        gateway.transactions.keep_until_decided(id, transaction.in_doubt());
+    }
+    in_use.put_back();
+    Ok(Json(Prepared { sql: closing? }))
+}
+
+impl From<WithinError> for Problem {
+    fn from(error: WithinError) -> Problem {
+        match error {
+            WithinError::Request(error) => error.into(),
+            error => Problem::new(StatusCode::CONFLICT, RefusalCode::RolledBack, error.to_string()),
+        }
+    }
+}
