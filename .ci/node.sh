@@ -1,7 +1,8 @@
 #!/bin/sh
 # Checks the Node client: compiles it strictly, and runs ESLint, the tests, the conformance suite and a few kills.
 #
-# With HANDFAST_NIGHTLY, the crash test is long, and the guide's example runs with the packed package in a new project.
+# With HANDFAST_NIGHTLY, the crash test is long, the guide's example runs with the packed package in a new project, and
+# test/nightly runs with more ORMs and Jest.
 set -eu
 . "$(dirname -- "$0")/clients.sh"
 
@@ -29,6 +30,16 @@ lint() {
     npm run lint && touch "$1"
 }
 
+# These are no devDependencies, because they would make `npm ci` take minutes.
+install_frameworks() {
+    npm install --no-save prisma@7 @prisma/client@7 @prisma/adapter-pg@7 drizzle-orm@0.45 kysely@0.28 typeorm@1 \
+        sequelize@6 postgres@4 jest@30
+    # Prisma would download the engine for migrations, which generating a client does not need.
+    CHECKPOINT_DISABLE=1 PRISMA_SCHEMA_ENGINE_BINARY=/bin/false npm exec -- \
+        prisma generate --schema test/nightly/schema.prisma
+    node node_modules/typescript-7/bin/tsc --project tsconfig.nightly.json
+}
+
 guide() (
     mkdir "$scratch/shop"
     npm pack --pack-destination "$scratch/shop"
@@ -43,6 +54,7 @@ rm -rf build dist
 npm ci
 npm run build
 npm run build:tests
+[ -z "${HANDFAST_NIGHTLY:-}" ] || install_frameworks
 sqlite=$(node --print 'require("better-sqlite3/package.json").version')
 abi=$(node --print 'process.arch + "-" + process.versions.modules')
 addon=$(cached "better-sqlite3-$sqlite-$abi.node" compile_sqlite)
@@ -51,9 +63,11 @@ install_addon
 start_conformance --driver "node '$PWD/build/conformance/driver.js'"
 # ESLint takes longer than all compilers, so it does not run again on the files that it has passed.
 # shellcheck disable=SC2046
-cached "linted-$(digest ./*.js ./*.json examples/* $(find conformance scripts src test -type f | sort))" lint >/dev/null
+sources=$(digest ./*.js ./*.json examples/* $(find conformance scripts src test -type f | sort))
+cached "linted-$sources${HANDFAST_NIGHTLY:+-nightly}" lint >/dev/null
 finish_conformance
 npm test
+[ -z "${HANDFAST_NIGHTLY:-}" ] || node --test build/test/nightly/*.test.js
 "$checkout/tests/compatibility/e60f778f/check" node node "$PWD/build/test/e60f778f.js"
 [ -z "${HANDFAST_NIGHTLY:-}" ] || guide
 crash_test "node '$PWD/build/test/crash-worker.js'" build/crash-test

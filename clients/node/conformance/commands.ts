@@ -1,7 +1,8 @@
 // The commands of the driver protocol, which clients/conformance/README.md describes.
 import * as handfast from "../src/index.js";
 import { close, execute, open, type Connection } from "../test/databases.js";
-import { databaseErrors, describe, ifGiven, keysOf, messagesOf, present, type Command } from "./values.js";
+import { ApplicationError, databaseErrors, describe, ifGiven, keysOf, messagesOf, present } from "./values.js";
+import type { Command } from "./values.js";
 
 const CAPABILITIES = [
   ...["postgres", "mysql", "sqlite", "cancellation"],
@@ -13,6 +14,8 @@ const objects = new Map<string, object>();
 const joined = new Map<string, Connection>();
 const received = new Map<string, handfast.Received>();
 const inDoubt = new Map<string, handfast.Unknown>();
+/** Ends the waiting body of a transaction, with an error if one is given, and returns what its `within` does. */
+const bodies = new Map<string, (error?: unknown) => Promise<unknown>>();
 export const errors = new Map<number, unknown>();
 export const running = new Map<number, AbortController>();
 let connections = 0;
@@ -30,6 +33,50 @@ const transaction = ({ on }: Command) => found(objects, on) as handfast.Transact
 const queues = (command: Command) =>
   ifGiven(command.server, (name) => transaction(command).queues(name)) ?? transaction(command);
 const keep = (command: Command, object: object): void => void objects.set(command.name, object);
+
+const errorOf = ({ command, text }: Command): unknown => errors.get(command) ?? new ApplicationError(text);
+
+async function run(db: Connection, sql: string, ...values: unknown[]): Promise<void> {
+  await execute(db, sql, ...values).catch((error: unknown) => {
+    databaseErrors.add(error as object);
+    throw error;
+  });
+}
+
+/** Keeps the error of an end whose outcome is unknown, for `ask_again`. */
+async function end(command: Command, ending: Promise<void>): Promise<void> {
+  await ending.catch((error: unknown) => {
+    if (error instanceof handfast.Unknown) {
+      inDoubt.set(command.on, error);
+    }
+    throw error;
+  });
+}
+
+/** Resolves when the body has started. */
+function enter(command: Command): Promise<void> {
+  const target = found(objects, command.on) as handfast.Handfast | handfast.Transaction;
+  const db = found(objects, command.connection ?? "") as Connection;
+  const name = target instanceof handfast.Handfast ? command.name : command.on;
+  return new Promise((started, failed) => {
+    const body = async (tx: handfast.Transaction): Promise<void> => {
+      objects.set(name, tx);
+      const error = await new Promise((leave) => {
+        bodies.set(name, (given) => {
+          bodies.delete(name);
+          leave(given);
+          return result;
+        });
+        started();
+      });
+      if (error) {
+        throw error as Error;
+      }
+    };
+    const result = target.within(command.resource, (sql) => command.execute ?? run(db, sql), body);
+    result.catch(failed);
+  });
+}
 
 function remember(messages: (handfast.Received | null)[]): object {
   const arrived = messages.filter((message) => message !== null);
@@ -110,8 +157,11 @@ export const COMMANDS: Record<string, (command: Command, signal: AbortSignal) =>
   send,
   receive,
   request,
+  enter,
+  leave: (command) => bodies.get(command.on)?.("text" in command ? errorOf(command) : undefined),
   hello: () => ({ client: "node", capabilities: CAPABILITIES }),
   async reset() {
+    await Promise.allSettled([...bodies.values()].map((leave) => leave(new ApplicationError("reset"))));
     const all = [...objects.values()];
     const isTransaction = (object: object): boolean => object instanceof handfast.Transaction;
     await Promise.allSettled(all.filter(isTransaction).map(closeObject));
@@ -127,19 +177,12 @@ export const COMMANDS: Record<string, (command: Command, signal: AbortSignal) =>
 
   begin: (command) => { keep(command, client(command).begin({ timeout: command.timeout_ms })); },
   async commit(command) {
-    try {
-      await transaction(command).commit();
-    } catch (error) {
-      if (error instanceof handfast.Unknown) {
-        inDoubt.set(command.on, error);
-      }
-      throw error;
-    }
+    await end(command, transaction(command).commit());
     return { transaction: transaction(command).id };
   },
   rollback: (command) =>
     transaction(command).rollback(ifGiven(command.blame, (blame) => ({ blame, reason: command.text }))),
-  abandon: (command) => transaction(command).abandon(errors.get(command.command) ?? new Error(command.text)),
+  abandon: (command) => end(command, transaction(command).abandon(errorOf(command))),
   outcome: async (command) => ({ state: (await client(command).outcome(command.transaction)).state }),
   ask_again: async (command) => ({ state: (await found(inDoubt, command.on).askAgain()).state }),
   enlist: async (command) => ({ branch: await transaction(command).enlist(command.resource) }),
@@ -204,17 +247,15 @@ export const COMMANDS: Record<string, (command: Command, signal: AbortSignal) =>
   },
   async join(command) {
     const connection = found(objects, command.connection ?? "") as Connection;
-    joined.set(`${command.on} ${command.resource}`, await transaction(command).join(command.resource, connection));
+    const { on, resource, isolation } = command;
+    joined.set(`${on} ${resource}`, await transaction(command).join(resource, connection, { isolation }));
   },
   async execute({ on, connection, resource, sql, value }) {
     const db = connection ? found(joined, `${on} ${resource}`) : (found(objects, on) as Connection);
-    await execute(db, sql, ...(value === undefined ? [] : [value])).catch((error: unknown) => {
-      databaseErrors.add(error as object);
-      throw error;
-    });
+    await run(db, sql, ...(value === undefined ? [] : [value]));
   },
   end_connection({ on, by }) {
     const db = found(objects, on) as Connection;
-    return by === "close" ? close(db) : execute(db, by);
+    return by === "close" ? close(db) : run(db, by);
   },
 };

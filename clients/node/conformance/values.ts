@@ -24,6 +24,8 @@ export type Command = {
   blame?: "message" | "reject";
   acknowledge?: handfast.AcknowledgeEvent[];
   where?: string[];
+  isolation?: handfast.JoinOptions["isolation"];
+  execute?: "nothing";
 } & Record<"op" | "on" | "name" | "queue" | "message" | "text" | "transaction" | "token" | "topic", string> &
   Record<"producer" | "resource" | "sql" | "by", string> &
   Partial<
@@ -38,8 +40,12 @@ export type Command = {
 /** The errors that statements have thrown. */
 export const databaseErrors = new WeakSet<object>();
 
+/** An error that the suite makes the application throw. */
+export class ApplicationError extends Error {}
+
 /** The first match counts. */
 const KINDS: [abstract new (...given: never[]) => Error, string][] = [
+  [ApplicationError, "application"],
   [handfast.Refused, "refused"],
   [handfast.Unreachable, "unreachable"],
   [handfast.RequestError, "lost"],
@@ -108,9 +114,9 @@ export function keysOf(command: Command): handfast.ProtectOptions {
 }
 
 export function describe(message: handfast.Received): Json {
-  const { id, label, priority, key, attempts, abandoned, topic, deadLetter: dead } = message;
+  const { id, label, priority, key, attempts, abandoned, deliveries, redelivered, topic, deadLetter: dead } = message;
   return {
-    ...{ id, label, priority, key, attempts, abandoned, topic },
+    ...{ id, label, priority, key, attempts, abandoned, deliveries, redelivered, topic },
     body: message.body.toString("base64"),
     correlation_id: message.correlationId.toString("base64"),
     response_queue: message.responseQueue,

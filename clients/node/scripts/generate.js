@@ -1,4 +1,5 @@
 // Converts the databases' recipes and the package's version into TypeScript, so that neither is retyped here.
+// Also marks the directory of the CommonJS copy.
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { URL } from "node:url";
 
@@ -30,15 +31,17 @@ function parseRecipe(path) {
   return recipe;
 }
 
-function write(name, text) {
-  const directory = new URL("../src/generated/", import.meta.url);
-  mkdirSync(directory, { recursive: true });
-  writeFileSync(new URL(name, directory), HEADER + text);
+function write(path, text) {
+  const file = new URL(`../${path}`, import.meta.url);
+  mkdirSync(new URL(".", file), { recursive: true });
+  writeFileSync(file, text);
 }
 
 const recipes = ["postgres", "mysql", "sqlite"].map((name) => {
   const recipe = parseRecipe(`crates/db-${name}/recipe.toml`);
   return `export const ${name.toUpperCase()} = ${JSON.stringify(recipe, null, 2)};\n`;
 });
-write("recipes.ts", recipes.join(""));
-write("version.ts", `export const VERSION = "${JSON.parse(read("clients/node/package.json")).version}";\n`);
+const { version } = JSON.parse(read("clients/node/package.json"));
+write("src/generated/recipes.ts", HEADER + recipes.join(""));
+write("src/generated/version.ts", `${HEADER}export const VERSION = "${version}";\n`);
+write("dist/commonjs/package.json", '{ "type": "commonjs" }\n');

@@ -17,7 +17,9 @@ import { asOnce, Sender, type ClientSendOptions } from "./sender.js";
 import { asSettings, type QueueSettings } from "./settings.js";
 import { TemporaryQueue } from "./temporary.js";
 import { askOutcome } from "./transactions/ending.js";
-import { begin, Dependent, transact, type Transaction, type TransactionOptions } from "./transactions/transaction.js";
+import { begin, Dependent, transact, transactWithin } from "./transactions/transaction.js";
+import type { Transaction, TransactionOptions } from "./transactions/transaction.js";
+import type { Execute } from "./transactions/within.js";
 import { TIMEOUT, Work, type ReceiveOptions } from "./transactions/work.js";
 
 const DEFAULT_SERVER = "http://127.0.0.1:1801";
@@ -68,6 +70,19 @@ export class Handfast extends Administration {
    */
   transaction<T>(run: (tx: Transaction) => T | Promise<T>, options: TransactionOptions = {}): Promise<T> {
     return transact(this.#server, run, options);
+  }
+
+  /**
+   * Runs `body` in a new transaction, which takes effect if the open transaction of the registered database `name`
+   * commits. `execute` runs a statement in that one. Returns the result of `body`, and does not wait for the outcome.
+   */
+  within<T>(
+    name: string,
+    execute: Execute,
+    body: (tx: Transaction) => T | PromiseLike<T>,
+    options: TransactionOptions = {},
+  ): Promise<T> {
+    return transactWithin(this.#server, name, execute, body, options);
   }
 
   /** Creates a transaction that the caller commits or rolls back. It begins with its first call. */

@@ -130,6 +130,13 @@ export class JoinError extends HandfastError {
   override name = "JoinError";
 }
 
+/** A resource has joined already. Unlike other failures to join, this can depend on the message. */
+export class RepeatedJoin extends JoinError {
+  constructor(name: string) {
+    super(`${name} has joined the transaction already; pass its connection on instead of joining again`);
+  }
+}
+
 /** The base class of the errors that mean that a transaction is not known to have committed. */
 export class NotCommitted extends HandfastError {
   override name = "NotCommitted";
@@ -149,7 +156,7 @@ export class RolledBack extends NotCommitted {
   override name = "RolledBack";
 }
 
-/** The application has committed, rolled back or closed a joined connection. Rows that it has committed remain. */
+/** The application has ended the database's transaction too early. Rows that it has committed remain. */
 export class EndedByProgram extends RolledBack {
   override name = "EndedByProgram";
 }
@@ -159,7 +166,7 @@ export class Heuristic extends NotCommitted {
   override name = "Heuristic";
 }
 
-/** The response to the commit was lost. Assume neither outcome, and call `askAgain`. */
+/** The commit's response was lost, or the database has not decided. Assume neither outcome, and call `askAgain`. */
 export class Unknown extends NotCommitted {
   override name = "Unknown";
   declare readonly id: string;
@@ -167,8 +174,9 @@ export class Unknown extends NotCommitted {
   received?: Received;
   readonly #ask: () => Promise<Outcome>;
 
-  constructor(id: string, ask: () => Promise<Outcome>) {
-    super(`the outcome of ${id} is not known yet; ask again, or run: handfast transaction show ${id}`, id);
+  constructor(id: string, ask: () => Promise<Outcome>, reason = "") {
+    const problem = `the outcome of ${id} is not known yet${reason && `: ${reason}`}`;
+    super(`${problem}; ask again, or run: handfast transaction show ${id}`, id);
     this.#ask = ask;
   }
 

@@ -3,7 +3,7 @@ export type { FilterOptions, PeekOptions, QueueQuery, SubscribeOptions } from ".
 export type { Bytes } from "./arguments.js";
 export { connect, Handfast, type ConnectOptions } from "./client.js";
 export { PrivateKey, PublicKey, TrustedKeys } from "./crypto/keys.js";
-export type { Joined } from "./databases/join.js";
+export type { Joined, JoinOptions } from "./databases/join.js";
 export {
   BadEncryption,
   BadSignature,
@@ -36,5 +36,6 @@ export type { QueueSettings } from "./settings.js";
 export { TemporaryQueue } from "./temporary.js";
 export { Dependent, Queues, Transaction } from "./transactions/transaction.js";
 export type { RollbackOptions, TransactionOptions } from "./transactions/transaction.js";
+export type { Execute } from "./transactions/within.js";
 export type { ReceiveOptions } from "./transactions/work.js";
 export type { KeyView, MembersView, PublicQueue, QueueView, SubscriptionView } from "./views.js";

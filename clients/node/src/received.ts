@@ -51,6 +51,10 @@ export class Received {
   readonly attempts: number;
   /** The number of deliveries that failed for an unknown reason, such as an exception or a timeout. */
   readonly abandoned: number;
+  /** How often the message has returned to its queue, for any reason. A restart of the server resets it. */
+  readonly deliveries: number;
+  /** Whether the message may have been delivered before. */
+  readonly redelivered: boolean;
   readonly sentAt: Date;
   readonly arrivedAt: Date;
   /** The time for which the message was scheduled. */
@@ -82,6 +86,8 @@ export class Received {
     this.key = answer.orderKey || null;
     this.attempts = answer.attempts;
     this.abandoned = answer.abandoned;
+    this.deliveries = answer.deliveries;
+    this.redelivered = answer.deliveries + answer.attempts + answer.abandoned > 0 || answer.maybeRedelivered;
     this.sentAt = new Date(answer.sentAtMs);
     this.arrivedAt = new Date(answer.arrivedAtMs);
     this.deliverAt = dateOf(answer.deliverAtMs);

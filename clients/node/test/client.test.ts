@@ -3,13 +3,17 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { randomUUID } from "node:crypto";
-import { after, beforeEach, test } from "node:test";
+import { once } from "node:events";
+import { connect as dial, createServer, type AddressInfo } from "node:net";
+import { after, beforeEach, test, type TestContext } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import { promisify } from "node:util";
 import { runInNewContext } from "node:vm";
 import Sqlite from "better-sqlite3";
+import createKnex from "knex";
 import mysql from "mysql2/promise";
 import pg from "pg";
+import Cursor from "pg-cursor";
 import { connect, PrivateKey, RefusalCode, RolledBack, type Received, type Transaction } from "../src/index.js";
 import { close, execute, open, type Connection } from "./databases.js";
 import { eventually, startServers } from "./servers.js";
@@ -196,7 +200,7 @@ test("transactions take turns at a SQLite file, on one connection or on several"
   const book = (source: Sqlite.Database) =>
     withOrder(async (tx) => {
       const db = await tx.join("sqlite", source);
-      db.transaction(() => db.exec(INSERT))();
+      db.transaction(function (this: Sqlite.Database) { this.exec(INSERT); }).call(db);
       await hf.queue(queue);
     });
   await Promise.all([sqlite, other, sqlite, other].map(book));
@@ -247,38 +251,144 @@ test("an error event of a joined connection fails the transaction, and counts ag
   await assertStored([[0, 0]], 0);
 });
 
-test("a rollback by other code between the marker row and the commit loses no message", async (t) => {
-  const interfere = async (tx: Transaction): Promise<void> => {
-    (await tx.join("sqlite", sqlite)).exec(INSERT);
-    // The marker row is written before this runs, and the server's response is read afterwards.
-    void setImmediate().then(() => sqlite.exec("rollback; begin"));
-  };
-  await assert.rejects(withOrder(interfere), RolledBack);
+/** Opens a connection to MariaDB that passes for one to Galera, and so joins without XA, as at MySQL. */
+async function connectWithoutXa(t: TestContext, othersAfter?: (sql: string) => string[]): Promise<mysql.Connection> {
   const connection = await mysql.createConnection(databases.mariadb);
   t.after(() => connection.end());
   const query = connection.query.bind(connection);
+  t.mock.method(connection, "query", async (given: string | mysql.QueryOptions) => {
+    const options = typeof given === "string" ? { sql: given } : given;
+    const result = await query(options.sql.includes("wsrep_on") ? { ...options, sql: "select 1, 'ON'" } : options);
+    for (const sql of othersAfter?.(options.sql) ?? []) {
+      await query(sql);
+    }
+    return result;
+  });
+  return connection;
+}
+
+test("a rollback by other code between the last check and the commit loses no message", async (t) => {
+  const interfere = async (tx: Transaction): Promise<void> => {
+    (await tx.join("sqlite", sqlite)).exec(INSERT);
+    // The savepoint is checked before this runs, and the server's response is read afterwards.
+    void setImmediate().then(() => sqlite.exec("rollback; begin"));
+  };
+  await assert.rejects(withOrder(interfere), RolledBack);
   for (const others of [["rollback"], ["rollback", "select * from booking"]]) {
-    t.mock.method(connection, "query", async (options: mysql.QueryOptions) => {
-      const result = await query(options);
-      for (const sql of /^INSERT INTO \S*handfast_outcome/.test(options.sql) ? others : []) {
-        await query(sql);
-      }
-      return result;
-    });
+    const connection = await connectWithoutXa(t, (sql) => (sql === "RELEASE SAVEPOINT handfast_begun" ? others : []));
     await assert.rejects(withOrder(async (tx) => (await tx.join("mariadb", connection)).execute(INSERT)), RolledBack);
   }
   await assertStored([[0, 0]], 0);
 });
 
-test("an implicit commit after a caught error is not taken for a deadlock", async () => {
-  const work = async (tx: Transaction): Promise<void> => {
-    const db = await tx.join("mariadb", mariadb);
+test("an implicit commit is refused in XA, and else not taken for a deadlock after a caught error", async (t) => {
+  const work = (source: mysql.Pool | mysql.Connection) => async (tx: Transaction) => {
+    const db = await tx.join("mariadb", source);
     await db.query(INSERT);
     await assert.rejects(db.query("insert into booking values ('bad')"));
-    await db.query("start transaction");
+    await db.query("set autocommit = 1");
   };
-  await assert.rejects(withOrder(work), { message: /dead-lettered/, retryable: false });
+  await assert.rejects(withOrder(work(mariadb)), { code: "ER_XAER_RMFAIL" });
+  await assertStored([[1, 0]], 0);
+  await assert.rejects(withOrder(work(await connectWithoutXa(t))), { message: /dead-lettered/, retryable: false });
   await assertStored([], 1);
+});
+
+/** Runs statements on the client of pg itself, as an ORM would. */
+async function onOwnClient(run: (client: pg.PoolClient) => Promise<unknown>): Promise<void> {
+  const client = await pool.connect();
+  await withOrder((tx) => tx.join("postgres", client).then(() => run(client))).finally(() => { client.release(); });
+}
+
+test("the guard of PostgreSQL refuses a COMMIT, and nothing runs after it", async () => {
+  const save = onOwnClient(async (client) => {
+    await client.query("start transaction");
+    await client.query(INSERT);
+    await client.query("commit");
+  });
+  await assert.rejects(save, /use within/);
+  await assertStored([[1, 0]], 0);
+  const goOn = onOwnClient(async (client) => {
+    await client.query("end").catch(() => assert.rejects(client.query(INSERT), /use within/));
+  });
+  await assert.rejects(goOn, { name: "EndedByProgram", message: /dead-lettered.*use within/ });
+  await assertStored([], 0);
+});
+
+test("the guard of PostgreSQL leaves room for what must precede a snapshot, and for savepoints", async () => {
+  const beginnings = [
+    ["/* first */ lock table booking", "-- then\n set transaction isolation level serializable"],
+    ["savepoint s", INSERT, "rollback to s"],
+    ["set local lock_timeout = 0; savepoint s", INSERT, "rollback to s"],
+    ["select 1", "close all"],
+  ];
+  await hf.sendMany(queue, ["2", "3", "4"]);
+  for (const statements of beginnings) {
+    await onOwnClient(async (client) => {
+      for (const sql of [...statements, INSERT]) {
+        await client.query(sql);
+      }
+    });
+  }
+  await assertStored([], beginnings.length);
+});
+
+test("rows that are committed past the guard of PostgreSQL dead-letter the message, also at a rollback", async () => {
+  const queries = [`set local lock_timeout = 0; ${INSERT}; commit`, `rollback; ${INSERT}`];
+  await hf.send(queue, "2");
+  for (const sql of queries) {
+    const failed = onOwnClient((client) => client.query(sql).then(() => Promise.reject(new Error("a bug"))));
+    await assert.rejects(failed, { name: "EndedByProgram" });
+  }
+  await assertStored([], queries.length);
+});
+
+test("a connection that the program has closed dead-letters the message, also at a rollback", async () => {
+  const work = async (tx: Transaction): Promise<void> => {
+    const client = await open(databases.postgres);
+    const db = await tx.join("postgres", client);
+    await close(client);
+    await execute(db, INSERT);
+  };
+  await assert.rejects(withOrder(work), { name: "EndedByProgram" });
+  await assertStored([], 0);
+});
+
+test("a joined connection of pg takes callbacks, which must have been called before the commit", async () => {
+  const knex = createKnex({ client: "pg" });
+  const book = (body: string) => async (tx: Transaction) =>
+    knex("booking").connection(await tx.join("postgres", pool)).insert({ body });
+  await assert.rejects(withOrder(book("bad")), { code: "23514" });
+  const slip = async (tx: Transaction): Promise<void> => { (await tx.join("postgres", pool)).query(INSERT, () => 0); };
+  await assert.rejects(withOrder(slip), /a call was not awaited/);
+  await assertStored([[1, 1]], 0);
+  await withOrder(book("order"));
+  await assertStored([], 1);
+});
+
+test("a statement that still occupies its connection at the rollback is no outage", async (t) => {
+  const hasty = new pg.Pool({ connectionString: databases.postgres, query_timeout: 1_000 });
+  t.after(() => hasty.end());
+  const slow = async (tx: Transaction) => (await tx.join("postgres", hasty)).query("select pg_sleep(600)");
+  await assert.rejects(withOrder(slow), /Query read timeout/);
+  const leaveCursor = async (tx: Transaction): Promise<void> => {
+    await (await tx.join("postgres", pool)).query(new Cursor("select generate_series(1, 9)")).read(1);
+    throw new Error("a bug");
+  };
+  await assert.rejects(withOrder(leaveCursor), /a bug/);
+  await assertStored([[0, 2]], 0);
+});
+
+test("a refused connection before the join counts nothing, and a second join counts", async () => {
+  const server = createServer().listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const { port } = server.address() as AddressInfo;
+  await once(server.close(), "close");
+  await assert.rejects(withOrder(() => once(dial(port, "127.0.0.1"), "connect")), { code: "ECONNREFUSED" });
+  await assertStored([[0, 0]], 0);
+  const twice = (tx: Transaction) => tx.join("postgres", pool).then(() => tx.join("postgres", pool));
+  await assert.rejects(withOrder(twice), { name: "JoinError", message: /already/ });
+  await assertStored([[0, 1]], 0);
 });
 
 test("a pool of mysql2 that ends during a transaction counts against no message", async () => {
@@ -307,6 +417,47 @@ test("a connection that the application releases stays out of its pool until the
   });
   await next;
   await assertStored([], 2);
+});
+
+test("a connection that is released through the callback of pg's pool is not handed out again", async () => {
+  const work = async (tx: Transaction): Promise<void> => {
+    const [client, done] = await new Promise<[pg.PoolClient | undefined, () => void]>((resolve) => {
+      pool.connect((_, ...given) => { resolve(given); });
+    });
+    await (await tx.join("postgres", client ?? assert.fail())).query(INSERT);
+    done();
+    assert.equal((await pool.query("select * from booking")).rowCount, 0);
+  };
+  await withOrder(work);
+  await assertStored([], 1);
+});
+
+test("within must be awaited, and so must the calls of its body", async (t) => {
+  const client = await pool.connect();
+  t.after(() => { client.release(); });
+  const run = (sql: string) => client.query(sql);
+  const slips: [(tx: Transaction) => Promise<unknown>, RegExp][] = [
+    [(tx) => tx.within("postgres", run, () => void tx.send(queue, "never")), /a call was not awaited/],
+    [(tx) => tx.within("postgres", run, () => run("rollback").then(() => tx.commit())), /within had not returned/],
+  ];
+  for (const [slip, message] of slips) {
+    await run(`begin; ${INSERT}`);
+    const failed = withOrder((tx) => slip(tx).finally(() => run("rollback")));
+    await assert.rejects(failed, { name: "RolledBack", message, retryable: false });
+  }
+  await assertStored([[0, slips.length]], 0);
+});
+
+test("a retryable error after the framework's commit is not passed on as such", async () => {
+  const run = (sql: string) => sqlite.exec(sql);
+  const twice = async (tx: Transaction): Promise<void> => {
+    run("begin");
+    await tx.within("sqlite", run, () => run(INSERT));
+    run("commit");
+    await tx.within("sqlite", run, () => run(INSERT));
+  };
+  await assert.rejects(withOrder(twice), { name: "HandfastError", message: /has committed/, retryable: false });
+  await assertStored([], 1);
 });
 
 test("the drivers' options change nothing that the client reads", async () => {
@@ -475,6 +626,8 @@ test("mistakes of untyped callers are refused", async () => {
     [() => connect(servers.url.replace("//", "//shop:secret@")), /^(?!.*secret).*the option key/],
     [() => connect(servers.url.replace("http", "https")), /does not speak TLS/],
     [() => hf.transaction(function* () { yield 1; }), /generator/],
+    [() => hf.within("postgres", pool as never, () => 0), /execute must be a function/],
+    [() => hf.transaction((tx) => tx.join("postgres", pool, { level: "" } as never)), /no option "level"/],
   ];
   for (const [mistake, text] of mistakes) {
     await assert.rejects(mistake, text);

@@ -10,8 +10,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 
 const DATABASES = `
-import sys, private_servers
-with private_servers.postgres() as url, private_servers.mariadb() as port:
+import contextlib, sys, private_servers
+mariadb = private_servers.mariadb if sys.argv[1] == "true" else contextlib.nullcontext
+with private_servers.postgres() as url, mariadb() as port:
     print(url, f"mysql://app@127.0.0.1:{port}/shop", flush=True)
     sys.stdin.read()`;
 
@@ -39,12 +40,13 @@ async function firstWords(output: NodeJS.ReadableStream): Promise<string[]> {
   throw new Error("a server has not started");
 }
 
-export async function startServers(): Promise<Servers> {
+export async function startServers({ hasMariadb = true } = {}): Promise<Servers> {
   const program = process.env.HANDFAST_PROGRAM;
   assert(program, "set HANDFAST_PROGRAM to the path of the handfast program");
   const directory = mkdtempSync(join(tmpdir(), "handfast-node-"));
   const suite = fileURLToPath(new URL("../../../conformance", import.meta.url));
-  const python = spawn("python3", ["-B", "-c", DATABASES], { cwd: suite, stdio: ["pipe", "pipe", "inherit"] });
+  const words = ["-B", "-c", DATABASES, String(hasMariadb)];
+  const python = spawn("python3", words, { cwd: suite, stdio: ["pipe", "pipe", "inherit"] });
   const serve = ["serve", "--data", join(directory, "data"), "--name", "hub", "--listen", "127.0.0.1:0"];
   const server = spawn(program, serve, { stdio: ["ignore", "pipe", "ignore"] });
   const exits = [once(python, "exit"), once(server, "exit")];

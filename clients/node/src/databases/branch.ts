@@ -7,8 +7,9 @@ import type { Database } from "./faults.js";
 /** The time limit of a statement of the end. If a client does not report within 30 s, the coordinator fences it. */
 export const COMMIT_WITHIN = 20_000;
 /** How long a rollback waits for the application's running statements, before it closes their connection. */
-const STATEMENTS_WITHIN = 2_000;
+export const STATEMENTS_WITHIN = 2_000;
 export const ENDED = "its transaction has ended already";
+const USE_WITHIN = "use within for a framework that ends transactions itself";
 export const OUTCOME_TABLE = "handfast_outcome";
 
 /** The work cannot be committed, and nothing of it was. */
@@ -19,7 +20,7 @@ export class Failure extends Error {
 
   constructor(message: string, details: { kind?: number; retryable?: boolean; cause?: unknown } = {}) {
     super(message, details);
-    this.kind = details.kind ?? BlameKind.NONE;
+    this.kind = details.kind ?? BlameKind.OUTAGE;
     this.retryable = details.retryable ?? true;
   }
 }
@@ -32,6 +33,10 @@ export interface Decision {
 
 /** What a branch knows of its transaction. Times are those of `now`. */
 interface Owner {
+  /** The isolation level that the application has asked for, as SQL. */
+  isolation: string | undefined;
+  /** The server holds the messages of a rollback until it has found an early marker row absent. */
+  checksMarker: boolean;
   deadline: number;
   /** A join gives up waiting for the database at this time. */
   waitsEnd: number;
@@ -87,7 +92,7 @@ export class Joining {
   }
 
   inTransaction(): JoinError {
-    return this.unsuitable("is inside a transaction; commit or roll back first, or give a pool");
+    return this.unsuitable("is inside a transaction; end that first, give a pool, or use within to take part in it");
   }
 
   unusable(cause: unknown): JoinError {
@@ -107,11 +112,12 @@ export abstract class Branch {
   abstract readonly connection: object;
   /** Its commit is the decision of the whole transaction (P11). */
   readonly isLast: boolean;
+  /** The marker row is inserted before the work, so that the coordinator sees a commit of the application. */
+  abstract readonly hasEarlyMarker: boolean;
   /** The database did not answer the rollback. */
   isLost = false;
-  /** The rollback has found that the application had ended the transaction in this way. */
-  wasCommitted = false;
-  wasRolledBack = false;
+  /** The application has ended the transaction or closed the connection, so rows may be stored. */
+  isGone = false;
   statementBytesMax = Infinity;
   /** Handfast has committed, prepared or rolled back there. */
   protected isEnded = false;
@@ -157,7 +163,7 @@ export abstract class Branch {
     }
   }
 
-  /** Ends the work and writes the marker row, or throws a `Failure`. A database that prepares does so here. */
+  /** Ends the work with the marker row in place, or throws a `Failure`. A database that prepares does so here. */
   abstract finish(): Promise<void>;
 
   /** Commits at the last resource. Throws a `Failure` if it surely did not. */
@@ -174,7 +180,9 @@ export abstract class Branch {
   }
 
   async endByRollback(): Promise<void> {
-    if (!this.isEnded && !this.isClosedByProgram) {
+    if (!this.isEnded && this.isClosedByProgram) {
+      this.isGone = true;
+    } else if (!this.isEnded) {
       this.isLost = !(await this.rollBack());
     }
     this.isEnded = true;
@@ -199,7 +207,7 @@ export abstract class Branch {
 
   protected abstract begin(): Promise<void>;
 
-  /** Sets `wasCommitted` or `wasRolledBack`. Returns false, and closes, if the database did not answer. */
+  /** May set `isGone`. Returns false, and closes, if the database did not answer. */
   protected abstract rollBack(): Promise<boolean>;
 
   /** Closes the connection at once, which makes the database roll back. */
@@ -235,7 +243,8 @@ export abstract class Branch {
       throw new HandfastError(`the transaction that ${this.name} had joined has ended; join it again`);
     }
     if (this.isOutsideTransaction) {
-      throw new EndedByProgram(`the transaction at ${this.name} has ended before the commit`, this.joining.gtrid);
+      const text = `the transaction at ${this.name} has ended before the commit; ${USE_WITHIN}`;
+      throw new EndedByProgram(text, this.joining.gtrid);
     }
   }
 
@@ -258,7 +267,8 @@ export abstract class Branch {
   /** Returns replacements for the methods that would end the transaction. Releasing the connection has no effect. */
   protected refusing(...methods: string[]): Record<PropertyKey, unknown> {
     const refuse = (method: string) => (): never => {
-      throw new HandfastError(`${this.name} has joined a transaction, which ends it; do not call ${method}()`);
+      const remedy = `do not call ${method}(), or ${USE_WITHIN}`;
+      throw new HandfastError(`${this.name} has joined a transaction, which ends it; ${remedy}`);
     };
     const refused = Object.fromEntries(methods.map((method) => [method, refuse(method)]));
     return { ...refused, release: ignore, [Symbol.dispose]: ignore, [Symbol.asyncDispose]: ignore };

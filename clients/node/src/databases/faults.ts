@@ -1,4 +1,4 @@
-// Classifies the errors of the three drivers by the recipes' lists (P22). They are recognized by their properties,
+// Classifies the errors of the databases' drivers by the recipes' lists (P22). They are recognized by their properties,
 // because this package imports no driver.
 import { MYSQL, POSTGRES, SQLITE } from "../generated/recipes.js";
 
@@ -25,10 +25,25 @@ const MYSQL_LOGIN = [1044, 1049, 1130, 1698, 1862, 3118, 4151];
 /** better-sqlite3 gives the names of result codes. Their numbers are the positions in this list. */
 const SQLITE_CODES = `OK ERROR INTERNAL PERM ABORT BUSY LOCKED NOMEM READONLY INTERRUPT IOERR CORRUPT NOTFOUND FULL
   CANTOPEN PROTOCOL EMPTY SCHEMA TOOBIG CONSTRAINT MISMATCH MISUSE NOLFS AUTH FORMAT RANGE NOTADB`.split(/\s+/);
+/** Node's codes for a peer that cannot be reached, and mysql2's for a lost connection. */
+const NETWORK = `ECONNREFUSED ECONNRESET EPIPE ETIMEDOUT EHOSTUNREACH ENETUNREACH ENOTFOUND EAI_AGAIN
+  PROTOCOL_CONNECTION_LOST`.split(/\s+/);
+
+/** Returns the database of a kind of resource, if this client knows it. */
+export function databaseOf(kind: string): Database | undefined {
+  return /^(postgres|mysql|sqlite)-(?:marker|two-phase)$/.exec(kind)?.[1] as Database | undefined;
+}
+
+export function isOfNetwork(error: unknown): boolean {
+  return NETWORK.includes(String((error as { code?: unknown } | null | undefined)?.code));
+}
 
 /** Returns undefined unless a database has reported the error. */
 export function faultOf(error: unknown): Fault | undefined {
-  const { code, errno, severity, routine, sqlState } = (error ?? {}) as Record<string, unknown>;
+  const { code, errno, severity, routine, sqlState, originalCode } = (error ?? {}) as Record<string, unknown>;
+  if (typeof originalCode === "string") {
+    return prismaFault(originalCode);
+  }
   if (typeof code === "string" && typeof severity === "string") {
     return postgresFault(code, String(routine));
   }
@@ -40,6 +55,14 @@ export function faultOf(error: unknown): Fault | undefined {
 
 export function hasPrefix(code: string, ...lists: string[][]): boolean {
   return lists.flat().some((prefix) => code.startsWith(prefix));
+}
+
+/** Prisma's adapters keep only the code of the driver's error. A SQLSTATE is longer than MySQL's numbers. */
+function prismaFault(code: string): Fault | undefined {
+  if (/^\d{1,4}$/.test(code)) {
+    return mysqlFault(Number(code));
+  }
+  return /^[\dA-Z]{5}$/.test(code) ? postgresFault(code, "") : faultOf({ code });
 }
 
 function postgresFault(code: string, routine: string): Fault {

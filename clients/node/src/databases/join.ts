@@ -3,6 +3,7 @@ import { typeOf } from "../arguments.js";
 import { ignore } from "../concurrency.js";
 import { HandfastError, JoinError } from "../errors.js";
 import type { Branch, Joining } from "./branch.js";
+import { databaseOf } from "./faults.js";
 import { MysqlBranch, type MysqlConnection } from "./mysql.js";
 import { PostgresBranch, type PgClient } from "./postgres.js";
 import { SqliteBranch, type SqliteDatabase } from "./sqlite.js";
@@ -14,6 +15,22 @@ export type Joined<Source> = Source extends { getConnection(): Promise<infer Con
     ? Client
     : Source;
 
+const LEVELS = ["read committed", "repeatable read", "serializable"] as const;
+
+export interface JoinOptions {
+  /** By default the connection's own level. SQLite is always serializable. */
+  isolation?: (typeof LEVELS)[number];
+}
+
+/** Returns the level as SQL. */
+export function asIsolation(name: string, value: unknown): string {
+  const level = LEVELS.find((each) => each === value);
+  if (!level) {
+    throw new TypeError(`${name} must be one of: ${LEVELS.join(", ")}`);
+  }
+  return level.toUpperCase();
+}
+
 const DRIVERS = {
   postgres: "PostgreSQL; give a Pool or Client of pg",
   mysql: "MariaDB or MySQL; give a pool or connection of mysql2/promise",
@@ -22,7 +39,7 @@ const DRIVERS = {
 
 export async function joinDatabase(joining: Joining, source: unknown): Promise<Branch> {
   const { name, kind } = joining.resource;
-  const database = /^(postgres|mysql|sqlite)-(?:marker|two-phase)$/.exec(kind)?.[1] as keyof typeof DRIVERS | undefined;
+  const database = databaseOf(kind);
   if (!database) {
     const remedy = kind === "participant" ? "use enlist" : "use queues for a queue manager";
     throw new JoinError(`${name} is registered as ${kind}, not as a database that this client knows; ${remedy}`);
@@ -42,7 +59,8 @@ export async function joinDatabase(joining: Joining, source: unknown): Promise<B
   if (isPool) {
     (connection as Borrowed).release();
   }
-  throw new JoinError(`${typeOf(source)} cannot join ${name}, which is registered as ${DRIVERS[database]}`);
+  const remedy = `${DRIVERS[database]}, or use within for any other driver or ORM`;
+  throw new JoinError(`${typeOf(source)} cannot join ${name}, which is registered as ${remedy}`);
 }
 
 interface Borrowed {

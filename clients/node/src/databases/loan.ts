@@ -5,6 +5,9 @@ import type { Joining } from "./branch.js";
 export interface Lendable extends EventEmitter {
   /** Only a connection of a pool has this. */
   release?: (discard?: unknown) => void;
+  end(...given: unknown[]): unknown;
+  /** How often a pool of pg has got the connection back. */
+  _poolUseCount?: number;
 }
 
 const lent = new WeakSet<Lendable>();
@@ -14,9 +17,10 @@ export class Loan {
   error: unknown;
   /** Handfast has closed the connection. */
   isCut = false;
-  readonly #release: PropertyDescriptor | undefined;
+  /** The connection's own properties that are replaced until the end. */
+  readonly #replaced = new Map<string, PropertyDescriptor | undefined>();
   /** The release that is due at the end. */
-  #due: { discard?: unknown } | undefined;
+  #due: (() => void) | undefined;
   #hasEnded = false;
   readonly #listener = (error: unknown): void => {
     this.error ??= error;
@@ -33,14 +37,39 @@ export class Loan {
     }
     lent.add(connection);
     connection.on("error", this.#listener);
-    this.#due = isBorrowed ? {} : undefined;
-    this.#release = Object.getOwnPropertyDescriptor(connection, "release");
+    const release = (discard?: unknown): void => {
+      this.#due = () => connection.release?.(this.isBroken || discard);
+    };
+    if (isBorrowed) {
+      release();
+    }
     if (connection.release) {
       // An application's `finally` runs before the commit, and the pool would hand out the open transaction.
-      connection.release = (discard): void => {
-        this.#due = { discard };
-      };
+      this.replace("release", { value: release, writable: true });
     }
+  }
+
+  /** Sets a property of the connection until the end. */
+  replace(name: string, descriptor: PropertyDescriptor): void {
+    if (!this.#replaced.has(name)) {
+      this.#replaced.set(name, Object.getOwnPropertyDescriptor(this.connection, name));
+    }
+    Object.defineProperty(this.connection, name, { ...descriptor, configurable: true });
+  }
+
+  /**
+   * The callback of pg's `pool.connect` gets a function that bypasses `release`, and cannot be delayed. It counts the
+   * use, though, and discards a connection that is used up. So the pool lets go of this one, which closes at the end.
+   */
+  interceptPoolCallback(): void {
+    const { connection } = this;
+    const end = (...given: unknown[]): void => {
+      this.#due = () => connection.end(...given);
+    };
+    this.replace("_poolUseCount", {
+      get: () => Infinity,
+      set: () => { this.replace("end", { value: end }); },
+    });
   }
 
   get isBroken(): boolean {
@@ -58,13 +87,13 @@ export class Loan {
     if (!this.isBroken) {
       connection.off("error", this.#listener);
     }
-    if (this.#release) {
-      Object.defineProperty(connection, "release", this.#release);
-    } else {
-      Reflect.deleteProperty(connection, "release");
+    for (const [name, descriptor] of this.#replaced) {
+      if (descriptor) {
+        Object.defineProperty(connection, name, descriptor);
+      } else {
+        Reflect.deleteProperty(connection, name);
+      }
     }
-    if (this.#due) {
-      connection.release?.(this.isBroken || this.#due.discard);
-    }
+    this.#due?.();
   }
 }

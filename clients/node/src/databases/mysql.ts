@@ -1,7 +1,8 @@
-// A MariaDB or MySQL branch on a connection of mysql2/promise. A branch of a two-phase resource is an XA transaction.
+// A MariaDB or MySQL branch on a connection of mysql2/promise. It is an XA transaction if the resource commits in two
+// phases, and also at MariaDB, which then refuses the application's COMMIT, ROLLBACK and implicit commits.
 //
-// Three statements check that the open transaction is the one that was begun (P48) and that the server flushes (P49),
-// and insert the marker row. mysql2 does not tell which statement of a query has failed, so COMMIT travels alone (P6).
+// Before the commit, statements check that the open transaction is the one that was begun (P48) and that the server
+// flushes (P49). mysql2 does not tell which statement of a query has failed, so COMMIT travels alone (P6).
 import type { Duplex } from "node:stream";
 import { ignore, now } from "../concurrency.js";
 import { JoinError, textOf } from "../errors.js";
@@ -32,22 +33,15 @@ export interface MysqlConnection {
 
 type Rows = (string | null)[][];
 
-const { transaction: SQL, xa: XA, condition: CONDITIONS, answer: ANSWERS } = MYSQL;
+const { transaction: SQL, xa: XA, join: JOIN, condition: CONDITIONS, answer: ANSWERS } = MYSQL;
 const NO_TABLE = 1146;
+/** The errors of XA ROLLBACK if the branch was ended by something else than a failure. */
+const XA_GONE = [1397, 1400];
 const [STATUS_IN_TRANSACTION, STATUS_READ_ONLY] = [0x1, 0x2000];
 /** The database closes a session that is idle for the transaction's time and so many seconds. */
 const WAIT_LONGER = 30;
 /** The largest `wait_timeout`. */
 const WAIT_MAX = 365 * 24 * 3_600;
-/**
- * The session's counters tell in which way a transaction has ended whose savepoint is gone. These count rollbacks,
- * commits, and the usual statements that commit implicitly.
- */
-const COUNTERS =
-  "SHOW SESSION STATUS WHERE Variable_name IN (" +
-  "'Handler_rollback', 'Com_rollback', 'Com_commit', 'Com_begin', 'Com_lock_tables', 'Com_truncate', " +
-  "'Com_create_table', 'Com_alter_table', 'Com_rename_table', 'Com_drop_table', 'Com_create_index', " +
-  "'Com_drop_index', 'Com_analyze', 'Com_optimize')";
 /** The application's options for results must not change what Handfast reads. */
 const AS_TEXT = {
   rowsAsArray: true,
@@ -56,16 +50,22 @@ const AS_TEXT = {
   typeCast: (field: { string(): string | null }) => field.string(),
 };
 
+/** Whether a connection leads to Galera, which has no XA. */
+const isGalera = new WeakMap<object, boolean>();
+
 export class MysqlBranch extends Branch {
   override readonly database = "mysql";
   override readonly connection: object;
+  override readonly hasEarlyMarker = this.isLast && this.joining.owner.checksMarker;
   /** The session is read-only outside of the transaction, so the server refuses such a statement (P48). */
   protected override readonly isOutsideTransaction = false;
   readonly #loan: Loan;
   readonly #names: Record<string, string>;
   /** The statements that restore the session's settings. */
   #restore: string[] = [];
-  #counters: Rows = [];
+  #isXa = !this.isLast;
+  /** The database has rolled back, and has told the application so. */
+  #hasMetDeadlock = false;
 
   constructor(
     joining: Joining,
@@ -81,16 +81,25 @@ export class MysqlBranch extends Branch {
       outcome: joining.table(OUTCOME_TABLE),
       xid: fill(XA.xid, { gtrid, bqual: Buffer.from(joining.name).toString("hex") }),
       seconds: String(Math.min(secondsLeft + WAIT_LONGER, WAIT_MAX)),
+      number: "1",
+      level: joining.owner.isolation ?? "",
       is_flushed: CONDITIONS.isFlushed,
       takes_writes: CONDITIONS.takesWrites,
     };
+    const tracked = <T>(run: () => Promise<T>): Promise<T> =>
+      this.statement(() =>
+        run().catch((error: unknown) => {
+          this.#hasMetDeadlock = isOneOf(error, ANSWERS.rolledBack);
+          throw error;
+        }),
+      );
     const guarded = (statement: Statement): Statement =>
-      overriding(statement, { execute: (...given: unknown[]) => this.statement(() => statement.execute(...given)) });
+      overriding(statement, { execute: (...given: unknown[]) => tracked(() => statement.execute(...given)) });
     this.connection = overriding(client, {
       ...this.refusing("beginTransaction", "commit", "rollback", "changeUser", "reset", "end", "destroy"),
-      query: (...given: unknown[]) => this.statement(() => client.query(...given)),
-      execute: (...given: unknown[]) => this.statement(() => client.execute(...given)),
-      prepare: (...given: unknown[]) => this.statement(async () => guarded(await client.prepare(...given))),
+      query: (...given: unknown[]) => tracked(() => client.query(...given)),
+      execute: (...given: unknown[]) => tracked(() => client.execute(...given)),
+      prepare: (...given: unknown[]) => tracked(async () => guarded(await client.prepare(...given))),
     });
   }
 
@@ -106,7 +115,7 @@ export class MysqlBranch extends Branch {
 
   override async finish(): Promise<void> {
     try {
-      await this.#run(SQL.isBegun, SQL.decide, SQL.mark);
+      await (this.hasEarlyMarker ? this.#checkEarlyMarker() : this.#run(SQL.isBegun, SQL.decide, SQL.mark));
       this.isProved = true;
       if (!this.isLast) {
         // If only the answer is lost, the coordinator finds the branch by its xid and rolls it back (P8).
@@ -115,22 +124,28 @@ export class MysqlBranch extends Branch {
       }
     } catch (cause) {
       if (isOneOf(cause, ANSWERS.ended)) {
-        // Unless the counters tell that the application has ended it, the application has caught a deadlock.
+        // Nothing can commit after a deadlock in an XA transaction.
+        this.isGone = !this.#isXa;
         const text = `${ENDED} (${textOf(cause)}); do the work again after a deadlock`;
         throw new Failure(text, { cause, kind: BlameKind.UNKNOWN });
       }
       this.isProved = true;
       const mayRecur = (faultOf(cause) ?? faultOf(this.lostBy))?.isSessionLimit;
-      throw new Failure(textOf(cause), { cause, kind: mayRecur ? BlameKind.UNKNOWN : BlameKind.NONE });
+      throw new Failure(textOf(cause), { cause, kind: mayRecur ? BlameKind.UNKNOWN : BlameKind.OUTAGE });
     }
   }
 
   override async commit(): Promise<Decision> {
-    // Other code on this connection may have caused a rollback since the marker row, and COMMIT would not tell (P6).
+    await this.#run(...(this.hasEarlyMarker ? [SQL.isBegun] : []), ...(this.#isXa ? [XA.end] : [])).catch(
+      (cause: unknown) => {
+        throw new Failure(textOf(cause), { cause });
+      },
+    );
+    // Other code on this connection may have caused a rollback since then, and a plain COMMIT would not tell (P6).
     // The driver queues both statements at once, so that none comes between them.
-    const before = this.#status().catch(() => 0);
+    const before = this.#isXa ? STATUS_IN_TRANSACTION : this.#status().catch(() => 0);
     try {
-      await this.#run(SQL.commit);
+      await this.#run(this.#isXa ? JOIN.commitXa : SQL.commit);
     } catch (cause) {
       if (isOneOf(cause, ANSWERS.rolledBack)) {
         throw new Failure(textOf(cause), { cause });
@@ -155,30 +170,24 @@ export class MysqlBranch extends Branch {
   protected override async begin(): Promise<void> {
     const version = await this.#checkDatabase();
     // MariaDB and MySQL have different names for the access mode.
-    const readOnly = version.includes("MariaDB") ? "tx_read_only" : "transaction_read_only";
+    const isMariadb = version.includes("MariaDB");
+    const readOnly = isMariadb ? "tx_read_only" : "transaction_read_only";
     const [restore = []] = await this.#rows(
       "SELECT CONCAT('SET SESSION autocommit = ', @@SESSION.autocommit, ', SESSION completion_type = ', " +
         "QUOTE(@@SESSION.completion_type), ', SESSION wait_timeout = ', @@SESSION.wait_timeout), " +
         `CONCAT('SET SESSION TRANSACTION ', IF(@@SESSION.${readOnly}, 'READ ONLY', 'READ WRITE'))`,
     );
     this.#restore = restore.map(String);
-    await this.#run(...`${MYSQL.session.set}; ${(this.isLast ? SQL : XA).begin}`.split("; "));
-    // The application cannot end an XA transaction.
-    this.#counters = this.isLast ? await this.#rows(COUNTERS) : [];
+    this.#isXa ||= isMariadb && !(await this.#isGalera());
+    const isolate = this.joining.owner.isolation ? [JOIN.isolate] : [];
+    const mark = this.hasEarlyMarker ? [SQL.setSpare, SQL.decide, SQL.mark] : [];
+    const statements = [MYSQL.session.set, ...isolate, (this.#isXa ? XA : SQL).begin, ...mark];
+    await this.#run(...statements.flatMap((each) => each.split("; ")));
   }
 
   protected override async rollBack(): Promise<boolean> {
     try {
-      if (this.#counters.length > 0 && !this.isProved) {
-        await this.#findOwnEnd();
-      }
-      if (this.isLast) {
-        await this.#run(SQL.rollBack);
-      } else {
-        // This fails if the branch has ended or has met a deadlock.
-        await this.#run(XA.end).catch(ignore);
-        await this.#fails(XA.rollBack, ANSWERS.noBranch);
-      }
+      await (this.#isXa ? this.#rollBackXa() : this.#rollBackPlain());
     } catch {
       this.close();
       return false;
@@ -225,15 +234,36 @@ export class MysqlBranch extends Branch {
     return String(version);
   }
 
-  /** Finds out whether the application has ended the transaction, and in which way. */
-  async #findOwnEnd(): Promise<void> {
-    if (await this.#fails(SQL.isBegun, ANSWERS.ended)) {
-      const before = new Set(this.#counters.map(String));
-      const changed = (await this.#rows(COUNTERS)).filter((row) => !before.has(String(row))).map(([name]) => name);
-      // Any failed statement counts in Handler_rollback, and a rare implicit commit changes no counter.
-      this.wasCommitted = changed.length === 0 || changed.some((name) => !name?.endsWith("_rollback"));
-      this.wasRolledBack = changed.includes("Com_rollback");
+  async #isGalera(): Promise<boolean> {
+    const { connection } = this.client;
+    const found = isGalera.get(connection) ?? (await this.#rows(JOIN.findGalera))[0]?.[1] === "ON";
+    isGalera.set(connection, found);
+    return found;
+  }
+
+  async #checkEarlyMarker(): Promise<void> {
+    await this.#run(SQL.releaseSpare);
+    if ((await this.#rows(fill(JOIN.isDurable, this.#names)))[0]?.[0] !== "1") {
+      throw new Error("it has become read-only, or no longer flushes each commit");
     }
+  }
+
+  async #rollBackXa(): Promise<void> {
+    // This fails if the branch has ended or has met a deadlock.
+    await this.#run(XA.end).catch(ignore);
+    const error = await this.#errorOf(XA.rollBack, [...ANSWERS.noBranch, ...(this.isLast ? XA_GONE : [])]);
+    if (this.isLast && isOneOf(error, XA_GONE)) {
+      await this.#run(SQL.rollBack);
+      this.isGone ||= !this.isProved;
+    }
+  }
+
+  async #rollBackPlain(): Promise<void> {
+    // Without an early marker row, only this client can tell that the application may have committed.
+    if (!this.hasEarlyMarker && !this.isProved && !this.#hasMetDeadlock) {
+      this.isGone ||= (await this.#errorOf(SQL.isBegun, ANSWERS.ended)) !== undefined;
+    }
+    await this.#run(SQL.rollBack);
   }
 
   /** Restores the session's settings, and closes the connection if that fails. */
@@ -248,16 +278,16 @@ export class MysqlBranch extends Branch {
     }
   }
 
-  /** Returns whether the statement fails with one of the `expected` errors. Any other is thrown. */
-  async #fails(statement: string, expected: number[]): Promise<boolean> {
+  /** Returns the statement's error if it is one of the `expected`. Any other is thrown. */
+  async #errorOf(statement: string, expected: number[]): Promise<unknown> {
     try {
       await this.#run(statement);
-      return false;
+      return undefined;
     } catch (error) {
       if (!isOneOf(error, expected)) {
         throw error;
       }
-      return true;
+      return error;
     }
   }
 

@@ -2,14 +2,19 @@
 //
 // One query runs the deferred constraints and triggers, restores the original user and inserts the marker row. COMMIT
 // or PREPARE TRANSACTION travels alone, so that any earlier error is a certain rollback (P6).
+//
+// Until then a guard makes any COMMIT fail. It takes a snapshot, so it precedes the application's first statement that
+// needs one too. The client's own `query` is replaced for that, because an ORM may hold the client itself.
 import type { EventEmitter } from "node:events";
 import type { Duplex } from "node:stream";
 import { unescape } from "node:querystring";
+import { callbackify, promisify } from "node:util";
+import { ignore, within } from "../concurrency.js";
 import { JoinError, textOf } from "../errors.js";
 import { POSTGRES } from "../generated/recipes.js";
 import { BlameKind } from "../generated/wire.js";
-import { Branch, ENDED, Failure, fill, NoAnswer, OUTCOME_TABLE, overriding } from "./branch.js";
-import type { Decision, Joining } from "./branch.js";
+import { Branch, COMMIT_WITHIN, ENDED, Failure, fill, NoAnswer, OUTCOME_TABLE, overriding } from "./branch.js";
+import { STATEMENTS_WITHIN, type Decision, type Joining } from "./branch.js";
 import { faultOf, hasPrefix, POSTGRES_MISUSE } from "./faults.js";
 import { Loan, type Lendable } from "./loan.js";
 
@@ -18,6 +23,8 @@ interface Result {
   rowCount: number | null;
   rows: (string | null)[][];
 }
+
+type Callback = (error: unknown, result?: unknown) => void;
 
 export interface PgClient extends Lendable {
   /** Emits each message of the server. */
@@ -31,35 +38,60 @@ export interface PgClient extends Lendable {
   _connected?: boolean;
 }
 
-const { transaction: SQL, condition: CONDITIONS, blame: BLAME } = POSTGRES;
+const { transaction: SQL, join: JOIN, condition: CONDITIONS, blame: BLAME } = POSTGRES;
 /** The marker's outcome is null if the open transaction is not the one that was begun. */
 const NOT_NULL = "23502";
 const NO_TABLE = ["42P01", "3F000"];
 const SERIALIZATION_FAILURE = "40001";
-/**
- * Two settings of the session tell whether the application has committed. The first names the transaction that joined
- * last, because a pooler changes the sessions. The second is turned on inside the transaction, so a commit keeps it.
- */
-const [JOINED, WITNESS] = ["handfast.joined", "handfast.committed"];
+/** The error of a commit that the guard has refused quotes this. */
+const [, GUARD_TEXT = JOIN.guard] = JOIN.guard.split("'");
+/** A statement that takes no snapshot, so that the application can still set the isolation level or lock a table. */
+const BEFORE_SNAPSHOT =
+  /^(?:\s|--.*\n|\/\*(?:[^*]|\*(?!\/))*\*\/)*(?:SET|RESET|SHOW|LOCK|BEGIN|START|(?:UN)?LISTEN)\b/i;
 /** The application's type parsers must not change what Handfast reads. */
 const AS_TEXT = { getTypeParser: () => (text: string) => text };
 
 export class PostgresBranch extends Branch {
   override readonly database = "postgres";
   override readonly connection: object;
+  override readonly hasEarlyMarker = false;
   readonly #loan: Loan;
+  /** The driver's own `query`. */
+  readonly #query: (...given: unknown[]) => unknown;
+  #guard: "due" | "set" | "none" = "due";
   #ownUser = "";
   #isIdle = false;
+  #isLent = true;
   /** The queries and statements that the server has completed, whoever has sent them. */
   #queries = 0;
   #completed = 0;
   #markedAt = 0;
-  readonly #noteQuery = ({ status }: { status: string }): void => {
-    this.#isIdle = status === "I";
-    this.#queries++;
-  };
-  readonly #noteStatement = (): void => {
-    this.#completed++;
+  /** Whether the server's messages are answers to the application. */
+  #isWorking = false;
+  /** The tag of the latest statement of the running query, unless that has failed. */
+  #tag: string | undefined;
+  readonly #listeners = {
+    commandComplete: ({ text }: { text: string }): void => {
+      this.#completed++;
+      this.#tag = text;
+      this.isGone ||= this.#isWorking && text === "COMMIT";
+      // A rollback to a savepoint would remove a later guard.
+      if (text === "CLOSE CURSOR ALL" || (text === "SAVEPOINT" && this.#guard === "due")) {
+        this.#guard = "none";
+      }
+    },
+    errorMessage: ({ message }: Error): void => {
+      this.#tag = undefined;
+      // The application gets this error before the server reports its status.
+      this.#isIdle ||= message.includes(GUARD_TEXT);
+    },
+    readyForQuery: ({ status }: { status: string }): void => {
+      this.#queries++;
+      this.#isIdle = status === "I";
+      // A statement that has followed a ROLLBACK has committed by itself.
+      this.isGone ||= this.#isWorking && this.#isIdle && this.#tag !== undefined && this.#tag !== "ROLLBACK";
+      this.#tag = undefined;
+    },
   };
 
   constructor(
@@ -69,9 +101,18 @@ export class PostgresBranch extends Branch {
   ) {
     super(joining);
     this.#loan = new Loan(joining, client, isBorrowed);
-    client.connection.on("readyForQuery", this.#noteQuery).on("commandComplete", this.#noteStatement);
+    this.#query = client.query.bind(client);
+    for (const [event, listener] of Object.entries(this.#listeners)) {
+      client.connection.prependListener(event, listener);
+    }
     const query = (...given: unknown[]): unknown => this.#queryOfApplication(given);
     this.connection = overriding(client, { ...this.refusing("connect", "end"), query });
+    // Code that keeps a reference to this function may call it after the end.
+    const ownQuery = (...given: unknown[]): unknown => (this.#isLent ? query : this.#query)(...given);
+    this.#loan.replace("query", { value: ownQuery, writable: true });
+    if (client.release && !isBorrowed) {
+      this.#loan.interceptPoolCallback();
+    }
   }
 
   override get lostBy(): unknown {
@@ -87,18 +128,23 @@ export class PostgresBranch extends Branch {
   }
 
   override async finish(): Promise<void> {
+    if (this.#isIdle || this.isGone) {
+      this.isGone = true;
+      throw new Failure(ENDED);
+    }
     const mark = fill(SQL.mark, {
       outcome: this.joining.table(OUTCOME_TABLE),
       gtrid: literal(`\\x${this.joining.gtridHex}`),
       is_begun: CONDITIONS.isBegun,
       is_flushed: CONDITIONS.isFlushed,
     });
-    this.#completed = 0;
-    const { rowCount } = await this.#run(`${SQL.deferred}; ${this.#ownUser}; ${mark}`).catch((error: unknown) => {
+    const sql = [SQL.deferred, this.#ownUser, mark, ...(this.#guard === "set" ? [JOIN.unguard] : [])].join("; ");
+    [this.#completed, this.#isWorking] = [0, false];
+    const results = await this.#results(sql).catch((error: unknown) => {
       throw this.#failure(error, this.#completed === 0);
     });
-    [this.isProved, this.#markedAt] = [true, this.#queries];
-    if (rowCount !== 1) {
+    this.#markedAt = this.#queries;
+    if (results.find(({ command }) => command === "INSERT")?.rowCount !== 1) {
       throw new Failure("it has not stored the marker row");
     }
     if (!this.isLast) {
@@ -154,15 +200,15 @@ export class PostgresBranch extends Branch {
   /** Checks that this is the registered database (P3) and takes writes, and notes the user that it works as. */
   protected override async begin(): Promise<void> {
     const { joining, name } = this;
-    const note = (setting: string, value: string): string => `pg_catalog.set_config('${setting}', ${value}, false)`;
     const columns = [
       `(SELECT resource_id::text FROM ${joining.table("handfast_resource")})`,
       "pg_catalog.pg_is_in_recovery() OR pg_catalog.current_setting('transaction_read_only') = 'on'",
       "pg_catalog.quote_literal(session_user), pg_catalog.quote_literal(pg_catalog.current_setting('role'))",
       `current_user, ${this.isLast ? "true" : canFinish(joining.resource.address)}`,
-      `${note(JOINED, literal(joining.gtrid))}, ${note(WITNESS, "'off'")}`,
     ];
-    const sql = `BEGIN; SELECT ${columns.join(", ")}; COMMIT; ${SQL.begin}; SET ${WITNESS} = 'on'`;
+    const { isolation: level } = joining.owner;
+    const isolate = level ? [fill(JOIN.isolate, { level }), JOIN.guard] : [];
+    const sql = ["BEGIN", `SELECT ${columns.join(", ")}`, "COMMIT", SQL.begin, ...isolate].join("; ");
     const [id, onlyReads, session, role, user, mayFinish] = await this.#row(sql).catch((error: unknown) => {
       if (NO_TABLE.includes(faultOf(error)?.code ?? "")) {
         joining.checkId(null);
@@ -178,20 +224,19 @@ export class PostgresBranch extends Branch {
       throw joining.unsuitable(`is of ${String(user)}, whose branches the server cannot commit; ${remedy}`);
     }
     this.#ownUser = `SET LOCAL SESSION AUTHORIZATION ${String(session)}; SET LOCAL ROLE ${String(role)}`;
+    [this.#guard, this.#isWorking] = [level ? "set" : "due", true];
   }
 
   protected override async rollBack(): Promise<boolean> {
-    const settings = [JOINED, WITNESS].map((name) => `pg_catalog.current_setting('${name}', true)`).join(", ");
+    // An open cursor, or a statement that has outlasted pg's `query_timeout`, still occupies the connection.
+    const isOccupied = this.client.readyForQuery === false;
     try {
-      const [joined, witness] = await this.#row(`${SQL.rollBack}; SELECT ${settings}`);
-      if (!this.isProved) {
-        // If a pooler has reset the session, a transaction that is gone at the commit may well have been committed.
-        this.wasCommitted = joined === this.joining.gtrid ? witness === "on" : this.wasRolledBack;
-      }
+      const rollback = this.#query({ text: SQL.rollBack, query_timeout: 2 * COMMIT_WITHIN }) as Promise<unknown>;
+      await (isOccupied ? within(rollback, STATEMENTS_WITHIN, () => new NoAnswer()) : this.limited(rollback));
       return true;
-    } catch {
+    } catch (error) {
       this.close();
-      return false;
+      return isOccupied && error instanceof NoAnswer;
     }
   }
 
@@ -201,21 +246,40 @@ export class PostgresBranch extends Branch {
   }
 
   protected override giveBack(): void {
-    this.client.connection.off("readyForQuery", this.#noteQuery).off("commandComplete", this.#noteStatement);
+    for (const [event, listener] of Object.entries(this.#listeners)) {
+      this.client.connection.off(event, listener);
+    }
+    this.#isLent = false;
     this.#loan.end();
   }
 
   #queryOfApplication(given: unknown[]): unknown {
-    const { submit, callback } = (given[0] ?? {}) as Record<string, unknown>;
+    const [config, ...rest] = given;
+    const { submit, callback: named } = (config ?? {}) as Record<string, unknown>;
     if (submit) {
       // A cursor or stream is returned at once. The marker row waits behind one that is still open.
       this.checkActive();
-      return this.client.query(...given);
+      return this.#guarded(given);
     }
-    if (callback !== undefined || given.some((each) => typeof each === "function")) {
-      throw new TypeError("a commit cannot wait for a callback; await the query instead");
+    const callback = [...rest.toReversed(), named].find((each) => typeof each === "function") as Callback | undefined;
+    if (!callback) {
+      return this.statement(() => this.#guarded(given));
     }
-    return this.statement(() => this.client.query(...given));
+    const values = typeof rest[0] === "function" ? undefined : rest[0];
+    const run = promisify((done: Callback) => this.#guarded([config, values, done]));
+    callbackify(() => this.statement(run))(callback);
+    return undefined;
+  }
+
+  /** Passes a query of the application to the driver, which runs queries in order. */
+  #guarded(given: unknown[]): unknown {
+    const [config] = given as (string | { text?: string } | null | undefined)[];
+    if (this.#guard === "due" && !BEFORE_SNAPSHOT.test(typeof config === "string" ? config : (config?.text ?? ""))) {
+      this.#guard = "set";
+      // If the guard fails, so does the query behind it.
+      this.#query(JOIN.guard, ignore);
+    }
+    return this.#query(...given);
   }
 
   /** `isOfWork`: the statement has run the application's deferred constraints and triggers, and nothing of ours. */
@@ -223,8 +287,7 @@ export class PostgresBranch extends Branch {
     const fault = faultOf(cause) ?? faultOf(this.lostBy);
     const [text, code] = [textOf(cause), fault?.code ?? ""];
     if (code === NOT_NULL && !isOfWork) {
-      // Unless the witness tells of a commit.
-      this.wasRolledBack = true;
+      this.isGone = true;
       return new Failure(ENDED);
     }
     if (isOfWork && fault?.isOfValues && !hasPrefix(code, BLAME.unlisted)) {
@@ -238,11 +301,11 @@ export class PostgresBranch extends Branch {
     // One message can make its deferred triggers too slow every time.
     const isSlow = fault?.isSessionLimit === true || (isOfWork && cause instanceof NoAnswer);
     const mayRecur = isSlow || hasPrefix(code, BLAME.cut, BLAME.unlisted);
-    return new Failure(text, { cause, kind: mayRecur ? BlameKind.UNKNOWN : BlameKind.NONE });
+    return new Failure(text, { cause, kind: mayRecur ? BlameKind.UNKNOWN : BlameKind.OUTAGE });
   }
 
   async #results(text: string): Promise<Result[]> {
-    const query = this.client.query({ text, rowMode: "array", types: AS_TEXT }) as Promise<Result | Result[]>;
+    const query = this.#query({ text, rowMode: "array", types: AS_TEXT }) as Promise<Result | Result[]>;
     return [await this.limited(query)].flat();
   }
 

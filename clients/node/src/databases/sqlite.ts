@@ -22,13 +22,9 @@ export interface SqliteDatabase extends Record<"exec" | "pragma" | "transaction"
   close(): unknown;
 }
 
-const { transaction: SQL, session: SETTINGS } = SQLITE;
+const { transaction: SQL, join: JOIN, session: SETTINGS } = SQLITE;
 const [FULL, EXTRA] = [2, 3];
 const PAUSE_MAX = 50;
-/** This savepoint proves that the open transaction is still the one that was begun. */
-const [BEGUN, IS_BEGUN] = ["SAVEPOINT handfast_begun", "RELEASE handfast_begun"];
-/** A counter of the connection that is incremented inside the transaction. The increment survives only a commit. */
-const WITNESS = "PRAGMA temp.user_version";
 
 /** The transactions of this process take turns at each file, because SQLite's own wait would stop the lock's holder. */
 const files = new Map<string, Turns>();
@@ -39,12 +35,14 @@ let hasWarned = false;
 export class SqliteBranch extends Branch {
   override readonly database = "sqlite";
   override readonly connection: object;
+  override readonly hasEarlyMarker = this.joining.owner.checksMarker;
   override readonly lostBy = undefined;
   /** The driver takes no statement while one of these is open. */
   readonly #iterators: Iterator<unknown>[] = [];
   #leave: () => void = ignore;
   #synchronous = 0;
-  #witness: number | undefined;
+  /** The parameter of the statements about the marker row. */
+  readonly #gtrid = { 1: Buffer.from(this.joining.gtridHex, "hex") };
 
   constructor(
     joining: Joining,
@@ -63,7 +61,12 @@ export class SqliteBranch extends Branch {
         return overriding(statement, { ...this.#guarded(statement, "run", "get", "all"), iterate });
       },
       // Inside of a transaction, the driver makes this a savepoint.
-      transaction: (run: Method) => db.transaction((...given: unknown[]) => this.#guard(() => run(...given))),
+      transaction: (run: Method) => {
+        const guard = this.#guard.bind(this);
+        return db.transaction(function (this: unknown, ...given: unknown[]) {
+          return guard(() => run.apply(this, given));
+        });
+      },
     });
   }
 
@@ -79,7 +82,9 @@ export class SqliteBranch extends Branch {
     try {
       this.#checkBegun();
       this.#checkFlush();
-      this.db.prepare(SQL.mark).run({ 1: Buffer.from(this.joining.gtridHex, "hex") });
+      if (!this.hasEarlyMarker) {
+        this.db.prepare(SQL.mark).run(this.#gtrid);
+      }
       return Promise.resolve();
     } catch (cause) {
       // A failure to write the marker row does not count against the messages.
@@ -93,10 +98,10 @@ export class SqliteBranch extends Branch {
       await this.#patiently(SQL.commit, now() + COMMIT_WITHIN);
       this.isEnded = true;
       // Other code on this connection may have rolled back since the marker row, and begun another transaction (P6).
-      return { committed: this.#hasWitness() };
+      return { committed: this.db.prepare(JOIN.findMark).get(this.#gtrid) !== undefined };
     } catch (cause) {
       if (this.db.inTransaction) {
-        const kind = faultOf(cause)?.isOfValues ? BlameKind.MESSAGE : BlameKind.NONE;
+        const kind = faultOf(cause)?.isOfValues ? BlameKind.MESSAGE : BlameKind.OUTAGE;
         throw new Failure(textOf(cause), { cause, kind });
       }
       this.isEnded = true;
@@ -132,10 +137,11 @@ export class SqliteBranch extends Branch {
     this.db.exec(`${isWal ? SETTINGS.flushedInWal : SETTINGS.flushedElsewhere}; ${SETTINGS.throughCaches}`);
     this.#synchronous = isWal ? FULL : EXTRA;
     this.#checkFlush();
-    const witness = (Number(this.#value(WITNESS)) + 1) % 2 ** 31;
     await this.#patiently(SQL.begin, this.joining.owner.waitsEnd);
-    this.db.exec(`${WITNESS} = ${witness}; ${BEGUN}`);
-    this.#witness = witness;
+    this.db.exec(JOIN.setBegun);
+    if (this.hasEarlyMarker) {
+      this.db.prepare(SQL.mark).run(this.#gtrid);
+    }
   }
 
   protected override rollBack(): Promise<boolean> {
@@ -143,10 +149,11 @@ export class SqliteBranch extends Branch {
       for (const iterator of this.#iterators) {
         iterator.return?.();
       }
+      // Without an early marker row, only this client can tell that the application may have committed.
+      this.isGone ||= !this.hasEarlyMarker && !this.isProved && !this.#isBegun();
       if (this.db.inTransaction) {
         this.#despiteIterators(SQL.rollBack);
       }
-      this.wasCommitted = !this.isProved && this.#hasWitness();
       return Promise.resolve(true);
     } catch {
       this.close();
@@ -228,8 +235,13 @@ export class SqliteBranch extends Branch {
     }
   }
 
-  #hasWitness(): boolean {
-    return Number(this.#value(WITNESS)) === this.#witness;
+  #isBegun(): boolean {
+    try {
+      this.#despiteIterators(JOIN.isBegun);
+      return true;
+    } catch {
+      return false;
+    }
   }
 
   #checkFlush(): void {
@@ -241,15 +253,14 @@ export class SqliteBranch extends Branch {
 
   #checkBegun(): void {
     try {
-      this.db.exec(IS_BEGUN);
+      this.db.exec(JOIN.isBegun);
       this.isProved = true;
     } catch (cause) {
       if (cause instanceof TypeError) {
         const text = `a statement is still running (${cause.message}); finish its iterator before the commit`;
         throw new Failure(text, { cause, kind: BlameKind.UNKNOWN, retryable: false });
       }
-      // Unless the witness tells of a commit.
-      this.wasRolledBack = true;
+      this.isGone = true;
       throw new Failure(ENDED, { cause });
     }
   }

@@ -1,21 +1,30 @@
 // Decides whether a rollback counts against the received messages (P22, P103):
-// - If a joined database has refused their values, it counts in `attempts`.
-// - An outage of a database or of the server is not counted.
+// - If one of its databases has refused their values, it counts in `attempts`.
+// - An outage or a conflict is reported as such. The server counts it only if other messages succeed meanwhile.
 // - Any other error has an unknown cause, and counts in `abandoned`.
 import { inspect } from "node:util";
+import { OUTAGE_SINCE, type Session } from "../connection/session.js";
 import type { Branch } from "../databases/branch.js";
-import { faultOf } from "../databases/faults.js";
-import { BadEncryption, BadSignature, HandfastError, JoinError, Refused, RequestError, Unknown } from "../errors.js";
+import { faultOf, isOfNetwork, type Database } from "../databases/faults.js";
+import { BadEncryption, BadSignature, HandfastError, JoinError, Refused, RepeatedJoin } from "../errors.js";
+import { RequestError, RolledBack, textOf, Unknown } from "../errors.js";
 import { BlameKind, type Blame } from "../generated/wire.js";
 
 const ERROR_BYTES_MAX = 2 << 10;
 const CAUSES_MAX = 100;
+/** The properties in which JavaScript, Sequelize, TypeORM and Prisma keep the error that another one wraps. */
+const WRAPPED = ["cause", "errors", "original", "driverError", "meta", "driverAdapterError"];
 export const HIDDEN = "the text is hidden, because it may quote an encrypted message";
 export const NO_BLAME: Blame = { kind: BlameKind.NONE, error: "" };
 
 export function blame(kind: number, text: string): Blame {
   const { read } = new TextEncoder().encodeInto(text, new Uint8Array(ERROR_BYTES_MAX));
   return kind === BlameKind.NONE ? NO_BLAME : { kind, error: text.slice(0, read) };
+}
+
+/** Returns the blame in a form that the session's server knows. */
+export function knownTo(session: Session, told: Blame): Blame {
+  return told.kind === BlameKind.OUTAGE && session.welcome.version < OUTAGE_SINCE ? NO_BLAME : told;
 }
 
 /**
@@ -29,23 +38,36 @@ export function ofBatch(told: Blame): Blame {
 
 /** What a transaction knows about the error that ends it. */
 export interface Circumstances {
-  /** The databases, which have been rolled back. */
+  id: string | null;
+  /** The joined databases, which have been rolled back. */
   branches: readonly Branch[];
-  /** Errors that no message has caused, such as the reasons of aborted signals. */
+  /** The database of `within`, and the transaction's first failure, which a framework may have replaced. */
+  within: { database: Database | undefined; error: unknown } | undefined;
+  /** The reasons of aborted signals, which are the program's own wish. */
   excused: readonly unknown[];
+  /** Refusals to enlist, which no message has caused: the resource is not registered, for example. */
+  refusedJoins: readonly unknown[];
+  /** The server counts an outage that only one message meets. An older one would redeliver that for ever. */
+  limitsOutages: boolean;
   receivedBytes: number;
   /** A received message was encrypted, so the error's text must not reach the server (S24). */
   hidesText: boolean;
 }
 
-export function blameFor(error: unknown, { branches, excused, receivedBytes, hidesText }: Circumstances): Blame {
-  const causes = causesOf(error);
+export function blameFor(error: unknown, circumstances: Circumstances): Blame {
+  const { id, branches, within, excused, refusedJoins, limitsOutages, receivedBytes, hidesText } = circumstances;
+  // That this transaction has rolled back says nothing about the cause.
+  const causes = causesOf(error, within?.error).filter((cause) => !(cause instanceof RolledBack && cause.id === id));
   if (causes.some((cause) => excused.includes(cause))) {
     return NO_BLAME;
   }
+  if (causes.some((cause) => refusedJoins.includes(cause))) {
+    return blame(BlameKind.OUTAGE, describe(error, hidesText));
+  }
+  const healthy = [within, ...branches.filter((branch) => !branch.isLost)].map((each) => each?.database);
   const refusal = causes.find((cause) => {
     const fault = faultOf(cause);
-    return fault?.isOfValues && branches.some((branch) => branch.database === fault.database && !branch.isLost);
+    return fault?.isOfValues && healthy.includes(fault.database);
   });
   if (refusal) {
     return blame(BlameKind.MESSAGE, describe(refusal, hidesText));
@@ -54,8 +76,8 @@ export function blameFor(error: unknown, { branches, excused, receivedBytes, hid
   // MariaDB drops the connection at a statement that is too large. Escaping can double the size of a value.
   const isTooLarge = lost.some((branch) => 2 * receivedBytes > branch.statementBytesMax);
   const mayRecur = isTooLarge || [...causes, ...lost.map((branch) => branch.lostBy)].some(isSessionLimit);
-  const isDown = lost.length > 0 || causes.some(isOutage);
-  return isDown && !mayRecur ? NO_BLAME : blame(BlameKind.UNKNOWN, describe(error, hidesText));
+  const isDown = lost.length > 0 || causes.some(isOutage) || (limitsOutages && causes.some(isOfNetwork));
+  return blame(isDown && !mayRecur ? BlameKind.OUTAGE : BlameKind.UNKNOWN, describe(error, hidesText));
 }
 
 export function isOutage(error: unknown): boolean {
@@ -63,7 +85,7 @@ export function isOutage(error: unknown): boolean {
     return error.retryable || error.mayHaveHappened;
   }
   if (error instanceof RequestError || error instanceof Unknown || error instanceof JoinError) {
-    return true;
+    return !(error instanceof RepeatedJoin);
   }
   return error instanceof HandfastError ? error.retryable : faultOf(error)?.isOutage === true;
 }
@@ -72,14 +94,14 @@ function isSessionLimit(error: unknown): boolean {
   return faultOf(error)?.isSessionLimit === true;
 }
 
-/** Returns the error and its causes, because a library may wrap or group the driver's error. */
-function causesOf(error: unknown): unknown[] {
-  const found = new Set([error]);
+/** Returns the errors and their causes, because a library may wrap or group the driver's error. */
+export function causesOf(...errors: unknown[]): unknown[] {
+  const found = new Set(errors.filter((error) => error !== undefined));
   for (const each of found) {
     // No message is the cause of a failed join, whatever the database has said.
-    if (each instanceof Error && !(each instanceof JoinError) && found.size < CAUSES_MAX) {
-      const members: unknown[] = each instanceof AggregateError ? each.errors : [];
-      for (const cause of [each.cause, ...members].filter((member) => member !== undefined)) {
+    if (typeof each === "object" && each !== null && !(each instanceof JoinError) && found.size < CAUSES_MAX) {
+      const members = WRAPPED.flatMap((name): unknown => Reflect.get(each, name));
+      for (const cause of members.filter((member) => member !== undefined)) {
         found.add(cause);
       }
     }
@@ -90,7 +112,7 @@ function causesOf(error: unknown): unknown[] {
 function describe(error: unknown, hidesText: boolean): string {
   // These two errors quote only headers.
   if (!hidesText || error instanceof BadSignature || error instanceof BadEncryption) {
-    return error instanceof Error ? `${error.name}: ${error.message}` : inspect(error);
+    return error instanceof Error ? `${error.name}: ${textOf(error)}` : inspect(error);
   }
   return `${[error instanceof Error ? error.name : "Error", faultOf(error)?.code].join(" ").trim()}: ${HIDDEN}`;
 }

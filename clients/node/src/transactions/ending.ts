@@ -2,22 +2,25 @@
 // 1. The client finishes all branches. Each database gets its marker row, and two-phase databases prepare. Branches at
 //    other queue managers are ended. Any failure rolls everything back.
 // 2. The client sends a commit request. Without a last resource, the response is the outcome. A last resource that is
-//    the only branch is finished after this request, during the coordinator's fsync.
+//    the only branch is finished after this request, during the coordinator's fsync, unless its marker row is early.
 // 3. The coordinator durably records that the last resource decides, and responds with `go` (P11). The client commits
 //    at that database. This commit is the decision.
 // 4. The client reports the result, and the coordinator responds with the outcome. If the result is uncertain, the
 //    coordinator queries the database itself (P12).
+//
+// With `within`, `prepare` takes the first two steps, the application's framework commits, and `report` takes the last.
 import { setTimeout as sleep } from "node:timers/promises";
 import { ignore, now } from "../concurrency.js";
 import type { Server } from "../connection/server.js";
 import { PATIENCE, type Session } from "../connection/session.js";
 import { Failure, type Branch } from "../databases/branch.js";
 import { EndedByProgram, Heuristic, ignoreRequestError, isRefused, RequestError, RolledBack } from "../errors.js";
-import { Unknown, type Outcome } from "../errors.js";
+import { HandfastError, Unknown, unlessDone, type Outcome } from "../errors.js";
 import { BlameKind, Heuristic as HeuristicKind, RefusalCode, TransactionOutcomeKind } from "../generated/wire.js";
 import type { Blame, NewMessage, Reply, TransactionOutcome } from "../generated/wire.js";
-import { blame, HIDDEN, isOutage, NO_BLAME, ofBatch } from "./blame.js";
+import { blame, HIDDEN, isOutage, knownTo, NO_BLAME, ofBatch } from "./blame.js";
 import type { RemoteBranch } from "./remote.js";
+import type { Within } from "./within.js";
 
 /** The time limit for the response to a commit request. */
 const ANSWERED_WITHIN = 60_000;
@@ -29,7 +32,10 @@ const HEURISTICS: Record<number, string> = {
   [HeuristicKind.ROLLBACK]: "rollback",
   [HeuristicKind.MIXED]: "mixed",
 };
-const LEAVE_IT = "leave COMMIT and ROLLBACK to Handfast, and keep the connection open until the transaction has ended";
+const LEAVE_IT =
+  "after join, leave COMMIT and ROLLBACK to Handfast and keep the connection open, " +
+  "or use within for a framework that ends transactions itself";
+const STILL_OPEN = "the database's transaction is still open; end it before the transaction of Handfast";
 
 /** A transaction that has begun. Only a report on its original session decides it (P11). */
 export interface Parts {
@@ -38,6 +44,7 @@ export interface Parts {
   id: string;
   branches: readonly Branch[];
   remotes: readonly RemoteBranch[];
+  within: Within | undefined;
   hasBatch: boolean;
   /** The server must not get the text of a database's error (S24). */
   hidesText: boolean;
@@ -47,6 +54,10 @@ export interface Parts {
 export class Ending {
   outcome = UNDECIDED;
   #request: Promise<Reply> | undefined;
+  /** The coordinator's latest answer about the outcome. */
+  #answer: TransactionOutcome | undefined;
+  /** `go` has come for an early marker row, so the database may have committed whatever this client does. */
+  #mayCommit = false;
 
   constructor(private readonly parts: Parts) {}
 
@@ -55,12 +66,45 @@ export class Ending {
     try {
       this.#conclude(await this.#commit(sends));
     } catch (error) {
-      if (error instanceof RolledBack) {
+      if (error instanceof RolledBack && this.outcome.state !== "committed") {
         // A coordinator that restarted before it prepared these branches does not know them.
         await this.#rollBackRemotes(NO_BLAME);
       }
       throw error;
     }
+  }
+
+  /** Prepares `within` with the last sends. Returns the closing SQL, or undefined if the marker row is absent. */
+  async prepare(within: Within, messages: NewMessage[]): Promise<string[] | undefined> {
+    const { session, id: gtrid, branches } = this.parts;
+    await this.#rejectIfClosed();
+    await this.#finishBranches();
+    const prepared = branches.map((branch) => branch.name);
+    let reply: Reply;
+    try {
+      reply = await session.exchange({ commit: { gtrid, prepared, messages } }, ANSWERED_WITHIN);
+    } catch (error) {
+      if (isRefused(error, RefusalCode.MARKER_ABSENT)) {
+        return undefined;
+      }
+      if (error instanceof RequestError && !error.mayHaveHappened) {
+        throw await this.#refused(error, error.retryable);
+      }
+      within.mayCommit = true;
+      throw within.endsAhead ? unlessDone(error, "roll back the database's transaction") : error;
+    }
+    if (!reply.go) {
+      this.#answer = session.expect(reply, "outcome");
+      within.mayCommit = this.#answer.kind !== TransactionOutcomeKind.ROLLED_BACK;
+      throw this.#rolledBack(this.#answer.reason);
+    }
+    within.mayCommit = true;
+    return reply.go.sql;
+  }
+
+  /** Asks what the framework has done after `prepare`, and throws for any outcome but a commit. */
+  async report(): Promise<void> {
+    this.#conclude(await this.#report(false));
   }
 
   /** Ends the part of a dependent (P106) with the first step of a commit. */
@@ -92,22 +136,34 @@ export class Ending {
    */
   async rollBack(told: () => Blame, cause?: unknown): Promise<void> {
     await this.#rollBackDatabases();
-    await this.#rejectIfCommitted(cause);
-    await this.#tellRollback(told(), "");
+    await this.#rejectIfEnded(cause);
+    await this.#tellRollback(told(), "", cause);
+    // The application gets `cause`, which must not make it repeat work that is done or can still commit.
+    if (cause instanceof HandfastError && this.outcome.state === "committed") {
+      throw new HandfastError(`the transaction has committed, despite this error: ${cause.message}`, { cause });
+    }
+    if (cause instanceof HandfastError && cause.retryable && this.#isOpen) {
+      throw this.#rolledBack(cause.message, cause);
+    }
+  }
+
+  /** Whether the coordinator has found the framework's transaction open. That of a join has ended or been cut off. */
+  get #isOpen(): boolean {
+    return this.parts.within?.endsAhead === false && this.#answer?.databaseOpen === true;
   }
 
   async #commit(messages: NewMessage[]): Promise<Outcome> {
     const { session, id: gtrid, branches, remotes } = this.parts;
     const last = branches.find((branch) => branch.isLast);
     // Another queue manager can only record the blame before it prepares, so a failure must be found first (P22).
-    const isEarly = last && branches.length === 1 && remotes.length === 0;
+    const isBeside = last && !last.hasEarlyMarker && branches.length === 1 && remotes.length === 0;
     await this.#rejectIfClosed();
-    if (!isEarly) {
+    if (!isBeside) {
       await this.#finishBranches();
     }
     const prepared = branches.filter((branch) => branch !== last).map((branch) => branch.name);
     const request = (this.#request = session.exchange({ commit: { gtrid, prepared, messages } }, ANSWERED_WITHIN));
-    if (isEarly) {
+    if (isBeside) {
       request.catch(ignore);
       await this.#finishBranches();
     }
@@ -137,7 +193,7 @@ export class Ending {
       } catch (cause) {
         const reason = `${remote.name} could not commit: ${(cause as Error).message}`;
         await this.#rollBackDatabases();
-        await this.#tellRollback(NO_BLAME, reason);
+        await this.#tellRollback(blame(BlameKind.OUTAGE, reason), reason);
         throw new RolledBack(`rolled back: ${reason}`, this.parts.id, { cause, retryable: true });
       }
     }
@@ -145,12 +201,10 @@ export class Ending {
 
   /** Commits at the last resource after `go`, and reports the result. */
   async #decide(last: Branch, isVerified: boolean): Promise<Outcome> {
-    const { session, id: gtrid } = this.parts;
+    this.#mayCommit = last.hasEarlyMarker;
     const decision = await last.commit().catch((failure: unknown) => this.#fail(last, failure));
     const [committed, error] = [decision.committed && !isVerified, decision.error];
-    const until = now() + PATIENCE;
-    const report = session.ask({ reportOutcome: { gtrid, committed } }, "outcome", PATIENCE);
-    const outcome = await this.#decided(await report.catch(ignoreRequestError), until);
+    const outcome = await this.#report(committed);
     if (outcome.state === "rolled-back" && committed) {
       return { state: "heuristic", reason: `${last.name} has committed, and the coordinator has rolled back` };
     }
@@ -158,11 +212,19 @@ export class Ending {
     return hasCause ? { state: "rolled-back", reason: `${last.name} could not commit: ${error}` } : outcome;
   }
 
-  /** Polls the coordinator, unless its `answer` has the decision. */
+  async #report(committed: boolean): Promise<Outcome> {
+    const { session, id: gtrid } = this.parts;
+    const until = now() + PATIENCE;
+    const report = session.ask({ reportOutcome: { gtrid, committed } }, "outcome", PATIENCE);
+    return this.#decided(await report.catch(ignoreRequestError), until);
+  }
+
+  /** Polls the coordinator, unless its `answer` has the decision or says that the decision is the application's. */
   async #decided(answer: TransactionOutcome | undefined, until: number): Promise<Outcome> {
     const { server, id } = this.parts;
-    let outcome = answer ? outcomeOf(answer) : UNDECIDED;
-    for (let pause = 0; outcome.state === "undecided"; pause = server.nextPause(pause)) {
+    const outcome = (): Outcome => (this.#answer ? outcomeOf(this.#answer) : UNDECIDED);
+    this.#answer = answer;
+    for (let pause = 0; outcome().state === "undecided" && !this.#isOpen; pause = server.nextPause(pause)) {
       if (pause > 0) {
         if (now() + pause >= until) {
           break;
@@ -170,21 +232,21 @@ export class Ending {
         await sleep(pause);
       }
       try {
-        outcome = await askOutcome(server, id, until - now());
+        this.#answer = await answerAbout(server, id, until - now());
       } catch (error) {
         if (!(error instanceof RequestError && error.retryable)) {
           break;
         }
       }
     }
-    return outcome;
+    return outcome();
   }
 
   #conclude(outcome: Outcome): void {
     const { id } = this.parts;
     this.outcome = outcome;
     if (outcome.state === "rolled-back") {
-      throw new RolledBack(`rolled back: ${outcome.reason}`, id, { retryable: true });
+      throw this.#rolledBack(outcome.reason);
     }
     if (outcome.state === "heuristic") {
       const remedy = `look at it with: handfast transaction show ${id}`;
@@ -195,15 +257,28 @@ export class Ending {
     }
   }
 
+  /** The error for a rollback that the coordinator has answered with. */
+  #rolledBack(reason: string, cause?: unknown): RolledBack {
+    const { id } = this.parts;
+    if (this.#answer?.rowsStored) {
+      const effect = "Its rows are stored, nothing was sent, and received messages are dead-lettered";
+      const remedy = this.parts.within ? "commit only after within has returned, and never if it throws" : LEAVE_IT;
+      return new EndedByProgram(`the program has committed the database alone. ${effect}; ${remedy}`, id, { cause });
+    }
+    const text = `rolled back: ${reason}${this.#isOpen ? `; ${STILL_OPEN}` : ""}`;
+    return new RolledBack(text, id, { cause, retryable: !this.#isOpen });
+  }
+
   #unknown(): Unknown {
     const { server, id } = this.parts;
-    return new Unknown(id, () => askOutcome(server, id));
+    return new Unknown(id, () => askOutcome(server, id), this.#isOpen ? STILL_OPEN : "");
   }
 
   /** Rolls back after the server has refused the end, or was not reached. */
   async #refused(cause: RequestError, retryable: boolean): Promise<RolledBack> {
     await this.#rollBackDatabases();
-    await this.#tellRollback(isOutage(cause) ? NO_BLAME : blame(BlameKind.UNKNOWN, cause.message), cause.message);
+    const kind = isOutage(cause) ? BlameKind.OUTAGE : BlameKind.UNKNOWN;
+    await this.#tellRollback(blame(kind, cause.message), cause.message);
     return new RolledBack(`rolled back: ${cause.message}`, this.parts.id, { cause, retryable });
   }
 
@@ -214,14 +289,9 @@ export class Ending {
       throw failure;
     }
     await this.#rollBackDatabases();
-    await this.#rejectIfCommitted(failure.cause);
-    if (branch.wasRolledBack) {
-      const reason = `the transaction at ${branch.name} was ended by a rollback of the program; ${LEAVE_IT}`;
-      await this.#tellRollback(blame(BlameKind.MESSAGE, reason), reason);
-      throw new EndedByProgram(reason, id);
-    }
+    await this.#rejectIfEnded(failure.cause);
     // An error does not count against the messages if the database is unhealthy (P22).
-    const kind = failure.kind === BlameKind.MESSAGE && branch.isLost ? BlameKind.NONE : failure.kind;
+    const kind = failure.kind === BlameKind.MESSAGE && branch.isLost ? BlameKind.OUTAGE : failure.kind;
     const reason = `${branch.name} could not commit: ${failure.message}`;
     await this.#tellRollback(blame(kind, hidesText ? `${branch.name} could not commit: ${HIDDEN}` : reason), reason);
     const retryable = failure.retryable && (kind !== BlameKind.MESSAGE || hasBatch);
@@ -229,26 +299,22 @@ export class Ending {
   }
 
   async #rejectIfClosed(): Promise<void> {
-    const closed = this.parts.branches.find((branch) => branch.isClosedByProgram);
-    if (closed) {
+    if (this.parts.branches.some((branch) => branch.isClosedByProgram)) {
       await this.#rollBackDatabases();
-      await this.#reject(`closed its connection to ${closed.name}, and may have committed`);
+      await this.#rejectIfEnded(undefined);
     }
   }
 
-  async #rejectIfCommitted(cause: unknown): Promise<void> {
-    const names = this.parts.branches.filter((branch) => branch.wasCommitted).map((branch) => branch.name);
+  /** Dead-letters the received messages, also all of a batch, because each delivery could write their rows again. */
+  async #rejectIfEnded(cause: unknown): Promise<void> {
+    const { id, branches } = this.parts;
+    const names = branches.filter((branch) => branch.isGone).map((branch) => branch.name);
     if (names.length > 0) {
-      await this.#reject(`committed at ${names.join(", ")}`, cause);
+      const effect = "Rows that it has committed stay, nothing was sent, and received messages are dead-lettered";
+      const reason = `the transaction was ended by the program at ${names.join(", ")}. ${effect}; ${LEAVE_IT}`;
+      await this.#sendRollback(blame(BlameKind.REJECT, reason), reason, cause);
+      throw new EndedByProgram(reason, id, { cause });
     }
-  }
-
-  /** Dead-letters the received messages, also all of a batch, because each delivery would write their rows again. */
-  async #reject(deed: string, cause?: unknown): Promise<never> {
-    const effect = "Committed rows stay, nothing was sent, and received messages are dead-lettered";
-    const reason = `the transaction was ended by the program, which ${deed}. ${effect}; ${LEAVE_IT}`;
-    await this.#sendRollback(blame(BlameKind.REJECT, reason), reason);
-    throw new EndedByProgram(reason, this.parts.id, { cause });
   }
 
   /** The coordinator rolls back the prepared branches, by name. */
@@ -264,25 +330,59 @@ export class Ending {
     }
   }
 
-  #tellRollback(told: Blame, reason: string): Promise<void> {
-    return this.#sendRollback(this.parts.hasBatch ? ofBatch(told) : told, reason);
+  #tellRollback(told: Blame, reason: string, cause?: unknown): Promise<void> {
+    return this.#sendRollback(this.parts.hasBatch ? ofBatch(told) : told, reason, cause);
   }
 
-  /** If the request is lost, the server rolls back when it detects the disconnect. */
-  async #sendRollback(told: Blame, reason: string): Promise<void> {
-    const { session, id: gtrid } = this.parts;
+  /**
+   * If the request is lost, the server rolls back when it detects the disconnect. With an early marker row the request
+   * only asks: the outcome can be a commit, and this throws if it is unknown or rows are stored.
+   */
+  async #sendRollback(given: Blame, reason: string, cause?: unknown): Promise<void> {
+    const { server, session, id: gtrid, branches, within } = this.parts;
+    const told = given.kind === BlameKind.REJECT ? given : (within?.blame ?? given);
+    if (within?.stage === "preparing") {
+      // The framework has yet to roll back.
+      within.blame = told;
+      return;
+    }
+    const [mayCommit, ahead] = [this.#mayCommit || within?.mayCommit, within?.endsAhead];
+    const isChecked = within !== undefined || branches.some((branch) => branch.hasEarlyMarker);
     // The coordinator refuses a rollback between a commit request and its `go` (P11), and after that request it alone
-    // decides the other queue managers. Before, its rollback of them would have no blame.
-    await (this.#request?.catch(ignore) ?? this.#rollBackRemotes(told));
-    await session.exchange({ rollback: { gtrid, blame: told } }, PATIENCE).catch(ignoreRequestError);
+    // decides the other queue managers. It also keeps their messages locked until it has checked an early marker row.
+    await (this.#request?.catch(ignore) ?? (isChecked ? undefined : this.#rollBackRemotes(told)));
+    const until = now() + PATIENCE;
+    const rollback = { gtrid, blame: knownTo(session, told), ahead };
+    this.#answer = (await session.exchange({ rollback }, PATIENCE).catch(ignoreRequestError))?.outcome;
+    if (mayCommit) {
+      this.outcome = ahead ? UNDECIDED : await this.#decided(this.#answer, until);
+      if (ahead || this.outcome.state === "committed") {
+        return;
+      }
+      if (this.outcome.state !== "rolled-back") {
+        this.#conclude(this.outcome);
+      }
+    } else if (within && !ahead) {
+      this.#answer ??= await answerAbout(server, gtrid, until - now()).catch(ignoreRequestError);
+    }
     this.outcome = { state: "rolled-back", reason };
+    if (this.#answer?.rowsStored) {
+      throw this.#rolledBack(reason, cause);
+    }
+    if (isChecked && !this.#answer && !ahead) {
+      await this.#rollBackRemotes(told);
+    }
   }
 }
 
 /** Asks the coordinator once, and waits up to five seconds for a decision. */
-export async function askOutcome(server: Server, gtrid: string, wait = OUTCOME_WAIT): Promise<Outcome> {
+export async function askOutcome(server: Server, gtrid: string): Promise<Outcome> {
+  return outcomeOf(await answerAbout(server, gtrid, OUTCOME_WAIT));
+}
+
+function answerAbout(server: Server, gtrid: string, wait: number): Promise<TransactionOutcome> {
   const waitMs = Math.floor(Math.max(0, Math.min(OUTCOME_WAIT, wait)));
-  return outcomeOf(await server.ask({ askOutcome: { gtrid, waitMs } }, "outcome", 2 * OUTCOME_WAIT));
+  return server.ask({ askOutcome: { gtrid, waitMs } }, "outcome", 2 * OUTCOME_WAIT);
 }
 
 function outcomeOf({ kind, reason, heuristic }: TransactionOutcome): Outcome {

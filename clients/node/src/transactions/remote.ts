@@ -5,6 +5,7 @@ import type { Server } from "../connection/server.js";
 import { PATIENCE, type Session } from "../connection/session.js";
 import { ignoreRequestError, JoinError, RequestError } from "../errors.js";
 import type { Blame, Resource, Xid } from "../generated/wire.js";
+import { knownTo } from "./blame.js";
 
 export class RemoteBranch {
   #isRolledBack = false;
@@ -42,10 +43,11 @@ export class RemoteBranch {
     await this.session.ask({ branchEnd: { xid: this.xid } }, "done", PATIENCE);
   }
 
-  async rollBack(blame: Blame): Promise<void> {
+  async rollBack(told: Blame): Promise<void> {
     if (!this.#isRolledBack) {
       this.#isRolledBack = true;
-      await this.session.exchange({ branchRollback: { xid: this.xid, blame } }, PATIENCE).catch(ignoreRequestError);
+      const branchRollback = { xid: this.xid, blame: knownTo(this.session, told) };
+      await this.session.exchange({ branchRollback }, PATIENCE).catch(ignoreRequestError);
     }
   }
 }

@@ -2,7 +2,7 @@
 import { asFunction, asMilliseconds, asOptions, asText } from "../arguments.js";
 import type { Server } from "../connection/server.js";
 import type { Session } from "../connection/session.js";
-import type { Joined } from "../databases/join.js";
+import type { Joined, JoinOptions } from "../databases/join.js";
 import { HandfastError, type Outcome } from "../errors.js";
 import { BlameKind } from "../generated/wire.js";
 import type { Sendable } from "../messages.js";
@@ -10,6 +10,7 @@ import { onlyId, type ProtectOptions, type ScheduleOptions, type SendOptions } f
 import type { Received } from "../received.js";
 import { blame } from "./blame.js";
 import { watchingForEach } from "./unawaited.js";
+import type { Execute } from "./within.js";
 import { TIMEOUT, Work, type ReceiveOptions } from "./work.js";
 
 export interface TransactionOptions {
@@ -110,8 +111,17 @@ export class Transaction extends Queues {
    * Adds the registered database `name`, and returns the connection to work on until the transaction ends. `source` is
    * a `Pool` or `Client` of pg, a pool or connection of mysql2/promise, or a `Database` of better-sqlite3.
    */
-  join<Source extends object>(name: string, source: Source): Promise<Joined<Source>> {
-    return this.#work.call(async () => (await this.#work.join(name, source)) as Joined<Source>);
+  join<Source extends object>(name: string, source: Source, options: JoinOptions = {}): Promise<Joined<Source>> {
+    return this.#work.call(async () => (await this.#work.join(name, source, options)) as Joined<Source>);
+  }
+
+  /**
+   * Ties this transaction to an open transaction of the registered database `name`, which a framework commits or rolls
+   * back afterwards. `execute` runs a statement in it. `body` does the work, and its result is returned. If this
+   * throws, the framework must roll back. This transaction ends after the framework's, and then tells the outcome.
+   */
+  within<T>(name: string, execute: Execute, body: (tx: Transaction) => T | PromiseLike<T>): Promise<T> {
+    return this.#work.within(name, execute, body, this, false);
   }
 
   /** Adds the service that is registered as the participant `name`. Returns the branch name to pass to it. */
@@ -196,6 +206,28 @@ function workOf(server: Server, options: TransactionOptions, lend?: () => Sessio
 export function begin(server: Server, options: TransactionOptions, lend?: () => Session): Transaction {
   server.closing.throwIfAborted();
   return new Transaction(workOf(server, options, lend));
+}
+
+/** Runs `within` in a transaction of its own, whose outcome nobody waits for. */
+export function transactWithin<T>(
+  server: Server,
+  name: string,
+  execute: Execute,
+  body: (tx: Transaction) => T | PromiseLike<T>,
+  options: TransactionOptions,
+): Promise<T> {
+  return server.call(async () => {
+    const work = workOf(server, options);
+    let result: T;
+    try {
+      result = await work.within(name, execute, body, new Transaction(work), true);
+    } catch (error) {
+      await work.abandon(error);
+      throw error;
+    }
+    await work.leave();
+    return result;
+  });
 }
 
 export function transact<T>(

@@ -1,19 +1,20 @@
 // The state of one transaction, from its first call to its end. The `remote` of a call is the resource name of another
 // queue manager, or undefined for the coordinator's own queues.
-import { asCount, asKey, asMilliseconds, asOptions, asSignal, asText, BATCH_MAX, optional } from "../arguments.js";
-import type { Bytes } from "../arguments.js";
+import { asCount, asFunction, asKey, asMilliseconds, asOptions, asSignal, asText } from "../arguments.js";
+import { BATCH_MAX, optional, type Bytes } from "../arguments.js";
 import { PART_BYTES, readBody, stage } from "../bodies.js";
 import { Calls, ignore, millisecondsUntil, now, throwIfAborted, Turns, unlessAborted, within } from "../concurrency.js";
 import type { Signals } from "../concurrency.js";
 import type { Server } from "../connection/server.js";
-import type { Session } from "../connection/session.js";
+import { EARLY_MARKER_SINCE, OUTAGE_SINCE, type Session } from "../connection/session.js";
 import { isEncrypted } from "../crypto/protection.js";
 import { Joining, type Branch } from "../databases/branch.js";
-import { joinDatabase } from "../databases/join.js";
-import { HandfastError, JoinError, NotCommitted, Refused, RequestError, RolledBack } from "../errors.js";
+import { databaseOf } from "../databases/faults.js";
+import { asIsolation, joinDatabase, type JoinOptions } from "../databases/join.js";
+import { HandfastError, JoinError, NotCommitted, Refused, RepeatedJoin, RequestError, RolledBack } from "../errors.js";
 import { textOf, Unreadable, type Outcome } from "../errors.js";
 import type * as wire from "../generated/wire.js";
-import { BlameKind } from "../generated/wire.js";
+import { BlameKind, EnlistMarker } from "../generated/wire.js";
 import type { Draft, Sendable } from "../messages.js";
 import { asQueue, asQueues } from "../names.js";
 import { idsOf, onlyId, Outgoing, PROTECT_OPTIONS, SCHEDULE_OPTIONS, SEND_OPTIONS } from "../outgoing.js";
@@ -22,6 +23,7 @@ import { asPlace, asReceived, Received } from "../received.js";
 import { blame, blameFor, NO_BLAME } from "./blame.js";
 import { Ending } from "./ending.js";
 import { RemoteBranch } from "./remote.js";
+import { Within, type Execute } from "./within.js";
 
 export interface ReceiveOptions {
   /** The milliseconds to wait for a message. By default, and at most after the first call, the transaction's time. */
@@ -38,6 +40,7 @@ export const TIMEOUT = 60_000;
 const WAIT_MARGIN = 2_000;
 const HAS_ENDED = "this transaction has ended; begin another one";
 const NOT_AWAITED = "a call was not awaited, and was still running at the commit";
+const NOT_RETURNED = "within had not returned at the commit; await it, and commit after the framework's transaction";
 const TIMED_OUT = "it has timed out";
 
 type Remote = string | undefined;
@@ -65,9 +68,9 @@ export class Work {
   readonly #batchSizes = new Map<string, number>();
   /** The signals of the calls. An error that is the reason of one counts against no message. */
   readonly #signals = new Set<AbortSignal | undefined>();
-  /** Refusals to enlist, which no message has caused: the resource is not registered, for example. */
   readonly #refusedJoins: Refused[] = [];
   #session: Session | undefined;
+  #within: Within | undefined;
   #deadline = 0;
   /** The number by which the server knows this party of the transaction. The owner has 0. */
   #dependent = 0;
@@ -244,19 +247,22 @@ export class Work {
   }
 
   /** Returns the connection that the application works on. */
-  async join(name: string, source: object): Promise<object> {
+  async join(name: string, source: object, options: JoinOptions): Promise<object> {
     asText("name", name);
+    const isolation = optional("isolation", asOptions("join", options, ["isolation"]).isolation, asIsolation);
     return this.#turns.run(async () => {
       const { session, transaction } = await this.#target(undefined);
-      if (this.#branches.has(name)) {
-        throw new JoinError(`${name} has joined the transaction already`);
+      if (this.#branches.has(name) || this.#within?.name === name) {
+        throw new RepeatedJoin(name);
       }
-      const { resource } = await this.#enlist(session, name);
+      const { resource } = await this.#enlist(session, name, EnlistMarker.JOINED);
       const joining = new Joining(resource, transaction.gtrid ?? "", {
+        isolation,
+        checksMarker: session.welcome.version >= EARLY_MARKER_SINCE,
         deadline: this.#deadline,
         waitsEnd: this.#waitsEnd(),
         interrupt: this.#interrupt.signal,
-        hasEnded: () => this.#ending !== undefined,
+        hasEnded: () => this.#ending !== undefined || this.#isSealed,
         noteStatement: (error) => (this.lastError = error),
       });
       const branch = await this.#essential(`joining ${name}`, () => joinDatabase(joining, source));
@@ -264,6 +270,44 @@ export class Work {
       this.#revokeUnlessEnded(branch);
       return branch.connection;
     });
+  }
+
+  /** Runs `body` in a framework's transaction, and prepares. After any error this transaction cannot commit. */
+  async within<T, Handle>(
+    name: string,
+    execute: Execute,
+    body: (tx: Handle) => T | PromiseLike<T>,
+    tx: Handle,
+    endsAhead: boolean,
+  ): Promise<T> {
+    try {
+      if (this.#within && !this.#ending) {
+        const remedy = "to retry, repeat the whole transaction of Handfast";
+        throw new RolledBack(`a transaction can run within only once; ${remedy}`, this.id, { retryable: true });
+      }
+      asFunction("body", body);
+      const part = (this.#within ??= new Within(asText("name", name), asFunction("execute", execute), endsAhead));
+      await part.open(await this.call(() => this.#enlistWithin(part)));
+      // A rollback during the opening SQL may have found no marker row, and returned the messages.
+      await this.#enter();
+      const result = await body(tx);
+      if (this.#isBusy) {
+        throw new RolledBack(`rolled back: ${NOT_AWAITED}`, this.id);
+      }
+      await part.close(this.id ?? "", await this.call(() => this.#prepare(part)));
+      if (this.#ending) {
+        throw new HandfastError(HAS_ENDED);
+      }
+      part.stage = "returned";
+      return result;
+    } catch (error) {
+      throw this.#failed("within", (this.lastError = error));
+    }
+  }
+
+  /** Ends without a request after `within`. The server reads the outcome from the database. */
+  leave(): Promise<void> {
+    return this.#end("undecided", () => Promise.resolve());
   }
 
   async enlist(name: string): Promise<string> {
@@ -290,19 +334,16 @@ export class Work {
     if (this.#ending) {
       return Promise.reject(new HandfastError(HAS_ENDED));
     }
-    const isBusy = this.#tasks > 0 || [this.#calls, ...this.#branches.values()].some((each) => each.isBusy);
+    const isBusy = this.#isBusy;
     return this.#end("committed", async (ending) => {
-      if (isBusy) {
-        await ending?.rollBack(() => blame(BlameKind.UNKNOWN, NOT_AWAITED));
-        throw new RolledBack(`rolled back: ${NOT_AWAITED}`, this.id);
+      try {
+        await this.#commit(ending, isBusy);
+      } catch (error) {
+        // After an early marker row, the answer to a rollback can be that the database has committed.
+        if (ending?.outcome.state !== "committed") {
+          throw error;
+        }
       }
-      if (this.#fault) {
-        const error = this.#faultError("rolled back");
-        await ending?.rollBack(() => this.#blameFor(error), error);
-        throw error;
-      }
-      const { drafts } = this.#lastSends;
-      await (this.#dependent ? ending?.finish(this.#dependent, drafts) : ending?.commit(drafts));
     });
   }
 
@@ -319,6 +360,55 @@ export class Work {
         this.server.batchLimits.shrink(this.#batchSizes);
         await ending?.rollBack(() => this.#blameFor(error), error);
       }));
+  }
+
+  /** Whether something that the application has started is still running. */
+  get #isBusy(): boolean {
+    return this.#tasks > 0 || [this.#calls, ...this.#branches.values()].some((each) => each.isBusy);
+  }
+
+  /** Whether the body of `within` has returned, after which no more work can be added. */
+  get #isSealed(): boolean {
+    return this.#within !== undefined && this.#within.stage !== "working";
+  }
+
+  async #commit(ending: Ending | undefined, isBusy: boolean): Promise<void> {
+    const isInside = this.#within && this.#within.stage !== "returned" && !this.#fault;
+    if (isBusy || isInside) {
+      const reason = isInside ? NOT_RETURNED : NOT_AWAITED;
+      await ending?.rollBack(() => blame(BlameKind.UNKNOWN, reason));
+      throw new RolledBack(`rolled back: ${reason}`, this.id);
+    }
+    if (this.#fault) {
+      const error = this.#faultError("rolled back");
+      await ending?.rollBack(() => this.#blameFor(error), error);
+      throw error;
+    }
+    if (this.#within) {
+      return ending?.report();
+    }
+    const { drafts } = this.#lastSends;
+    await (this.#dependent ? ending?.finish(this.#dependent, drafts) : ending?.commit(drafts));
+  }
+
+  /** Returns the opening SQL. */
+  #enlistWithin(part: Within): Promise<string[]> {
+    return this.#turns.run(async () => {
+      const { session } = await this.#target(undefined);
+      const { resource, sql } = await this.#enlist(session, part.name, EnlistMarker.WITHIN);
+      part.database = databaseOf(resource.kind);
+      return sql;
+    });
+  }
+
+  async #prepare(part: Within): Promise<string[] | undefined> {
+    await this.#enter();
+    part.stage = "preparing";
+    try {
+      return await this.#newEnding()?.prepare(part, this.#lastSends.drafts);
+    } finally {
+      part.stage = "closing";
+    }
   }
 
   /** `action` gets nothing if the transaction never began, and its outcome is then `unbegun` unless it throws. */
@@ -366,11 +456,11 @@ export class Work {
   }
 
   #newEnding(): Ending | undefined {
-    const [{ server, id }, session] = [this, this.#session];
+    const [{ server, id }, session, hidesText] = [this, this.#session, this.#hasCiphertext];
     const [branches, remotes] = [[...this.#branches.values()], [...this.#remotes.values()]];
     const hasBatch = [...this.#batchSizes.values()].some((size) => size > 1);
     return session && id !== null
-      ? new Ending({ server, session, id, branches, remotes, hasBatch, hidesText: this.#hasCiphertext })
+      ? new Ending({ server, session, id, branches, remotes, within: this.#within, hasBatch, hidesText })
       : undefined;
   }
 
@@ -384,8 +474,12 @@ export class Work {
       // A time limit that has ended the application's own work may do so at each delivery of the message.
       .filter((reason) => reason === this.lastError || (reason as Error | null)?.name !== "TimeoutError");
     return blameFor(error, {
+      id: this.id,
       branches: [...this.#branches.values()],
-      excused: [...this.#refusedJoins, ...reasons],
+      within: this.#within && { database: this.#within.database, error: this.#fault?.error },
+      excused: reasons,
+      refusedJoins: this.#refusedJoins,
+      limitsOutages: (this.#session?.welcome.version ?? 0) >= OUTAGE_SINCE,
       receivedBytes: this.#receivedBytes,
       hidesText: this.#hasCiphertext,
     });
@@ -443,6 +537,9 @@ export class Work {
     if (this.#fault) {
       throw this.#faultError("the transaction can only be rolled back");
     }
+    if (this.#isSealed) {
+      throw new HandfastError("within has prepared this transaction; make all calls before its body returns");
+    }
     return (this.#session ??= this.lend?.() ?? (await this.server.session()));
   }
 
@@ -468,16 +565,19 @@ export class Work {
     return { session: branch.session, transaction: { xid: branch.xid } };
   }
 
-  async #enlist(session: Session, name: string): Promise<Required<wire.Enlisted>> {
-    const enlist = { gtrid: this.id ?? "", resource: name, dependent: this.#dependent };
+  async #enlist(session: Session, name: string, marker?: number): Promise<Required<wire.Enlisted>> {
+    const enlist = { gtrid: this.id ?? "", resource: name, dependent: this.#dependent, marker };
     const late = (): Error => new JoinError(`${name} takes no more transactions for now`, { retryable: true });
     try {
+      if (marker === EnlistMarker.WITHIN) {
+        session.require(EARLY_MARKER_SINCE, "within");
+      }
       const asked = session.wait({ enlist }, "enlisted", [this.#interrupt.signal]);
-      const { resource, xid } = await within(asked, this.#waitsEnd() - now(), late);
+      const { resource, xid, sql } = await within(asked, this.#waitsEnd() - now(), late);
       if (!resource || !xid) {
         throw new Unreadable(`${this.server.url} has not described the resource ${name}`);
       }
-      return { resource, xid };
+      return { resource, xid, sql };
     } catch (error) {
       if (!(error instanceof Refused) || error.mayHaveHappened) {
         throw this.#failed(`joining ${name}`, error);

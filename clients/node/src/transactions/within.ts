@@ -1,0 +1,76 @@
+// The part of a transaction in a database transaction that the application's framework begins and ends. The server
+// supplies the SQL, which inserts the marker row before the work, and later reads what has become of that row.
+import { faultOf, type Database } from "../databases/faults.js";
+import { EndedByProgram, JoinError, RolledBack, textOf } from "../errors.js";
+import { BlameKind, type Blame } from "../generated/wire.js";
+import { blame, causesOf } from "./blame.js";
+
+/** Runs one SQL statement, which has no parameters or results, in the framework's open transaction. */
+export type Execute = (sql: string) => unknown;
+
+export class Within {
+  /** From "preparing" on, the transaction takes no more work. */
+  stage: "working" | "preparing" | "closing" | "returned" = "working";
+  /** The server may have prepared, so only it can tell the outcome. */
+  mayCommit = false;
+  /** The blame for a failure of the prepare, which the transaction's end reports. */
+  blame: Blame | undefined;
+  database: Database | undefined;
+
+  /** `endsAhead`: the transaction ends with `within`, while the database's transaction is still open. */
+  constructor(
+    readonly name: string,
+    private readonly execute: Execute,
+    readonly endsAhead: boolean,
+  ) {}
+
+  /** Runs the opening SQL. No message is the cause of its failure. */
+  async open(statements: string[]): Promise<void> {
+    try {
+      await this.#run(statements);
+    } catch (cause) {
+      // The application may look for the driver's own error, in order to retry after a conflict.
+      if (causesOf(cause).some((each) => faultOf(each)?.isOutage)) {
+        throw cause;
+      }
+      const remedy = `give within a function that runs SQL in an open transaction at ${this.name}, not on a pool`;
+      throw new JoinError(`${this.name} cannot join: ${textOf(cause)}; ${remedy}`, { cause });
+    }
+  }
+
+  /** Runs the closing SQL. It is undefined if the server has not found the marker row. */
+  async close(id: string, statements: string[] | undefined): Promise<void> {
+    if (!statements) {
+      throw await this.#withoutMarker(id);
+    }
+    await this.#run(statements).catch(async (cause: unknown) => {
+      throw await this.#withoutMarker(id, cause);
+    });
+  }
+
+  /** If the connection still runs statements, those after the loss of the marker row may have committed alone. */
+  async #withoutMarker(id: string, failure?: unknown): Promise<RolledBack> {
+    const problem = `the transaction at ${this.name} has failed or ended before within could finish`;
+    try {
+      await this.#run(["SELECT 1"]);
+    } catch (error) {
+      const cause = failure ?? error;
+      const isOutage = causesOf(cause).some((each) => faultOf(each)?.isOutage);
+      this.blame = blame(isOutage ? BlameKind.OUTAGE : BlameKind.UNKNOWN, problem);
+      const text = `rolled back: ${problem} (${textOf(cause)}); to go on after an error, use a savepoint`;
+      return new RolledBack(text, id, { cause, retryable: isOutage });
+    }
+    const effect = "Later statements may have committed, nothing was sent, and received messages are dead-lettered";
+    const remedy = "let errors of the database leave the body, and check that the function of within runs its SQL";
+    const reason = `${problem}. ${effect}; ${remedy}`;
+    this.blame = blame(BlameKind.REJECT, reason);
+    return new EndedByProgram(reason, id, { cause: failure });
+  }
+
+  async #run(statements: string[]): Promise<void> {
+    const { execute } = this;
+    for (const sql of statements) {
+      await execute(sql);
+    }
+  }
+}

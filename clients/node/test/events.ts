@@ -1,0 +1,203 @@
+// Runs a framework against what can happen around `within`, and judges by the stored rows and messages. Its file also
+// has the lines of docs/guides/frameworks.md, which must be the same in both places.
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { after, beforeEach, describe, test } from "node:test";
+import pg from "pg";
+import { connect, Unknown, type Execute, type Received, type Transaction } from "../src/index.js";
+import { eventually, startServers } from "./servers.js";
+
+/** An open transaction of the framework. */
+export interface Open {
+  execute: Execute;
+  insert(body: string): PromiseLike<unknown>;
+  /** Runs a nested transaction, which is a savepoint. */
+  nest(run: (inner: Open) => Promise<unknown>): Promise<unknown>;
+}
+
+export interface Framework {
+  /** The guide's lines. */
+  book(tx: Transaction, order: Received): Promise<void>;
+  transaction(run: (open: Open) => Promise<unknown>): Promise<unknown>;
+  executeOnPool: Execute;
+  close(): Promise<unknown>;
+}
+
+type Opener = (url: string) => Framework | Promise<Framework>;
+
+const TABLES = `
+  create table booking (id serial primary key, body text check (body <> 'bad'));
+  create function conflict() returns trigger language plpgsql as $$ begin raise using errcode = '40001'; end $$;
+  create trigger conflict before insert on booking for each row when (new.body = 'conflict')
+    execute function conflict()`;
+
+const servers = await startServers({ hasMariadb: false });
+const url = servers.databases.postgres;
+const [hf, pool] = [await connect(servers.url), new pg.Pool({ connectionString: url })];
+after(async () => {
+  await Promise.allSettled([hf.close(), pool.end()]);
+  await servers.stop();
+});
+await pool.query(TABLES);
+servers.run("resource", "add", "shop", "--database", url);
+await Promise.all(["orders", "shipments"].map((queue) => hf.createQueue(queue, { retry: 1 })));
+await eventually(() => !/"attached": ?false/.test(servers.run("resource", "list", "--output", "json")));
+
+const NOTHING = { counts: [] as number[][], rows: [] as string[], shipments: [] as string[], dead: [] as string[] };
+const DONE = { rows: ["lamp"], shipments: ["lamp"] };
+const BUG = new Error("a bug");
+
+/** `counts` has the `attempts` and `abandoned` of each order. */
+async function assertStored(expected: Partial<typeof NOTHING>): Promise<void> {
+  await eventually(() => servers.run("transaction", "list", "--output", "json").trim() === "[]");
+  const texts = async (queue: string): Promise<string[]> => (await hf.peek(queue)).map(({ text }) => text);
+  let counts: number[][] = [];
+  await eventually(async () => {
+    const { messages, locked, inDoubt } = await hf.queue("orders");
+    counts = (await hf.peek("orders")).map(({ attempts, abandoned }) => [attempts, abandoned]);
+    return locked + inDoubt === 0 && counts.length === messages;
+  });
+  const rows = (await pool.query<{ body: string }>("select body from booking order by id")).rows.map((row) => row.body);
+  const stored = { counts, rows, shipments: await texts("shipments"), dead: await texts("dead-letter") };
+  assert.deepEqual(stored, { ...NOTHING, ...expected });
+}
+
+function withOrder<T>(run: (tx: Transaction, order: Received) => Promise<T>): Promise<T> {
+  return hf.transaction(async (tx) => run(tx, (await tx.receive("orders")) ?? assert.fail("there is no order")));
+}
+
+/** Books the order, and takes a last step in the body. */
+function work(tx: Transaction, open: Open, last?: () => unknown, execute = open.execute): Promise<void> {
+  return tx.within("shop", execute, async () => {
+    await open.insert("lamp");
+    await tx.send("shipments", "lamp");
+    await last?.();
+  });
+}
+
+const send = (open: Open, text: string) => hf.within("shop", open.execute, (tx) => tx.send("shipments", text));
+const fail = (): Promise<never> => Promise.reject(BUG);
+
+function testFailuresOfTheBody(db: Framework): void {
+  const handle = (last: (open: Open) => unknown) =>
+    withOrder((tx) => db.transaction((open) => work(tx, open, () => last(open))));
+
+  test("the error of the body decides what counts, also behind the framework's wrapper", async () => {
+    await assert.rejects(handle((open) => open.insert("conflict")));
+    await assertStored({ counts: [[0, 0]] });
+    await assert.rejects(handle((open) => open.insert("bad")));
+    await assertStored({ counts: [[1, 0]] });
+    await assert.rejects(handle(fail), BUG);
+    await assertStored({ counts: [[1, 1]] });
+  });
+
+  test("a swallowed error of the database is an ordinary failure", async () => {
+    await assert.rejects(handle((open) => assert.rejects(async () => open.insert("bad"))));
+    await assertStored({ counts: [[0, 1]] });
+  });
+
+  test("the guard refuses a COMMIT in the body", async () => {
+    await assert.rejects(handle((open) => open.execute("COMMIT")));
+    await assertStored({ counts: [[1, 0]] });
+  });
+
+  test("the guard refuses the commit after a swallowed error of within", async () => {
+    await assert.rejects(withOrder((tx) => db.transaction((open) => assert.rejects(work(tx, open, fail)))));
+    await assertStored({ counts: [[1, 0]] });
+  });
+
+  test("a ROLLBACK in the body dead-letters, and later rows stay", async () => {
+    const goOn = async (open: Open): Promise<void> => {
+      await open.execute("ROLLBACK");
+      await open.insert("later");
+    };
+    await assert.rejects(handle(goOn), { name: "EndedByProgram", retryable: false });
+    await assertStored({ rows: ["later"], dead: ["lamp"] });
+  });
+
+  test("a function that runs on the pool fails before the body, and counts nothing", async () => {
+    const onPool = withOrder((tx) => db.transaction((open) => work(tx, open, fail, db.executeOnPool)));
+    await assert.rejects(onPool, { name: "JoinError", message: /not on a pool/ });
+    await assertStored({ counts: [[0, 0]] });
+  });
+
+  test("a function that runs nothing dead-letters", async () => {
+    const idle = withOrder((tx) => db.transaction((open) => work(tx, open, undefined, () => undefined)));
+    await assert.rejects(idle, { name: "EndedByProgram" });
+    await assertStored({ dead: ["lamp"] });
+  });
+}
+
+function testEndsOfTheFramework(db: Framework): void {
+  test("a retried callback sends once with the client's within, and fails with the transaction's", async () => {
+    await assert.rejects(db.transaction((open) => send(open, "first").then(fail)), BUG);
+    await db.transaction((open) => send(open, "second"));
+    const retry = async (tx: Transaction): Promise<void> => {
+      await assert.rejects(db.transaction((open) => work(tx, open).then(fail)), BUG);
+      await db.transaction((open) => work(tx, open));
+    };
+    await assert.rejects(withOrder(retry), { name: "RolledBack", retryable: true });
+    await assertStored({ counts: [[0, 1]], shipments: ["second"] });
+  });
+
+  test("a savepoint around within rolls back its messages", async () => {
+    const undo = (tx: Transaction) =>
+      db.transaction(async (open) => {
+        await open.insert("own");
+        await assert.rejects(open.nest((inner) => work(tx, inner).then(fail)), BUG);
+      });
+    await assert.rejects(withOrder(undo), { name: "RolledBack" });
+    await assertStored({ counts: [[0, 1]], rows: ["own"] });
+  });
+
+  test("a savepoint in the body rolls back only the sends of the client's within", async () => {
+    const undo = (tx: Transaction) => async (inner: Open) => {
+      await inner.insert("undone");
+      await tx.send("shipments", "stays");
+      await send(inner, "undone").then(fail);
+    };
+    await withOrder((tx) => db.transaction((open) => work(tx, open, () => assert.rejects(open.nest(undo(tx)), BUG))));
+    await assertStored({ ...DONE, shipments: ["lamp", "stays"] });
+  });
+
+  test("the outcome is unknown while the framework's transaction is open", async () => {
+    await db.transaction((open) => assert.rejects(withOrder((tx) => work(tx, open)), Unknown));
+    await assertStored(DONE);
+  });
+
+  test("a client that is lost rolls back before the prepare, and follows the database after it", async () => {
+    for (const isPrepared of [false, true]) {
+      const client = await connect(servers.url);
+      const tx = client.begin();
+      await tx.receive("orders");
+      const close = () => client.close();
+      const ended = db.transaction((open) => (isPrepared ? work(tx, open).then(close) : work(tx, open, close)));
+      await (isPrepared ? ended : assert.rejects(ended));
+      await assertStored(isPrepared ? DONE : { counts: [[0, 1]] });
+    }
+  });
+}
+
+/** `title` is the framework's heading in the guide, and `file` the path of its source within `test`. */
+export function testFramework(title: string, file: string, open: Opener): void {
+  describe(title, async () => {
+    const db = await open(url);
+    after(() => db.close());
+    beforeEach(async () => {
+      await pool.query("delete from booking");
+      await Promise.all(["orders", "shipments", "dead-letter"].map((queue) => hf.purgeQueue(queue)));
+      await hf.send("orders", "lamp");
+    });
+
+    test("the guide's lines book the order", async () => {
+      const read = (path: string): string => readFileSync(new URL(path, import.meta.url), "utf8");
+      const section = read("../../../../docs/guides/frameworks.md").split(`\n### ${title}\n`)[1] ?? "";
+      const lines = /```ts\n([^]*?)```/.exec(section)?.[1]?.replace(/^(?=.)/gm, "      ");
+      assert(read(`../../test/${file}`).includes(`async book(tx, order) {\n${String(lines)}    },\n`), lines);
+      await withOrder((tx, order) => db.book(tx, order));
+      await assertStored(DONE);
+    });
+    testFailuresOfTheBody(db);
+    testEndsOfTheFramework(db);
+  });
+}

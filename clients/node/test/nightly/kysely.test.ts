@@ -1,0 +1,37 @@
+import { Kysely, PostgresDialect, sql } from "kysely";
+import pg from "pg";
+import { testFramework, type Open } from "../events.js";
+
+interface Tables {
+  booking: { body: string };
+}
+
+const openOf = (t: Kysely<Tables>): Open => ({
+  execute: (text) => sql.raw(text).execute(t),
+  insert: (body) => t.insertInto("booking").values({ body }).execute(),
+  // The callback of Kysely's `transaction` has no nested ones.
+  async nest(run) {
+    await sql`SAVEPOINT nested`.execute(t);
+    await run(openOf(t)).catch(async (error: unknown) => {
+      await sql`ROLLBACK TO SAVEPOINT nested`.execute(t);
+      throw error;
+    });
+  },
+});
+
+testFramework("Kysely", "nightly/kysely.test.ts", (url) => {
+  const db = new Kysely<Tables>({ dialect: new PostgresDialect({ pool: new pg.Pool({ connectionString: url }) }) });
+  return {
+    async book(tx, order) {
+      await db.transaction().execute((t) =>
+        tx.within("shop", (text) => sql.raw(text).execute(t), async () => {
+          await t.insertInto("booking").values({ body: order.text }).execute();
+          await tx.send("shipments", order.text);
+        }),
+      );
+    },
+    transaction: (run) => db.transaction().execute((t) => run(openOf(t))),
+    executeOnPool: (text) => sql.raw(text).execute(db),
+    close: () => db.destroy(),
+  };
+});
