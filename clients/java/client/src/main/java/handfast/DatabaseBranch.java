@@ -1,12 +1,14 @@
 package handfast;
 
 import java.sql.Connection;
+import java.sql.DatabaseMetaData;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.SQLNonTransientConnectionException;
 import java.sql.SQLRecoverableException;
 import java.sql.SQLTransientConnectionException;
 import java.sql.Statement;
+import java.sql.Wrapper;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Objects;
@@ -24,9 +26,7 @@ abstract class DatabaseBranch {
     static final int ANSWERED_WITHIN = 20_000;
     static final String OUTCOME_TABLE = "handfast_outcome";
     static final String RESOURCE_TABLE = "handfast_resource";
-
-    /** How the application itself has ended the database's transaction. */
-    enum End { NONE, COMMITTED, ROLLED_BACK }
+    static final String ACTIVE_TRANSACTION = "25001";
 
     /** The result of the deciding commit. Unless it is known to have committed, the marker row tells the outcome. */
     record Decision(boolean committed, String error) {
@@ -63,7 +63,10 @@ abstract class DatabaseBranch {
     final Connection connection;
     /** Handfast has found the transaction still open at its end, so the application has not ended it. */
     boolean proved;
-    End foundEnd = End.NONE;
+    /** The transaction has ended without Handfast, so rows may be stored. */
+    boolean gone;
+    /** The level that the application has asked for, or null. */
+    Isolation isolation;
 
     /** The driver's own connection, which differs if a pool has wrapped it. */
     private Connection physical;
@@ -73,6 +76,7 @@ abstract class DatabaseBranch {
     /** Handfast has committed, prepared or rolled back, and the connection is the application's again. */
     private volatile boolean ended;
     private volatile boolean lost;
+    private boolean givenAway;
 
     DatabaseBranch(Enlisted enlisted, Connection connection) {
         this.enlisted = enlisted;
@@ -80,7 +84,7 @@ abstract class DatabaseBranch {
     }
 
     /** Checks that the connection leads to the registered database (P3), and begins the work there. */
-    static DatabaseBranch join(Enlisted enlisted, Work.Lender lender, boolean borrowed) {
+    static DatabaseBranch join(Enlisted enlisted, Work.Lender lender, boolean borrowed, Isolation isolation) {
         BiFunction<Enlisted, Connection, DatabaseBranch> create = switch (enlisted.kind()) {
             case "postgres-marker", "postgres-two-phase" -> PostgresBranch::new;
             case "mysql-marker", "mysql-two-phase" -> MysqlBranch::new;
@@ -91,6 +95,7 @@ abstract class DatabaseBranch {
         try {
             branch = create.apply(enlisted, lender.lend());
             branch.borrowed = borrowed;
+            branch.isolation = isolation;
             branch.start();
             return branch;
         } catch (SQLException | RuntimeException error) {
@@ -107,8 +112,10 @@ abstract class DatabaseBranch {
         if (connection.isClosed()) {
             throw refuse("is closed");
         }
-        physical = connection.isWrapperFor(Connection.class) ? connection.unwrap(Connection.class) : connection;
-        String product = connection.getMetaData().getDatabaseProductName();
+        DatabaseMetaData metaData = connection.getMetaData();
+        // A proxy may unwrap to itself, but the driver's own metadata knows the driver's connection.
+        physical = unwrap(unwrap(metaData, DatabaseMetaData.class).getConnection(), Connection.class);
+        String product = metaData.getDatabaseProductName();
         if (!suits(product)) {
             throw refuse("leads to " + product + ", but that resource is registered as " + enlisted.kind());
         }
@@ -117,7 +124,7 @@ abstract class DatabaseBranch {
         limitWaits((int) Math.max(100, Math.min(ANSWERED_WITHIN, enlisted.waitsEnd() - Clock.now())));
         try {
             if (isInTransaction()) {
-                throw refuse("is inside a transaction, which a SELECT may have opened too; commit or roll back first");
+                throw refuseOpenTransaction();
             }
             try {
                 begin();
@@ -127,10 +134,25 @@ abstract class DatabaseBranch {
                 throw error;
             }
         } finally {
-            if (!isClosed()) {
+            if (!lost && !isClosed()) {
                 limitWaits(networkTimeout);
             }
         }
+    }
+
+    private static <T extends Wrapper> T unwrap(T wrapper, Class<T> type) throws SQLException {
+        return wrapper.isWrapperFor(type) ? wrapper.unwrap(type) : wrapper;
+    }
+
+    private JoinException refuseOpenTransaction() {
+        if (!borrowed) {
+            return refuse("is inside a transaction, which a SELECT may have opened too; commit or roll back first, "
+                + "or use within in that transaction");
+        }
+        // The transaction may have the pool's settings, such as the schema. After a rollback, the next join lacks them.
+        disconnect();
+        return refuse("is inside a transaction when its DataSource lends it; set the pool's autoCommit to true, or use "
+            + "within if a framework has begun the transaction");
     }
 
     final JoinException refuse(String why) {
@@ -149,13 +171,13 @@ abstract class DatabaseBranch {
 
     abstract void begin() throws SQLException;
 
-    /** Checks the work, and writes the marker row (P11). A two-phase database also prepares. */
+    /** Checks the work, and writes the marker row unless it is early (P11). A two-phase database also prepares. */
     abstract void mark() throws Failure, SQLException;
 
     /** Commits at the last resource. An {@link SQLException} means that the result is uncertain. */
     abstract void decide() throws Failure, SQLException;
 
-    /** Rolls back what is open, and sets {@link #foundEnd} unless the transaction is {@link #proved}. */
+    /** Rolls back what is open, and looks whether the transaction is {@link #gone} unless it is {@link #proved}. */
     abstract void rollBack() throws SQLException;
 
     /** Returns whether this is an error of this database that the values of a message have caused (P22). */
@@ -171,7 +193,22 @@ abstract class DatabaseBranch {
         return Long.MAX_VALUE;
     }
 
-    /** Called after a statement of the application has failed. */
+    /** Returns whether the marker row is inserted before the work, so that the coordinator sees any commit. */
+    boolean hasEarlyMarker() {
+        return false;
+    }
+
+    /** Returns whether a pool can end the transaction of a connection that is returned to it too early. */
+    boolean isEndedByPool() {
+        return true;
+    }
+
+    /** Returns whether the driver's {@code setTransactionIsolation} has an effect on the open transaction. */
+    boolean changesIsolation() {
+        return false;
+    }
+
+    /** Called after a statement of the application has failed on a connection that was open. */
     void noteFailure() {
         lost |= isClosed();
     }
@@ -193,13 +230,13 @@ abstract class DatabaseBranch {
         return lost;
     }
 
-    final End foundEnd() {
-        return foundEnd;
+    final boolean isGone() {
+        return gone;
     }
 
-    /** Returns whether the application has closed the connection, or has returned it to its pool. */
+    /** Returns whether the application has closed the connection, or has returned it to its pool, before the end. */
     final boolean isGivenAway() {
-        return !lost && isClosed();
+        return givenAway || !ended && !lost && isClosed();
     }
 
     final Connection physical() {
@@ -236,6 +273,10 @@ abstract class DatabaseBranch {
 
     final void endByRollback() {
         if (ended || isClosed()) {
+            givenAway = isGivenAway();
+            if (!ended && !isEndedByPool()) {
+                disconnect();
+            }
             ended = true;
             return;
         }
@@ -281,7 +322,7 @@ abstract class DatabaseBranch {
         }
     }
 
-    private boolean isClosed() {
+    final boolean isClosed() {
         try {
             return connection.isClosed();
         } catch (SQLException error) {

@@ -11,34 +11,46 @@ import java.util.function.Supplier;
  * <li>The client finishes all branches: two-phase databases prepare, the last resource writes its marker row, and the
  *     branches at other queue managers end. Any failure rolls everything back.
  * <li>The client requests the commit. Without a last resource, the response is the outcome. A last resource that is
- *     the only branch finishes after this request, during the coordinator's fsync.
+ *     the only branch and has no early marker finishes after this request, during the coordinator's fsync.
  * <li>The coordinator records that the last resource decides, and responds with {@code Go} (P11). The client commits
  *     at that database, which is the decision.
  * <li>The client reports the result. If that is uncertain, the coordinator queries the database itself (P12).
  * </ol>
+ *
+ * <p>With {@code within}, a framework commits in the third step. The first two steps are then the {@link #prepare}.
  */
 final class Ending {
-    private static final String LEAVE_IT = "leave commit and rollback to Handfast, and keep the connection open until "
-        + "the transaction has ended, or join with a DataSource";
+    private static final String LEAVE_IT = "after join, leave commit and rollback to Handfast and keep the connection "
+        + "open until the transaction has ended; if a framework commits, use within";
+    private static final String DEAD_LETTERED = "nothing was sent, and received messages are dead-lettered";
 
     private final Session session;
     /** Null if the transaction has never begun. */
     private final String id;
     private final List<DatabaseBranch> databases;
     private final Collection<RemoteBranch> remotes;
+    private final boolean within;
     private final boolean hasBatch;
     /** The server must not get the text of a database's error (S24). */
     private final boolean hidesErrors;
     private Outcome outcome = Outcome.UNDECIDED;
     /** The commit request. Once it is made, the coordinator alone decides the other queue managers. */
     private Session.Call request;
+    private boolean prepared;
+    /** While a framework's transaction is open, the server could not answer a rollback. */
+    private boolean preparing;
+    /** The verdict on a failed prepare, which waits for the end of the transaction. */
+    private Verdict postponed;
+    /** The server's latest {@code TransactionOutcome}, or null. */
+    private Fields response;
 
     Ending(Session session, String id, List<DatabaseBranch> databases, Collection<RemoteBranch> remotes,
-            boolean hasBatch, boolean hidesErrors) {
+            boolean within, boolean hasBatch, boolean hidesErrors) {
         this.session = session;
         this.id = id;
         this.databases = databases;
         this.remotes = remotes;
+        this.within = within;
         this.hasBatch = hasBatch;
         this.hidesErrors = hidesErrors;
     }
@@ -47,14 +59,21 @@ final class Ending {
         return outcome.state() == Outcome.State.COMMITTED;
     }
 
+    boolean isPrepared() {
+        return prepared;
+    }
+
+    /** Returns whether the server has said what became of the marker row. */
+    boolean isChecked() {
+        return response != null;
+    }
+
     void commit(List<Encoder> sends) {
         try {
-            outcome = id == null ? Outcome.COMMITTED : decide(sends);
-            switch (outcome.state()) {
-                case COMMITTED -> { }
-                case ROLLED_BACK -> throw new RolledBackException("rolled back: " + outcome.reason(), id, true, null);
-                case HEURISTIC -> throw new HeuristicException(id, outcome.reason());
-                default -> throw new UnknownOutcomeException(id, session.server());
+            outcome = id == null ? Outcome.COMMITTED : within ? report(false) : decide(sends);
+            if (!hasCommitted()) {
+                checkRolledBack();
+                throw new RolledBackException("rolled back: " + outcome.reason(), id, true, null);
             }
         } catch (RolledBackException error) {
             // A coordinator that restarted before it prepared these branches does not know them.
@@ -66,23 +85,22 @@ final class Ending {
     private Outcome decide(List<Encoder> sends) {
         DatabaseBranch last = databases.stream().filter(DatabaseBranch::isLast).findAny().orElse(null);
         // Another queue manager can only record the blame before it prepares, so a failure must be found first (P22).
-        boolean early = last != null && databases.size() == 1 && remotes.isEmpty();
-        rejectIfGivenAway();
-        if (!early) {
+        boolean overlaps = last != null && !last.hasEarlyMarker() && databases.size() == 1 && remotes.isEmpty();
+        rejectIfEnded();
+        if (!overlaps) {
             finish();
         }
         Outcome told;
         try {
-            Encoder commit = listPrepared(new Encoder().text(Wire.Commit.GTRID, id), Wire.Commit.PREPARED);
-            request = session.start(Ask.COMMIT, commit.messages(Wire.Commit.MESSAGES, sends));
-            if (early) {
+            requestCommit(sends);
+            if (overlaps) {
                 finish();
             }
             Fields answer = session.answer(request, Session.ANSWERED_WITHIN);
             if (answer.is(Wire.Reply.GO) && last != null) {
                 return commitAt(last, answer.flag(Wire.Go.VERIFIES));
             }
-            told = answer.is(Wire.Reply.GO) ? Outcome.UNDECIDED : Outcome.of(answer);
+            told = answer.is(Wire.Reply.GO) ? Outcome.UNDECIDED : read(answer);
         } catch (RequestException error) {
             if (!error.mayHaveHappened() && !RefusedException.has(error, RefusedException.COMMIT_UNDER_WAY)) {
                 throw refused(error);
@@ -92,8 +110,80 @@ final class Ending {
         // No Go has come, and a late one is ignored: the last resource rolls back (P21).
         rollBackDatabases();
         told = settled(told, Clock.now() + Session.PATIENCE);
-        return told.state() == Outcome.State.COMMITTED && last != null
+        return told.state() == Outcome.State.COMMITTED && last != null && !last.hasEarlyMarker()
             ? new Outcome(Outcome.State.HEURISTIC, last.name() + " has not committed") : told;
+    }
+
+    private void requestCommit(List<Encoder> sends) {
+        Encoder commit = listPrepared(new Encoder().text(Wire.Commit.GTRID, id), Wire.Commit.PREPARED);
+        request = session.start(Ask.COMMIT, commit.messages(Wire.Commit.MESSAGES, sends));
+    }
+
+    /** Leaves the decision to the framework's transaction. After an exception, the framework must roll back. */
+    void prepare(List<Encoder> sends, SqlExecutor executor) {
+        preparing = true;
+        try {
+            rejectIfEnded();
+            finish();
+            List<String> closing = delegate(sends, executor);
+            try {
+                for (String sql : closing) {
+                    executor.execute(sql);
+                }
+            } catch (Exception error) {
+                throw markerIsGone(executor, error);
+            }
+            prepared = true;
+        } finally {
+            preparing = false;
+        }
+    }
+
+    /** Returns the closing SQL. */
+    private List<String> delegate(List<Encoder> sends, SqlExecutor executor) {
+        Fields answer;
+        try {
+            requestCommit(sends);
+            answer = session.answer(request, Session.ANSWERED_WITHIN);
+        } catch (RequestException error) {
+            throw RefusedException.has(error, Wire.RefusalCode.MARKER_ABSENT)
+                ? markerIsGone(executor, null) : refused(error);
+        }
+        if (answer.is(Wire.Reply.GO)) {
+            return answer.texts(Wire.Go.SQL);
+        }
+        String reason = read(answer).reason();
+        checkNoRowsStored();
+        throw new RolledBackException("rolled back: " + reason, id, true, null);
+    }
+
+    /**
+     * If the connection still runs statements, those of the body may have committed by themselves. {@code closingError}
+     * is null if the server has found the marker row absent.
+     */
+    private RolledBackException markerIsGone(SqlExecutor executor, Exception closingError) {
+        try {
+            executor.execute("SELECT 1");
+        } catch (Exception probeError) {
+            Exception error = closingError == null ? probeError : closingError;
+            Verdict verdict = Verdict.of(error, true, databases, 0, hidesErrors);
+            // The server would dead-letter the messages of a rollback without any blame.
+            tell(verdict.equals(Verdict.NONE) ? Verdict.outage(Verdict.text(error, hidesErrors)) : verdict);
+            return new RolledBackException("rolled back: the database's transaction has failed in the body of within: "
+                + error.getMessage(), id, verdict.blame() == Blame.NONE, error);
+        }
+        return reject("the database's transaction has ended in the body of within, or never ran Handfast's statements. "
+            + "Later rows may have committed, " + DEAD_LETTERED + "; let errors of the database leave the body");
+    }
+
+    /** Ends a client's {@code within} by a rollback, or for null without any request. */
+    void leaveToDatabase(Verdict verdict) {
+        if (verdict == null) {
+            outcome = Outcome.COMMITTED;
+        } else {
+            rollBackDatabases();
+            requestRollback(postponed != null ? postponed : hasBatch ? verdict.forBatch() : verdict, true);
+        }
     }
 
     private Outcome commitAt(DatabaseBranch last, boolean serverVerifies) {
@@ -106,17 +196,7 @@ final class Ending {
         if (serverVerifies && decision.committed()) {
             decision = new DatabaseBranch.Decision(false, "its standby did not get the commit");
         }
-        long until = Clock.now() + Session.PATIENCE;
-        Outcome told = Outcome.UNDECIDED;
-        try {
-            Encoder report = new Encoder().text(Wire.ReportOutcome.GTRID, id)
-                .flag(Wire.ReportOutcome.COMMITTED, decision.committed());
-            told = Outcome.of(session.ask(Ask.REPORT_OUTCOME, report, Session.PATIENCE));
-        } catch (RequestException error) {
-            // A report over another session decides nothing (P11). The coordinator asks the database itself.
-            session.close();
-        }
-        told = settled(told, until);
+        Outcome told = report(decision.committed());
         if (told.state() != Outcome.State.ROLLED_BACK) {
             return told;
         }
@@ -125,16 +205,40 @@ final class Ending {
             : new Outcome(Outcome.State.ROLLED_BACK, last.name() + " could not commit: " + decision.error());
     }
 
+    private Outcome report(boolean committed) {
+        long until = Clock.now() + Session.PATIENCE;
+        Outcome told = Outcome.UNDECIDED;
+        try {
+            Encoder report =
+                new Encoder().text(Wire.ReportOutcome.GTRID, id).flag(Wire.ReportOutcome.COMMITTED, committed);
+            told = read(session.ask(Ask.REPORT_OUTCOME, report, Session.PATIENCE));
+        } catch (RequestException error) {
+            // A report over another session decides nothing (P11). The coordinator asks the database itself.
+            session.close();
+        }
+        return settled(told, until);
+    }
+
+    private Outcome read(Fields answer) {
+        response = answer;
+        return Outcome.of(answer);
+    }
+
+    /** Only a framework's transaction counts. Handfast has ended that of a joined connection before it asks. */
+    private boolean isDatabaseOpen() {
+        return within && response != null && response.flag(Wire.TransactionOutcome.DATABASE_OPEN);
+    }
+
     /** Polls the coordinator until the transaction is decided. */
     private Outcome settled(Outcome told, long until) {
         Outcome found = told;
         for (long pause = 0; found.state() == Outcome.State.UNDECIDED; pause = session.server().nextPause(pause)) {
-            if (pause > 0 && Clock.now() + pause >= until) {
+            if (isDatabaseOpen() || pause > 0 && Clock.now() + pause >= until) {
                 break;
             }
             Clock.pause(pause);
             try {
-                found = Outcome.ask(session.server(), id, until - Clock.now());
+                found = read(Outcome.request(session.server(), id, until - Clock.now()));
             } catch (RequestException error) {
                 if (!error.isRetryable()) {
                     break;
@@ -144,9 +248,30 @@ final class Ending {
         return found;
     }
 
+    /** Throws unless the transaction has rolled back, and nothing of it stays. */
+    private void checkRolledBack() {
+        switch (outcome.state()) {
+            case ROLLED_BACK -> checkNoRowsStored();
+            case COMMITTED -> throw new CommittedException(id);
+            case HEURISTIC -> throw new HeuristicException(id, outcome.reason());
+            default -> throw new UnknownOutcomeException(id, session.server(), outcome.reason());
+        }
+        if (isDatabaseOpen()) {
+            throw new RolledBackException("rolled back, but the database's transaction is still open. Received messages"
+                + " stay locked until it ends, and are dead-lettered if it commits; end it first", id, false, null);
+        }
+    }
+
+    private void checkNoRowsStored() {
+        if (response != null && response.flag(Wire.TransactionOutcome.ROWS_STORED)) {
+            throw new RolledBackException("the database has committed before Handfast had prepared. Its rows stay, "
+                + DEAD_LETTERED + "; commit only after within has returned", id, false, null);
+        }
+    }
+
     /** Hands the dependent's branches to the coordinator (P106). */
     void finishDependent(long number) {
-        rejectIfGivenAway();
+        rejectIfEnded();
         finish();
         try {
             Encoder finish =
@@ -176,27 +301,21 @@ final class Ending {
             try {
                 remote.end();
             } catch (RequestException error) {
-                rollBack(() -> Verdict.NONE);
-                throw new RolledBackException(
-                    "rolled back: " + remote.name() + " could not commit: " + error.getMessage(), id, true, error);
+                String text = remote.name() + " could not commit: " + error.getMessage();
+                rollBack(() -> Verdict.outage(text));
+                throw new RolledBackException("rolled back: " + text, id, true, error);
             }
         }
     }
 
     private RolledBackException refused(RequestException error) {
-        rollBack(() -> Verdict.isOutage(error) ? Verdict.NONE : new Verdict(Blame.UNKNOWN, error.getMessage()));
+        rollBack(() -> new Verdict(Verdict.isOutage(error) ? Blame.NONE : Blame.UNKNOWN, error.getMessage()));
         return new RolledBackException("rolled back: " + error.getMessage(), id, error.isRetryable(), error);
     }
 
     private RolledBackException failed(DatabaseBranch database, DatabaseBranch.Failure failure) {
         rollBackDatabases();
-        rejectIfCommitted();
-        if (database.foundEnd() == DatabaseBranch.End.ROLLED_BACK) {
-            String text = "the transaction at " + database.name() + " was ended by a rollback of the program; "
-                + LEAVE_IT;
-            tell(new Verdict(Blame.MESSAGE, text));
-            return new RolledBackException(text, id, false, failure.getCause());
-        }
+        rejectIfEnded();
         String text = database.name() + " could not commit: " + failure.getMessage();
         // An error does not count against the messages if the database is unhealthy (P22).
         Blame blame = failure.blame() == Blame.MESSAGE && database.isLost() ? Blame.NONE : failure.blame();
@@ -208,8 +327,12 @@ final class Ending {
     /** Rolls back the databases first, so that their rows are free when the messages are back in their queues. */
     void rollBack(Supplier<Verdict> verdict) {
         rollBackDatabases();
-        rejectIfCommitted();
-        tell(verdict.get());
+        rejectIfEnded();
+        if (postponed == null) {
+            tell(verdict.get());
+        } else {
+            tellAll(postponed);
+        }
     }
 
     /** The coordinator rolls back those that have prepared. */
@@ -217,27 +340,19 @@ final class Ending {
         databases.forEach(DatabaseBranch::endByRollback);
     }
 
-    private void rejectIfGivenAway() {
+    private void rejectIfEnded() {
         for (DatabaseBranch database : databases) {
-            if (database.isGivenAway()) {
+            if (database.isGone() || database.isGivenAway()) {
+                String how = database.isGone() ? "has ended without Handfast" : "has had its connection closed";
                 rollBackDatabases();
-                throw reject("closed its connection to " + database.name() + ", and may have committed");
-            }
-        }
-    }
-
-    private void rejectIfCommitted() {
-        for (DatabaseBranch database : databases) {
-            if (database.foundEnd() == DatabaseBranch.End.COMMITTED) {
-                throw reject("committed at " + database.name());
+                throw reject("the transaction at " + database.name() + " " + how + ". Committed rows stay, "
+                    + DEAD_LETTERED + "; " + LEAVE_IT);
             }
         }
     }
 
     /** Dead-letters the received messages, also of a batch, because another delivery would write their rows again. */
-    private RolledBackException reject(String deed) {
-        String text = "the transaction was ended by the program or its pool, which " + deed
-            + ". Committed rows stay, nothing was sent, and received messages are dead-lettered; " + LEAVE_IT;
+    private RolledBackException reject(String text) {
         tellAll(new Verdict(Blame.REJECT, text));
         return new RolledBackException(text, id, false, null);
     }
@@ -246,8 +361,28 @@ final class Ending {
         tellAll(hasBatch ? verdict.forBatch() : verdict);
     }
 
-    /** If the request is lost, the server rolls back when it detects the disconnect. */
+    /** With an early marker the rollback is only a request, which the state of the marker row can overrule. */
     private void tellAll(Verdict verdict) {
+        if (preparing) {
+            postponed = verdict;
+            return;
+        }
+        Fields answer = requestRollback(verdict, false);
+        if (within) {
+            response = null;
+            Outcome told = answer == null ? Outcome.UNDECIDED : answer.is(Wire.Reply.OUTCOME) ? read(answer) : outcome;
+            // Without a commit request, the transaction cannot have been prepared.
+            outcome = request == null ? outcome : settled(told, Clock.now() + Session.PATIENCE);
+            checkRolledBack();
+        } else if (answer != null && answer.is(Wire.Reply.OUTCOME)
+                && databases.stream().anyMatch(DatabaseBranch::hasEarlyMarker)) {
+            outcome = read(answer).state() == Outcome.State.COMMITTED ? Outcome.COMMITTED : outcome;
+            checkRolledBack();
+        }
+    }
+
+    /** Returns the response, or null. If the request is lost, the server rolls back when it detects the disconnect. */
+    private Fields requestRollback(Verdict verdict, boolean ahead) {
         outcome = new Outcome(Outcome.State.ROLLED_BACK, verdict.reason());
         if (request == null) {
             remotes.forEach(remote -> remote.rollBack(verdict));
@@ -255,14 +390,16 @@ final class Ending {
             // The coordinator refuses a rollback between a commit request and its response (P11).
             session.settle(request);
         }
-        if (id != null) {
-            try {
-                session.ask(Ask.ROLLBACK,
-                    new Encoder().text(Wire.Rollback.GTRID, id).message(Wire.Rollback.BLAME, verdict.encode()),
-                    Session.PATIENCE);
-            } catch (RequestException error) {
-                session.close();
-            }
+        if (id == null) {
+            return null;
+        }
+        try {
+            Encoder rollback = new Encoder().text(Wire.Rollback.GTRID, id)
+                .message(Wire.Rollback.BLAME, verdict.encode(session)).flag(Wire.Rollback.AHEAD, ahead);
+            return session.ask(Ask.ROLLBACK, rollback, Session.PATIENCE);
+        } catch (RequestException error) {
+            session.close();
+            return null;
         }
     }
 

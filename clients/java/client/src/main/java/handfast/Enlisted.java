@@ -12,8 +12,9 @@ import java.util.UUID;
  * @param gtrid the ID of the transaction
  * @param deadline when the transaction times out, by {@link Clock}
  * @param waitsEnd when the join gives up waiting for the resource
+ * @param takesEarlyMarkers whether the server checks a marker row that is inserted before the work
  */
-record Enlisted(Fields resource, Fields xid, String gtrid, long deadline, long waitsEnd) {
+record Enlisted(Fields resource, Fields xid, String gtrid, long deadline, long waitsEnd, boolean takesEarlyMarkers) {
     String name() {
         return resource.text(Wire.Resource.NAME);
     }

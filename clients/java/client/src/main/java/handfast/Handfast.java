@@ -28,6 +28,17 @@ public final class Handfast implements AutoCloseable {
 
     private static final String DEFAULT_URL = "http://127.0.0.1:1801";
 
+    /**
+     * The body of {@link #within}.
+     *
+     * @param <T> its value
+     * @param <E> its checked exception
+     */
+    @FunctionalInterface
+    public interface Body<T, E extends Exception> {
+        T apply(Transaction tx) throws E;
+    }
+
     private final Server server;
     private final RegisteredKeys registeredKeys;
 
@@ -75,6 +86,21 @@ public final class Handfast implements AutoCloseable {
     /** Creates a transaction that the server rolls back after this time. A first receive's wait does not count. */
     public Transaction begin(Duration timeout) {
         return new Transaction(new Work(server, Clock.millis("timeout", timeout)));
+    }
+
+    /**
+     * Does queue work that takes effect if an open transaction of a registered database commits, and returns the
+     * body's value. It is {@link Transaction#within} on a transaction of its own, whose outcome the server reads from
+     * the database. It can be called several times in one transaction of the database.
+     */
+    public <T, E extends Exception> T within(String resource, SqlExecutor executor, Body<T, E> body) throws E {
+        Objects.requireNonNull(body, "body");
+        Transaction tx = begin();
+        try {
+            return tx.within(resource, executor, () -> body.apply(tx));
+        } finally {
+            tx.work().leaveToDatabase();
+        }
     }
 
     /**

@@ -58,7 +58,17 @@ final class JoinedConnection implements InvocationHandler {
         }
         if ("commit".equals(name) || "rollback".equals(name) && arguments == null) {
             throw new SQLException(branch.name() + " has joined a Handfast transaction; call " + name
-                + "() on that, and not on the connection", INVALID_TERMINATION);
+                + "() on that, or use within if a framework ends the database's transaction", INVALID_TERMINATION);
+        }
+        if ("getTransactionIsolation".equals(name) && branch.isolation != null) {
+            return branch.isolation.jdbcLevel();
+        }
+        if ("setTransactionIsolation".equals(name) && !branch.changesIsolation()) {
+            if ((int) arguments[0] != wrapper.getTransactionIsolation()) {
+                throw new SQLException("the transaction at " + branch.name()
+                    + " has begun; pass the isolation level to join", DatabaseBranch.ACTIVE_TRANSACTION);
+            }
+            return null;
         }
         if ("getConnection".equals(name)) {
             return wrapper;
@@ -80,11 +90,15 @@ final class JoinedConnection implements InvocationHandler {
     }
 
     private Object forward(Method method, Object[] arguments) throws Throwable {
+        // A connection that the application has closed is no sign of an outage.
+        boolean wasOpen = !branch.isClosed();
         try {
             return method.invoke(target, arguments);
         } catch (InvocationTargetException thrown) {
             if (thrown.getCause() instanceof SQLException error && !branch.isEnded()) {
-                branch.noteFailure();
+                if (wasOpen) {
+                    branch.noteFailure();
+                }
                 failures.accept(error);
             }
             throw thrown.getCause();

@@ -1,19 +1,19 @@
 package handfast;
 
 import java.sql.Connection;
-import java.sql.ResultSet;
 import java.sql.SQLException;
-import java.sql.Statement;
 import java.util.Arrays;
-import java.util.HashMap;
+import java.util.Collections;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.WeakHashMap;
 
 /**
  * A MariaDB or MySQL branch, with the driver of either. Its end checks that the open transaction is the one that was
- * begun (P48), and that the server flushes each commit (P49).
+ * begun (P48), and that the server flushes each commit (P49). At MariaDB it is an XA transaction even if it commits
+ * in one phase, so that the database refuses the application's COMMIT and ROLLBACK.
  *
  * <p>The recipe's read-only session is not used: MySQL's driver refuses to write in it, and a pool would not undo it.
  */
@@ -21,11 +21,9 @@ final class MysqlBranch extends DatabaseBranch {
     private static final Recipe RECIPE = new Recipe("mysql");
     private static final String IS_BEGUN = RECIPE.text("transaction.is_begun");
     private static final String DECIDE = RECIPE.text("transaction.decide");
-    /** Counts rollbacks, commits, and the usual statements that commit implicitly. */
-    private static final String COUNTERS = "SHOW SESSION STATUS WHERE Variable_name IN ("
-        + "'Handler_rollback', 'Com_rollback', 'Com_commit', 'Com_begin', 'Com_lock_tables', 'Com_truncate', "
-        + "'Com_create_table', 'Com_alter_table', 'Com_rename_table', 'Com_drop_table', 'Com_create_index', "
-        + "'Com_drop_index', 'Com_analyze', 'Com_optimize')";
+    private static final String SET_SPARE = RECIPE.text("transaction.set_spare").replace("{number}", "1");
+    private static final String RELEASE_SPARE = RECIPE.text("transaction.release_spare").replace("{number}", "1");
+    private static final Map<Connection, Boolean> IS_GALERA = Collections.synchronizedMap(new WeakHashMap<>());
     private static final List<String> OUTAGES = RECIPE.blame("connection", "world");
     private static final List<String> NOT_THE_MESSAGES = RECIPE.blame("cut", "connection", "world");
 
@@ -35,7 +33,7 @@ final class MysqlBranch extends DatabaseBranch {
     private static final Set<Integer> SESSION_LIMITS = Set.of(1153, 4031);
     private static final int DENIED = 1142;
     private static final int NO_TABLE = 1146;
-    private static final int NO_SUCH_XID = 1397;
+    private static final Set<Integer> NO_SUCH_XID = Set.of(1397, 1400);
     private static final int IN_TRANSACTION = 1568;
     /** The database closes a session that is idle for the transaction's timeout and so many seconds more. */
     private static final int WAIT_LONGER = 30;
@@ -43,8 +41,7 @@ final class MysqlBranch extends DatabaseBranch {
     /** The statement that restores the session's settings. */
     private String restore;
     private long packetBytes = Long.MAX_VALUE;
-    /** The session's counters after the begin. They tell how a transaction has ended whose savepoint is gone. */
-    private Map<String, String> counters;
+    private boolean isXa;
 
     MysqlBranch(Enlisted enlisted, Connection connection) {
         super(enlisted, connection);
@@ -80,12 +77,28 @@ final class MysqlBranch extends DatabaseBranch {
         }
         check();
         connection.setAutoCommit(false);
-        String begin = isLast() ? RECIPE.text("transaction.begin") : xa("begin");
+        if (isolation != null) {
+            execute(isolation.statement(RECIPE));
+        }
+        String begin = isXa ? xa("begin") : RECIPE.text("transaction.begin");
         String seconds = Long.toString(enlisted.leftMs() / 1_000 + WAIT_LONGER);
         for (String statement : begin.replace("{seconds}", seconds).split("; ")) {
             execute(statement);
         }
-        counters = isLast() ? readCounters() : null;
+        if (hasEarlyMarker()) {
+            execute(SET_SPARE);
+            insertMarker();
+        }
+    }
+
+    @Override
+    boolean hasEarlyMarker() {
+        return isLast() && enlisted.takesEarlyMarkers();
+    }
+
+    @Override
+    boolean isEndedByPool() {
+        return !isXa;
     }
 
     /** Checks that the database is the registered one (P3), writable and durable. */
@@ -94,7 +107,8 @@ final class MysqlBranch extends DatabaseBranch {
         try {
             found = row("SELECT (SELECT resource_id FROM " + enlisted.table(RESOURCE_TABLE) + "), "
                 + RECIPE.text("condition.takes_writes") + ", " + RECIPE.text("condition.is_flushed") + ", "
-                + (isLast() ? "1" : RECIPE.text("xa.is_detached")) + ", @@max_allowed_packet, @@SESSION.wait_timeout");
+                + (isLast() ? "1" : RECIPE.text("xa.is_detached"))
+                + ", @@max_allowed_packet, @@SESSION.wait_timeout, VERSION()");
         } catch (SQLException error) {
             if (error.getErrorCode() == NO_TABLE) {
                 enlisted.checkId(null);
@@ -112,20 +126,24 @@ final class MysqlBranch extends DatabaseBranch {
         }
         packetBytes = Long.parseLong(found.get(4));
         restore = "SET SESSION wait_timeout = " + Long.parseLong(found.get(5));
+        isXa = !isLast() || found.get(6).contains("MariaDB") && !isGalera();
     }
 
-    private Map<String, String> readCounters() throws SQLException {
-        Map<String, String> found = new HashMap<>();
-        try (Statement statement = connection.createStatement(); ResultSet rows = statement.executeQuery(COUNTERS)) {
-            while (rows.next()) {
-                found.put(rows.getString(1), rows.getString(2));
-            }
+    private boolean isGalera() throws SQLException {
+        Boolean known = IS_GALERA.get(physical());
+        if (known == null) {
+            known = row(RECIPE.text("join.find_galera")).contains("ON");
+            IS_GALERA.put(physical(), known);
         }
-        return found;
+        return known;
     }
 
     private String xa(String entry) {
-        return RECIPE.text("xa." + entry).replace("{xid}", RECIPE.text("xa.xid"))
+        return withXid(RECIPE.text("xa." + entry));
+    }
+
+    private String withXid(String sql) {
+        return sql.replace("{xid}", RECIPE.text("xa.xid"))
             .replace("{gtrid}", HexFormat.of().formatHex(enlisted.gtridBytes()))
             .replace("{bqual}", HexFormat.of().formatHex(enlisted.xid().bytes(Wire.Xid.BQUAL)));
     }
@@ -135,21 +153,30 @@ final class MysqlBranch extends DatabaseBranch {
             .replace("{outcome}", enlisted.table(OUTCOME_TABLE));
     }
 
+    private void insertMarker() throws SQLException {
+        execute(DECIDE);
+        execute(onMarker("mark"));
+    }
+
     @Override
     void mark() throws Failure, SQLException {
         try {
-            execute(IS_BEGUN);
+            execute(hasEarlyMarker() ? RELEASE_SPARE : IS_BEGUN);
         } catch (SQLException error) {
             if (isDisconnect(error) || isOutage(error)) {
                 throw new Failure(error, isSessionLimit(error) ? Blame.UNKNOWN : Blame.NONE);
             }
-            // Unless the counters tell that the program has ended it, the program has caught a deadlock.
+            // Only a deadlock ends an XA transaction, and the database refuses all writes after it.
+            gone = !isXa;
             throw new Failure("its transaction has ended already (" + error.getMessage()
                 + "); do the work again after a deadlock", error, Blame.UNKNOWN, true);
         }
         proved = true;
-        execute(DECIDE);
-        execute(onMarker("mark"));
+        if (!hasEarlyMarker()) {
+            insertMarker();
+        } else if (!row(RECIPE.text("join.is_durable")).contains("1")) {
+            throw new Failure("it has stopped taking writes, or flushing each commit", null, Blame.NONE, true);
+        }
         if (!isLast()) {
             execute(xa("end"));
             execute(xa("prepare"));
@@ -159,41 +186,58 @@ final class MysqlBranch extends DatabaseBranch {
     @Override
     void decide() throws Failure, SQLException {
         try {
-            execute(RECIPE.text("transaction.commit"));
+            if (hasEarlyMarker()) {
+                execute(IS_BEGUN);
+            }
+            if (isXa) {
+                execute(xa("end"));
+            }
+            execute(isXa ? withXid(RECIPE.text("join.commit_xa")) : RECIPE.text("transaction.commit"));
         } catch (SQLException error) {
             if (is(error, RECIPE.list("answer.rolled_back"))) {
                 throw new Failure(error, Blame.NONE);
             }
             throw error;
         }
-        checkMarker();
+        // COMMIT also succeeds if other code has rolled back since the last check (P6).
+        if (!isXa && !hasMarker(true)) {
+            throw endedByOtherCode();
+        }
     }
 
-    /** COMMIT also succeeds if other code has rolled back since the marker row (P6). */
-    private void checkMarker() throws SQLException {
+    /** Looks outside of a transaction. Returns {@code ifDenied} for a user who may only insert marker rows. */
+    private boolean hasMarker(boolean ifDenied) throws SQLException {
         // The query must not leave a transaction open.
         connection.setAutoCommit(true);
         try {
-            if (!row(onMarker("read_outcome")).contains("committed")) {
-                throw endedByOtherCode();
-            }
+            return row(onMarker("read_outcome")).contains("committed");
         } catch (SQLException error) {
-            // The user may only insert marker rows.
             if (error.getErrorCode() != DENIED) {
                 throw error;
             }
+            return ifDenied;
         }
     }
 
     @Override
     void rollBack() throws SQLException {
-        if (isLast()) {
-            if (!proved) {
-                findEnd();
-            }
-            execute(RECIPE.text("transaction.roll_back"));
+        if (isXa) {
+            rollBackXa();
             return;
         }
+        if (!proved && !hasEarlyMarker()) {
+            try {
+                execute(IS_BEGUN);
+            } catch (SQLException error) {
+                gone |= is(error, RECIPE.list("answer.ended"));
+            }
+        }
+        execute(RECIPE.text("transaction.roll_back"));
+        // The coordinator finds the marker row too, but cannot dead-letter the messages of other queue managers.
+        gone |= !proved && hasEarlyMarker() && hasMarker(false);
+    }
+
+    private void rollBackXa() throws SQLException {
         try {
             execute(xa("end"));
         } catch (SQLException ignored) {
@@ -202,27 +246,10 @@ final class MysqlBranch extends DatabaseBranch {
         try {
             execute(xa("roll_back"));
         } catch (SQLException error) {
-            if (error.getErrorCode() != NO_SUCH_XID) {
+            if (!NO_SUCH_XID.contains(error.getErrorCode())) {
                 throw error;
             }
-        }
-    }
-
-    private void findEnd() throws SQLException {
-        try {
-            execute(IS_BEGUN);
-        } catch (SQLException error) {
-            if (!is(error, RECIPE.list("answer.ended"))) {
-                throw error;
-            }
-            Map<String, String> changed = readCounters();
-            changed.entrySet().removeAll(counters.entrySet());
-            // Any failed statement counts in Handler_rollback, and a rare implicit commit changes no counter.
-            if (changed.isEmpty() || !Set.of("Com_rollback", "Handler_rollback").containsAll(changed.keySet())) {
-                foundEnd = End.COMMITTED;
-            } else if (changed.containsKey("Com_rollback")) {
-                foundEnd = End.ROLLED_BACK;
-            }
+            execute(RECIPE.text("transaction.roll_back"));
         }
     }
 
@@ -241,6 +268,10 @@ final class MysqlBranch extends DatabaseBranch {
 
     @Override
     boolean blames(SQLException error) {
+        return refusesValues(error);
+    }
+
+    static boolean refusesValues(SQLException error) {
         return isOwn(error) && !isDisconnect(error) && !is(error, NOT_THE_MESSAGES);
     }
 

@@ -25,9 +25,14 @@ public record Outcome(State state, String reason) {
     }
 
     static Outcome ask(Server server, String id, long waitMs) {
+        return of(request(server, id, waitMs));
+    }
+
+    /** Returns the {@code TransactionOutcome}. */
+    static Fields request(Server server, String id, long waitMs) {
         Encoder request = new Encoder().text(Wire.AskOutcome.GTRID, id)
             .number(Wire.AskOutcome.WAIT_MS, Math.max(0, Math.min(WAIT_MS, waitMs)));
-        return of(server.ask(Ask.ASK_OUTCOME, request, 2 * WAIT_MS));
+        return server.ask(Ask.ASK_OUTCOME, request, 2 * WAIT_MS);
     }
 
     static Outcome of(Fields answer) {

@@ -25,9 +25,9 @@ final class PostgresBranch extends DatabaseBranch {
      * Precedes the last statement, and fails if other code has ended or aborted the transaction since the marker row.
      * That statement would then succeed without the rows (P6).
      */
-    private static final String GUARD = "SELECT 1 / (" + RECIPE.text("condition.is_begun") + " IS TRUE)::int; ";
-    private static final String COMMIT = GUARD + RECIPE.text("transaction.commit");
-    private static final String PREPARE = GUARD + RECIPE.text("transaction.prepare");
+    private static final String IS_BEGUN = "SELECT 1 / (" + RECIPE.text("condition.is_begun") + " IS TRUE)::int; ";
+    private static final String COMMIT = IS_BEGUN + RECIPE.text("transaction.commit");
+    private static final String PREPARE = IS_BEGUN + RECIPE.text("transaction.prepare");
     private static final List<String> CUT = RECIPE.blame("cut");
     private static final List<String> WORLD = RECIPE.blame("world");
     private static final List<String> UNLISTED = RECIPE.blame("unlisted");
@@ -38,14 +38,14 @@ final class PostgresBranch extends DatabaseBranch {
     private static final List<String> SESSION_LIMITS = List.of("25P03", "25P04");
     /** The marker's outcome is null if the open transaction is not the one that was begun. */
     private static final String NOT_NULL = "23502";
-    /** The error of {@link #GUARD} in another transaction. */
+    /** The error of {@link #IS_BEGUN} in another transaction. */
     private static final String DIVISION_BY_ZERO = "22012";
-    private static final String IN_TRANSACTION = "25001";
     private static final List<String> NO_TABLE = List.of("42P01", "3F000");
 
     /**
-     * Two settings of the session tell whether the program has committed. The first names the transaction that joined
-     * last, because a pooler changes the sessions. The second is turned on in the transaction, so a commit keeps it.
+     * Without the guard, two settings of the session tell whether the program has committed. The first names the
+     * transaction that joined last, because a pooler changes the sessions. The second is turned on in the transaction,
+     * so a commit keeps it.
      */
     private static final String JOINED = "handfast.joined";
     private static final String WITNESS = "handfast.committed";
@@ -67,14 +67,14 @@ final class PostgresBranch extends DatabaseBranch {
         return "PostgreSQL".equals(product);
     }
 
-    /** The driver refuses this setting inside a transaction, without a round trip. */
+    /** The driver refuses this setting if the database's last response has reported an open transaction. */
     @Override
     boolean isInTransaction() throws SQLException {
         try {
             physical().setReadOnly(physical().isReadOnly());
             return false;
         } catch (SQLException error) {
-            if (IN_TRANSACTION.equals(state(error))) {
+            if (ACTIVE_TRANSACTION.equals(state(error))) {
                 return true;
             }
             throw error;
@@ -92,7 +92,8 @@ final class PostgresBranch extends DatabaseBranch {
             + "pg_catalog.quote_literal(session_user), pg_catalog.quote_literal(pg_catalog.current_setting('role')), "
             + "current_user, pg_catalog.set_config('" + JOINED + "', ?, false), "
             + "pg_catalog.set_config('" + WITNESS + "', 'off', false), " + canFinish
-            + "; COMMIT; " + BEGIN + "; SET " + WITNESS + " = 'on'";
+            + "; COMMIT; " + BEGIN + "; SET " + WITNESS + " = 'on'"
+            + (isolation == null ? "" : "; " + isolation.statement(RECIPE) + "; " + RECIPE.text("join.guard"));
         try (PreparedStatement statement = connection.prepareStatement(sql)) {
             statement.setString(1, enlisted.gtrid());
             if (!isLast()) {
@@ -131,7 +132,8 @@ final class PostgresBranch extends DatabaseBranch {
         } catch (SQLException error) {
             throw failure(error, true);
         }
-        String mark = MARK.replace("{outcome}", enlisted.table(OUTCOME_TABLE));
+        String mark = MARK.replace("{outcome}", enlisted.table(OUTCOME_TABLE))
+            + (isolation == null ? "" : "; " + RECIPE.text("join.unguard"));
         try {
             try (PreparedStatement statement = connection.prepareStatement(ownUser + "; " + mark)) {
                 statement.setBytes(1, enlisted.gtridBytes());
@@ -148,10 +150,7 @@ final class PostgresBranch extends DatabaseBranch {
                 execute(PREPARE.replace("{name}", enlisted.branchName()));
             }
         } catch (SQLException error) {
-            if (is(error, List.of(NOT_NULL, DIVISION_BY_ZERO))) {
-                proved = false;
-                foundEnd = End.ROLLED_BACK;
-            }
+            gone = is(error, List.of(NOT_NULL, DIVISION_BY_ZERO));
             throw failure(error, false);
         }
     }
@@ -186,22 +185,21 @@ final class PostgresBranch extends DatabaseBranch {
 
     @Override
     void rollBack() throws SQLException {
-        if (isInTransaction()) {
-            execute(RECIPE.text("transaction.roll_back"));
-        }
-        if (!proved) {
+        execute(RECIPE.text("transaction.roll_back"));
+        if (!proved && !gone && isolation == null) {
             connection.setAutoCommit(true);
             List<String> settings = row("SELECT pg_catalog.current_setting('" + JOINED + "', true), "
                 + "pg_catalog.current_setting('" + WITNESS + "', true)");
-            // If a pool has reset the session, a transaction that is gone at the commit may well have been committed.
-            if (enlisted.gtrid().equals(settings.get(0)) ? "on".equals(settings.get(1)) : foundEnd != End.NONE) {
-                foundEnd = End.COMMITTED;
-            }
+            gone = enlisted.gtrid().equals(settings.get(0)) && "on".equals(settings.get(1));
         }
     }
 
     @Override
     boolean blames(SQLException error) {
+        return refusesValues(error);
+    }
+
+    static boolean refusesValues(SQLException error) {
         return isOwn(error) && !state(error).isEmpty() && !refusesAll(error)
             && (is(error, UNLISTED) || !is(error, CUT) && !is(error, WORLD));
     }

@@ -10,16 +10,18 @@ public final class ReceiveOptions {
     private final long waitMs;
     private final byte[] key;
     private final Stop stop;
+    private final boolean inOrder;
 
-    private ReceiveOptions(long waitMs, byte[] key, Stop stop) {
+    private ReceiveOptions(long waitMs, byte[] key, Stop stop, boolean inOrder) {
         this.waitMs = waitMs;
         this.key = key;
         this.stop = stop;
+        this.inOrder = inOrder;
     }
 
     /** Waits this long for a message, but not beyond the timeout of a transaction that has begun. */
     public static ReceiveOptions waiting(Duration wait) {
-        return new ReceiveOptions(Clock.waitMs(wait), null, null);
+        return new ReceiveOptions(Clock.waitMs(wait), null, null, false);
     }
 
     /** Receives only messages with this order key. The queue must be ordered by key or by correlation ID. */
@@ -29,12 +31,20 @@ public final class ReceiveOptions {
 
     /** The same for a correlation ID that is not text. */
     public ReceiveOptions withKey(byte[] wanted) {
-        return new ReceiveOptions(waitMs, Message.checkKey(wanted.clone()), stop);
+        return new ReceiveOptions(waitMs, Message.checkKey(wanted.clone()), stop, inOrder);
     }
 
     /** Lets another thread end the wait. The transaction remains usable. */
     public ReceiveOptions withStop(Stop signal) {
-        return new ReceiveOptions(waitMs, key, Objects.requireNonNull(signal, "signal"));
+        return new ReceiveOptions(waitMs, key, Objects.requireNonNull(signal, "signal"), inOrder);
+    }
+
+    /**
+     * Waits for a message that is delayed for a retry instead of passing it, unless another such receive waits for it
+     * already. A single consumer then keeps the queue's order. A server that is too old for this passes the message.
+     */
+    public ReceiveOptions inOrder() {
+        return new ReceiveOptions(waitMs, key, stop, true);
     }
 
     long waitMs() {
@@ -47,6 +57,10 @@ public final class ReceiveOptions {
 
     Stop stop() {
         return stop;
+    }
+
+    boolean isInOrder() {
+        return inOrder;
     }
 
     boolean isStopped() {

@@ -128,6 +128,19 @@ public final class Received {
         return (int) fields.number(Wire.Received.ABANDONED);
     }
 
+    /**
+     * Returns how often the message has returned to its queue, whatever the blame. A restart or a failover of the
+     * server resets this number.
+     */
+    public int deliveries() {
+        return (int) fields.number(Wire.Received.DELIVERIES);
+    }
+
+    /** Returns whether the message may have been delivered before, also before a restart or a failover. */
+    public boolean isRedelivered() {
+        return deliveries() > 0 || attempts() > 0 || abandoned() > 0 || fields.flag(Wire.Received.MAYBE_REDELIVERED);
+    }
+
     /** Returns the time of the send. */
     public Instant sentAt() {
         return Instant.ofEpochMilli(fields.number(Wire.Received.SENT_AT_MS));

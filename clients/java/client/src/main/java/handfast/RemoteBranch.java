@@ -68,7 +68,7 @@ final class RemoteBranch {
         rolledBack = true;
         try {
             session.ask(Ask.BRANCH_ROLLBACK,
-                xid.request(Wire.BranchRollback.XID).message(Wire.BranchRollback.BLAME, verdict.encode()),
+                xid.request(Wire.BranchRollback.XID).message(Wire.BranchRollback.BLAME, verdict.encode(session)),
                 Session.PATIENCE);
             active = false;
         } catch (RequestException error) {

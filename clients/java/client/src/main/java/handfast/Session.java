@@ -19,13 +19,15 @@ import java.util.regex.Pattern;
 
 /** A session with the server, on a connection of its own. One caller at a time uses it. */
 final class Session {
-    static final int VERSION = 12;
+    static final int VERSION = 14;
     /** The first version of the wire that has delivery options. */
     static final int DELIVERY_SINCE = 10;
     /** The first version whose servers leave the random bytes of signatures and encryption out of a send's digest. */
     static final int CRYPTO_SINCE = 11;
     /** The first version that has a directory, and traces messages. */
     static final int DIRECTORY_SINCE = 12;
+    /** The first version whose servers check early markers, and know the blame for an outage. */
+    static final int WITHIN_SINCE = 14;
     /** The first version of the wire that has all that this client sends without {@link #require}. */
     static final int VERSION_MIN = 9;
     /** How long a request that the server answers at once may take. */

@@ -5,6 +5,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
+import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.util.Arrays;
 import java.util.List;
@@ -19,10 +20,6 @@ final class SqliteBranch extends DatabaseBranch {
     private static final Recipe RECIPE = new Recipe("sqlite");
     private static final int BUSY = 5;
     private static final long PAUSE_MAX = 50;
-    /** A counter of the connection that is incremented inside the transaction, so that only a commit keeps it. */
-    private static final String WITNESS = "PRAGMA temp.user_version";
-
-    private long witness;
 
     SqliteBranch(Enlisted enlisted, Connection connection) {
         super(enlisted, connection);
@@ -61,10 +58,21 @@ final class SqliteBranch extends DatabaseBranch {
         for (String pragma : RECIPE.text("session.through_caches").split("; ")) {
             execute(pragma);
         }
-        witness = (Long.parseLong(row(WITNESS).get(0)) + 1) % Integer.MAX_VALUE;
         patiently(RECIPE.text("transaction.begin"), enlisted.waitsEnd());
-        execute(WITNESS + " = " + witness);
-        execute("SAVEPOINT handfast_begun");
+        execute(RECIPE.text("join.set_begun"));
+        if (hasEarlyMarker()) {
+            insertMarker();
+        }
+    }
+
+    @Override
+    boolean hasEarlyMarker() {
+        return enlisted.takesEarlyMarkers();
+    }
+
+    @Override
+    boolean changesIsolation() {
+        return true;
     }
 
     /** Checks that this is the registered database (P3). */
@@ -136,16 +144,22 @@ final class SqliteBranch extends DatabaseBranch {
     @Override
     void mark() throws Failure, SQLException {
         try {
-            execute("RELEASE handfast_begun");
+            execute(RECIPE.text("join.is_begun"));
         } catch (SQLException error) {
             if (error.getErrorCode() == BUSY) {
                 throw new Failure("a statement is still running (" + error.getMessage()
                     + "); close its result set before the commit", error, Blame.UNKNOWN, false);
             }
-            foundEnd = End.ROLLED_BACK;
+            gone = !isClosed();
             throw error;
         }
         proved = true;
+        if (!hasEarlyMarker()) {
+            insertMarker();
+        }
+    }
+
+    private void insertMarker() throws SQLException {
         try (PreparedStatement statement = connection.prepareStatement(RECIPE.text("transaction.mark"))) {
             statement.setBytes(1, enlisted.gtridBytes());
             statement.execute();
@@ -165,22 +179,33 @@ final class SqliteBranch extends DatabaseBranch {
             throw new Failure(error, blames(error) ? Blame.MESSAGE : Blame.NONE);
         }
         // COMMIT also succeeds in a transaction that other code has begun since the marker row (P6).
-        if (!hasWitness()) {
+        if (!hasMarker()) {
             throw endedByOtherCode();
         }
     }
 
-    private boolean hasWitness() throws SQLException {
-        return Long.parseLong(row(WITNESS).get(0)) == witness;
+    private boolean hasMarker() throws SQLException {
+        try (PreparedStatement statement = connection.prepareStatement(RECIPE.text("join.find_mark"))) {
+            statement.setBytes(1, enlisted.gtridBytes());
+            try (ResultSet rows = statement.executeQuery()) {
+                return rows.next();
+            }
+        }
     }
 
     @Override
     void rollBack() throws SQLException {
         reopen();
-        execute(RECIPE.text("transaction.roll_back"));
-        if (!proved && hasWitness()) {
-            foundEnd = End.COMMITTED;
+        if (!proved && !hasEarlyMarker()) {
+            try {
+                execute(RECIPE.text("join.is_begun"));
+            } catch (SQLException error) {
+                gone |= error.getErrorCode() != BUSY;
+            }
         }
+        execute(RECIPE.text("transaction.roll_back"));
+        // The coordinator finds the marker row too, but cannot dead-letter the messages of other queue managers.
+        gone |= !proved && hasEarlyMarker() && hasMarker();
     }
 
     @Override
@@ -191,6 +216,10 @@ final class SqliteBranch extends DatabaseBranch {
 
     @Override
     boolean blames(SQLException error) {
+        return refusesValues(error);
+    }
+
+    static boolean refusesValues(SQLException error) {
         return isOwn(error) && !RECIPE.blame("cut", "world").contains(Integer.toString(error.getErrorCode()));
     }
 

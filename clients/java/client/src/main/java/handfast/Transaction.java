@@ -10,6 +10,27 @@ import javax.sql.DataSource;
  * {@link #close} rolls back unless {@link #commit} came before.
  */
 public final class Transaction extends QueueOperations implements AutoCloseable {
+    /**
+     * The body of {@link #within}, if it returns a value.
+     *
+     * @param <T> the value
+     * @param <E> its checked exception
+     */
+    @FunctionalInterface
+    public interface Call<T, E extends Exception> {
+        T call() throws E;
+    }
+
+    /**
+     * The body of {@link #within}, if it returns nothing.
+     *
+     * @param <E> its checked exception
+     */
+    @FunctionalInterface
+    public interface Action<E extends Exception> {
+        void run() throws E;
+    }
+
     private final Work work;
 
     Transaction(Work work) {
@@ -38,20 +59,77 @@ public final class Transaction extends QueueOperations implements AutoCloseable 
     }
 
     /**
+     * Ties this transaction to an open transaction of a registered database, which the caller or a framework commits
+     * or rolls back. Once the body has returned, the messages follow that decision, and queue operations are refused.
+     * Call {@link #commit} after the database's commit to learn the outcome.
+     *
+     * <p>After any exception, roll back first the database's transaction, and then this one.
+     *
+     * @param executor runs Handfast's statements in the database's transaction, before and after the body
+     * @throws JoinException if the first statements fail
+     * @throws RolledBackException if the transaction cannot commit, or if this method was called before
+     */
+    public <T, E extends Exception> T within(String resource, SqlExecutor executor, Call<T, E> body) throws E {
+        Objects.requireNonNull(body, "body");
+        enlistWithin(resource, executor);
+        T result;
+        try {
+            result = body.call();
+        } catch (Throwable error) {
+            work.failWithin(error);
+            throw error;
+        }
+        prepareWithin();
+        return result;
+    }
+
+    /** The same for a body without a value. */
+    public <E extends Exception> void within(String resource, SqlExecutor executor, Action<E> body) throws E {
+        Objects.requireNonNull(body, "body");
+        within(resource, executor, () -> {
+            body.run();
+            return null;
+        });
+    }
+
+    /** Does what {@link #within} does before its body, for a framework that has hooks in place of a callback. */
+    public void enlistWithin(String resource, SqlExecutor executor) {
+        work.enlistWithin(Objects.requireNonNull(resource, "resource"), Objects.requireNonNull(executor, "executor"));
+    }
+
+    /** Does what {@link #within} does after its body. Call it just before the database's commit. */
+    public void prepareWithin() {
+        work.prepareWithin();
+    }
+
+    /**
      * Adds a registered database to the transaction, on a connection that is outside of a transaction and stays open
-     * until this one has ended. Its settings are restored then.
+     * until this one has ended. Its settings are restored then. If a framework commits, use {@link #within} instead.
      *
      * @return the connection for the work, which refuses {@code commit} and {@code rollback}, and ignores {@code close}
      *     and {@code setAutoCommit}
      */
     public Connection join(String resource, Connection connection) {
         Objects.requireNonNull(connection, "connection");
-        return work.join(Objects.requireNonNull(resource, "resource"), () -> connection, false);
+        return work.join(Objects.requireNonNull(resource, "resource"), () -> connection, false, null);
     }
 
     /** The same with a connection that the transaction takes from a pool, and returns at its end. */
     public Connection join(String resource, DataSource pool) {
-        return work.join(Objects.requireNonNull(resource, "resource"), pool::getConnection, true);
+        return work.join(Objects.requireNonNull(resource, "resource"), pool::getConnection, true, null);
+    }
+
+    /** Joins a connection with an isolation level. PostgreSQL then refuses every commit but that of Handfast. */
+    public Connection join(String resource, Connection connection, Isolation isolation) {
+        Objects.requireNonNull(connection, "connection");
+        Objects.requireNonNull(isolation, "isolation");
+        return work.join(Objects.requireNonNull(resource, "resource"), () -> connection, false, isolation);
+    }
+
+    /** The same with a connection from a pool. */
+    public Connection join(String resource, DataSource pool, Isolation isolation) {
+        Objects.requireNonNull(isolation, "isolation");
+        return work.join(Objects.requireNonNull(resource, "resource"), pool::getConnection, true, isolation);
     }
 
     /** Adds a service that is registered as a participant. Returns the name of its branch, to be passed to it. */
@@ -81,10 +159,11 @@ public final class Transaction extends QueueOperations implements AutoCloseable 
     }
 
     /**
-     * Commits, and returns once that is durable.
+     * Commits, and returns once that is durable. After {@link #within}, it asks what the database has done.
      *
-     * @throws RolledBackException if nothing has taken effect
-     * @throws UnknownOutcomeException if the response was lost, and the outcome was not found within 15 seconds
+     * @throws RolledBackException if no message was consumed or sent
+     * @throws UnknownOutcomeException if the response was lost, and the outcome was not found within 15 seconds; or if
+     *     the database's transaction around {@link #within} is still open
      * @throws HeuristicException if a resource has ended otherwise than decided
      */
     public void commit() {
@@ -102,34 +181,42 @@ public final class Transaction extends QueueOperations implements AutoCloseable 
         work.commit(true);
     }
 
-    /** Rolls back, and counts nothing against the received messages. */
+    /**
+     * Rolls back, and counts nothing against the received messages. Once {@link #within} has returned, the database
+     * decides, so every form of this method may throw a {@link CommittedException} or an
+     * {@link UnknownOutcomeException}.
+     */
     public void rollback() {
         rollback(Blame.NONE, "");
     }
 
     /** Rolls back with this blame. A dead letter shows the reason. */
     public void rollback(Blame blame, String reason) {
-        Verdict verdict = new Verdict(blame, reason);
+        Verdict verdict = blame == Blame.NONE ? Verdict.NONE : new Verdict(blame, reason);
         work.checkEnded(work.rollBack(() -> verdict, false));
     }
 
     /**
-     * Rolls back because of an exception, unless the transaction has ended. A value that a joined database has refused
+     * Rolls back because of an exception, unless the transaction has ended. A value that the database has refused
      * counts as {@link Blame#MESSAGE}, an outage or interrupt as {@link Blame#NONE}, and all else as
      * {@link Blame#UNKNOWN}.
      */
     public void rollback(Throwable cause) {
-        Objects.requireNonNull(cause, "cause");
-        work.rollBack(() -> work.verdict(cause), true);
+        work.rollBack(Objects.requireNonNull(cause, "cause"));
     }
 
     /**
      * Rolls back, unless the transaction has ended. If the last call of the transaction or of a joined connection has
      * failed, its exception counts as for {@link #rollback(Throwable)}. Otherwise the blame is {@link Blame#UNKNOWN}.
+     * A transaction that has committed with the database of {@link #within} stays committed.
      */
     @Override
     public void close() {
-        work.rollBack(() -> work.verdict(null), true);
+        try {
+            work.rollBack(() -> work.verdict(null), true);
+        } catch (CommittedException committed) {
+            // The transaction has ended.
+        }
     }
 
     /** {@code anyway}: returns the message whatever the outcome of the commit. */

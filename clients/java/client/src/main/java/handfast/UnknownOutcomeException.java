@@ -1,15 +1,18 @@
 package handfast;
 
-/** The response to a commit was lost, so the transaction may commit or roll back. Do not assume either outcome. */
+/**
+ * The transaction may commit or roll back: the response to its commit was lost, or the database's transaction around
+ * {@link Transaction#within} is still open. Do not assume either outcome.
+ */
 public final class UnknownOutcomeException extends NotCommittedException {
     private static final long serialVersionUID = 1;
 
     private final transient Server server;
     private transient Received received;
 
-    UnknownOutcomeException(String id, Server server) {
-        super("the outcome of " + id + " is not known yet; ask again, or run: handfast transaction show " + id,
-            id, false, null);
+    UnknownOutcomeException(String id, Server server, String reason) {
+        super("the outcome of " + id + " is not known yet" + (reason.isEmpty() ? "" : ": " + reason)
+            + "; ask again, or run: handfast transaction show " + id, id, false, null);
         this.server = server;
     }
 

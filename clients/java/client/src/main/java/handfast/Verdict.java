@@ -2,6 +2,7 @@ package handfast;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.CharBuffer;
 import java.sql.SQLException;
@@ -14,7 +15,8 @@ import java.util.Objects;
  * Whether a rollback counts against the received messages, and why (P22, P103).
  *
  * @param blame how it counts
- * @param reason the text that a dead letter shows
+ * @param reason the text that a dead letter shows. With {@link Blame#NONE} it is the error from which the client has
+ *     inferred an outage, and empty for a rollback that the program has asked for
  */
 record Verdict(Blame blame, String reason) {
     static final Verdict NONE = new Verdict(Blame.NONE, "");
@@ -24,7 +26,12 @@ record Verdict(Blame blame, String reason) {
 
     Verdict {
         Objects.requireNonNull(blame, "blame");
-        reason = reason == null || blame == Blame.NONE ? "" : shortened(reason);
+        reason = reason == null ? "" : shortened(reason);
+    }
+
+    /** Counts nothing, unless the messages fail again and again while others succeed. */
+    static Verdict outage(String error) {
+        return new Verdict(Blame.NONE, error);
     }
 
     static String shortened(String reason) {
@@ -34,30 +41,39 @@ record Verdict(Blame blame, String reason) {
     }
 
     /**
-     * Judges the exception that has ended a transaction, or null if none is known. With {@code hidesText}, a received
-     * message was encrypted, so the exception's text must not reach the server (S24).
+     * Judges the exception that has ended a transaction, or null if none is known. With {@code within}, it may come
+     * from a database that has not joined. With {@code hidesText}, a received message was encrypted, so the exception's
+     * text must not reach the server (S24).
      */
-    static Verdict of(Throwable error, Collection<DatabaseBranch> databases, long receivedBytes, boolean hidesText) {
+    static Verdict of(Throwable error, boolean within, Collection<DatabaseBranch> databases, long receivedBytes,
+            boolean hidesText) {
         List<Throwable> causes = causes(error);
         for (Throwable cause : causes) {
-            if (cause instanceof SQLException failure
-                    && databases.stream().anyMatch(each -> !each.isLost() && each.blames(failure))) {
+            if (cause instanceof SQLException failure && (within && refusesValues(failure)
+                    || databases.stream().anyMatch(each -> !each.isLost() && each.blames(failure)))) {
                 return new Verdict(Blame.MESSAGE, hidesText ? withoutText(cause) : cause.getMessage());
             }
         }
         List<DatabaseBranch> lost = databases.stream().filter(DatabaseBranch::isLost).toList();
-        boolean down = !lost.isEmpty() || causes.stream().anyMatch(Verdict::isOutage);
+        Throwable outage = causes.stream().filter(Verdict::isOutage).findFirst().orElse(lost.isEmpty() ? null : error);
         // MariaDB drops the connection at a statement that is too large. Escaping can double the size of a value.
         boolean tooLarge = lost.stream().anyMatch(each -> 2 * receivedBytes > each.statementBytesMax());
-        if (Thread.currentThread().isInterrupted()
-                || down && !tooLarge && causes.stream().noneMatch(Verdict::isSessionLimit)) {
+        if (Thread.currentThread().isInterrupted()) {
             return NONE;
         }
+        if ((outage != null || !lost.isEmpty()) && !tooLarge && causes.stream().noneMatch(Verdict::isSessionLimit)) {
+            return outage(
+                outage == null ? "the connection to " + lost.get(0).name() + " was lost" : text(outage, hidesText));
+        }
         if (error != null) {
-            return new Verdict(Blame.UNKNOWN, hidesText ? withoutText(error) : error.toString());
+            return new Verdict(Blame.UNKNOWN, text(error, hidesText));
         }
         // The application may have failed to connect. Without a reason, nothing counts while a database is down.
         return new Verdict(Blame.UNKNOWN, databases.isEmpty() ? "" : "the transaction was closed without a commit");
+    }
+
+    static String text(Throwable error, boolean hidesText) {
+        return hidesText ? withoutText(error) : error.toString();
     }
 
     /** Returns the error's class and SQLSTATE. The errors of verifying and decrypting quote only headers. */
@@ -92,6 +108,17 @@ record Verdict(Blame blame, String reason) {
             || error instanceof HandfastException own && own.isRetryable();
     }
 
+    /** Returns whether a database connection broke in use, as opposed to one that the application had closed. */
+    static boolean isNetworkFailure(Throwable error) {
+        return causes(error).stream().anyMatch(each -> each instanceof SQLException failure
+            && (failure.getCause() instanceof IOException || DatabaseBranch.state(failure).startsWith("57P")));
+    }
+
+    private static boolean refusesValues(SQLException error) {
+        return PostgresBranch.refusesValues(error) || MysqlBranch.refusesValues(error)
+            || SqliteBranch.refusesValues(error);
+    }
+
     private static boolean isSessionLimit(Throwable error) {
         return error instanceof SQLException failure
             && (PostgresBranch.isSessionLimit(failure) || MysqlBranch.isSessionLimit(failure));
@@ -106,9 +133,13 @@ record Verdict(Blame blame, String reason) {
             ? new Verdict(Blame.UNKNOWN, "its batch failed: " + reason) : this;
     }
 
+    Encoder encode(Session to) {
+        return (blame == Blame.NONE && to.version() < Session.WITHIN_SINCE ? NONE : this).encode();
+    }
+
     Encoder encode() {
         int kind = switch (blame) {
-            case NONE -> Wire.BlameKind.NONE;
+            case NONE -> reason.isEmpty() ? Wire.BlameKind.NONE : Wire.BlameKind.OUTAGE;
             case MESSAGE -> Wire.BlameKind.MESSAGE;
             case REJECT -> Wire.BlameKind.REJECT;
             case UNKNOWN -> Wire.BlameKind.UNKNOWN;

@@ -37,7 +37,7 @@ final class Work {
     record Target(Session session, Encoder name) { }
 
     /** The first call that went wrong. After it the transaction can only be rolled back. */
-    private record Fault(String call, RuntimeException error) { }
+    private record Fault(String call, Throwable error) { }
 
     private final Server server;
     private final long timeoutMs;
@@ -59,8 +59,12 @@ final class Work {
     private long dependent;
     private long deadline;
     private Fault fault;
-    /** The server's refusal of a resource, which no message has caused. */
-    private RefusedException refusedResource;
+    /** The refusal of a resource, which no message has caused. */
+    private HandfastException refusedResource;
+    /** Runs SQL in the database's transaction. It is null unless {@code within} has enlisted. */
+    private volatile SqlExecutor executor;
+    /** The end, which begins with the prepare of {@code within}. */
+    private Ending steps;
     /** The exception of the latest call, here or on a joined connection. It has probably ended the work. */
     private volatile Throwable lastFailure;
     private volatile boolean ending;
@@ -95,9 +99,10 @@ final class Work {
                     ? new Encoder().message(Wire.ReceiveMany.TRANSACTION, target.name)
                         .text(Wire.ReceiveMany.QUEUE, queue).number(Wire.ReceiveMany.MAX, count)
                         .bytes(Wire.ReceiveMany.ORDER_KEY, options.key()).number(Wire.ReceiveMany.WAIT_MS, waitMs)
-                        .message(Wire.ReceiveMany.BEGIN, begin)
+                        .message(Wire.ReceiveMany.BEGIN, begin).flag(Wire.ReceiveMany.IN_ORDER, options.isInOrder())
                     : new Encoder().message(Wire.Receive.TRANSACTION, target.name).text(Wire.Receive.QUEUE, queue)
-                        .number(Wire.Receive.WAIT_MS, waitMs).message(Wire.Receive.BEGIN, begin);
+                        .number(Wire.Receive.WAIT_MS, waitMs).message(Wire.Receive.BEGIN, begin)
+                        .flag(Wire.Receive.IN_ORDER, options.isInOrder());
                 Supplier<Fields> wait =
                     () -> target.session.receiveWhile(many ? Ask.RECEIVE_MANY : Ask.RECEIVE, request, wanted);
                 batch = mustSucceed("a receive", () -> take(target.session, queue,
@@ -215,15 +220,16 @@ final class Work {
         });
     }
 
-    Connection join(String resource, Lender lender, boolean borrowed) {
+    /** {@code isolation} is null for the connection's own level. */
+    Connection join(String resource, Lender lender, boolean borrowed, Isolation isolation) {
         return inTurn(() -> {
             begin(null);
             return mayBeRefused("joining " + resource, () -> {
                 if (databases.containsKey(resource)) {
                     throw new JoinException(resource + " has joined the transaction already");
                 }
-                Enlisted enlisted = enlistAtCoordinator(resource);
-                DatabaseBranch branch = DatabaseBranch.join(enlisted, lender, borrowed);
+                Enlisted enlisted = enlisted(enlistAtCoordinator(resource, Wire.EnlistMarker.JOINED));
+                DatabaseBranch branch = DatabaseBranch.join(enlisted, lender, borrowed, isolation);
                 databases.put(resource, branch);
                 return JoinedConnection.wrap(branch, failure -> lastFailure = failure);
             });
@@ -234,7 +240,7 @@ final class Work {
         return inTurn(() -> {
             begin(null);
             return mayBeRefused("enlisting " + resource, () -> {
-                Enlisted enlisted = enlistAtCoordinator(resource);
+                Enlisted enlisted = enlisted(enlistAtCoordinator(resource, Wire.EnlistMarker.LAST));
                 if (!"participant".equals(enlisted.kind())) {
                     throw enlisted.isNoKindFor("enlist");
                 }
@@ -243,13 +249,70 @@ final class Work {
         });
     }
 
-    private Enlisted enlistAtCoordinator(String resource) {
-        long until = waitsEnd();
+    /** The opening SQL runs in turn, so that no rollback can find the marker row absent while it is on its way. */
+    void enlistWithin(String resource, SqlExecutor given) {
+        inTurn(() -> {
+            if (executor != null && !over) {
+                throw fail("a second within", new RolledBackException("within was called again, as by a framework "
+                    + "that retries its callback; repeat the whole transaction", id, true, null));
+            }
+            begin(null);
+            return mustSucceed("within", () -> {
+                Fields answer = enlistAtCoordinator(resource, Wire.EnlistMarker.WITHIN);
+                executor = given;
+                try {
+                    for (String sql : answer.texts(Wire.Enlisted.SQL)) {
+                        executor.execute(sql);
+                    }
+                } catch (Exception error) {
+                    refusedResource = new JoinException("within needs an open transaction at the database that is "
+                        + "registered as " + resource + ", but its first statements failed: " + error.getMessage(),
+                        Verdict.causes(error).stream().anyMatch(Verdict::isOutage), error);
+                    throw refusedResource;
+                }
+                checkNotEnding("call of within");
+                return null;
+            });
+        });
+    }
+
+    void failWithin(Throwable error) {
+        lastTurn();
+        fail("the body of within", error);
+        turn.unlock();
+    }
+
+    void prepareWithin() {
+        if (executor == null) {
+            throw new IllegalStateException("there is nothing to prepare; enlistWithin must succeed first");
+        }
+        lastTurn();
+        try {
+            enter();
+            mustSucceed("the prepare", () -> {
+                steps().prepare(lastSends, executor);
+                return null;
+            });
+        } finally {
+            turn.unlock();
+        }
+    }
+
+    /** Ends without waiting for the outcome, because the database's transaction is still open. */
+    void leaveToDatabase() {
+        end(true, last -> last.leaveToDatabase(fault == null ? null : verdict(null)));
+    }
+
+    private Fields enlistAtCoordinator(String resource, int marker) {
         Encoder request = new Encoder().text(Wire.Enlist.GTRID, id).text(Wire.Enlist.RESOURCE, resource)
-            .number(Wire.Enlist.DEPENDENT, dependent);
+            .number(Wire.Enlist.DEPENDENT, dependent).number(Wire.Enlist.MARKER, marker);
         Fields answer;
         try {
-            answer = session.askWhile(Ask.ENLIST, request, Math.max(WAIT_MARGIN, until - Clock.now()), () -> !ending);
+            if (marker == Wire.EnlistMarker.WITHIN) {
+                session.require(Session.WITHIN_SINCE, "within");
+            }
+            long waitMs = Math.max(WAIT_MARGIN, waitsEnd() - Clock.now());
+            answer = session.askWhile(Ask.ENLIST, request, waitMs, () -> !ending);
         } catch (RefusedException error) {
             refusedResource = error;
             throw error;
@@ -258,8 +321,12 @@ final class Work {
             throw Thread.currentThread().isInterrupted() ? new WaitInterruptedException()
                 : new JoinException(resource + " takes no more transactions for now", true, null);
         }
-        return new Enlisted(
-            answer.message(Wire.Enlisted.RESOURCE), answer.message(Wire.Enlisted.XID), id, deadline, until);
+        return answer;
+    }
+
+    private Enlisted enlisted(Fields answer) {
+        return new Enlisted(answer.message(Wire.Enlisted.RESOURCE), answer.message(Wire.Enlisted.XID), id, deadline,
+            waitsEnd(), session.version() >= Session.WITHIN_SINCE);
     }
 
     String export() {
@@ -322,7 +389,7 @@ final class Work {
         try {
             over = true;
             session.ask(Ask.BRANCH_ROLLBACK,
-                xid.request(Wire.BranchRollback.XID).message(Wire.BranchRollback.BLAME, verdict.encode()),
+                xid.request(Wire.BranchRollback.XID).message(Wire.BranchRollback.BLAME, verdict.encode(session)),
                 Session.PATIENCE);
             return true;
         } catch (RequestException error) {
@@ -341,7 +408,7 @@ final class Work {
                 ? "only a transaction from joinTransaction finishes; call commit()"
                 : "only the owner commits; call finish()");
         }
-        checkEnded(end(true, steps -> {
+        checkEnded(end(true, last -> {
             if (fault == null && finishes && !lastSends.isEmpty()) {
                 try {
                     flush();
@@ -349,21 +416,42 @@ final class Work {
                     fail("a send", error);
                 }
             }
-            if (fault != null) {
-                steps.rollBack(() -> verdict(null));
-                throw rolledBack("rolled back");
+            if (executor != null && !last.isPrepared()) {
+                fail("the commit", new RolledBackException(
+                    "within has not returned; call commit() after the database's commit", id, false, null));
             }
-            if (finishes) {
-                steps.finishDependent(dependent);
-            } else {
-                steps.commit(lastSends);
+            try {
+                if (fault != null) {
+                    last.rollBack(() -> verdict(null));
+                    // The caller takes the database's transaction for committed, and the server could not check it.
+                    throw executor != null && !last.isChecked()
+                        ? rolledBack("rolled back, but the database may have stored its rows", false)
+                        : rolledBack("rolled back");
+                }
+                if (finishes) {
+                    last.finishDependent(dependent);
+                } else {
+                    last.commit(lastSends);
+                }
+            } catch (CommittedException committed) {
+                // The database has decided, whatever has failed here.
             }
         }));
     }
 
     /** Returns false if the transaction had ended before. {@code failed}: an error is the reason. */
     boolean rollBack(Supplier<Verdict> verdict, boolean failed) {
-        return end(failed, steps -> steps.rollBack(verdict));
+        return end(failed, last -> last.rollBack(verdict));
+    }
+
+    /** Rolls back because of an exception, which may have passed no wrapper of a joined connection. */
+    void rollBack(Throwable cause) {
+        end(true, last -> {
+            if (Verdict.isNetworkFailure(cause)) {
+                databases.values().forEach(DatabaseBranch::noteFailure);
+            }
+            last.rollBack(() -> verdict(cause));
+        });
     }
 
     void checkEnded(boolean endedNow) {
@@ -375,11 +463,21 @@ final class Work {
     /** Judges the exception that has ended the work, or the last known one for null. The databases have rolled back. */
     Verdict verdict(Throwable given) {
         Throwable known = fault == null ? lastFailure : fault.error;
-        Throwable error = given == null ? known : given;
+        // After a failure of within, a framework may throw what has followed from it.
+        Throwable error = given == null || executor != null && fault != null ? known : given;
         if (refusedResource != null && Verdict.causes(error).contains(refusedResource)) {
-            return Verdict.NONE;
+            return Verdict.outage(Verdict.text(refusedResource, hasCiphertext));
         }
-        return Verdict.of(error, databases.values(), receivedBytes, hasCiphertext);
+        return Verdict.of(error, executor != null, databases.values(), receivedBytes, hasCiphertext);
+    }
+
+    private Ending steps() {
+        if (steps == null) {
+            boolean batch = batchSizes.values().stream().anyMatch(size -> size > 1);
+            steps = new Ending(session, id, List.copyOf(databases.values()), remotes.values(), executor != null, batch,
+                hasCiphertext);
+        }
+        return steps;
     }
 
     private boolean end(boolean failedUnlessCommitted, Consumer<Ending> how) {
@@ -389,11 +487,8 @@ final class Work {
                 return false;
             }
             over = true;
-            boolean batch = batchSizes.values().stream().anyMatch(size -> size > 1);
-            Ending steps =
-                new Ending(session, id, List.copyOf(databases.values()), remotes.values(), batch, hasCiphertext);
             try {
-                how.accept(steps);
+                how.accept(steps());
             } finally {
                 if (session != null) {
                     steps.release();
@@ -445,6 +540,9 @@ final class Work {
         if (fault != null) {
             throw rolledBack("the transaction can only be rolled back");
         }
+        if (steps != null) {
+            throw new IllegalStateException("within has returned, so the transaction is prepared; work in its body");
+        }
         if (session == null) {
             session = takeSession.get();
         }
@@ -462,7 +560,8 @@ final class Work {
             return new Target(session, name);
         }
         if (!remotes.containsKey(remote)) {
-            Enlisted enlisted = mayBeRefused("joining " + remote, () -> enlistAtCoordinator(remote));
+            Enlisted enlisted =
+                enlisted(mayBeRefused("joining " + remote, () -> enlistAtCoordinator(remote, Wire.EnlistMarker.LAST)));
             remotes.put(remote, mustSucceed("joining " + remote, () -> RemoteBranch.start(server, enlisted)));
         }
         return remotes.get(remote).target();
@@ -488,8 +587,7 @@ final class Work {
         } catch (RuntimeException error) {
             throw fail(call, error);
         } catch (Error error) {
-            fail(call, new IllegalStateException(error));
-            throw error;
+            throw fail(call, error);
         }
     }
 
@@ -502,13 +600,16 @@ final class Work {
         }
     }
 
-    private RuntimeException fail(String call, RuntimeException error) {
+    private <T extends Throwable> T fail(String call, T error) {
         fault = fault == null ? new Fault(call, error) : fault;
         return error;
     }
 
     private RolledBackException rolledBack(String words) {
-        boolean retryable = !(fault.error instanceof HandfastException error) || error.isRetryable();
+        return rolledBack(words, !(fault.error instanceof HandfastException error) || error.isRetryable());
+    }
+
+    private RolledBackException rolledBack(String words, boolean retryable) {
         return new RolledBackException(
             words + ": " + fault.call + " failed: " + fault.error.getMessage(), id, retryable, fault.error);
     }

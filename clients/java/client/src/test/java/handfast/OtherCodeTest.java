@@ -59,8 +59,11 @@ class OtherCodeTest {
             server.addResource("two-phase", "--database", stock, "--two-phase");
             for (String sql : List.of("rollback", "select 1 / 0")) {
                 assertNothingIsLost("marker", database.url(), sql);
-                assertNothingIsLost("two-phase", stock, sql);
             }
+            assertNothingIsLost("two-phase", stock, "select 1 / 0");
+            // The transaction is gone before the commit request, and may as well have committed.
+            assertEquals(List.of(), server.texts(failCommit("two-phase", stock, "rollback")));
+            assertEquals(List.of("order"), server.texts("dead-letter"));
         }
     }
 
@@ -81,8 +84,12 @@ class OtherCodeTest {
         }
     }
 
-    /** Runs the statements between the marker row and the commit or prepare. */
     private void assertNothingIsLost(String resource, String url, String... statements) throws Exception {
+        assertEquals(List.of("order"), server.texts(failCommit(resource, url, statements)));
+    }
+
+    /** Runs the statements just before the commit or prepare. Returns the queue of the transaction's message. */
+    private String failCommit(String resource, String url, String... statements) throws Exception {
         String queue = server.queue("order");
         try (Connection connection = DriverManager.getConnection(TestDatabase.jdbcUrl(url));
             Transaction tx = server.client().begin()) {
@@ -97,7 +104,7 @@ class OtherCodeTest {
             armed[0] = true;
             assertThrows(RolledBackException.class, tx::commit);
         }
-        assertEquals(List.of("order"), server.texts(queue));
+        return queue;
     }
 
     /** Reports the text of each plain statement before it runs. */

@@ -1,5 +1,6 @@
 package handfast;
 
+import static handfast.TestDatabase.book;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertInstanceOf;
@@ -9,6 +10,7 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
+import java.lang.reflect.Proxy;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Path;
 import java.sql.Connection;
@@ -97,6 +99,72 @@ class TransactionTest {
         }
         assertEquals(List.of("order"), ledger.bookings());
         assertEquals(List.of(), server.texts(queue));
+    }
+
+    @Test
+    void aRollbackRollsBackBehindAProxyThatHidesTheDriver() throws Exception {
+        try (Connection own = ledger.connect(); Transaction tx = hf.begin()) {
+            Connection proxy = (Connection) Proxy.newProxyInstance(getClass().getClassLoader(),
+                new Class<?>[] {Connection.class}, (self, method, arguments) -> switch (method.getName()) {
+                    case "setReadOnly" -> null;
+                    case "unwrap" -> self;
+                    default -> method.invoke(own, arguments);
+                });
+            book(tx.join("ledger", proxy), tx.receive(queue, WAIT).text());
+            tx.rollback();
+            own.setAutoCommit(false);
+            book(own, "own");
+            try (Transaction next = hf.begin()) {
+                assertThrows(JoinException.class, () -> next.join("ledger", proxy));
+            }
+        }
+        assertEquals(List.of(List.of(), List.of("order")), List.of(ledger.bookings(), server.texts(queue)));
+    }
+
+    @Test
+    void aPoolDoesNotGetBackAConnectionWhoseSettingsItWouldRollBack() throws Exception {
+        try (Connection physical = ledger.connect(); Transaction tx = hf.begin()) {
+            physical.setAutoCommit(false);
+            physical.setSchema("tenant");
+            ClassLoader loader = getClass().getClassLoader();
+            Object lent = Proxy.newProxyInstance(loader, new Class<?>[] {Connection.class}, (self, method, arguments) ->
+                "close".equals(method.getName()) ? null : method.invoke(physical, arguments));
+            DataSource pool = (DataSource) Proxy.newProxyInstance(
+                loader, new Class<?>[] {DataSource.class}, (self, method, arguments) -> lent);
+            assertTrue(assertThrows(JoinException.class, () -> tx.join("ledger", pool)).getMessage()
+                .contains("autoCommit"));
+            assertTrue(physical.isClosed());
+        }
+    }
+
+    @Test
+    void theIsolationLevelIsThatOfTheJoin() throws Exception {
+        try (Transaction tx = hf.begin()) {
+            Connection db = tx.join("ledger", pool("postgres"), Isolation.SERIALIZABLE);
+            db.setTransactionIsolation(Connection.TRANSACTION_SERIALIZABLE);
+            assertTrue(assertThrows(SQLException.class,
+                () -> db.setTransactionIsolation(Connection.TRANSACTION_READ_COMMITTED)).getMessage().contains("join"));
+        }
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {false, true})
+    void aConnectionThatTheProgramClosesIsNoOutage(boolean byProgram) throws Exception {
+        Connection own = ledger.connect();
+        try (Transaction tx = hf.begin()) {
+            Connection db = tx.join("ledger", own);
+            tx.receive(queue, WAIT);
+            if (byProgram) {
+                own.close();
+                SQLException error = assertThrows(SQLException.class, () -> book(db, "late"));
+                assertFalse(assertThrows(RolledBackException.class, () -> tx.rollback(error)).isRetryable());
+                assertEquals(queue, hf.receive("dead-letter", WAIT).deadLetter().queue());
+            } else {
+                tx.rollback(assertThrows(SQLException.class,
+                    () -> own.createStatement().execute("select pg_terminate_backend(pg_backend_pid())")));
+                assertEquals(List.of(List.of(0, 0)), counts());
+            }
+        }
     }
 
     @Test

@@ -3,6 +3,7 @@ package handfast.conformance;
 import handfast.Blame;
 import handfast.ExclusiveReader;
 import handfast.Handfast;
+import handfast.Isolation;
 import handfast.Message;
 import handfast.PrivateKey;
 import handfast.Producer;
@@ -20,6 +21,7 @@ import java.nio.file.Path;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.SQLException;
+import java.sql.Statement;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Arrays;
@@ -29,6 +31,7 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.stream.Stream;
 import javax.transaction.xa.XAException;
@@ -45,6 +48,9 @@ final class Commands {
     private final Map<String, Object> objects = Collections.synchronizedMap(new LinkedHashMap<>());
     /** The wrappers of joined connections, by the names of their transaction and resource. */
     private final Map<List<String>, Connection> joined = new ConcurrentHashMap<>();
+    private final Map<String, Body> bodies = new ConcurrentHashMap<>();
+    /** The connections on which {@code within} has run. */
+    private final Set<Object> frameworks = ConcurrentHashMap.newKeySet();
     private final Map<String, Received> received = new ConcurrentHashMap<>();
     private final Map<String, UnknownOutcomeException> inDoubt = new ConcurrentHashMap<>();
 
@@ -66,6 +72,8 @@ final class Commands {
             case "connect" -> create(command, Handfast.connect(command.text("url")));
             case "open" -> create(command, Values.open(command.text("url")));
             case "close" -> ((AutoCloseable) target).close();
+            case "enter" -> enter(target, command);
+            case "leave" -> leave(command);
             case "forget" -> {
                 objects.remove(command.text("on"));
                 System.gc();
@@ -75,6 +83,34 @@ final class Commands {
             }
         }
         return DONE;
+    }
+
+    private void enter(Object target, Command command) throws Exception {
+        Connection connection = (Connection) objects.get(command.text("connection"));
+        frameworks.add(connection);
+        Body body = new Body();
+        Transaction tx = body.enter(target, command.text("resource"), sql -> {
+            if (!"nothing".equals(command.text("execute"))) {
+                try (Statement statement = connection.createStatement()) {
+                    statement.execute(sql);
+                }
+            }
+        });
+        String name = command.text(target == tx ? "on" : "name");
+        objects.put(name, tx);
+        bodies.put(name, body);
+    }
+
+    private void leave(Command command) throws Exception {
+        Body body = bodies.remove(command.text("on"));
+        if (body == null) {
+            throw new IllegalStateException("no body is running");
+        }
+        if (command.has("command")) {
+            body.leave((Exception) driver.errorOf(command.number("command")));
+        } else {
+            body.leave(command.has("text") ? new Body.ApplicationException(command.text("text")) : null);
+        }
     }
 
     private Map<String, Object> runOn(Object target, Command command) throws SQLException, XAException {
@@ -199,8 +235,7 @@ final class Commands {
                     tx.rollback(new RuntimeException(command.text("text")));
                 }
             }
-            case "join" -> joined.put(
-                database, tx.join(command.text("resource"), (Connection) objects.get(command.text("connection"))));
+            case "join" -> joined.put(database, join(tx, command));
             case "execute" -> execute(joined.get(database), command);
             default -> {
                 if (!command.flag("with_commit")) {
@@ -211,6 +246,15 @@ final class Commands {
             }
         }
         return DONE;
+    }
+
+    private Connection join(Transaction tx, Command command) {
+        Connection connection = (Connection) objects.get(command.text("connection"));
+        if (!command.has("isolation")) {
+            return tx.join(command.text("resource"), connection);
+        }
+        String level = command.text("isolation").toUpperCase(Locale.ROOT).replace(' ', '_');
+        return tx.join(command.text("resource"), connection, Isolation.valueOf(level));
     }
 
     private Map<String, Object> commit(Transaction tx, String name) {
@@ -284,10 +328,13 @@ final class Commands {
     }
 
     private void reset() {
-        List<Object> all = new ArrayList<>(objects.values());
-        Collections.reverse(all);
-        // Transactions end before the connections that they have joined.
-        all.sort(Comparator.comparing(each -> !(each instanceof Transaction)));
+        List<Object> all = new ArrayList<>();
+        bodies.values().forEach(body -> all.add((AutoCloseable) () -> body.leave(new InterruptedException())));
+        List<Object> created = new ArrayList<>(objects.values());
+        Collections.reverse(created);
+        // A framework's connection ends before its transaction, and a transaction before those that it has joined.
+        created.sort(Comparator.comparing(each -> frameworks.contains(each) ? 0 : each instanceof Transaction ? 1 : 2));
+        all.addAll(created);
         for (Object each : all) {
             try {
                 if (each instanceof AutoCloseable closeable) {
@@ -297,7 +344,8 @@ final class Commands {
                 // The case may have left the object broken.
             }
         }
-        Stream.of(objects, joined, received, inDoubt).forEach(Map::clear);
+        Stream.of(objects, joined, bodies, received, inDoubt).forEach(Map::clear);
+        frameworks.clear();
     }
 
     private Map<String, Object> create(Command command, Object created) {

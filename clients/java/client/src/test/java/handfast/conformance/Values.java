@@ -7,6 +7,7 @@ import com.google.gson.JsonElement;
 import handfast.Acknowledge;
 import handfast.BadEncryptionException;
 import handfast.BadSignatureException;
+import handfast.CommittedException;
 import handfast.HandfastException;
 import handfast.HeuristicException;
 import handfast.JoinException;
@@ -62,6 +63,8 @@ final class Values {
         Map.entry(UndeliveredException.class, "undelivered"),
         Map.entry(SQLException.class, "database"),
         Map.entry(WaitInterruptedException.class, "cancelled"),
+        Map.entry(Body.ApplicationException.class, "application"),
+        Map.entry(CommittedException.class, "invalid"),
         Map.entry(IllegalArgumentException.class, "invalid"),
         Map.entry(IllegalStateException.class, "invalid"));
 
@@ -162,6 +165,8 @@ final class Values {
             "held", message.heldBy() != null));
         fields.put("headers", message.headers().entrySet().stream()
             .map(header -> List.of(header.getKey(), base64(header.getValue()))).toList());
+        fields.put("deliveries", message.deliveries());
+        fields.put("redelivered", message.isRedelivered());
         fields.put("response_queue", message.responseQueue());
         fields.put("key", message.key());
         fields.put("encrypted_for", message.encryptedFor());

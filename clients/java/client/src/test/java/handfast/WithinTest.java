@@ -1,0 +1,97 @@
+package handfast;
+
+import static handfast.TestDatabase.book;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+
+import java.nio.file.Path;
+import java.sql.Connection;
+import java.sql.ResultSet;
+import java.sql.SQLException;
+import java.sql.Statement;
+import java.time.Duration;
+import java.util.List;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+import org.sqlite.SQLiteDataSource;
+
+/** {@code within} with JDBC's own transactions, which the conformance suite does not use. */
+class WithinTest {
+    private final SQLiteDataSource dataSource = new SQLiteDataSource();
+    private TestServer server;
+    private Handfast hf;
+
+    @BeforeEach
+    void start(@TempDir Path directory) throws Exception {
+        String url = "sqlite:" + directory.resolve("shop.db");
+        dataSource.setUrl(TestDatabase.jdbcUrl(url));
+        try (Connection db = dataSource.getConnection(); Statement sql = db.createStatement()) {
+            sql.execute("create table booking (body text)");
+        }
+        server = new TestServer(directory);
+        server.addResource("shop", "--database", url);
+        hf = server.client();
+        List.of("orders", "shipments").forEach(hf::createQueue);
+        hf.send("orders", Message.text("lamp"));
+    }
+
+    @AfterEach
+    void stop() {
+        server.close();
+    }
+
+    private void assertShipped() throws Exception {
+        assertEquals(List.of(List.of(), List.of("lamp")), List.of(server.texts("orders"), server.texts("shipments")));
+        try (Connection db = dataSource.getConnection();
+                ResultSet rows = db.createStatement().executeQuery("select group_concat(body) from booking")) {
+            assertEquals(List.of("lamp"), DatabaseBranch.row(rows));
+        }
+    }
+
+    /** The guide to frameworks quotes these lines. */
+    @Test
+    void messagesFollowTheCommitOfTheConnection() throws Exception {
+        try (Transaction tx = hf.begin()) {
+            Received order = tx.receive("orders", Duration.ofSeconds(5));
+            try (Connection db = dataSource.getConnection(); Statement sql = db.createStatement()) {
+                db.setAutoCommit(false);
+                tx.within("shop", sql::execute, () -> {
+                    book(db, order.text());
+                    tx.send("shipments", Message.text(order.text()));
+                });
+                db.commit();
+            }
+            tx.commit();
+        }
+        assertShipped();
+    }
+
+    @Test
+    void aRollbackAfterTheDatabasesCommitSaysThatTheWorkIsDone() throws Exception {
+        try (Transaction tx = hf.begin()) {
+            String order = tx.receive("orders", Duration.ofMinutes(1)).text();
+            try (Connection db = dataSource.getConnection(); Statement sql = db.createStatement()) {
+                db.setAutoCommit(false);
+                tx.enlistWithin("shop", sql::execute);
+                book(db, order);
+                tx.sendWithCommit("shipments", Message.text(order));
+                tx.prepareWithin();
+                db.commit();
+            }
+            assertThrows(CommittedException.class, () -> tx.rollback(new SQLException("a late error")));
+        }
+        assertShipped();
+    }
+
+    @Test
+    void aClientReturnsTheValueOfTheBody() throws Exception {
+        try (Connection db = dataSource.getConnection(); Statement sql = db.createStatement()) {
+            db.setAutoCommit(false);
+            String id = hf.within("shop", sql::execute, tx -> tx.send("shipments", Message.text("desk")));
+            db.commit();
+            assertEquals(id, hf.receive("shipments", Duration.ofMinutes(1)).id());
+        }
+    }
+}
