@@ -28,6 +28,21 @@ guide() (
     grep 'shipped order 7' output
 )
 
+# quotes N TEST: checks that the Nth Java block of the guide to frameworks consists of lines of this test.
+quotes() {
+    block frameworks java "$1" | sed 's/^ *//' >"$scratch/quoted"
+    [ -s "$scratch/quoted" ]
+    sed 's/^ *//' "$2" >"$scratch/tested"
+    if grep --invert-match --line-regexp --fixed-strings --file "$scratch/tested" "$scratch/quoted"; then
+        echo "these lines of docs/guides/frameworks.md are not in $2" >&2
+        return 1
+    fi
+}
+
+quotes 1 spring/src/test/java/handfast/spring/Shop.java
+quotes 2 spring/src/test/java/handfast/spring/Shop.java
+quotes 3 spring/src/test/java/handfast/spring/ListenerTest.java
+quotes 4 client/src/test/java/handfast/WithinTest.java
 start_conformance --driver "$java handfast.conformance.Driver"
 mvn --batch-mode --quiet surefire:test
 guide

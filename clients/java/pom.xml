@@ -16,6 +16,7 @@
   <modules>
     <module>client</module>
     <module>jms</module>
+    <module>spring</module>
   </modules>
 
   <profiles>

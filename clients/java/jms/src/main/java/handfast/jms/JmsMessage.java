@@ -39,6 +39,10 @@ class JmsMessage implements Message {
         rewind();
     }
 
+    final JmsSession session() {
+        return session;
+    }
+
     /** Makes the body read-only, and moves to its beginning. */
     void rewind() {
         bodyReadOnly = true;

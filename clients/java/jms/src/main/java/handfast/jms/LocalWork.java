@@ -5,6 +5,7 @@ import handfast.Handfast;
 import handfast.HandfastException;
 import handfast.ReceiveOptions;
 import handfast.Received;
+import handfast.SqlExecutor;
 import handfast.Stop;
 import handfast.Transaction;
 import handfast.WaitInterruptedException;
@@ -30,6 +31,8 @@ final class LocalWork extends Work {
     private Transaction transaction;
     private boolean hasWork;
     private boolean hasReceived;
+    /** The transaction follows a database's, and so must not end before that has. */
+    private boolean isWithin;
     /** Why work has been lost since the last commit or rollback. Later work must then not commit without it. */
     private RuntimeException lost;
 
@@ -65,6 +68,8 @@ final class LocalWork extends Work {
             throw Errors.translate(interrupted);
         } catch (HandfastException error) {
             throw lose(error);
+        } catch (IllegalStateException prepared) {
+            throw Errors.translate(prepared);
         } finally {
             waiting = null;
             lock.unlock();
@@ -96,6 +101,24 @@ final class LocalWork extends Work {
             return null;
         } catch (HandfastException error) {
             throw lose(error);
+        } catch (IllegalStateException prepared) {
+            throw Errors.translate(prepared);
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    /** Returns the transaction, so that the prepare fails if the session has gone on to another one. */
+    Transaction enlistWithin(String resource, SqlExecutor executor) {
+        lockUrgently();
+        try {
+            if (lost != null) {
+                throw lost;
+            }
+            hasWork = true;
+            isWithin = true;
+            transaction().enlistWithin(resource, executor);
+            return transaction;
         } finally {
             lock.unlock();
         }
@@ -120,30 +143,44 @@ final class LocalWork extends Work {
     }
 
     @Override
-    void rollback(String reason) {
-        lockUrgently();
-        try {
-            lost = null;
-            if (hasReceived) {
-                transaction.rollback(Blame.UNKNOWN, reason);
+    void rollback(String reason) throws JMSException {
+        Errors.runChecked(() -> rollback(() -> transaction.rollback(Blame.UNKNOWN, reason)));
+    }
+
+    void rollback(Throwable cause) {
+        rollback(() -> transaction.rollback(cause));
+    }
+
+    private void rollback(Runnable blaming) {
+        urgently(() -> {
+            try {
+                lost = null;
+                if (hasReceived || isWithin) {
+                    blaming.run();
+                }
+            } finally {
+                discard();
             }
-        } finally {
-            discard();
-            lock.unlock();
-        }
+        });
     }
 
     @Override
     void close() {
-        rollback("the JMS session was closed");
+        try {
+            rollback("the JMS session was closed");
+        } catch (JMSException error) {
+            Errors.LOG.log(System.Logger.Level.WARNING, "a session was closed before its transaction ended", error);
+        }
     }
 
     /** Gives up a transaction that has failed. The session goes on in a new one, so that listeners keep running. */
     private JMSException lose(HandfastException error) {
-        if (hasWork && lost == null) {
-            lost = error;
+        if (!isWithin) {
+            if (hasWork && lost == null) {
+                lost = error;
+            }
+            discard();
         }
-        discard();
         return Errors.translate(error);
     }
 
@@ -154,6 +191,16 @@ final class LocalWork extends Work {
         transaction = null;
         hasWork = false;
         hasReceived = false;
+        isWithin = false;
+    }
+
+    void urgently(Runnable call) {
+        lockUrgently();
+        try {
+            call.run();
+        } finally {
+            lock.unlock();
+        }
     }
 
     private void lockUrgently() {

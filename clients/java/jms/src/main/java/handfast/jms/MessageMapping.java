@@ -185,9 +185,10 @@ final class MessageMapping {
         if (headers.containsKey(SENDER)) {
             properties.put(USER_ID, headers.get(SENDER));
         }
-        int failures = received.attempts() + received.abandoned();
-        properties.put(DELIVERY_COUNT, failures + 1);
-        message.setJMSRedelivered(failures > 0);
+        // A restart resets the deliveries, and the specification wants a count above 1 for every redelivery.
+        int earlier = Math.max(received.deliveries(), received.attempts() + received.abandoned());
+        properties.put(DELIVERY_COUNT, received.isRedelivered() ? Math.max(earlier, 1) + 1 : 1);
+        message.setJMSRedelivered(received.isRedelivered());
     }
 
     private static Object typed(String text, String typeName) {

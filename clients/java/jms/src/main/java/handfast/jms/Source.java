@@ -17,7 +17,7 @@ record Source(String queue, byte[] key, Runnable release, Errors.Call<Source> re
     }
 
     ReceiveOptions options(Duration wait, Stop stop) {
-        ReceiveOptions options = ReceiveOptions.waiting(wait).withStop(stop);
+        ReceiveOptions options = ReceiveOptions.waiting(wait).withStop(stop).inOrder();
         return key == null ? options : options.withKey(key);
     }
 }

@@ -52,7 +52,9 @@ class RestartTest {
 
             working.createProducer().send(shipments, "without its receive");
             assertThrows(TransactionRolledBackRuntimeException.class, working::commit);
-            working.createProducer().send(shipments, consumer.receiveBody(String.class));
+            Message again = consumer.receive();
+            ServerFixture.assertDelivery("order", 2, again);
+            working.createProducer().send(shipments, again.getBody(String.class));
             working.commit();
             ServerFixture.assertDelivery("order", 1, heard.take());
         }

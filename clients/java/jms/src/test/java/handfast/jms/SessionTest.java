@@ -100,6 +100,32 @@ class SessionTest extends ServerFixture {
     }
 
     @Test
+    void aRedeliveryIsMarkedAlsoIfItCountsNothing() throws JMSException {
+        Queue full = newQueue(Map.of("quota-messages", "1"));
+        send(full, "old");
+        send(queue, "order");
+        Session transacted = connection.createSession(Session.SESSION_TRANSACTED);
+        MessageConsumer consumer = transacted.createConsumer(queue);
+        for (int count = 1; count <= 3; count++) {
+            assertDelivery("order", count, consumer.receive(WAIT));
+            transacted.createProducer(full).send(transacted.createTextMessage("new"));
+            assertThrows(TransactionRolledBackException.class, transacted::commit);
+        }
+    }
+
+    @Test
+    void noMessagePassesOneThatWaitsForItsRetry() throws JMSException {
+        Queue orders = newQueue(Map.of("retry", "200ms"));
+        send(orders, "open", "pay");
+        Session transacted = connection.createSession(Session.SESSION_TRANSACTED);
+        MessageConsumer consumer = transacted.createConsumer(orders);
+        for (int count = 1; count <= 3; count++) {
+            assertDelivery("open", count, consumer.receive(WAIT));
+            transacted.rollback();
+        }
+    }
+
+    @Test
     void clientAcknowledgeCoversReceivesButNotSends() throws JMSException {
         Session acknowledging = connection.createSession(Session.CLIENT_ACKNOWLEDGE);
         for (String text : List.of("a", "b", "c")) {

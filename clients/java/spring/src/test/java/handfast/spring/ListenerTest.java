@@ -1,0 +1,368 @@
+package handfast.spring;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import handfast.Child;
+import handfast.Handfast;
+import handfast.Message;
+import handfast.Received;
+import handfast.TestDatabase;
+import handfast.TestServer;
+import jakarta.jms.ConnectionFactory;
+import jakarta.jms.JMSException;
+import jakarta.jms.MessageListener;
+import jakarta.jms.Session;
+import jakarta.persistence.EntityManager;
+import jakarta.persistence.PersistenceContext;
+import java.io.IOException;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.atomic.AtomicInteger;
+import javax.sql.DataSource;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
+import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
+import org.springframework.context.annotation.AnnotationConfigApplicationContext;
+import org.springframework.core.env.MapPropertySource;
+import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jdbc.datasource.DriverManagerDataSource;
+import org.springframework.jms.annotation.JmsListener;
+import org.springframework.jms.config.MethodJmsListenerEndpoint;
+import org.springframework.jms.config.SimpleJmsListenerEndpoint;
+import org.springframework.jms.core.JmsTemplate;
+import org.springframework.jms.listener.DefaultMessageListenerContainer;
+import org.springframework.messaging.handler.annotation.SendTo;
+import org.springframework.messaging.handler.annotation.support.DefaultMessageHandlerMethodFactory;
+import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.annotation.Isolation;
+import org.springframework.transaction.annotation.Propagation;
+import org.springframework.transaction.annotation.Transactional;
+import org.springframework.transaction.event.TransactionPhase;
+import org.springframework.transaction.event.TransactionalEventListener;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.transaction.support.TransactionTemplate;
+
+/** What Spring, Hibernate and their programs do to a listener's transaction, judged by rows and messages. */
+@Timeout(180)
+class ListenerTest {
+    private static final List<String> ORDER = List.of("order");
+    private static final List<String> NOTHING = List.of();
+    private static final Stored DONE = new Stored(ORDER, ORDER, NOTHING);
+    private static final Stored DEAD = new Stored(NOTHING, NOTHING, ORDER);
+    private static final AtomicInteger DELIVERIES = new AtomicInteger();
+
+    private static TestServer server;
+    private static TestDatabase database;
+    private static AnnotationConfigApplicationContext context;
+    private static volatile Habit habit;
+
+    private final Handfast hf = server.client();
+    private final JdbcTemplate jdbc = new JdbcTemplate(context.getBean(DataSource.class));
+    private final PlatformTransactionManager manager = context.getBean(PlatformTransactionManager.class);
+
+    record Stored(List<String> rows, List<String> shipments, List<String> dead) { }
+
+    record Booked(String order) { }
+
+    /** What a listener does besides booking its order. */
+    interface Habit {
+        void run(EntityManager entities, Session session) throws Exception;
+    }
+
+    static class Careless {
+        @PersistenceContext
+        private EntityManager entities;
+
+        @JmsListener(destination = "careless")
+        @SendTo("shipments")
+        @Transactional(isolation = Isolation.SERIALIZABLE)
+        public String book(String order, Session session) throws Exception {
+            DELIVERIES.incrementAndGet();
+            entities.persist(new Shop.Booking(order));
+            habit.run(entities, session);
+            return order;
+        }
+
+        @TransactionalEventListener(phase = TransactionPhase.BEFORE_COMMIT)
+        public void before(Booked event) {
+            entities.persist(new Shop.Booking("before"));
+            ship("before");
+        }
+
+        @TransactionalEventListener
+        public void after(Booked event) {
+            ship("after");
+        }
+
+        @Transactional(propagation = Propagation.REQUIRES_NEW)
+        public void apart(String order) {
+            entities.persist(new Shop.Booking(order));
+        }
+    }
+
+    @BeforeAll
+    static void start(@TempDir Path directory) throws Exception {
+        server = new TestServer(directory);
+        database = TestDatabase.postgres();
+        database.column("alter table booking add unique (body) deferrable initially deferred");
+        server.addResource("shop", "--database", database.url());
+        for (String queue : List.of("orders", "careless", "shipments")) {
+            server.client().createQueue(queue, Map.of("max-attempts", "2", "max-abandoned", "2", "retry", "0s"));
+        }
+        context = new AnnotationConfigApplicationContext();
+        context.getEnvironment().getPropertySources().addFirst(
+            new MapPropertySource("test", Map.of("handfast.url", server.url(), "jdbc.url", database.jdbcUrl())));
+        context.register(Shop.class, Shop.Orders.class, Careless.class);
+        context.refresh();
+    }
+
+    @AfterAll
+    static void stop() throws IOException {
+        context.close();
+        server.close();
+        database.close();
+    }
+
+    @BeforeEach
+    void empty() throws Exception {
+        database.column("delete from booking");
+        List.of("shipments", "dead-letter").forEach(hf::purgeQueue);
+        DELIVERIES.set(0);
+    }
+
+    private static void ship(String text) {
+        context.getBean(JmsTemplate.class).convertAndSend("shipments", text);
+    }
+
+    private Stored storedAfter(String queue) throws Exception {
+        Child.eventually(queue + " is empty", () -> hf.queue(queue).messages() == 0);
+        return new Stored(database.bookings(), server.texts("shipments"), server.texts("dead-letter"));
+    }
+
+    private Stored deliver(Habit given) throws Exception {
+        habit = given;
+        hf.send("careless", Message.text("order"));
+        return storedAfter("careless");
+    }
+
+    private Stored deliverWithFirst(Habit given) throws Exception {
+        return deliver((entities, session) -> {
+            if (DELIVERIES.get() == 1) {
+                given.run(entities, session);
+            }
+        });
+    }
+
+    private void assertDeadLetter(String reason, String error) throws Exception {
+        Received.DeadLetter letter = server.messages("dead-letter").get(0).deadLetter();
+        assertEquals(reason, letter.reason());
+        assertTrue(letter.error().contains(error), letter.error());
+    }
+
+    /** Runs after the prepare, and before the database's commit. */
+    private static void afterPrepare(Runnable action) {
+        TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+            @Override
+            public void beforeCompletion() {
+                action.run();
+            }
+        });
+    }
+
+    @Test
+    void rowsAndRepliesCommitTogetherAndARefusedFlushCountsAnAttempt() throws Exception {
+        List.of("bad", "order").forEach(order -> hf.send("orders", Message.text(order)));
+        assertEquals(new Stored(ORDER, ORDER, List.of("bad")), storedAfter("orders"));
+        assertDeadLetter("MaxAttempts", "booking_body_check");
+    }
+
+    @Test
+    void anExceptionUndoesRowsAndSends() throws Exception {
+        assertEquals(DEAD, deliver((entities, session) -> {
+            entities.flush();
+            ship("never");
+            throw new IOException("no price");
+        }));
+        assertDeadLetter("MaxAbandoned", "no price");
+    }
+
+    @Test
+    void aCommitThatFailsAfterThePrepareSendsNothing() throws Exception {
+        assertEquals(DEAD, deliver((entities, session) -> jdbc.update("insert into booking values ('order')")));
+        assertDeadLetter("MaxAttempts", "duplicate key");
+    }
+
+    @Test
+    void conflictsAndLostConnectionsCountNothing() throws Exception {
+        assertEquals(DONE, deliver((entities, session) -> {
+            switch (DELIVERIES.get()) {
+                case 1, 2 -> jdbc.execute("do $$ begin raise 'conflict' using errcode = '40001'; end $$");
+                case 3, 4 -> jdbc.execute("select pg_terminate_backend(pg_backend_pid())");
+                default -> { }
+            }
+        }));
+    }
+
+    @Test
+    void aFullQueueKeepsTheDatabaseFromCommitting() throws Exception {
+        String full = server.queue("old");
+        hf.setQueue(full, Map.of("quota-messages", "1"));
+        assertEquals(DONE, deliver((entities, session) -> {
+            if (DELIVERIES.get() == 2) {
+                hf.purgeQueue(full);
+            }
+            context.getBean(JmsTemplate.class).convertAndSend(full, "new");
+        }));
+        assertEquals(List.of("new"), server.texts(full));
+    }
+
+    @Test
+    void eventsSendBeforeAndAfterTheCommit() throws Exception {
+        deliver((entities, session) -> context.publishEvent(new Booked("order")));
+        Child.eventually("the last event has sent", () -> hf.queue("shipments").messages() == 3);
+        assertEquals(new Stored(List.of("before", "order"), List.of("order", "before", "after"), NOTHING),
+            storedAfter("careless"));
+    }
+
+    @Test
+    void theListenersIsolationLevelApplies() throws Exception {
+        Stored stored =
+            deliver((entities, session) -> ship(jdbc.queryForObject("show transaction_isolation", String.class)));
+        assertEquals(List.of("serializable", "order"), stored.shipments());
+    }
+
+    @Test
+    void aTransactionThatIsMarkedForRollbackSendsNothing() throws Exception {
+        assertEquals(DEAD, deliver((entities, session) ->
+            new TransactionTemplate(manager).executeWithoutResult(status -> status.setRollbackOnly())));
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"commit", "select 1 / 0"})
+    void aStatementWhoseErrorIsSwallowedStoresNothingTwice(String sql) throws Exception {
+        Stored stored = deliverWithFirst((entities, session) -> {
+            entities.flush();
+            assertThrows(RuntimeException.class, () -> jdbc.execute(sql));
+        });
+        // After the refused commit the connection works again, so later statements could have committed.
+        assertEquals("commit".equals(sql) ? DEAD : DONE, stored);
+    }
+
+    @Test
+    void aRollbackInTheListenerDeadLettersAtOnce() throws Exception {
+        assertEquals(DEAD, deliver((entities, session) -> jdbc.execute("rollback")));
+        assertDeadLetter("Rejected", "has ended in the body");
+    }
+
+    @Test
+    void aSavepointUndoesRowsButNoSends() throws Exception {
+        assertEquals(new Stored(ORDER, List.of("stays", "order"), NOTHING), deliver((entities, session) -> {
+            jdbc.execute("savepoint s; insert into booking values ('undone')");
+            ship("stays");
+            hf.within("shop", jdbc::execute, tx -> tx.send("shipments", Message.text("undone")));
+            jdbc.execute("rollback to savepoint s");
+        }));
+    }
+
+    @Test
+    void aCommitOfTheSessionInTheListenerFailsAndTheMessageComesAgain() throws Exception {
+        assertEquals(DONE, deliverWithFirst((entities, session) -> assertThrows(JMSException.class, session::commit)));
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {false, true})
+    @EnabledIfEnvironmentVariable(named = "HANDFAST_NIGHTLY", matches = ".+")
+    void messagesFollowTheDatabaseIfTheServerDies(boolean prepared) throws Exception {
+        BlockingQueue<String> restarts = new LinkedBlockingQueue<>();
+        Runnable kill = () -> {
+            server.child().close();
+            restarts.add("now");
+        };
+        habit = (entities, session) -> {
+            if (DELIVERIES.get() == 1 && prepared) {
+                afterPrepare(kill);
+            } else if (DELIVERIES.get() == 1) {
+                kill.run();
+            }
+        };
+        hf.send("careless", Message.text("order"));
+        restarts.take();
+        server.child().start();
+        assertEquals(DONE, storedAfter("careless"));
+        assertEquals(prepared ? 1 : 2, DELIVERIES.get());
+    }
+
+    @Test
+    void aConnectionThatIsLostAfterThePrepareReturnsTheMessage() throws Exception {
+        assertEquals(DONE, deliverWithFirst((entities, session) ->
+            afterPrepare(() -> jdbc.execute("select pg_terminate_backend(pg_backend_pid())"))));
+        assertEquals(2, DELIVERIES.get());
+    }
+
+    @Test
+    void aDataSourceOfAnotherManagerReachesNoListenerAndCountsNothing() throws Exception {
+        BlockingQueue<Throwable> errors = new LinkedBlockingQueue<>();
+        HandfastListenerContainerFactory factory = factory(new DriverManagerDataSource(database.jdbcUrl()));
+        factory.setErrorHandler(errors::add);
+        SimpleJmsListenerEndpoint endpoint = new SimpleJmsListenerEndpoint();
+        endpoint.setDestination(server.queue("order"));
+        endpoint.setMessageListener((MessageListener) message -> DELIVERIES.incrementAndGet());
+        DefaultMessageListenerContainer container = factory.createListenerContainer(endpoint);
+        container.afterPropertiesSet();
+        container.start();
+        assertTrue(errors.take().getMessage().contains("does not manage this DataSource"));
+        container.shutdown();
+        Received order = server.messages(endpoint.getDestination()).get(0);
+        assertEquals(List.of(0, 0, 0), List.of(DELIVERIES.get(), order.attempts(), order.abandoned()));
+    }
+
+    @Test
+    void settingsThatWouldCommitApartAreRefused() throws Exception {
+        HandfastListenerContainerFactory factory = factory(jdbc.getDataSource());
+        DefaultMessageHandlerMethodFactory methods = new DefaultMessageHandlerMethodFactory();
+        methods.afterPropertiesSet();
+        MethodJmsListenerEndpoint endpoint = new MethodJmsListenerEndpoint();
+        endpoint.setDestination("orders");
+        endpoint.setMessageHandlerMethodFactory(methods);
+        endpoint.setBean(context.getBean(Careless.class));
+        endpoint.setMethod(Careless.class.getMethod("apart", String.class));
+        assertTrue(assertThrows(IllegalStateException.class, () -> factory.createListenerContainer(endpoint))
+            .getMessage().contains("propagation"));
+
+        endpoint.setMethod(Careless.class.getMethod("book", String.class, Session.class));
+        factory.setSessionTransacted(false);
+        assertThrows(IllegalStateException.class, factory.createListenerContainer(endpoint)::afterPropertiesSet);
+    }
+
+    private HandfastListenerContainerFactory factory(DataSource dataSource) {
+        ConnectionFactory jms = context.getBean(ConnectionFactory.class);
+        return new HandfastListenerContainerFactory(jms, "shop", manager, dataSource);
+    }
+
+    /** The guide to frameworks quotes these lines. */
+    @Test
+    void aTransactionOutsideOfAListenerSendsIfItCommits() throws Exception {
+        for (String order : List.of("never", "order")) {
+            new TransactionTemplate(manager).executeWithoutResult(status -> {
+                hf.within("shop", jdbc::execute, tx -> tx.send("orders", Message.text(order)));
+                if ("never".equals(order)) {
+                    status.setRollbackOnly();
+                }
+            });
+        }
+        Child.eventually("the order is shipped", () -> hf.queue("shipments").messages() > 0);
+        assertEquals(DONE, storedAfter("orders"));
+    }
+}
