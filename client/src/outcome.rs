@@ -47,7 +47,7 @@ pub enum NotCommitted {
     RolledBack { why: RollbackCause },
     #[error("transaction {id} ended as {heuristic}; inspect it with: handfast transaction show {id}")]
     Heuristic { heuristic: Heuristic, id: GlobalId },
-    #[error("the outcome of transaction {} is not known yet; query it again, or run: handfast transaction show {}", transaction.id, transaction.id)]
+    #[error("the outcome of transaction {} is not known yet{}; query it again, or run: handfast transaction show {}", transaction.id, transaction.because(), transaction.id)]
     Unknown { transaction: InDoubt },
 }
 
@@ -56,6 +56,8 @@ pub enum NotCommitted {
 pub struct InDoubt {
     session: Session,
     id: GlobalId,
+    /// What the outcome waits for, if the server has said so.
+    reason: Option<String>,
 }
 
 /// A transaction's outcome as reported by the coordinator.
@@ -77,7 +79,15 @@ pub enum KnownOutcome {
 
 impl InDoubt {
     pub(crate) fn new(session: Session, id: GlobalId) -> InDoubt {
-        InDoubt { session, id }
+        InDoubt { session, id, reason: None }
+    }
+
+    pub(crate) fn waiting_for(self, reason: String) -> InDoubt {
+        InDoubt { reason: Some(reason), ..self }
+    }
+
+    fn because(&self) -> String {
+        self.reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default()
     }
 
     pub fn id(&self) -> GlobalId {

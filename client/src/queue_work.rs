@@ -21,8 +21,6 @@ use crate::send_options::{OLDER_THAN_TIMES, SendOptions, WhenFull};
 use crate::session::{Ask, Session, expect_response};
 use crate::unread::Unread;
 
-pub(crate) const AFTER_PREPARE: &str = "the transaction is prepared; send and receive before the prepare";
-
 #[derive(Debug)]
 pub(crate) struct QueueWork {
     pub session: Session,
@@ -36,8 +34,6 @@ pub(crate) struct QueueWork {
     pub received: Option<MessageId>,
     /// A call failed with a transient error, such as a full queue, which explains a later rollback (P103).
     pub has_met_outage: bool,
-    /// The work has been logged, and only waits for the application's database.
-    pub is_prepared: bool,
 }
 
 impl QueueWork {
@@ -50,7 +46,6 @@ impl QueueWork {
             calling: None,
             received: None,
             has_met_outage: false,
-            is_prepared: false,
         }
     }
 
@@ -232,7 +227,6 @@ impl QueueWork {
     pub fn enter(&mut self, call: &'static str) -> Result<(), RollbackCause> {
         match self.failure() {
             Some(failure) => Err(failure.cause),
-            None if self.is_prepared => Err(RollbackCause::OtherRole { text: AFTER_PREPARE }),
             None => {
                 self.calling = Some(call);
                 Ok(())

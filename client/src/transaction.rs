@@ -41,7 +41,7 @@ use crate::outcome::{CommitOutcome, InDoubt, NotCommitted};
 use crate::phase_two::PhaseTwo;
 use crate::pool::Pool;
 use crate::position::QueuePosition;
-use crate::queue_work::{AFTER_PREPARE, QueueWork};
+use crate::queue_work::QueueWork;
 use crate::queues::QueuesBranch;
 use crate::receive::{self, ReceiveError, millis};
 use crate::receive_options::ReceiveOptions;
@@ -317,7 +317,7 @@ impl Transaction {
     }
 
     fn push_last_send(&mut self, queue: &str, message: Message, key: Option<String>) {
-        assert!(!self.is_prepared(), "{AFTER_PREPARE}");
+        assert!(!self.is_prepared(), "the transaction is prepared; send before the prepare");
         self.last_sends.push(queue, message, key);
     }
 

@@ -321,6 +321,8 @@ pub enum RequestRefused {
     SchemaNotForWithin { name: ResourceName },
     #[error("a transaction uses {name} either with join or with within, not with both")]
     JoinedAndWithin { name: ResourceName },
+    #[error("transaction {id} is prepared, and only waits for its database; send and receive before within ends")]
+    AfterPrepare { id: GlobalId },
     #[error("{limit} transactions are open at {name}; commit some of them first")]
     TooManyMarkers { name: ResourceName, limit: usize },
     #[error(

@@ -37,7 +37,10 @@ impl Ending {
                     let own = cause.filter(|_| !outcome.rows_stored && !outcome.database_open);
                     CommitOutcome::RolledBack { why: own.unwrap_or_else(|| cause_of(&outcome)) }
                 }
-                KnownOutcome::Undecided { .. } if !outcome.database_open => self.in_doubt().ask_until(deadline).await,
+                KnownOutcome::Undecided { state } if outcome.database_open => {
+                    CommitOutcome::Unknown(self.in_doubt().waiting_for(state))
+                }
+                KnownOutcome::Undecided { .. } => self.in_doubt().ask_until(deadline).await,
                 known => self.in_doubt().conclude(known),
             },
             _ => self.in_doubt().ask_until(deadline).await,

@@ -3,6 +3,7 @@
 
 use std::error::Error;
 
+use futures_util::future::BoxFuture;
 use handfast_db::RollbackCause;
 use handfast_protocol::{Blame, ResourceName};
 use handfast_wire::v1;
@@ -61,47 +62,51 @@ impl Within {
 impl Handfast {
     /// Begins a transaction, and calls [`Transaction::within`]. After [`Transaction::prepare`] you may drop it: its
     /// messages are sent if the database's transaction commits.
-    pub async fn within<T, E: Into<SqlError>>(
+    pub async fn within<D: ?Sized, T, E: Into<SqlError>>(
         &self,
         resource: &str,
-        execute: impl AsyncFnMut(String) -> Result<T, E>,
+        database: &mut D,
+        execute: impl for<'a> FnMut(&'a mut D, &'a str) -> BoxFuture<'a, Result<T, E>>,
     ) -> Result<Transaction, WithinError> {
         let mut transaction = self.begin().await?;
-        transaction.within(resource, execute).await?;
+        transaction.within(resource, database, execute).await?;
         Ok(transaction)
     }
 }
 
 impl Transaction {
     /// Makes this transaction follow a database transaction that you have begun, with any driver or ORM. `execute` runs
-    /// one statement in it.
+    /// one statement in `database`: `|db, sql| db.execute(sql)` for sqlx, and
+    /// `|db, sql| Box::pin(db.batch_execute(sql))` for tokio-postgres.
     ///
     /// Call this before your first write, and [`Self::prepare`] before your commit. Afterwards [`Self::commit`] and
     /// [`Self::rollback`] only ask the server what the database has done. If you commit there without `prepare`,
     /// PostgreSQL refuses; at the other databases, the received messages become dead letters.
-    pub async fn within<T, E: Into<SqlError>>(
+    pub async fn within<D: ?Sized, T, E: Into<SqlError>>(
         &mut self,
         resource: &str,
-        mut execute: impl AsyncFnMut(String) -> Result<T, E>,
+        database: &mut D,
+        mut execute: impl for<'a> FnMut(&'a mut D, &'a str) -> BoxFuture<'a, Result<T, E>>,
     ) -> Result<(), WithinError> {
         let sql = self.opening_sql(resource).await?;
         self.own.enter("within").map_err(WithinError::RollbackOnly)?;
-        let result = run(sql, &mut execute).await;
+        let result = run(sql, database, &mut execute).await;
         self.own.leave();
         result.map_err(|cause| self.sql_failed(cause))
     }
 
-    /// Ends the queue work after [`Self::within`]. From here on, the database's commit decides. `execute` runs one
-    /// statement in the same database transaction.
-    pub async fn prepare<T, E: Into<SqlError>>(
+    /// Ends the queue work after [`Self::within`]. From here on, the database's commit decides. It takes the same
+    /// `database` and `execute`.
+    pub async fn prepare<D: ?Sized, T, E: Into<SqlError>>(
         &mut self,
-        mut execute: impl AsyncFnMut(String) -> Result<T, E>,
+        database: &mut D,
+        mut execute: impl for<'a> FnMut(&'a mut D, &'a str) -> BoxFuture<'a, Result<T, E>>,
     ) -> Result<(), WithinError> {
         if self.is_prepared() {
             return Ok(());
         }
         let error = match self.closing_sql().await {
-            Ok(sql) => match run(sql, &mut execute).await {
+            Ok(sql) => match run(sql, database, &mut execute).await {
                 Ok(()) => return Ok(()),
                 Err(cause) => self.sql_failed(cause),
             },
@@ -109,7 +114,7 @@ impl Transaction {
             Err(error) => return Err(error),
         };
         // If the connection works without the marker, statements may have committed by themselves (P129).
-        let works = execute("SELECT 1".to_owned()).await.is_ok();
+        let works = execute(database, "SELECT 1").await.is_ok();
         let error_text = error.to_string();
         self.blame_within(if works {
             Blame::Reject { error: error_text }.into()
@@ -173,7 +178,7 @@ impl Transaction {
         self.own.leave();
         let within = self.within.as_mut().expect("it was there above");
         match &result {
-            Ok(sql) => (within.prepared, self.own.is_prepared) = (Some(Ok(sql.clone())), true),
+            Ok(sql) => within.prepared = Some(Ok(sql.clone())),
             Err(WithinError::Request(RequestError::Refused(refused))) if refused.code == RefusalCode::MarkerAbsent => {
                 within.prepared = Some(Err(refused.clone()));
             }
@@ -238,12 +243,13 @@ impl Transaction {
     }
 }
 
-async fn run<T, E: Into<SqlError>>(
+async fn run<D: ?Sized, T, E: Into<SqlError>>(
     sql: Vec<String>,
-    execute: &mut impl AsyncFnMut(String) -> Result<T, E>,
+    database: &mut D,
+    execute: &mut impl for<'a> FnMut(&'a mut D, &'a str) -> BoxFuture<'a, Result<T, E>>,
 ) -> Result<(), SqlError> {
     for statement in sql {
-        execute(statement).await.map_err(Into::into)?;
+        execute(database, &statement).await.map_err(Into::into)?;
     }
     Ok(())
 }

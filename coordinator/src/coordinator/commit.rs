@@ -88,8 +88,7 @@ impl Coordinator {
         id: GlobalId,
     ) -> Result<Result<Response, RequestRefused>, StoreError> {
         if let Some(transaction) = self.transactions.get(&id) {
-            let is_prepared = transaction.is_within() && matches!(transaction.phase, Phase::Delegated | Phase::InDoubt);
-            if is_prepared && transaction.is_led_by(caller.connection) {
+            if self.is_prepared_within(id) && transaction.is_led_by(caller.connection) {
                 return Ok(Ok(Response::Closing(self.within(id))));
             }
             return self.not_active(cx, id).map(Err);

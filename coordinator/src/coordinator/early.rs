@@ -18,6 +18,9 @@ use crate::{CallFailed, EarlyMarker, KnownOutcome, RequestRefused, Response, Wit
 /// Frameworks read these characters as parameters, escapes or the end of a statement, even between quotes.
 const SPECIAL_CHARACTERS: [char; 8] = ['?', '%', ':', '$', '@', '{', '\\', ';'];
 
+const ENDED_EARLY: &str =
+    "the database's transaction had ended before the prepare; rows that were written after its end may be stored";
+
 #[derive(Debug, Clone)]
 pub(super) struct Early {
     pub marker: EarlyMarker,
@@ -118,6 +121,12 @@ impl Coordinator {
         self.may_join(id, &name).map(drop)
     }
 
+    /// Whether the transaction has been prepared at the end of `within`, and is undecided.
+    pub fn is_prepared_within(&self, id: GlobalId) -> bool {
+        let is_prepared = |found: &LiveTransaction| matches!(found.phase, Phase::Delegated | Phase::InDoubt);
+        self.transactions.get(&id).is_some_and(|found| found.is_within() && is_prepared(found))
+    }
+
     pub(super) fn within(&self, id: GlobalId) -> Box<Within> {
         let transaction = &self.transactions[&id];
         let (name, early) = transaction.last.as_ref().zip(transaction.early.as_ref()).expect("it has an early marker");
@@ -167,17 +176,13 @@ impl Coordinator {
         }
     }
 
-    /// Ends the wait for the cause of an absent marker. Without one, later statements may have committed by themselves,
-    /// so the messages must not return (P129).
-    pub(super) fn cause_named(&mut self, cx: &mut Context<'_>, id: GlobalId, blame: Option<CountedBlame>) {
+    /// Ends the wait for the cause of an absent marker, if there is one (P129). The death of a client makes its marker
+    /// absent too, so the messages of a client that names no cause return.
+    pub(super) fn end_wait_for_cause(&mut self, cx: &mut Context<'_>, id: GlobalId, blame: Option<CountedBlame>) {
         let transaction = self.transactions.get_mut(&id).expect("the caller found it");
         if std::mem::take(&mut transaction.early_mut().awaits_cause) {
-            let error = "the database's transaction had ended before the prepare; rows that were written after its end \
-                         may be stored";
-            transaction.blame = blame.or_else(|| Some(CountedBlame::Reject { error: error.to_owned() }));
-            self.check_now(cx, id);
-        } else if let Some(CountedBlame::Reject { .. }) = blame {
             transaction.blame = blame;
+            self.check_now(cx, id);
         }
     }
 
@@ -209,11 +214,16 @@ impl Coordinator {
                 transaction.early_mut().is_past_insert = true;
                 self.hold(cx, id, RollbackReason::Requested, blame);
             }
-            Phase::Holding => self.cause_named(cx, id, blame),
+            // A client that has seen no failure has gone on, and its later statements may have committed by themselves.
+            Phase::Holding if transaction.early.as_ref().is_some_and(|early| early.awaits_cause) => {
+                let rejection = || Some(CountedBlame::Reject { error: ENDED_EARLY.to_owned() });
+                self.end_wait_for_cause(cx, id, blame.or_else(rejection));
+            }
+            Phase::Holding if matches!(blame, Some(CountedBlame::Reject { .. })) => transaction.blame = blame,
             Phase::Deciding | Phase::Delegating | Phase::Delegated | Phase::InDoubt => {
                 (transaction.blame, transaction.early_mut().has_reported) = (blame, true);
             }
-            Phase::Concluding { .. } | Phase::Ending { .. } => {}
+            Phase::Holding | Phase::Concluding { .. } | Phase::Ending { .. } => {}
         }
         self.await_outcome(cx, request, id, is_ahead);
     }

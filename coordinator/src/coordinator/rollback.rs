@@ -75,7 +75,7 @@ impl Coordinator {
             let is_client_late = self.is_active(id) && !self.has_outage(cx.now, id);
             self.rollback_blaming(cx, id, RollbackReason::TimedOut, is_client_late.then(CountedBlame::timed_out));
         } else if phase == Some(Phase::Holding) {
-            self.cause_named(cx, id, None);
+            self.end_wait_for_cause(cx, id, Some(CountedBlame::timed_out()));
         }
     }
 
@@ -110,7 +110,7 @@ impl Coordinator {
                 transaction.blame = transaction.blame.take().or(blame.clone());
             }
             match transaction.phase {
-                Phase::Holding => self.cause_named(cx, id, None),
+                Phase::Holding => self.end_wait_for_cause(cx, id, blame),
                 // A client may leave after `within`.
                 Phase::Delegated if transaction.is_within() => self.check_now(cx, id),
                 Phase::Active => self.rollback_blaming(cx, id, RollbackReason::Disconnected, blame),

@@ -174,14 +174,10 @@ impl Manager {
     }
 
     /// Rolls back for a Handfast coordinator (P117). A prepared branch no longer knows whether it has received a batch,
-    /// so every failure counts in `abandoned` there (Q30).
+    /// so every failure but a rejection counts in `abandoned` there (Q30).
     pub(super) fn abort(&mut self, cx: &mut StepContext<'_>, caller: &Caller, xid: &Xid, cause: AbortCause) -> Reply {
         let AbortCause { reason, blame } = cause;
-        let blame = match blame {
-            blame if !cx.state.is_prepared(xid) => blame,
-            Some(Blame::Message { error } | Blame::Reject { error }) => Some(Blame::Unknown { error }),
-            blame => blame,
-        };
+        let blame = if cx.state.is_prepared(xid) { blame.map(Blame::of_batch) } else { blame };
         self.rollback_requested(cx, caller, xid, Some(RollbackReason::Coordinator { reason }), blame)
     }
 

@@ -98,6 +98,12 @@ impl Leader {
                 let deadline = self.coordinator.restart_clock(context.now, id, timeout);
                 Ok(Response::BegunMany { id, deadline, received })
             }
+            (None, Err(leader::RequestRefused::TransactionNotActive { xid }))
+                if let Some(id) =
+                    GlobalId::try_from(&xid).ok().filter(|id| self.coordinator.is_prepared_within(*id)) =>
+            {
+                Err(coordinator::RequestRefused::AfterPrepare { id }.into())
+            }
             (beginning, response) => {
                 unbegun = beginning.map(|(id, _)| id);
                 response.map(Response::Queue).map_err(Refusal::Queue)

@@ -8,3 +8,5 @@ mod databases;
 mod json;
 mod provider;
 mod server;
+#[cfg(all(feature = "aws-lc-rs", feature = "databases"))]
+mod within;

@@ -61,6 +61,10 @@ pub struct Command {
     pub xid: (u32, String, String),
     pub resource: String,
     pub connection: String,
+    pub execute: Option<String>,
+    /// The Rust drivers never begin a transaction by themselves.
+    #[serde(rename = "autocommit")]
+    _autocommit: bool,
     pub sql: String,
     pub value: Option<String>,
     sign: Option<String>,

@@ -1,8 +1,11 @@
 //! The application's own database connections, which it lends to transactions.
 
+use std::sync::Weak;
+
 use handfast_client::mysql_async::prelude::Queryable;
 use handfast_client::{Lent, Transaction, mysql_async, rusqlite, tokio_postgres};
 use serde_json::json;
+use tokio::sync::Mutex;
 
 use crate::command::Command;
 use crate::failure::{Answer, Failure};
@@ -83,13 +86,29 @@ impl Connection {
         Ok(json!({}))
     }
 
-    pub async fn execute(&mut self, command: &Command) -> Answer {
-        let sql = &command.sql;
+    pub async fn execute(&mut self, sql: &str) -> Answer {
         match self {
-            Connection::Postgres(loan) => loan.get().await?.batch_execute(sql).await.map_err(Failure::database)?,
+            Connection::Postgres(loan) => {
+                let with_text = |error: tokio_postgres::Error| Failure::database(format!("{error:?}"));
+                loan.get().await?.batch_execute(sql).await.map_err(with_text)?;
+            }
             Connection::Mysql(loan) => loan.get().await?.query_drop(sql).await.map_err(Failure::database)?,
-            Connection::Sqlite(loan) => loan.get().await?.execute_batch(sql).map_err(Failure::database)?,
+            Connection::Sqlite(loan) => {
+                let connection = loan.get().await?;
+                tokio::task::block_in_place(|| connection.execute_batch(sql)).map_err(Failure::database)?;
+            }
         }
         Ok(json!({}))
+    }
+}
+
+/// What `within` runs its SQL on: a connection unless the suite has closed it, or nothing.
+pub struct Executor(pub Option<Weak<Mutex<Connection>>>);
+
+impl Executor {
+    pub async fn execute(&self, sql: &str) -> Result<(), String> {
+        let Some(connection) = &self.0 else { return Ok(()) };
+        let connection = connection.upgrade().ok_or("the connection is closed")?;
+        connection.lock().await.execute(sql).await.map(drop).map_err(|failure| failure.text)
     }
 }

@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use handfast_client::{
     AcknowledgmentClass, ConnectError, EnlistError, FinishError, MessageId, NotCommitted, ProducerError, ReceiveError,
-    ReplyError, RequestError, RollbackCause, SendError,
+    ReplyError, RequestError, RollbackCause, SendError, WithinError,
 };
 use serde::Serialize;
 use serde_json::Value;
@@ -14,7 +14,7 @@ pub type Answer = Result<Value, Failure>;
 #[derive(Serialize)]
 pub struct Failure {
     error: &'static str,
-    text: String,
+    pub text: String,
     retryable: bool,
     code: Option<i32>,
     transaction: Option<String>,
@@ -65,6 +65,16 @@ impl From<RequestError> for Failure {
 impl From<RollbackCause> for Failure {
     fn from(cause: RollbackCause) -> Failure {
         Failure::new("rolled-back", &cause, cause.is_retryable())
+    }
+}
+
+impl From<WithinError> for Failure {
+    fn from(error: WithinError) -> Failure {
+        match error {
+            WithinError::Request(request) => request.into(),
+            WithinError::RollbackOnly(cause) => cause.into(),
+            error => Failure::database(error),
+        }
     }
 }
 

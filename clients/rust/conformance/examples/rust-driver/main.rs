@@ -18,7 +18,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{Mutex as AsyncMutex, Notify};
 
 use crate::command::Command;
-use crate::database::Connection;
+use crate::database::{Connection, Executor};
 use crate::failure::{Answer, Failure};
 use crate::transaction::Work;
 
@@ -62,6 +62,11 @@ impl Driver {
         }
     }
 
+    fn executor(&self, command: &Command) -> Result<Executor, Failure> {
+        let connection = Arc::downgrade(&self.connection(command)?);
+        Ok(Executor(command.execute.is_none().then_some(connection)))
+    }
+
     async fn run(&self, command: &Command) -> Answer {
         match command.op.as_str() {
             "hello" => {
@@ -101,6 +106,10 @@ impl Driver {
                 let work = Work::joined(client.join_transaction(&command.token).await?);
                 Ok(self.keep(command, Object::Transaction(Arc::new(work.into()))))
             }
+            (Object::Client(client), "enter") => {
+                let work = Work::within(&client, command, self.executor(command)?).await?;
+                Ok(self.keep(command, Object::Transaction(Arc::new(work.into()))))
+            }
             (Object::Client(client), "exclusive") => {
                 let reader = client.open_exclusive(&command.queue, command.wait()).await?;
                 Ok(self.keep(command, Object::Reader(client, Arc::new(reader))))
@@ -128,6 +137,7 @@ impl Driver {
                 let sent = producer.lock().await.send_batch(&command.queue, command.protected_messages()?).await?;
                 Ok(client::sent(&sent.ids, sent.repeated))
             }
+            (Object::Transaction(work), "enter") => work.lock().await.enter(command, self.executor(command)?).await,
             (Object::Transaction(work), "join") => {
                 let connection = self.connection(command)?;
                 connection.lock().await.join(work.lock().await.begun().await?, &command.resource).await
@@ -137,7 +147,7 @@ impl Driver {
                 connection.lock().await.execute_in(work.lock().await.begun().await?, command).await
             }
             (Object::Transaction(work), _) => work.lock().await.call(command).await,
-            (Object::Connection(connection), "execute") => connection.lock().await.execute(command).await,
+            (Object::Connection(connection), "execute") => connection.lock().await.execute(&command.sql).await,
             _ => Err(command.unsupported()),
         }
     }

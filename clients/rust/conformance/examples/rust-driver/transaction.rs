@@ -7,6 +7,7 @@ use serde_json::json;
 
 use crate::client::{outcome, sent};
 use crate::command::{Command, describe, parse};
+use crate::database::Executor;
 use crate::failure::{Answer, Failure};
 
 /// Calls a method that a transaction and its branch at another server both have.
@@ -27,17 +28,66 @@ pub struct Work {
     transaction: Option<Transaction>,
     received: Vec<Received>,
     in_doubt: Option<InDoubt>,
+    /// Present between `enter` and `leave`.
+    executor: Option<Executor>,
+    /// The client's `within` has begun the transaction, and `leave` drops it.
+    ends_with_body: bool,
 }
 
 impl Work {
     pub fn new(client: Handfast, command: &Command) -> Work {
         let timeout = Duration::from_millis(command.timeout_ms.unwrap_or(60_000));
-        Work { client: Some(client), timeout, transaction: None, received: Vec::new(), in_doubt: None }
+        Work {
+            client: Some(client),
+            timeout,
+            transaction: None,
+            received: Vec::new(),
+            in_doubt: None,
+            executor: None,
+            ends_with_body: false,
+        }
     }
 
     pub fn joined(transaction: Transaction) -> Work {
         let timeout = Duration::ZERO;
-        Work { client: None, timeout, transaction: Some(transaction), received: Vec::new(), in_doubt: None }
+        Work {
+            client: None,
+            timeout,
+            transaction: Some(transaction),
+            received: Vec::new(),
+            in_doubt: None,
+            executor: None,
+            ends_with_body: false,
+        }
+    }
+
+    pub async fn within(client: &Handfast, command: &Command, mut executor: Executor) -> Result<Work, Failure> {
+        let transaction = client.within(&command.resource, &mut executor, |it, sql| Box::pin(it.execute(sql))).await?;
+        Ok(Work { executor: Some(executor), ends_with_body: true, ..Work::joined(transaction) })
+    }
+
+    pub async fn enter(&mut self, command: &Command, mut executor: Executor) -> Answer {
+        self.begun().await?.within(&command.resource, &mut executor, |it, sql| Box::pin(it.execute(sql))).await?;
+        self.executor = Some(executor);
+        Ok(json!({}))
+    }
+
+    /// A Rust program that fails between `within` and `prepare` just does not prepare.
+    async fn leave(&mut self, command: &Command) -> Answer {
+        let mut executor = self.executor.take().ok_or_else(|| command.unsupported())?;
+        let result = match command.text.as_str() {
+            "" => self
+                .begun()
+                .await?
+                .prepare(&mut executor, |it, sql| Box::pin(it.execute(sql)))
+                .await
+                .map_err(Failure::from),
+            text => Err(Failure::new("application", text, false)),
+        };
+        if self.ends_with_body {
+            self.transaction = None;
+        }
+        result.map(|()| json!({}))
     }
 
     pub async fn begun(&mut self) -> Result<&mut Transaction, Failure> {
@@ -69,6 +119,7 @@ impl Work {
             "enlist" => return Ok(json!({ "branch": self.begun().await?.enlist(&command.resource).await? })),
             "export" => return Ok(json!({ "token": self.begun().await?.export().await? })),
             "finish" => self.end()?.ok_or_else(has_ended)?.finish().await?,
+            "leave" => return self.leave(command).await,
             "commit" => return self.commit().await,
             "ask_again" => {
                 let in_doubt = self.in_doubt.as_ref().ok_or_else(|| command.unsupported())?;

@@ -258,6 +258,7 @@ pub fn refusal_code(refused: &coordinator::RequestRefused) -> Code {
         | RequestRefused::NotForWithin { .. }
         | RequestRefused::SchemaNotForWithin { .. }
         | RequestRefused::JoinedAndWithin { .. }
+        | RequestRefused::AfterPrepare { .. }
         | RequestRefused::NotOwner { .. }
         | RequestRefused::LastResourceOfDependent { .. }
         | RequestRefused::OtherParty { .. } => Code::Invalid,

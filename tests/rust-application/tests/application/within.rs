@@ -1,0 +1,57 @@
+//! The lines for sqlx in the guide to frameworks.
+
+use std::error::Error;
+use std::time::Duration;
+
+use handfast_client::{Handfast, Message, QueueSettings, ResourceKind};
+use handfast_temp_postgres::{Options, PostgresServer};
+use sqlx::{Executor, PgPool};
+
+use crate::server::Server;
+
+async fn book(handfast: Handfast, pool: PgPool) -> Result<(), Box<dyn Error + Send + Sync>> {
+    let mut tx = handfast.begin().await?;
+    let order: String = tx.receive("orders").await?.json()?;
+    let mut db = pool.begin().await?;
+    tx.within("shop", &mut *db, |db, sql| db.execute(sql)).await?;
+    sqlx::query("insert into booking (body) values ($1)").bind(&order).execute(&mut *db).await?;
+    tx.send("shipments", Message::text(&order)).await?;
+    tx.prepare(&mut *db, |db, sql| db.execute(sql)).await?;
+    db.commit().await?;
+    tx.commit().await.into_result()?;
+    Ok(())
+}
+
+#[test]
+fn the_guide_has_the_tested_lines() {
+    let guide = include_str!("../../../../docs/guides/frameworks.md");
+    let (_, rest) = guide.split_once("```rust\n").unwrap();
+    let indented: String = rest.lines().take_while(|line| *line != "```").map(|line| format!("    {line}\n")).collect();
+    assert!(indented.contains("tx.prepare") && include_str!("within.rs").contains(&indented), "{indented}");
+}
+
+#[tokio::test]
+async fn messages_follow_the_transaction_of_sqlx() {
+    let (server, postgres) = (Server::start(), PostgresServer::start(Options::default()).unwrap());
+    // The first commit fails after the prepare.
+    postgres.psql("create table booking (body text unique deferrable initially deferred)").unwrap();
+    postgres.psql("insert into booking values ('lamp')").unwrap();
+    let handfast = Handfast::connect(&server.plain_url).await.unwrap();
+    handfast.add_resource("shop", ResourceKind::PostgresMarker, &postgres.url()).await.unwrap();
+    for queue in ["orders", "shipments"] {
+        handfast.create_queue(queue, QueueSettings::default()).await.unwrap();
+    }
+    handfast.send("orders", Message::text("\"lamp\"")).await.unwrap();
+    let pool = PgPool::connect(&postgres.url()).await.unwrap();
+
+    let error = tokio::spawn(book(handfast.clone(), pool.clone())).await.unwrap().unwrap_err();
+    assert!(error.to_string().contains("duplicate key"), "{error}");
+    postgres.psql("delete from booking").unwrap();
+    tokio::spawn(book(handfast.clone(), pool)).await.unwrap().unwrap();
+
+    assert_eq!(postgres.psql("select body from booking").unwrap().trim(), "lamp");
+    assert!(handfast.receive("shipments", Duration::ZERO).await.unwrap().is_some());
+    for queue in ["orders", "shipments"] {
+        assert!(handfast.receive(queue, Duration::ZERO).await.unwrap().is_none(), "{queue}");
+    }
+}
