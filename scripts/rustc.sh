@@ -13,5 +13,9 @@ case " $* " in
     *" --crate-name log "* | *" --crate-name replay "* | *" --crate-name rocksdb "* | *" --crate-name simulation "*) ;;
     # Without optimisation, rustc would turn debug assertions on.
     *" --test "*) exec "$@" -Copt-level=0 -Cdebug-assertions=off ;;
+    # The tests start these programs thousands of times, and relocating them would take most of each start.
+    *" --crate-name handfast "*" --crate-type bin "* | *" --crate-name handfast_coordinator "*" --crate-type bin "*)
+        exec "$@" -Crelocation-model=static
+        ;;
 esac
 exec "$@"
