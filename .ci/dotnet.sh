@@ -94,6 +94,7 @@ if [ -n "${HANDFAST_NIGHTLY:-}" ]; then
     PYTHONPATH=../conformance python3 -c 'import os, subprocess, sys, private_servers
 with private_servers.postgres() as url, private_servers.mariadb() as port:
     os.environ.update(HANDFAST_TEST_POSTGRES=url, HANDFAST_TEST_MARIADB=f"mysql://app@127.0.0.1:{port}/shop")
-    sys.exit(subprocess.call(sys.argv[1:]))' $tests test Swallowed IsolationLevel DatabaseTests
+    sys.exit(subprocess.call(sys.argv[1:]))' $tests test Swallowed IsolationLevel DatabaseTests EnlistTests
     crash_test "$tests crash-worker" artifacts/crash-worker
+    crash_test "$tests enlisting-crash-worker" artifacts/enlisting-crash-worker
 fi

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Data;
 using System.Data.Common;
 using System.Text;
 using Handfast.Tests;
@@ -19,6 +20,9 @@ internal sealed class Commands(Driver driver)
     private readonly ConcurrentDictionary<string, DbTransaction> joined = new();
     private readonly ConcurrentDictionary<string, ReceivedMessage> received = new();
     private readonly ConcurrentDictionary<string, OutcomeUnknownException> inDoubt = new();
+
+    /// <summary>The waiting bodies, by the names of their transactions.</summary>
+    private readonly ConcurrentDictionary<string, Body> bodies = new();
 
     public async Task<object> RunAsync(Command command, CancellationToken token) => command.Op switch
     {
@@ -109,6 +113,9 @@ internal sealed class Commands(Driver driver)
         return command.Op switch
         {
             "begin" => Create(command, client.Begin(command.Millis("timeout_ms"))),
+            "enter" => Create(command, await EnterAsync(
+                command["name"],
+                body => client.WithinAsync(command["resource"], Executor(command), body, null, token))),
             "join_transaction" => Create(command, await client.JoinTransactionAsync(command["token"], token)),
             "exclusive" => Create(command, await client.OpenExclusiveAsync(queue, command.Wait, token)),
             "outcome" => Values.Describe(await client.GetOutcomeAsync(command["transaction"], token)),
@@ -166,8 +173,18 @@ internal sealed class Commands(Driver driver)
                 }
             case "join":
                 var connection = (DbConnection)objects[command["connection"]];
-                joined[command["connection"]] = await tx.JoinAsync(command["resource"], connection, token);
+                joined[command["connection"]] = await (command.Text("isolation")?.Replace(" ", "") is { } level
+                    ? tx.JoinAsync(command["resource"], connection, Enum.Parse<IsolationLevel>(level, true), token)
+                    : tx.JoinAsync(command["resource"], connection, token));
                 return Done;
+            case "enter":
+                return await DoneAsync(EnterAsync(
+                    command["on"],
+                    body => tx.WithinAsync(command["resource"], Executor(command), () => body(tx), token)));
+            case "leave":
+                return bodies.TryRemove(command["on"], out var waiting)
+                    ? await DoneAsync(waiting.LeaveAsync(command.Text("text") is null ? null : ErrorOf(command)))
+                    : throw new InvalidOperationException("no body is waiting");
             case "send" when command.Flag("with_commit"):
                 foreach (var message in Values.Messages(command))
                 {
@@ -183,8 +200,7 @@ internal sealed class Commands(Driver driver)
             "finish" => await DoneAsync(tx.FinishAsync(token)),
             "rollback" => await DoneAsync(
                 tx.RollbackAsync(Enum.Parse<Blame>(command.Text("blame") ?? "none", true), command.Text("text") ?? "")),
-            "abandon" => await DoneAsync(tx.RollbackAsync(
-                command.Number("command") is { } id ? driver.ErrorOf(id) : new FormatException(command["text"]))),
+            "abandon" => await DoneAsync(tx.RollbackAsync(ErrorOf(command))),
             "execute" => Execute(joined[command["connection"]], command["sql"], command.Text("value")),
             _ => await OnQueuesAsync(command.Text("server") is { } server ? tx.Queues(server) : tx, command, token),
         };
@@ -209,11 +225,36 @@ internal sealed class Commands(Driver driver)
         };
     }
 
+    private Exception ErrorOf(Command command) =>
+        command.Number("command") is { } id ? driver.ErrorOf(id) : new FormatException(command["text"]);
+
+    private Func<string, Task> Executor(Command command)
+    {
+        var connection = (DbConnection)objects[command["connection"]];
+        return sql => command.Text("execute") == "nothing"
+            ? Task.CompletedTask
+            : Task.FromResult(Do(() => connection.Execute(sql)));
+    }
+
+    private async Task<HandfastTransaction> EnterAsync(string name, Func<Func<HandfastTransaction, Task>, Task> call)
+    {
+        var body = new Body();
+        var transaction = await body.EnterAsync(call);
+        bodies[name] = body;
+        return transaction;
+    }
+
     private void Reset()
     {
-        // Transactions end before the connections that they have joined.
+        var ends = bodies.Values.Select(body => body.LeaveAsync(new OperationCanceledException()));
+        Task.WaitAny(Task.WhenAll(ends));
+        bodies.Clear();
+        // Transactions end before the connections that they have joined, and after those of frameworks.
         var all = objects.Values.OfType<IDisposable>();
-        foreach (var each in all.OrderBy(each => each is HandfastTransaction ? 0 : each is HandfastClient ? 2 : 1))
+        var frameworks = objects.Where(each => !joined.ContainsKey(each.Key)).Select(each => each.Value)
+            .OfType<DbConnection>();
+        var rest = all.OrderBy(each => each is HandfastTransaction ? 0 : each is HandfastClient ? 2 : 1);
+        foreach (var each in frameworks.Concat(rest))
         {
             try
             {

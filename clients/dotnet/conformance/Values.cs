@@ -20,6 +20,7 @@ internal static class Values
             BadSignatureException => "bad-signature",
             BadEncryptionException => "bad-encryption",
             UndeliveredException => "undelivered",
+            FormatException => "application",
             DbException or { InnerException: DbException } => "database",
             OperationCanceledException => "cancelled",
             ArgumentException or InvalidOperationException => "invalid",
@@ -78,6 +79,8 @@ internal static class Values
         deliver_at_ms = message.DeliverAt?.ToUnixTimeMilliseconds(),
         attempts = message.Attempts,
         abandoned = message.Abandoned,
+        deliveries = message.Deliveries,
+        redelivered = message.Redelivered,
         place = message.Place,
         held = message.HeldBy is not null,
         dead_letter =

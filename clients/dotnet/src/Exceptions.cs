@@ -116,17 +116,20 @@ public sealed class RolledBackException : NotCommittedException
 }
 
 /// <summary>
-/// The response to a commit was lost, so the transaction may commit or roll back. Do not assume either.
+/// The response to a commit was lost, or a framework's database transaction is still open. The transaction may commit
+/// or roll back. Do not assume either.
 /// </summary>
 public sealed class OutcomeUnknownException : NotCommittedException
 {
     private readonly Server server;
 
-    internal OutcomeUnknownException(string id, Server server)
+    internal OutcomeUnknownException(string id, Server server, string reason, Exception? cause)
         : base(
-            $"the outcome of {id} is not known yet; ask again, or run: handfast transaction show {id}",
+            $"the outcome of {id} is not known yet{(reason.Length > 0 ? ": " : "")}{reason}; "
+            + $"ask again, or run: handfast transaction show {id}",
             id,
-            isRetryable: false)
+            isRetryable: false,
+            cause)
         => this.server = server;
 
     /// <summary>Asks the coordinator for the outcome, and waits up to five seconds for a decision.</summary>

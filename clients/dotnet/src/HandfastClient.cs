@@ -91,13 +91,45 @@ public sealed partial class HandfastClient : MessageSender, IDisposable
         Func<HandfastTransaction, Task> work, TimeSpan? timeout = null, CancellationToken cancellationToken = default)
     {
         Check.NotNull(work, nameof(work));
-        return RunAsync(WithResultAsync, timeout, cancellationToken);
+        return RunAsync(transaction => WithResultAsync(work(transaction)), timeout, cancellationToken);
+    }
 
-        async Task<bool> WithResultAsync(HandfastTransaction transaction)
-        {
-            await work(transaction).ConfigureAwait(false);
-            return true;
-        }
+    /// <summary>
+    /// Runs <paramref name="body"/> in a new transaction, which commits if and when a framework commits the database
+    /// transaction that it has open. No further call is needed. If this throws, let the framework roll back.
+    /// </summary>
+    /// <param name="resource">The name under which the database is registered, without two-phase commit.</param>
+    /// <param name="execute">Runs a statement without parameters and results in the framework's transaction.</param>
+    /// <param name="body">The work. It must not commit the transaction that it gets.</param>
+    /// <param name="timeout">The time that the body has, by default 60 seconds.</param>
+    /// <param name="cancellationToken">Ends the wait for a connection, or for a database that is busy.</param>
+    public Task<T> WithinAsync<T>(
+        string resource,
+        Func<string, Task> execute,
+        Func<HandfastTransaction, Task<T>> body,
+        TimeSpan? timeout = null,
+        CancellationToken cancellationToken = default)
+    {
+        Check.NotNull(body, nameof(body));
+        var transaction = Begin(timeout);
+        return transaction.Work.OnlyWithinAsync(
+            Check.NotNull(resource, nameof(resource)),
+            Check.NotNull(execute, nameof(execute)),
+            () => body(transaction),
+            cancellationToken);
+    }
+
+    /// <inheritdoc cref="WithinAsync{T}"/>
+    public Task WithinAsync(
+        string resource,
+        Func<string, Task> execute,
+        Func<HandfastTransaction, Task> body,
+        TimeSpan? timeout = null,
+        CancellationToken cancellationToken = default)
+    {
+        Check.NotNull(body, nameof(body));
+        return WithinAsync(
+            resource, execute, transaction => WithResultAsync(body(transaction)), timeout, cancellationToken);
     }
 
     /// <summary>
@@ -242,6 +274,13 @@ public sealed partial class HandfastClient : MessageSender, IDisposable
     /// Other connections close when their work ends.
     /// </summary>
     public void Dispose() => server.Close();
+
+    /// <summary>Lets a function without a result take the path of one with a result.</summary>
+    internal static async Task<bool> WithResultAsync(Task task)
+    {
+        await task.ConfigureAwait(false);
+        return true;
+    }
 
     private static OutgoingMessage AsRequest(OutgoingMessage message) =>
         Check.NotNull(message, nameof(message))

@@ -1,3 +1,4 @@
+using System.Data;
 using System.Data.Common;
 
 namespace Handfast;
@@ -54,7 +55,59 @@ public sealed partial class HandfastTransaction : QueueOperations, IDisposable
             Check.NotNull(resource, nameof(resource)),
             Check.NotNull(connection, nameof(connection)),
             null,
+            isGuarded: false,
             cancellationToken);
+
+    /// <summary>
+    /// The same with an isolation level: read committed, repeatable read or serializable. PostgreSQL then also refuses
+    /// a commit by the program. SQLite is always serializable.
+    /// </summary>
+    public Task<DbTransaction> JoinAsync(
+        string resource,
+        DbConnection connection,
+        IsolationLevel isolation,
+        CancellationToken cancellationToken = default) =>
+        Work.JoinAsync(
+            Check.NotNull(resource, nameof(resource)),
+            Check.NotNull(connection, nameof(connection)),
+            isolation switch
+            {
+                IsolationLevel.ReadCommitted => "READ COMMITTED",
+                IsolationLevel.RepeatableRead => "REPEATABLE READ",
+                IsolationLevel.Serializable => "SERIALIZABLE",
+                _ => throw new ArgumentOutOfRangeException(
+                    nameof(isolation), $"use ReadCommitted, RepeatableRead or Serializable, not {isolation}"),
+            },
+            isGuarded: true,
+            cancellationToken);
+
+    /// <summary>
+    /// Makes this transaction commit with a database transaction that a framework has begun. Call it once, before the
+    /// first write. Afterwards let the framework commit, and call <see cref="CommitAsync"/> to learn the outcome. If it
+    /// throws, let the framework roll back, and pass the exception to <see cref="RollbackAsync(Exception)"/>.
+    /// </summary>
+    /// <param name="resource">The name under which the database is registered, without two-phase commit.</param>
+    /// <param name="execute">Runs a statement without parameters and results in the framework's transaction.</param>
+    /// <param name="body">The work. It must save its changes, and no queue work can follow it.</param>
+    /// <param name="cancellationToken">Ends the wait for a database that takes no more transactions for now.</param>
+    public Task<T> WithinAsync<T>(
+        string resource,
+        Func<string, Task> execute,
+        Func<Task<T>> body,
+        CancellationToken cancellationToken = default) =>
+        Work.WithinAsync(
+            Check.NotNull(resource, nameof(resource)),
+            Check.NotNull(execute, nameof(execute)),
+            Check.NotNull(body, nameof(body)),
+            cancellationToken);
+
+    /// <inheritdoc cref="WithinAsync{T}"/>
+    public Task WithinAsync(
+        string resource, Func<string, Task> execute, Func<Task> body, CancellationToken cancellationToken = default)
+    {
+        Check.NotNull(body, nameof(body));
+        return WithinAsync(resource, execute, () => HandfastClient.WithResultAsync(body()), cancellationToken);
+    }
 
     /// <summary>
     /// Adds a service that is registered as a participant. Returns the name of its branch, to be passed to it.
@@ -81,11 +134,11 @@ public sealed partial class HandfastTransaction : QueueOperations, IDisposable
     /// Commits, and completes once that is durable. The transaction has ended afterwards in any case.
     /// </summary>
     /// <param name="cancellationToken">
-    /// If it is cancelled already, the transaction rolls back. It is not watched later.
+    /// If it is cancelled already, the transaction rolls back, unless a framework decides. It is not watched later.
     /// </param>
     /// <exception cref="RolledBackException">Nothing has taken effect.</exception>
     /// <exception cref="OutcomeUnknownException">
-    /// The response was lost, and the outcome was not found within 15 seconds.
+    /// The response was lost and the outcome was not found within 15 seconds, or the framework has not committed yet.
     /// </exception>
     /// <exception cref="HeuristicException">A resource has ended otherwise than decided.</exception>
     public Task CommitAsync(CancellationToken cancellationToken = default) =>
@@ -112,9 +165,10 @@ public sealed partial class HandfastTransaction : QueueOperations, IDisposable
 
     /// <summary>
     /// Rolls back because of an exception, unless the transaction has ended. A value that a joined database has refused
-    /// counts as <see cref="Blame.Message"/>, an outage or a cancellation as <see cref="Blame.None"/>, and all else as
-    /// <see cref="Blame.Unknown"/>.
+    /// counts as <see cref="Blame.Message"/>, a cancellation as <see cref="Blame.None"/>, an outage only if other
+    /// messages succeed meanwhile, and all else as <see cref="Blame.Unknown"/>.
     /// </summary>
+    /// <exception cref="InvalidOperationException">A framework has committed, so the work is done.</exception>
     public Task RollbackAsync(Exception cause) => Work.AbandonAsync(Check.NotNull(cause, nameof(cause)));
 
     /// <summary>
@@ -123,14 +177,5 @@ public sealed partial class HandfastTransaction : QueueOperations, IDisposable
     /// </summary>
     public void Dispose() => Blocking.Run(CloseAsync);
 
-    /// <summary>
-    /// Rolls back at the server, while another thread may use the joined connections. Dispose of it later.
-    /// </summary>
-    internal Task AbortAsync(string reason) => Work.AbortAsync(reason);
-
-    /// <summary>Joins with an isolation level, which has its name in SQL.</summary>
-    internal Task<DbTransaction> JoinIsolatedAsync(string resource, DbConnection connection, string? isolation) =>
-        Work.JoinAsync(resource, connection, isolation, CancellationToken.None);
-
-    private Task CloseAsync() => Work.AbandonAsync(null);
+    private Task CloseAsync() => Work.CloseAsync();
 }

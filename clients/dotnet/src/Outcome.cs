@@ -30,6 +30,12 @@ public sealed record Outcome(OutcomeState State, string Reason)
     internal static readonly Outcome Committed = new(OutcomeState.Committed, "");
     internal static readonly Outcome Undecided = new(OutcomeState.Undecided, "");
 
+    /// <summary>The database's transaction that has the early marker is still open.</summary>
+    internal bool IsDatabaseOpen { get; private init; }
+
+    /// <summary>The database has committed without a prepare, and the received messages are dead letters.</summary>
+    internal bool HasStoredRows { get; private init; }
+
     internal static async Task<Outcome> AskAsync(Server server, string id, long waitMs, CancellationToken token)
     {
         var request = new Proto().Text(Wire.AskOutcome.Gtrid, id)
@@ -38,7 +44,13 @@ public sealed record Outcome(OutcomeState State, string Reason)
         return Of(await ask.ConfigureAwait(false));
     }
 
-    internal static Outcome Of(Fields answer) => (OutcomeState)answer.Number(Wire.TransactionOutcome.Kind) switch
+    internal static Outcome Of(Fields answer) => KindOf(answer) with
+    {
+        IsDatabaseOpen = answer.Flag(Wire.TransactionOutcome.DatabaseOpen),
+        HasStoredRows = answer.Flag(Wire.TransactionOutcome.RowsStored),
+    };
+
+    private static Outcome KindOf(Fields answer) => (OutcomeState)answer.Number(Wire.TransactionOutcome.Kind) switch
     {
         OutcomeState.Committed => Committed,
         OutcomeState.RolledBack => new(OutcomeState.RolledBack, answer.Text(Wire.TransactionOutcome.Reason)),

@@ -23,6 +23,9 @@ public sealed class PeekOptions
     /// <summary>How long the peek waits if there is no message. By default it does not wait.</summary>
     public TimeSpan Wait { get; set; }
 
+    /// <summary>Returns only the message that a receive in order would get, if the server can tell that.</summary>
+    internal bool IsInOrder { get; set; }
+
     internal async Task<IReadOnlyList<ReceivedMessage>> PeekAsync(
         Session session, string queue, CancellationToken token)
     {
@@ -32,6 +35,7 @@ public sealed class PeekOptions
         }
         var until = Clock.Now + Clock.WaitMs(Wait);
         var from = (Before ?? After) is { } place ? ReceivedMessage.KeyOf(place) : null;
+        var isInOrder = IsInOrder && session.Version >= Session.WithinSince;
         while (true)
         {
             var (limit, bodyBytes) = (Check.Count(Max), WithoutBodies ? 0 : Bodies.BytesMax);
@@ -42,11 +46,15 @@ public sealed class PeekOptions
                 : new Proto().Text(Wire.PeekBack.Queue, queue).Message(Wire.PeekBack.Before, from)
                     .Number(Wire.PeekBack.Limit, limit).Number(Wire.PeekBack.BodyBytes, bodyBytes)
                     .Flag(Wire.PeekBack.Held, IncludeHeld);
-            var page = await session.AskAsync(Before is null ? Ask.Peek : Ask.PeekBack, request).ConfigureAwait(false);
-            if (!page.Has(Wire.Peeked.Messages) && until - Clock.Now is > 0 and var left)
+            var page = isInOrder
+                ? null
+                : await session.AskAsync(Before is null ? Ask.Peek : Ask.PeekBack, request).ConfigureAwait(false);
+            var left = Math.Max(0, until - Clock.Now);
+            if (page is null || (!page.Has(Wire.Peeked.Messages) && left > 0))
             {
                 request = new Proto().Text(Wire.PeekNext.Queue, queue).Message(Wire.PeekNext.After, from)
-                    .Flag(Wire.PeekNext.Held, IncludeHeld).Number(Wire.PeekNext.WaitMs, left);
+                    .Flag(Wire.PeekNext.Held, IncludeHeld).Number(Wire.PeekNext.WaitMs, left)
+                    .Flag(Wire.PeekNext.InOrder, isInOrder);
                 page = await WaitAsync(session, request, token).ConfigureAwait(false);
             }
             List<ReceivedMessage> found = [];

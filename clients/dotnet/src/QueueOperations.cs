@@ -15,7 +15,7 @@ public class QueueOperations : MessageSender
 
     internal QueueOperations(Work work, string? remote) => (Work, this.remote) = (work, remote);
 
-    private protected Work Work { get; }
+    internal Work Work { get; }
 
     /// <summary>
     /// Receives the next message, and locks it until the transaction ends. Returns null if none arrives in time. After

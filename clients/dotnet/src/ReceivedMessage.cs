@@ -89,6 +89,13 @@ public sealed class ReceivedMessage
     /// </summary>
     public int Abandoned => (int)Fields.Number(Wire.Received.Abandoned);
 
+    /// <summary>How often the message has returned to its queue, for any reason. A restart resets this to 0.</summary>
+    public int Deliveries => (int)Math.Min(int.MaxValue, Fields.Number(Wire.Received.Deliveries));
+
+    /// <summary>Whether the message may have been delivered before, also before a restart of the server.</summary>
+    public bool Redelivered =>
+        Deliveries > 0 || Attempts > 0 || Abandoned > 0 || Fields.Flag(Wire.Received.MaybeRedelivered);
+
     /// <summary>The time of the send.</summary>
     public DateTimeOffset SentAt => Clock.Time(Fields.Number(Wire.Received.SentAtMs));
 

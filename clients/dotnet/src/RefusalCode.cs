@@ -104,4 +104,7 @@ public enum RefusalCode
 
     /// <summary>The token is used, forged, late or of another server.</summary>
     TokenInvalid = Wire.RefusalCode.TokenInvalid,
+
+    /// <summary>The database's transaction has rolled back, or has never run Handfast's statements.</summary>
+    MarkerAbsent = Wire.RefusalCode.MarkerAbsent,
 }

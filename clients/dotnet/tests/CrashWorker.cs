@@ -58,7 +58,7 @@ internal sealed class CrashWorker(HandfastClient client, CrashHistory history, C
         history.Tell("ok", "receive", id, "orders", CrashHistory.Described(key, order.Body));
         try
         {
-            history.Write(await tx.JoinAsync("ledger", connection), id, key, order.Body);
+            history.Write((await tx.JoinAsync("ledger", connection)).Execute, id, key, order.Body);
             var shipment = new OutgoingMessage(order.Body)
             {
                 CorrelationId = order.CorrelationId,

@@ -14,7 +14,7 @@ internal static class DatabaseTests
     [Test]
     public static async Task ARollbackBetweenTheMarkerRowAndTheCommitIsNotReportedAsACommit()
     {
-        TestDatabase?[] databases = [TestDatabase.Sqlite(), TestDatabase.Postgres, TestDatabase.Mariadb];
+        TestDatabase?[] databases = [TestDatabase.Sqlite(), TestDatabase.Postgres];
         foreach (var database in databases.OfType<TestDatabase>())
         {
             await InterfereAsync(database, work => work.Dispose());
@@ -27,30 +27,34 @@ internal static class DatabaseTests
     }
 
     [Test(Nightly = "it needs MariaDB")]
-    public static async Task AnImplicitCommitAfterACaughtErrorDeadLettersTheMessage()
+    public static async Task MariadbRefusesWhatWouldEndAJoinedTransaction()
     {
-        string[] statements = TestDatabase.Mariadb is null ? [] : ["start transaction", "create table other (id int)"];
-        foreach (var statement in statements)
+        string[] ends = ["rollback", "start transaction", "create table other (id int)"];
+        foreach (var statement in TestDatabase.Mariadb is null ? [] : ends)
         {
             var queue = Server.NewQueue("order");
             await using var connection = TestDatabase.Mariadb!.Open();
-            var error = await Assert.ThrowsAsync<RolledBackException>(() => Server.Client.RunAsync(async tx =>
+            connection.Execute("delete from booking");
+            await Server.Client.RunAsync(async tx =>
             {
                 await tx.ReceiveAsync(queue);
                 var work = await tx.JoinAsync(TestDatabase.Mariadb.Name, connection);
                 work.Execute(Insert);
                 Assert.Throws<DbException>(() => work.Execute("insert into booking values ('bad')"));
-                work.Execute(statement);
-            }));
-            connection.Execute("delete from booking");
-            Assert.Contains("dead-lettered", error.Message);
+                Assert.Contains("XAER_RMFAIL", Assert.Throws<DbException>(() => work.Execute(statement)).Message);
+            });
+            Assert.Equal(["order"], TestDatabase.Mariadb.Bodies());
             Assert.Equal([], await Server.TextsAsync(queue));
+            connection.Execute("delete from booking");
         }
     }
 
     [Test]
-    public static void AMysqlServerThatIsAwayCountsAgainstNoMessage() =>
-        Assert.Equal(Verdict.None, Verdict.Of(new MySqlException(1042), [], 0, hidesText: false));
+    public static void AMysqlServerThatIsAwayIsAnOutageAndACancellationIsNone()
+    {
+        Assert.Equal(Verdict.Outage, Verdict.Of(new MySqlException(1042), [], 0, hidesText: false).Blame);
+        Assert.Equal(Verdict.None, Verdict.Of(new OperationCanceledException(), [], 0, hidesText: false));
+    }
 
     [Test]
     public static async Task AnOpenReaderOfNpgsqlCountsAgainstTheMessage()
@@ -66,10 +70,10 @@ internal static class DatabaseTests
     public static async Task ABrokenConnectionOfNpgsqlWasNotClosedByTheProgram()
     {
         using NpgsqlConnection broken = new(ConnectionState.Broken), closed = new(ConnectionState.Closed);
-        var branch = new PostgresBranch(null!, broken);
+        var branch = new PostgresBranch(new(new([]), "", 0, ChecksMarkers: false), broken);
         Assert.Equal((false, true), (branch.IsGivenAway, new PostgresBranch(null!, closed).IsGivenAway));
         await branch.EndByRollbackAsync();
-        Assert.Equal(Verdict.None, Verdict.Of(new InvalidOperationException(), [branch], 0, hidesText: false));
+        Assert.Equal(Verdict.Outage, Verdict.Of(new InvalidOperationException(), [branch], 0, hidesText: false).Blame);
     }
 
     /// <summary>Drives a branch by hand, because a commit has no point at which a test could run.</summary>
@@ -81,8 +85,7 @@ internal static class DatabaseTests
             Ask.Enlist, new Proto().Text(Wire.Enlist.Gtrid, id).Text(Wire.Enlist.Resource, database.Name));
         await using var connection = database.Open();
         connection.Execute("delete from booking");
-        var enlisted = new Enlisted(
-            answer.Message(Wire.Enlisted.Resource), answer.Message(Wire.Enlisted.Xid), id, Clock.Now + 60_000);
+        var enlisted = new Enlisted(answer, id, Clock.Now + 60_000, ChecksMarkers: false);
         var branch = await DatabaseBranch.JoinAsync(enlisted, connection);
         branch.Transaction.Execute(Insert);
         await branch.FinishAsync();

@@ -11,8 +11,8 @@ switch (args)
     case ["crash-worker"]:
         await CrashWorker.RunAsync();
         return 0;
-    case ["messaging-crash-worker"]:
-        Handfast.Messaging.Tests.ScopeWorker.Run();
+    case ["messaging-crash-worker" or "enlisting-crash-worker"]:
+        Handfast.Messaging.Tests.ScopeWorker.Run(enlists: args[0] == "enlisting-crash-worker");
         return 0;
     case ["benchmark", var resource, var database]:
         await Benchmark.RunAsync(resource, database);

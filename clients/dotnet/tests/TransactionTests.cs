@@ -28,6 +28,38 @@ internal static class TransactionTests
     }
 
     [Test]
+    public static async Task NeitherDisposalNorALaterErrorUndoesWhatAFrameworkHasCommitted()
+    {
+        var (queue, database) = (Server.NewQueue("one", "two"), TestDatabase.Sqlite());
+        await using var connection = database.Open();
+        await using (var disposed = Client.Begin())
+        {
+            Assert.Equal("one", await BookAsync(disposed));
+        }
+        var error = await Assert.ThrowsAsync<InvalidOperationException>(() => Client.RunAsync(async tx =>
+        {
+            await BookAsync(tx);
+            throw new FormatException();
+        }));
+        Assert.True(error.InnerException is FormatException);
+        Assert.Equal(["one", "two"], database.Bodies());
+        Assert.Equal([], await Server.TextsAsync(queue));
+
+        async Task<string> BookAsync(HandfastTransaction tx)
+        {
+            var order = (await tx.ReceiveAsync(queue))!.Text;
+            await using var work = await connection.BeginTransactionAsync();
+            var result = await tx.WithinAsync(database.Name, sql => Task.Run(() => work.Execute(sql)), () =>
+            {
+                work.Execute("insert into booking values (?)", order);
+                return Task.FromResult(order);
+            });
+            await work.CommitAsync();
+            return result;
+        }
+    }
+
+    [Test]
     public static async Task DisposalCountsAsAbandonedAndACancelledCommitDoesNot()
     {
         var queue = Server.NewQueue("order");

@@ -1,15 +1,9 @@
+using System.Data;
 using System.Data.Common;
 using System.Diagnostics;
+using System.Text.RegularExpressions;
 
 namespace Handfast;
-
-/// <summary>How the application itself has ended the database's transaction.</summary>
-internal enum ProgramEnd
-{
-    None,
-    Committed,
-    RolledBack,
-}
 
 /// <summary>The work of a branch cannot be committed, and nothing of it was.</summary>
 internal sealed class BranchException(string text, Exception? cause, Blame blame, bool isRetryable = true)
@@ -34,6 +28,9 @@ internal abstract class DatabaseBranch(Enlisted enlisted, DbConnection connectio
     /// <summary>Handfast has committed, prepared or rolled back. The connection is the application's again.</summary>
     private bool isEnded;
 
+    /// <summary>Who has closed the connection first, or null. It may have been opened again since.</summary>
+    private bool? wasClosedByProgram;
+
     public string Name => Enlisted.Name;
 
     public DbTransaction Transaction => Sql.Transaction!;
@@ -45,9 +42,13 @@ internal abstract class DatabaseBranch(Enlisted enlisted, DbConnection connectio
     public bool IsLost { get; private set; }
 
     /// <summary>Whether the application has closed the connection, or has returned it to its pool.</summary>
-    public bool IsGivenAway => !IsLost && Sql.IsClosedByProgram(Sql.Connection);
+    public bool IsGivenAway => !isEnded && !IsLost
+        && (wasClosedByProgram ?? (Sql.Connection.State == ConnectionState.Closed && !IsBroken));
 
-    public ProgramEnd FoundEnd { get; protected set; }
+    /// <summary>Whether other code has ended the database's transaction, so that rows may be stored.</summary>
+    public bool IsGone { get; protected set; }
+
+    public bool HasEarlyMarker => Enlisted.HasEarlyMarker;
 
     /// <summary>The size of a statement at which the database drops the connection.</summary>
     public long StatementBytesMax { get; protected set; } = long.MaxValue;
@@ -58,6 +59,10 @@ internal abstract class DatabaseBranch(Enlisted enlisted, DbConnection connectio
 
     /// <summary>Handfast has found the transaction open at its end, so the application has not ended it.</summary>
     protected bool IsProved { get; set; }
+
+    /// <summary>Npgsql calls a broken connection closed, and tells the difference in a property of its own.</summary>
+    private bool IsBroken =>
+        Sql.Connection.GetType().GetProperty("FullState")?.GetValue(Sql.Connection) is ConnectionState.Broken;
 
     /// <summary>Checks that the connection leads to the registered database (P3), and begins the work there.</summary>
     public static async Task<DatabaseBranch> JoinAsync(Enlisted enlisted, DbConnection connection)
@@ -72,6 +77,7 @@ internal abstract class DatabaseBranch(Enlisted enlisted, DbConnection connectio
         try
         {
             await (branch.Sql.IsOpen ? branch.BeginAsync() : throw branch.Refuse("is not open")).ConfigureAwait(false);
+            connection.StateChange += branch.NoteClose;
             return branch;
         }
         catch (Exception error)
@@ -102,7 +108,7 @@ internal abstract class DatabaseBranch(Enlisted enlisted, DbConnection connectio
             IsLost |= !Sql.IsOpen;
             // A driver refuses a statement by itself if the program has left a reader open.
             var isMisuse = !IsLost && DatabaseError.In(error) is null;
-            throw error as BranchException ?? new(error, isMisuse ? Blame.Unknown : Blame.None);
+            throw error as BranchException ?? new(error, isMisuse ? Blame.Unknown : Verdict.Outage);
         }
         if (!IsLast)
         {
@@ -148,8 +154,10 @@ internal abstract class DatabaseBranch(Enlisted enlisted, DbConnection connectio
         }
     }
 
+    /// <summary>Closes the connection if the branch has not ended.</summary>
     public void Release()
     {
+        Sql.Connection.StateChange -= NoteClose;
         if (!isEnded)
         {
             Disconnect();
@@ -164,7 +172,14 @@ internal abstract class DatabaseBranch(Enlisted enlisted, DbConnection connectio
         new($"the connection given for {Name} {why}", cause: cause);
 
     protected JoinException InTransaction(Exception? cause = null) =>
-        Refuse("is inside a transaction; commit or roll back first", cause);
+        Refuse(
+            "is inside a transaction; if a framework owns that, call WithinAsync instead; if the connection was opened "
+            + "inside a TransactionScope, call Ambient.Enlist, or open it earlier; otherwise commit or roll back first",
+            cause);
+
+    /// <summary>The early marker has met the server's rollback marker (P12).</summary>
+    protected JoinException TimedOut(Exception cause) =>
+        new($"{Name} cannot join: the transaction has been rolled back", isRetryable: true, cause);
 
     /// <summary>Returns the row of a query whose first column is the database's ID, and checks that.</summary>
     protected async Task<string?[]> IdentifyAsync(string sql, Dialect dialect, string[] noTable)
@@ -184,17 +199,27 @@ internal abstract class DatabaseBranch(Enlisted enlisted, DbConnection connectio
 
     protected abstract Task BeginAsync();
 
-    /// <summary>Checks the work, and writes the marker row (P11). A two-phase database also prepares.</summary>
+    /// <summary>Checks the work, and writes a late marker row (P11). A two-phase database also prepares.</summary>
     protected abstract Task MarkAsync();
 
     /// <summary>Commits at the last resource. Only a <see cref="BranchException"/> is a certain failure.</summary>
     protected abstract Task DecideAsync();
 
-    /// <summary>Rolls back what is open, and sets <see cref="FoundEnd"/> unless it <see cref="IsProved"/>.</summary>
+    /// <summary>Rolls back what is open, and may set <see cref="IsGone"/> unless it <see cref="IsProved"/>.</summary>
     protected abstract Task RollBackAsync();
 
     /// <summary>Restores the connection's settings, outside of a transaction.</summary>
     protected virtual Task RestoreAsync() => Task.CompletedTask;
+
+    /// <summary>ODBC and MySqlConnector close a lost connection, and only the calling method tells that.</summary>
+    private void NoteClose(object sender, StateChangeEventArgs change)
+    {
+        if (change.CurrentState is ConnectionState.Closed or ConnectionState.Broken)
+        {
+            wasClosedByProgram ??= change.CurrentState == ConnectionState.Closed && !IsBroken
+                && !Regex.IsMatch(Environment.StackTrace, @"OdbcConnection\.ConnectionIsAlive|Session\.SetFailed");
+        }
+    }
 
     private JoinException Unusable(Exception error)
     {

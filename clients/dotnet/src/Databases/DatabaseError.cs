@@ -25,6 +25,10 @@ internal sealed record DatabaseError(DbException Cause, Dialect Dialect, string?
     public bool IsOutage =>
         IsDisconnect || PostgresBranch.IsOutage(this) || MysqlBranch.IsOutage(this) || SqliteBranch.IsOutage(this);
 
+    /// <summary>Whether the recipe lists the code as one that a message's values cause.</summary>
+    public bool IsOfData =>
+        !IsOutage && (PostgresBranch.IsOfData(this) || MysqlBranch.IsOfData(this) || SqliteBranch.IsOfData(this));
+
     /// <summary>Whether the database has ended the session for a slow program or a large statement.</summary>
     public bool IsSessionLimit => Is(Dialect.Postgres, ["25P03", "25P04"]) || Is(Dialect.Mysql, ["1153", "4031"]);
 
@@ -56,6 +60,7 @@ internal sealed record DatabaseError(DbException Cause, Dialect Dialect, string?
         // MySQL's drivers report a failure to connect as 1042, often without its cause.
         var isDisconnect = state?.StartsWith("08", StringComparison.Ordinal) == true
             || (dialect, code) is (Dialect.Mysql, "1042")
+            || (dialect == Dialect.Postgres && code is null && error.Message.Contains("pool has been exhausted"))
             || Verdict.Causes(error).Any(cause => cause is SocketException or IOException);
         return new(error, dialect, code, isDisconnect);
     }

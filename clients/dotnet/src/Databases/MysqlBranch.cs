@@ -13,25 +13,22 @@ internal sealed class MysqlBranch(Enlisted enlisted, DbConnection connection) : 
     /// <summary>The database closes a session that is idle for so many seconds beyond the timeout.</summary>
     private const int WaitLonger = 30;
 
-    /// <summary>Counts rollbacks, commits, and the usual statements that commit implicitly.</summary>
-    private const string Counters = "SHOW SESSION STATUS WHERE Variable_name IN ("
-        + "'Handler_rollback', 'Com_rollback', 'Com_commit', 'Com_begin', 'Com_lock_tables', 'Com_truncate', "
-        + "'Com_create_table', 'Com_alter_table', 'Com_rename_table', 'Com_drop_table', 'Com_create_index', "
-        + "'Com_drop_index', 'Com_analyze', 'Com_optimize')";
-
     private static readonly Recipe Recipe = new("mysql");
 
     /// <summary>The numbers here are refusals of a login that the recipe lists otherwise or not at all.</summary>
     private static readonly string[] Outages =
         [.. Recipe.List("blame.connection", "blame.world"), "1044", "1049", "1130", "1698", "1862", "3118", "4151"];
 
+    private static readonly string[] Data = Recipe.List("blame.message");
     private static readonly string[] NotTheMessages = Recipe.List("blame.cut", "blame.connection", "blame.world");
 
     /// <summary>The statement that restores the session's settings.</summary>
     private string restore = "";
 
-    /// <summary>The session's counters after the begin. They tell how the transaction has ended.</summary>
-    private List<(string? Name, string? Value)> counters = [];
+    /// <summary>Whether the branch is an XA transaction, which the program can neither commit nor roll back.</summary>
+    private bool isXa;
+
+    public static bool IsOfData(DatabaseError error) => error.Is(Dialect.Mysql, Data);
 
     public static bool IsOutage(DatabaseError error) => error.Is(Dialect.Mysql, Outages);
 
@@ -52,37 +49,55 @@ internal sealed class MysqlBranch(Enlisted enlisted, DbConnection connection) : 
         }
         await CheckAsync().ConfigureAwait(false);
         await Sql.BeginAsync(IsolationLevel.Unspecified).ConfigureAwait(false);
-        if (!IsLast || Enlisted.Isolation is not null)
+        if (isXa || Enlisted.Isolation is not null)
         {
             // XA START and SET TRANSACTION refuse the transaction that the driver may have opened.
             await ExecuteAsync("transaction.roll_back").ConfigureAwait(false);
         }
         if (Enlisted.Isolation is { } level)
         {
-            await Sql.ExecuteAsync($"SET TRANSACTION ISOLATION LEVEL {level}").ConfigureAwait(false);
+            await Sql.ExecuteAsync(Recipe["join.isolate"].Replace("{level}", level)).ConfigureAwait(false);
         }
-        await ExecuteAsync(IsLast ? "transaction.begin" : "xa.begin").ConfigureAwait(false);
-        counters = IsLast ? await ReadCountersAsync().ConfigureAwait(false) : [];
+        await ExecuteAsync(isXa ? "xa.begin" : "transaction.begin").ConfigureAwait(false);
+        try
+        {
+            await ExecuteAsync(
+                HasEarlyMarker ? ["transaction.set_spare", "transaction.decide", "transaction.mark"] : [])
+                .ConfigureAwait(false);
+        }
+        catch (DbException error) when (Is(error, "answer.taken"))
+        {
+            throw TimedOut(error);
+        }
     }
 
     protected override async Task MarkAsync()
     {
         try
         {
-            await ExecuteAsync("transaction.is_begun").ConfigureAwait(false);
+            await ExecuteAsync(HasEarlyMarker ? "transaction.release_spare" : "transaction.is_begun")
+                .ConfigureAwait(false);
         }
         catch (DbException thrown) when (DatabaseError.Of(thrown) is { IsOutage: true } error)
         {
-            throw new BranchException(thrown, error.IsSessionLimit ? Blame.Unknown : Blame.None);
+            throw new BranchException(thrown, error.IsSessionLimit ? Blame.Unknown : Verdict.Outage);
         }
         catch (DbException error)
         {
-            // Unless the counters tell that the program has ended it, the program has caught a deadlock.
+            // After a deadlock, XA refuses all further writes.
+            IsGone = !isXa;
             var text = $"its transaction has ended already ({error.Message}); do the work again after a deadlock";
             throw new BranchException(text, error, Blame.Unknown);
         }
         IsProved = true;
-        await ExecuteAsync("transaction.decide", "transaction.mark").ConfigureAwait(false);
+        if (!HasEarlyMarker)
+        {
+            await ExecuteAsync("transaction.decide", "transaction.mark").ConfigureAwait(false);
+        }
+        else if (await Sql.ValueAsync(Recipe["join.is_durable"]).ConfigureAwait(false) != "1")
+        {
+            throw new BranchException("it only reads, or no longer flushes each commit", null, Verdict.Outage);
+        }
         if (!IsLast)
         {
             await ExecuteAsync("xa.end", "xa.prepare").ConfigureAwait(false);
@@ -93,38 +108,40 @@ internal sealed class MysqlBranch(Enlisted enlisted, DbConnection connection) : 
     {
         try
         {
-            await ExecuteAsync("transaction.commit").ConfigureAwait(false);
+            await ExecuteAsync(HasEarlyMarker ? ["transaction.is_begun"] : []).ConfigureAwait(false);
+            await ExecuteAsync(isXa ? ["xa.end", "join.commit_xa"] : ["transaction.commit"]).ConfigureAwait(false);
         }
         catch (DbException error) when (Is(error, "answer.rolled_back"))
         {
-            throw new BranchException(error, Blame.None);
+            throw new BranchException(error, Verdict.Outage);
         }
-        await CheckMarkerAsync().ConfigureAwait(false);
+        if (!isXa)
+        {
+            await CheckMarkerAsync().ConfigureAwait(false);
+        }
     }
 
     protected override async Task RollBackAsync()
     {
-        if (IsLast)
+        try
         {
-            FoundEnd = IsProved ? FoundEnd : await FindEndAsync().ConfigureAwait(false);
+            await ExecuteAsync(isXa ? ["xa.end"] : IsProved || HasEarlyMarker ? [] : ["transaction.is_begun"])
+                .ConfigureAwait(false);
+        }
+        catch (DbException error) when (isXa || Is(error, "answer.ended"))
+        {
+            // An XA branch has not begun, has ended, or can only be rolled back.
+            IsGone |= !isXa;
+        }
+        try
+        {
+            await ExecuteAsync(isXa ? "xa.roll_back" : "transaction.roll_back").ConfigureAwait(false);
+        }
+        catch (DbException error) when (Is(error, "answer.no_branch") || DatabaseError.Of(error).Code == "1400")
+        {
+            // These two codes mean that the session has no such branch, as after a reset by a pool.
+            IsGone = IsLast && !IsProved && DatabaseError.Of(error).Code is "1397" or "1400";
             await ExecuteAsync("transaction.roll_back").ConfigureAwait(false);
-            return;
-        }
-        try
-        {
-            await ExecuteAsync("xa.end").ConfigureAwait(false);
-        }
-        catch (DbException)
-        {
-            // The branch has not begun, has ended, or can only be rolled back.
-        }
-        try
-        {
-            await ExecuteAsync("xa.roll_back").ConfigureAwait(false);
-        }
-        catch (DbException error) when (Is(error, "answer.no_branch"))
-        {
-            // Nothing is left of the branch.
         }
     }
 
@@ -145,7 +162,8 @@ internal sealed class MysqlBranch(Enlisted enlisted, DbConnection connection) : 
         // A driver that takes the recipe's user variable for a parameter fails here, and not at the commit.
         var query = $"SELECT (SELECT resource_id FROM {Enlisted.ResourceTable}), {Recipe["condition.takes_writes"]}, "
             + $"{Recipe["condition.is_flushed"]}, {(IsLast ? "1" : Recipe["xa.is_detached"])}, "
-            + "@@max_allowed_packet, @@SESSION.wait_timeout, @@SESSION.autocommit = 1, ISNULL(@handfast_outcome)";
+            + "@@max_allowed_packet, @@SESSION.wait_timeout, @@SESSION.autocommit = 1, ISNULL(@handfast_outcome), "
+            + "VERSION()";
         var row = await IdentifyAsync(query, Dialect.Mysql, ["1146"]).ConfigureAwait(false);
         if (problems.Where((_, index) => row[index + 1] != "1").FirstOrDefault() is { } problem)
         {
@@ -153,31 +171,13 @@ internal sealed class MysqlBranch(Enlisted enlisted, DbConnection connection) : 
         }
         StatementBytesMax = Number(4);
         restore = $"SET SESSION wait_timeout = {Number(5)}, SESSION autocommit = {Number(6)}";
+        isXa = !IsLast || (row[8]?.Contains("MariaDB") == true && !await IsGaleraAsync().ConfigureAwait(false));
 
         long Number(int column) => Convert.ToInt64(row[column], CultureInfo.InvariantCulture);
     }
 
-    private async Task<ProgramEnd> FindEndAsync()
-    {
-        try
-        {
-            await ExecuteAsync("transaction.is_begun").ConfigureAwait(false);
-            return ProgramEnd.None;
-        }
-        catch (DbException error) when (Is(error, "answer.ended"))
-        {
-            var now = await ReadCountersAsync().ConfigureAwait(false);
-            var changed = now.Except(counters).Select(counter => counter.Name).ToList();
-            // Any failed statement counts in Handler_rollback, and a rare implicit commit changes no counter.
-            return changed.Count == 0 || changed.Except(["Com_rollback", "Handler_rollback"]).Any()
-                ? ProgramEnd.Committed
-                : changed.Contains("Com_rollback") ? ProgramEnd.RolledBack
-                : ProgramEnd.None;
-        }
-    }
-
-    private async Task<List<(string? Name, string? Value)>> ReadCountersAsync() =>
-        (await Sql.RowsAsync(Counters).ConfigureAwait(false)).ConvertAll(row => (row[0], row[1]));
+    private async Task<bool> IsGaleraAsync() =>
+        (await Sql.RowsAsync(Recipe["join.find_galera"]).ConfigureAwait(false)).Exists(row => row[1] == "ON");
 
     /// <summary>COMMIT also succeeds if other code has rolled back since the marker row (P6).</summary>
     private async Task CheckMarkerAsync()
@@ -208,5 +208,5 @@ internal sealed class MysqlBranch(Enlisted enlisted, DbConnection connection) : 
         statement.Replace("{xid}", Recipe["xa.xid"]).Replace("{gtrid}", Enlisted.GtridHex)
             .Replace("{bqual}", Bytes.Hex(Enlisted.Xid.Bytes(Wire.Xid.Bqual)))
             .Replace("{seconds}", $"{(Enlisted.LeftMs / 1_000) + WaitLonger}")
-            .Replace("{outcome}", Enlisted.OutcomeTable);
+            .Replace("{outcome}", Enlisted.OutcomeTable).Replace("{number}", "1");
 }

@@ -16,13 +16,14 @@ internal sealed class PostgresBranch(Enlisted enlisted, DbConnection connection)
     /// <summary>A setting of the session that is turned on in the transaction, so only a commit keeps it.</summary>
     private const string Witness = "handfast.committed";
 
-    /// <summary>The error of <see cref="Guard"/> in another transaction.</summary>
+    /// <summary>The error of <see cref="IsBegun"/> in another transaction.</summary>
     private const string DivisionByZero = "22012";
 
     private static readonly Recipe Recipe = new("postgres");
     private static readonly string[] Cut = Recipe.List("blame.cut");
     private static readonly string[] World = Recipe.List("blame.world");
     private static readonly string[] Unlisted = Recipe.List("blame.unlisted");
+    private static readonly string[] Data = Recipe.List("blame.message");
     private static readonly string[] RefusesAll = Recipe.List("blame.refuses_all");
 
     /// <summary>The recipe lists these as the database's fault, but a message can make a program cause them.</summary>
@@ -39,10 +40,15 @@ internal sealed class PostgresBranch(Enlisted enlisted, DbConnection connection)
     /// Precedes the last statement, and fails if other code has ended or aborted the transaction since the marker row.
     /// That statement would then succeed without the rows (P6).
     /// </summary>
-    private static readonly string Guard = $"SELECT 1 / ({Recipe["condition.is_begun"]} IS TRUE)::int";
+    private static readonly string IsBegun = $"SELECT 1 / ({Recipe["condition.is_begun"]} IS TRUE)::int";
 
     /// <summary>Restores the user, because a role that the program switches to may lack access to markers.</summary>
     private string ownUser = "";
+
+    /// <summary>What precedes the last statement. The guard would make that fail.</summary>
+    private string Closing => Enlisted.IsGuarded ? $"{IsBegun}; {Recipe["join.unguard"]}" : IsBegun;
+
+    public static bool IsOfData(DatabaseError error) => Is(error, Data);
 
     public static bool IsOutage(DatabaseError error) =>
         FailsForAll(error) || (Is(error, World) && !Is(error, Misuse) && !Is(error, Unlisted));
@@ -96,8 +102,9 @@ internal sealed class PostgresBranch(Enlisted enlisted, DbConnection connection)
         }
         ownUser = $"SET LOCAL SESSION AUTHORIZATION {row[4]}; SET LOCAL ROLE {row[5]}";
         await Sql.BeginAsync(IsolationLevel.Unspecified).ConfigureAwait(false);
-        var isolate = Enlisted.Isolation is { } level ? $"SET TRANSACTION ISOLATION LEVEL {level}; " : "";
-        await Sql.ExecuteAsync(isolate + Begin).ConfigureAwait(false);
+        var isolate = Enlisted.Isolation is { } level ? $"{Recipe["join.isolate"].Replace("{level}", level)}; " : "";
+        var guard = Enlisted.IsGuarded ? $"; {Recipe["join.guard"]}" : "";
+        await Sql.ExecuteAsync(isolate + Begin + guard).ConfigureAwait(false);
     }
 
     protected override async Task MarkAsync()
@@ -118,13 +125,13 @@ internal sealed class PostgresBranch(Enlisted enlisted, DbConnection connection)
             IsProved = true;
             if (stored != 1)
             {
-                throw new BranchException("it has not stored the marker row", null, Blame.None);
+                throw new BranchException("it has not stored the marker row", null, Verdict.Outage);
             }
             if (!IsLast)
             {
                 // If only the answer is lost, the coordinator finds the branch by its name and rolls it back (P8).
                 var prepare = Recipe["transaction.prepare"].Replace("{name}", Enlisted.BranchName);
-                await Sql.ExecuteAsync($"{Guard}; {prepare}").ConfigureAwait(false);
+                await Sql.ExecuteAsync($"{Closing}; {prepare}").ConfigureAwait(false);
             }
         }
         catch (DbException thrown)
@@ -133,7 +140,7 @@ internal sealed class PostgresBranch(Enlisted enlisted, DbConnection connection)
             // The marker's outcome is null if the open transaction is not the one that was begun.
             if (error.Code is "23502" or DivisionByZero)
             {
-                (IsProved, FoundEnd) = (false, ProgramEnd.RolledBack);
+                IsGone = true;
             }
             throw Failure(error, isOfWork: false);
         }
@@ -143,12 +150,12 @@ internal sealed class PostgresBranch(Enlisted enlisted, DbConnection connection)
     {
         try
         {
-            await Sql.ExecuteAsync($"{Guard}; {Recipe["transaction.commit"]}").ConfigureAwait(false);
+            await Sql.ExecuteAsync($"{Closing}; {Recipe["transaction.commit"]}").ConfigureAwait(false);
         }
         catch (DbException error) when (DatabaseError.Of(error).Code == "40001")
         {
             // A serialization failure is the database's own word that it has rolled back.
-            throw new BranchException(error, Blame.None);
+            throw new BranchException(error, Verdict.Outage);
         }
         catch (DbException error) when (DatabaseError.Of(error).Code == DivisionByZero)
         {
@@ -161,14 +168,12 @@ internal sealed class PostgresBranch(Enlisted enlisted, DbConnection connection)
         // The disposal of a driver's transaction would hide a lost connection.
         await Sql.ExecuteAsync(Recipe["transaction.roll_back"]).ConfigureAwait(false);
         await Sql.EndAsync().ConfigureAwait(false);
-        if (!IsProved)
+        if (!IsProved && !IsGone)
         {
             var query = $"SELECT pg_catalog.current_setting('{Joined}', true), "
                 + $"pg_catalog.current_setting('{Witness}', true)";
             var settings = (await Sql.RowsAsync(query).ConfigureAwait(false))[0];
-            // If a pool has reset the session, a transaction that is gone at the commit may well have been committed.
-            var hasCommitted = settings[0] == Enlisted.GtridHex ? settings[1] == "on" : FoundEnd != ProgramEnd.None;
-            FoundEnd = hasCommitted ? ProgramEnd.Committed : FoundEnd;
+            IsGone = settings[0] == Enlisted.GtridHex && settings[1] == "on";
         }
     }
 
@@ -200,6 +205,6 @@ internal sealed class PostgresBranch(Enlisted enlisted, DbConnection connection)
         // One message can make its deferred triggers too slow every time.
         var mayRecur = error.IsSessionLimit || Is(error, Cut) || Is(error, Unlisted)
             || (isOfWork && error.Cause.InnerException is TimeoutException);
-        return new(error.Cause, mayRecur ? Blame.Unknown : Blame.None);
+        return new(error.Cause, mayRecur ? Blame.Unknown : Verdict.Outage);
     }
 }

@@ -17,10 +17,6 @@ internal sealed class Sql(DbConnection connection)
 
     public bool IsOpen => (Connection.State & ConnectionState.Open) != 0;
 
-    /// <summary>Npgsql calls a broken connection closed, and tells the difference in a property of its own.</summary>
-    public static bool IsClosedByProgram(DbConnection connection) => connection.State == ConnectionState.Closed
-        && connection.GetType().GetProperty("FullState")?.GetValue(connection) is not ConnectionState.Broken;
-
     /// <summary>Returns the number of rows that the statements have changed.</summary>
     public async Task<int> ExecuteAsync(string sql)
     {
@@ -97,12 +93,12 @@ internal sealed class Sql(DbConnection connection)
         command.CommandText = sql;
         try
         {
-            // Drivers take a transaction's connection away when the program commits it or rolls it back.
+            // Most drivers take the connection away from a transaction that has ended.
             command.Transaction = Transaction?.Connection is null ? null : Transaction;
         }
-        catch (ObjectDisposedException)
+        catch (InvalidOperationException)
         {
-            // The program has disposed of the transaction.
+            // Npgsql refuses such a transaction instead, and any driver may refuse one that is disposed.
         }
         return command;
     }

@@ -1,20 +1,17 @@
 using System.Data;
 using System.Data.Common;
-using System.Globalization;
 
 namespace Handfast;
 
 /// <summary>A SQLite branch. It is always the last resource. The driver waits while the file is busy (P15).</summary>
 internal sealed class SqliteBranch(Enlisted enlisted, DbConnection connection) : DatabaseBranch(enlisted, connection)
 {
-    /// <summary>A counter of the connection that is raised inside the transaction, so only a commit keeps it.</summary>
-    private const string Witness = "PRAGMA temp.user_version";
-
     private static readonly Recipe Recipe = new("sqlite");
     private static readonly string[] World = Recipe.List("blame.world");
+    private static readonly string[] Data = Recipe.List("blame.message");
     private static readonly string[] NotTheMessages = Recipe.List("blame.cut", "blame.world");
 
-    private string? witness;
+    public static bool IsOfData(DatabaseError error) => error.Is(Dialect.Sqlite, Data);
 
     public static bool IsOutage(DatabaseError error) => error.Is(Dialect.Sqlite, World);
 
@@ -22,13 +19,27 @@ internal sealed class SqliteBranch(Enlisted enlisted, DbConnection connection) :
     public static bool HasWalResetBug(Version version) => version < new Version(3, 51, 3)
         && version is not ({ Minor: 50, Build: >= 7 } or { Minor: 44, Build: >= 6 });
 
+    /// <summary>Opens a transaction unless one is open, and returns whether it did.</summary>
+    public static async Task<bool> ReopenAsync(Sql sql)
+    {
+        try
+        {
+            await sql.ExecuteAsync("BEGIN").ConfigureAwait(false);
+            return true;
+        }
+        catch (Exception error) when (error is DbException or InvalidOperationException)
+        {
+            return false;
+        }
+    }
+
     public override bool Blames(DatabaseError error) =>
         error is { Dialect: Dialect.Sqlite, Code: not null } && !error.Is(Dialect.Sqlite, NotTheMessages);
 
     protected override async Task BeginAsync()
     {
         var version = Version.Parse(await Sql.ValueAsync("SELECT sqlite_version()").ConfigureAwait(false) ?? "");
-        if (!await ReopenAsync().ConfigureAwait(false))
+        if (!await ReopenAsync(Sql).ConfigureAwait(false))
         {
             throw InTransaction();
         }
@@ -43,32 +54,35 @@ internal sealed class SqliteBranch(Enlisted enlisted, DbConnection connection) :
         // Each commit is flushed (P13). SQLite refuses to change that inside a transaction.
         var flushed = Recipe[isWal ? "session.flushed_in_wal" : "session.flushed_elsewhere"];
         await Sql.ExecuteAsync($"{flushed}; {Recipe["session.through_caches"]}").ConfigureAwait(false);
-        var before = Convert.ToInt64(await Sql.ValueAsync(Witness).ConfigureAwait(false), CultureInfo.InvariantCulture);
-        witness = ((before + 1) % int.MaxValue).ToString(CultureInfo.InvariantCulture);
         // For this level, drivers send the recipe's BEGIN IMMEDIATE.
         await Sql.BeginAsync(IsolationLevel.Serializable).ConfigureAwait(false);
-        await Sql.ExecuteAsync($"{Witness} = {witness}; SAVEPOINT handfast_begun").ConfigureAwait(false);
+        await Sql.ExecuteAsync(Recipe["join.set_begun"]).ConfigureAwait(false);
+        try
+        {
+            await (HasEarlyMarker ? InsertMarkerAsync() : Task.CompletedTask).ConfigureAwait(false);
+        }
+        catch (DbException error) when (DatabaseError.Of(error).IsOfData)
+        {
+            throw TimedOut(error);
+        }
     }
 
     protected override async Task MarkAsync()
     {
         try
         {
-            await Sql.ExecuteAsync("RELEASE handfast_begun").ConfigureAwait(false);
+            await ProveAsync().ConfigureAwait(false);
         }
         catch (DbException error) when (DatabaseError.Of(error).IsOutage)
         {
             var text = $"a statement is still running ({error.Message}); dispose of its reader before the commit";
             throw new BranchException(text, error, Blame.Unknown, isRetryable: false);
         }
-        catch (Exception)
+        if (IsGone)
         {
-            FoundEnd = ProgramEnd.RolledBack;
-            throw;
+            throw new BranchException("its transaction has ended already", null, Blame.Unknown);
         }
-        IsProved = true;
-        var mark = Recipe["transaction.mark"].Replace("?1", $"X'{Enlisted.GtridHex}'");
-        await Sql.ExecuteAsync(mark).ConfigureAwait(false);
+        await (HasEarlyMarker ? Task.CompletedTask : InsertMarkerAsync()).ConfigureAwait(false);
     }
 
     protected override async Task DecideAsync()
@@ -79,16 +93,16 @@ internal sealed class SqliteBranch(Enlisted enlisted, DbConnection connection) :
         }
         catch (DbException error)
         {
-            if (await ReopenAsync().ConfigureAwait(false))
+            if (await ReopenAsync(Sql).ConfigureAwait(false))
             {
                 throw;
             }
             // Only a transaction that is still open can be rolled back, and it has not committed.
             await Sql.ExecuteAsync(Recipe["transaction.roll_back"]).ConfigureAwait(false);
-            throw new BranchException(error, Blames(DatabaseError.Of(error)) ? Blame.Message : Blame.None);
+            throw new BranchException(error, Blames(DatabaseError.Of(error)) ? Blame.Message : Verdict.Outage);
         }
         // COMMIT also succeeds in a transaction that other code has begun since the marker row (P6).
-        if (await Sql.ValueAsync(Witness).ConfigureAwait(false) != witness)
+        if (await Sql.ValueAsync(Filled("join.find_mark")).ConfigureAwait(false) is null)
         {
             throw EndedByOtherCode();
         }
@@ -96,15 +110,19 @@ internal sealed class SqliteBranch(Enlisted enlisted, DbConnection connection) :
 
     protected override async Task RollBackAsync()
     {
-        // The driver's rollback fails without a transaction, and does nothing if it has seen the program end its own.
-        await ReopenAsync().ConfigureAwait(false);
-        await Sql.EndAsync().ConfigureAwait(false);
-        await ReopenAsync().ConfigureAwait(false);
-        await Sql.ExecuteAsync(Recipe["transaction.roll_back"]).ConfigureAwait(false);
-        if (!IsProved && await Sql.ValueAsync(Witness).ConfigureAwait(false) == witness)
+        try
         {
-            FoundEnd = ProgramEnd.Committed;
+            await (IsProved || HasEarlyMarker ? Task.CompletedTask : ProveAsync()).ConfigureAwait(false);
         }
+        catch (DbException)
+        {
+            // A statement of the transaction is still running.
+        }
+        // The driver's rollback fails without a transaction, and does nothing if it has seen the program end its own.
+        await ReopenAsync(Sql).ConfigureAwait(false);
+        await Sql.EndAsync().ConfigureAwait(false);
+        await ReopenAsync(Sql).ConfigureAwait(false);
+        await Sql.ExecuteAsync(Recipe["transaction.roll_back"]).ConfigureAwait(false);
     }
 
     /// <summary>Resolves the symbolic links in an absolute path. netstandard2.0 has no API for that.</summary>
@@ -120,17 +138,21 @@ internal sealed class SqliteBranch(Enlisted enlisted, DbConnection connection) :
         return path;
     }
 
-    /// <summary>Opens a transaction unless one is open, and returns whether it did.</summary>
-    private async Task<bool> ReopenAsync()
+    private string Filled(string entry) => Recipe[entry].Replace("?1", $"X'{Enlisted.GtridHex}'");
+
+    private Task<int> InsertMarkerAsync() => Sql.ExecuteAsync(Filled("transaction.mark"));
+
+    /// <summary>Finds out whether the open transaction is the one that was begun (P48).</summary>
+    private async Task ProveAsync()
     {
         try
         {
-            await Sql.ExecuteAsync("BEGIN").ConfigureAwait(false);
-            return true;
+            await Sql.ExecuteAsync(Recipe["join.is_begun"]).ConfigureAwait(false);
+            IsProved = true;
         }
-        catch (Exception error) when (error is DbException or InvalidOperationException)
+        catch (Exception error) when (DatabaseError.In(error) is not { IsOutage: true })
         {
-            return false;
+            IsGone = true;
         }
     }
 

@@ -82,7 +82,7 @@ public partial class MessageQueue : IEnumerable
 
     public Message Peek() => Peek(InfiniteTimeout);
 
-    public Message Peek(TimeSpan timeout) => Peek(timeout, new Cursor(), PeekAction.Current);
+    public Message Peek(TimeSpan timeout) => InTime(Open(isReceive: false).Peek(Deadline.After(timeout)));
 
     public Message Peek(TimeSpan timeout, Cursor cursor, PeekAction action) =>
         InTime(TryPeek(timeout, cursor, action));
@@ -125,8 +125,12 @@ public partial class MessageQueue : IEnumerable
 
     public IAsyncResult BeginPeek(TimeSpan timeout, object? stateObject) => BeginPeek(timeout, stateObject, null);
 
-    public IAsyncResult BeginPeek(TimeSpan timeout, object? stateObject, AsyncCallback? callback) =>
-        BeginPeek(timeout, new Cursor(), PeekAction.Current, stateObject, callback);
+    public IAsyncResult BeginPeek(TimeSpan timeout, object? stateObject, AsyncCallback? callback)
+    {
+        var (open, deadline) = (Open(isReceive: false), Deadline.After(timeout));
+        callback ??= result => PeekCompleted?.Invoke(this, new(result));
+        return Begin(open, () => open.Peek(deadline), stateObject, callback);
+    }
 
     public IAsyncResult BeginPeek(
         TimeSpan timeout, Cursor cursor, PeekAction action, object? state, AsyncCallback? callback)

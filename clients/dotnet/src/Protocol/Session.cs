@@ -14,6 +14,9 @@ internal sealed class Session : IDisposable
     /// <summary>The first version of the wire that has the directory.</summary>
     public const int DirectorySince = 12;
 
+    /// <summary>The first version that has early markers, the blame for outages, and receives in order.</summary>
+    public const int WithinSince = 14;
+
     /// <summary>How long a request that the server answers at once may take.</summary>
     public const long AnsweredWithin = 60_000;
 
@@ -22,7 +25,7 @@ internal sealed class Session : IDisposable
     /// </summary>
     public const long Patience = 15_000;
 
-    private const int VersionMax = 12;
+    private const int VersionMax = 14;
 
     /// <summary>
     /// The first version of the wire that has all that this client sends without <see cref="Require"/>.
@@ -172,17 +175,18 @@ internal sealed class Session : IDisposable
             : throw Lost("no answer in time");
 
     /// <summary>
-    /// Sends a request whose effect the end of the session has too, and ends the session if it fails.
+    /// Sends a request whose effect the end of the session has too. If it fails, ends the session and returns null.
     /// </summary>
-    public async Task AskOrCloseAsync(Ask ask, Proto request)
+    public async Task<Fields?> AskOrCloseAsync(Ask ask, Proto request)
     {
         try
         {
-            await AskAsync(ask, request, Patience).ConfigureAwait(false);
+            return await AskAsync(ask, request, Patience).ConfigureAwait(false);
         }
         catch (RequestException)
         {
             Dispose();
+            return null;
         }
     }
 

@@ -12,11 +12,14 @@ namespace Handfast;
 /// at that database, which is the decision.</item>
 /// <item>The client reports the result. If that is uncertain, the coordinator queries the database (P12).</item>
 /// </list>
+/// In an <see cref="Enclosure"/>, <see cref="PrepareAsync"/> takes the steps up to <c>Go</c>, and the framework
+/// commits. With an early marker, a rollback only asks: the coordinator answers with what it finds in the database.
 /// </remarks>
 /// <param name="taken">The session, or null if the transaction has taken none.</param>
 /// <param name="id">The transaction's ID, or null if it has never begun.</param>
 /// <param name="databases">The databases that have joined.</param>
 /// <param name="remotes">The other queue managers that have joined.</param>
+/// <param name="enclosure">The framework's transaction, if there is one.</param>
 /// <param name="hasBatch">Whether one receive has returned several messages.</param>
 /// <param name="hidesErrors">Whether the server must not get the text of a database's error (S24).</param>
 internal sealed class Ending(
@@ -24,37 +27,61 @@ internal sealed class Ending(
     string? id,
     List<DatabaseBranch> databases,
     List<RemoteBranch> remotes,
+    Enclosure? enclosure,
     bool hasBatch,
     bool hidesErrors)
 {
-    private const string LeaveIt =
-        "leave commit and rollback to Handfast, and keep the connection open until the transaction has ended";
+    private const string LeaveIt = "leave commit and rollback to Handfast and keep the connection open, or let a "
+        + "framework have them with WithinAsync, or with Ambient.Enlist in a TransactionScope";
 
     private Outcome outcome = Outcome.Undecided;
 
     /// <summary>The commit request. Once it is made, the coordinator alone decides the other queue managers.</summary>
-    private Call? request;
+    private Call? request = enclosure?.Prepare;
+    private bool isAhead;
+
+    /// <summary>The program's exception that has led to the rollback.</summary>
+    private Exception? cause;
+
+    /// <summary>The database may have committed, or may yet commit, although the transaction has rolled back.</summary>
+    private bool mayStoreRows;
 
     public bool HasCommitted => outcome.State == OutcomeState.Committed;
 
     private Session Session => taken!;
 
+    private bool HasEarlyMarker => enclosure is not null || databases.Exists(each => each.HasEarlyMarker);
+
+    /// <summary>Makes these steps wait for no outcome, because the database's transaction is still open.</summary>
+    public Ending Ahead()
+    {
+        isAhead = true;
+        return this;
+    }
+
+    /// <summary>Returns the closing statements of the enclosure. After an error, the end must still follow.</summary>
+    public async Task<List<string>> PrepareAsync(List<Proto> sends)
+    {
+        Ahead();
+        await RejectIfGivenAwayAsync().ConfigureAwait(false);
+        await FinishBranchesAsync().ConfigureAwait(false);
+        enclosure!.Prepare = await RequestCommitAsync(sends).ConfigureAwait(false);
+        var answer = await Session.AnswerAsync(enclosure.Prepare, Session.AnsweredWithin).ConfigureAwait(false);
+        return answer.Is(Wire.Reply.Go) ? answer.Texts(Wire.Go.Sql) : throw NotCommitted(Outcome.Of(answer), null);
+    }
+
     public async Task CommitAsync(List<Proto> sends)
     {
         try
         {
-            outcome = id is null ? Outcome.Committed : await DecideAsync(sends).ConfigureAwait(false);
+            outcome = id is null ? Outcome.Committed
+                : await (enclosure is null ? DecideAsync(sends) : ReportAsync(isCertain: false)).ConfigureAwait(false);
             if (!HasCommitted)
             {
-                throw outcome.State switch
-                {
-                    OutcomeState.RolledBack => new RolledBackException($"rolled back: {outcome.Reason}", id, true),
-                    OutcomeState.Heuristic => new HeuristicException(id!, outcome.Reason),
-                    _ => new OutcomeUnknownException(id!, Session.Server),
-                };
+                throw NotCommitted(outcome, null);
             }
         }
-        catch (RolledBackException)
+        catch (RolledBackException) when (!HasCommitted)
         {
             // A coordinator that restarted before it prepared these branches does not know them.
             await RollBackRemotesAsync(Verdict.None).ConfigureAwait(false);
@@ -89,9 +116,35 @@ internal sealed class Ending(
     /// <summary>Rolls back the databases first, so that their rows are free when the messages are back.</summary>
     public async Task RollBackAsync(Func<Verdict> verdict)
     {
+        // The coordinator sees whether a connection with an early marker has committed before it was closed.
+        await RejectIfGivenAwayAsync(sparesEarlyMarker: true).ConfigureAwait(false);
         await RollBackDatabasesAsync().ConfigureAwait(false);
-        await RejectIfCommittedAsync().ConfigureAwait(false);
-        await TellAsync(verdict()).ConfigureAwait(false);
+        await RejectIfGoneAsync().ConfigureAwait(false);
+        var given = verdict();
+        await (enclosure?.Verdict is { } found && given.Blame != Blame.Reject ? TellAllAsync(found) : TellAsync(given))
+            .ConfigureAwait(false);
+    }
+
+    /// <summary>Rolls back at the program's wish, and throws if the database has committed.</summary>
+    public async Task GiveUpAsync(Func<Verdict> verdict, Exception? cause)
+    {
+        this.cause = cause;
+        await RollBackAsync(verdict).ConfigureAwait(false);
+        if (HasCommitted)
+        {
+            var text = $"transaction {id} has committed with its database, so do not repeat its work";
+            throw new InvalidOperationException(cause is null ? text : $"{text}; afterwards: {cause.Message}", cause);
+        }
+        LimitRetry(cause as HandfastException);
+    }
+
+    /// <summary>Withdraws an error's advice to retry if rows may be stored.</summary>
+    public void LimitRetry(HandfastException? error)
+    {
+        if (mayStoreRows && error is { IsRetryable: true })
+        {
+            error.ForbidRetry("the database's transaction is not known to have rolled back");
+        }
     }
 
     /// <summary>Rolls back at the queue managers.</summary>
@@ -102,7 +155,7 @@ internal sealed class Ending(
     {
         databases.ForEach(database => database.Release());
         remotes.ForEach(remote => remote.Release());
-        if (outcome.State == OutcomeState.Undecided)
+        if (outcome.State == OutcomeState.Undecided && !isAhead)
         {
             Session.Dispose();
         }
@@ -112,7 +165,8 @@ internal sealed class Ending(
     {
         var last = databases.Find(each => each.IsLast);
         // Another queue manager can only record the blame before it prepares, so a failure must be found first (P22).
-        var isEarly = last is not null && databases.Count == 1 && remotes.Count == 0;
+        // An early marker is checked first too, because the request would make a partial commit count as the whole.
+        var isEarly = last is { HasEarlyMarker: false } && databases.Count == 1 && remotes.Count == 0;
         await RejectIfGivenAwayAsync().ConfigureAwait(false);
         if (!isEarly)
         {
@@ -121,9 +175,7 @@ internal sealed class Ending(
         var told = Outcome.Undecided;
         try
         {
-            var commit = ListPrepared(new Proto().Text(Wire.Commit.Gtrid, id), Wire.Commit.Prepared)
-                .Messages(Wire.Commit.Messages, sends);
-            request = await Session.StartAsync(Ask.Commit, commit).ConfigureAwait(false);
+            request = await RequestCommitAsync(sends).ConfigureAwait(false);
             if (isEarly)
             {
                 await FinishBranchesAsync().ConfigureAwait(false);
@@ -144,6 +196,12 @@ internal sealed class Ending(
         }
         // No Go has come, and a late one is ignored: the last resource rolls back (P21).
         await RollBackDatabasesAsync().ConfigureAwait(false);
+        if (HasEarlyMarker)
+        {
+            // The response was made while the marker row was open.
+            await TellAllAsync(new(Verdict.Outage, told.Reason)).ConfigureAwait(false);
+            return outcome;
+        }
         told = await SettledAsync(told, Clock.Now + Session.Patience).ConfigureAwait(false);
         return told.State == OutcomeState.Committed && last is not null
             ? new(OutcomeState.Heuristic, $"{last.Name} has not committed")
@@ -162,21 +220,7 @@ internal sealed class Ending(
         {
             throw await FailedAsync(last, failure).ConfigureAwait(false);
         }
-        var until = Clock.Now + Session.Patience;
-        var told = Outcome.Undecided;
-        try
-        {
-            var report =
-                new Proto().Text(Wire.ReportOutcome.Gtrid, id).Flag(Wire.ReportOutcome.Committed, doubt is null);
-            var answer = await Session.AskAsync(Ask.ReportOutcome, report, Session.Patience).ConfigureAwait(false);
-            told = Outcome.Of(answer);
-        }
-        catch (RequestException)
-        {
-            // A report over another session decides nothing (P11). The coordinator asks the database itself.
-            Session.Dispose();
-        }
-        told = await SettledAsync(told, until).ConfigureAwait(false);
+        var told = await ReportAsync(isCertain: doubt is null).ConfigureAwait(false);
         if (told.State != OutcomeState.RolledBack)
         {
             return told;
@@ -186,12 +230,41 @@ internal sealed class Ending(
             : new(OutcomeState.RolledBack, $"{last.Name} could not commit: {doubt}");
     }
 
-    /// <summary>Polls the coordinator until the transaction is decided.</summary>
+    private Task<Call> RequestCommitAsync(List<Proto> sends) => Session.StartAsync(
+        Ask.Commit,
+        ListPrepared(new Proto().Text(Wire.Commit.Gtrid, id), Wire.Commit.Prepared)
+            .Messages(Wire.Commit.Messages, sends));
+
+    /// <summary>Unless the database's commit is certain, the coordinator reads the marker row (P12).</summary>
+    private async Task<Outcome> ReportAsync(bool isCertain)
+    {
+        var until = Clock.Now + Session.Patience;
+        var report = new Proto().Text(Wire.ReportOutcome.Gtrid, id).Flag(Wire.ReportOutcome.Committed, isCertain);
+        // A report over another session decides nothing (P11). The coordinator asks the database itself.
+        var answer = await Session.AskOrCloseAsync(Ask.ReportOutcome, report).ConfigureAwait(false);
+        return await SettledAsync(answer is null ? Outcome.Undecided : Outcome.Of(answer), until).ConfigureAwait(false);
+    }
+
+    private NotCommittedException NotCommitted(Outcome told, Exception? error) => told switch
+    {
+        { HasStoredRows: true } => new RolledBackException(
+            "the database has committed before Handfast had prepared. Its rows are stored, nothing was sent, and "
+            + $"received messages are dead-lettered; {(enclosure is null ? LeaveIt : "commit only after the work")}",
+            id,
+            isRetryable: false,
+            error),
+        { State: OutcomeState.RolledBack } =>
+            new RolledBackException($"rolled back: {told.Reason}", id, !told.IsDatabaseOpen, error),
+        { State: OutcomeState.Heuristic } => new HeuristicException(id!, told.Reason),
+        _ => new OutcomeUnknownException(id!, Session.Server, told.Reason, error),
+    };
+
+    /// <summary>Polls the coordinator until the transaction is decided, or waits for a framework.</summary>
     private async Task<Outcome> SettledAsync(Outcome told, long until)
     {
         for (long pause = 0; told.State == OutcomeState.Undecided; pause = Session.Server.NextPause(pause))
         {
-            if (pause > 0 && Clock.Now + pause >= until)
+            if ((told.IsDatabaseOpen && enclosure is not null) || (pause > 0 && Clock.Now + pause >= until))
             {
                 break;
             }
@@ -235,16 +308,16 @@ internal sealed class Ending(
             }
             catch (RequestException error)
             {
-                await RollBackAsync(() => Verdict.None).ConfigureAwait(false);
-                var text = $"rolled back: {remote.Name} could not commit: {error.Message}";
-                throw new RolledBackException(text, id, isRetryable: true, error);
+                var text = $"{remote.Name} could not commit: {error.Message}";
+                await RollBackAsync(() => new(Verdict.Outage, text)).ConfigureAwait(false);
+                throw new RolledBackException($"rolled back: {text}", id, isRetryable: true, error);
             }
         }
     }
 
     private async Task<RolledBackException> RefusedAsync(RequestException error)
     {
-        var verdict = Verdict.IsOutage(error) ? Verdict.None : new(Blame.Unknown, error.Message);
+        var verdict = new Verdict(Verdict.IsOutage(error) ? Verdict.Outage : Blame.Unknown, error.Message);
         await RollBackAsync(() => verdict).ConfigureAwait(false);
         return new($"rolled back: {error.Message}", id, error.IsRetryable, error);
     }
@@ -252,16 +325,10 @@ internal sealed class Ending(
     private async Task<RolledBackException> FailedAsync(DatabaseBranch database, BranchException failure)
     {
         await RollBackDatabasesAsync().ConfigureAwait(false);
-        await RejectIfCommittedAsync().ConfigureAwait(false);
-        if (database.FoundEnd == ProgramEnd.RolledBack)
-        {
-            var ended = $"the transaction at {database.Name} was ended by a rollback of the program; {LeaveIt}";
-            await TellAsync(new(Blame.Message, ended)).ConfigureAwait(false);
-            return new(ended, id, isRetryable: false, failure.InnerException);
-        }
+        await RejectIfGoneAsync().ConfigureAwait(false);
         var failed = $"{database.Name} could not commit: ";
         // An error does not count against the messages if the database is unhealthy (P22).
-        var blame = failure.Blame == Blame.Message && database.IsLost ? Blame.None : failure.Blame;
+        var blame = failure.Blame == Blame.Message && database.IsLost ? Verdict.Outage : failure.Blame;
         await TellAsync(new(blame, failed + (hidesErrors ? Verdict.Hidden : failure.Message))).ConfigureAwait(false);
         var isRetryable = failure.IsRetryable && (blame != Blame.Message || hasBatch);
         return new($"rolled back: {failed}{failure.Message}", id, isRetryable, failure.InnerException);
@@ -284,18 +351,18 @@ internal sealed class Ending(
         }
     }
 
-    private async Task RejectIfGivenAwayAsync()
+    private async Task RejectIfGivenAwayAsync(bool sparesEarlyMarker = false)
     {
-        if (databases.Find(each => each.IsGivenAway) is { Name: var name })
+        if (databases.Find(each => each.IsGivenAway && !(sparesEarlyMarker && each.HasEarlyMarker)) is { Name: var name })
         {
             await RollBackDatabasesAsync().ConfigureAwait(false);
             await RejectAsync($"closed its connection to {name}, and may have committed").ConfigureAwait(false);
         }
     }
 
-    private Task RejectIfCommittedAsync() =>
-        databases.Find(each => each.FoundEnd == ProgramEnd.Committed) is { Name: var name }
-            ? RejectAsync($"committed at {name}")
+    private Task RejectIfGoneAsync() =>
+        databases.Find(each => each.IsGone) is { Name: var name }
+            ? RejectAsync($"committed or rolled back at {name}")
             : Task.CompletedTask;
 
     /// <summary>Dead-letters the received messages, because another delivery would write their rows again.</summary>
@@ -304,7 +371,7 @@ internal sealed class Ending(
         var text = $"the transaction was ended by the program or its pool, which {deed}. "
             + $"Committed rows stay, nothing was sent, and received messages are dead-lettered; {LeaveIt}";
         await TellAllAsync(new(Blame.Reject, text)).ConfigureAwait(false);
-        throw new RolledBackException(text, id, isRetryable: false);
+        throw new RolledBackException(text, id, isRetryable: false, cause);
     }
 
     /// <summary>If the request is lost, the server rolls back when it detects the disconnect.</summary>
@@ -320,10 +387,28 @@ internal sealed class Ending(
             // The coordinator refuses a rollback between a commit request and its response (P11).
             await request.Ended.WaitAsync(Session.Patience, default).ConfigureAwait(false);
         }
-        if (id is not null)
+        if (id is null)
         {
-            var rollback = new Proto().Text(Wire.Rollback.Gtrid, id).Message(Wire.Rollback.Blame, verdict.Encode());
-            await Session.AskOrCloseAsync(Ask.Rollback, rollback).ConfigureAwait(false);
+            return;
+        }
+        var until = Clock.Now + Session.Patience;
+        var rollback = new Proto().Text(Wire.Rollback.Gtrid, id).Message(Wire.Rollback.Blame, verdict.Encode(Session))
+            .Flag(Wire.Rollback.Ahead, isAhead && HasEarlyMarker);
+        var answer = await Session.AskOrCloseAsync(Ask.Rollback, rollback).ConfigureAwait(false);
+        if (isAhead || !HasEarlyMarker)
+        {
+            return;
+        }
+        var isAnswered = answer?.Is(Wire.Reply.Outcome) == true;
+        if (isAnswered || request is not null)
+        {
+            outcome = await SettledAsync(isAnswered ? Outcome.Of(answer!) : Outcome.Undecided, until)
+                .ConfigureAwait(false);
+        }
+        mayStoreRows = outcome.IsDatabaseOpen || (enclosure is not null && !isAnswered && request is null);
+        if (outcome.HasStoredRows || outcome.State is not (OutcomeState.Committed or OutcomeState.RolledBack))
+        {
+            throw NotCommitted(outcome, cause);
         }
     }
 }

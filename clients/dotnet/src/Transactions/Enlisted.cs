@@ -1,14 +1,26 @@
 namespace Handfast;
 
 /// <summary>A resource that the coordinator has added to a transaction.</summary>
-/// <param name="Resource">The <c>Resource</c>.</param>
-/// <param name="Xid">The <c>Xid</c> of its branch.</param>
+/// <param name="Answer">The <c>Enlisted</c>.</param>
 /// <param name="Gtrid">The ID of the transaction.</param>
 /// <param name="Deadline">When the transaction times out, by <see cref="Clock"/>.</param>
-internal sealed record Enlisted(Fields Resource, Fields Xid, string Gtrid, long Deadline)
+/// <param name="ChecksMarkers">Whether the server knows early markers.</param>
+internal sealed record Enlisted(Fields Answer, string Gtrid, long Deadline, bool ChecksMarkers)
 {
     /// <summary>The name of an isolation level in SQL, or null to keep the driver's. SQLite is serializable.</summary>
     public string? Isolation { get; init; }
+
+    /// <summary>Whether PostgreSQL is to refuse the program's own commit. It then refuses to set a level too.</summary>
+    public bool IsGuarded { get; init; }
+
+    /// <summary>The <c>Xid</c> of the resource's branch.</summary>
+    public Fields Xid { get; } = Answer.Message(Wire.Enlisted.Xid);
+
+    /// <summary>Whether a join inserts the marker row before the work, so that the server sees any commit.</summary>
+    public bool HasEarlyMarker => ChecksMarkers && Kind is "mysql-marker" or "sqlite-marker";
+
+    /// <summary>The statements that a framework's transaction runs before the work.</summary>
+    public List<string> OpeningSql => Answer.Texts(Wire.Enlisted.Sql);
 
     public string Name => Resource.Text(Wire.Resource.Name);
 
@@ -31,6 +43,8 @@ internal sealed record Enlisted(Fields Resource, Fields Xid, string Gtrid, long 
 
     /// <summary>The same for the table that has the database's ID.</summary>
     public string ResourceTable => Table("handfast_resource");
+
+    private Fields Resource { get; } = Answer.Message(Wire.Enlisted.Resource);
 
     /// <summary>Refuses a database that is not the registered one (P3).</summary>
     public void CheckId(string? found)

@@ -62,8 +62,8 @@ internal sealed class RemoteBranch(string name, Session session, Proto xid)
         if (!isRolledBack)
         {
             (isRolledBack, isActive) = (true, false);
-            var rollback =
-                new Proto().Message(Wire.BranchRollback.Xid, xid).Message(Wire.BranchRollback.Blame, verdict.Encode());
+            var rollback = new Proto().Message(Wire.BranchRollback.Xid, xid)
+                .Message(Wire.BranchRollback.Blame, verdict.Encode(session));
             await session.AskOrCloseAsync(Ask.BranchRollback, rollback).ConfigureAwait(false);
         }
     }

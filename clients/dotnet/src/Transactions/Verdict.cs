@@ -7,6 +7,9 @@ internal sealed record Verdict(Blame Blame, string Reason)
 {
     public const string Hidden = "the text is hidden, because it may quote an encrypted message";
 
+    /// <summary>The client infers an outage or a conflict. Programs cannot give this blame.</summary>
+    public const Blame Outage = (Blame)Wire.BlameKind.Outage;
+
     public static readonly Verdict None = new(Blame.None, "");
 
     private const int ReasonBytesMax = 2 << 10;
@@ -27,28 +30,40 @@ internal sealed record Verdict(Blame Blame, string Reason)
     /// <param name="databases">The databases that had joined.</param>
     /// <param name="receivedBytes">The size of the received bodies.</param>
     /// <param name="hidesText">A received message was encrypted, so the text must not reach the server (S24).</param>
-    public static Verdict Of(Exception? error, List<DatabaseBranch> databases, long receivedBytes, bool hidesText)
+    /// <param name="isEnclosed">A framework has the connection, so only listed error codes blame the messages.</param>
+    public static Verdict Of(
+        Exception? error, List<DatabaseBranch> databases, long receivedBytes, bool hidesText, bool isEnclosed = false)
     {
         var causes = Causes(error).ToList();
         var failures = causes.OfType<DbException>().Select(DatabaseError.Of).ToList();
         var lost = databases.FindAll(each => each.IsLost);
-        if (failures.Find(failure => databases.Except(lost).Any(each => each.Blames(failure))) is { Cause: var blamed })
+        if (failures.Find(IsOfMessage) is { Cause: var blamed })
         {
             return new(Blame.Message, hidesText ? WithoutText(blamed) : blamed.Message);
         }
-        var isDown = lost.Count > 0 || causes.Exists(IsOutage);
+        var outages = causes.FindAll(IsOutage);
         // MariaDB drops the connection at a statement that is too large. Escaping can double the size of a value.
         var isTooLarge = lost.Exists(each => 2 * receivedBytes > each.StatementBytesMax);
-        if (isDown && !isTooLarge && !failures.Exists(failure => failure.IsSessionLimit))
+        if (lost.Count + outages.Count > 0 && !isTooLarge && !failures.Exists(failure => failure.IsSessionLimit))
         {
-            return None;
+            // A cancellation is the program's own wish.
+            return outages.FindLast(each => each is not OperationCanceledException) is { } outage
+                ? new(Outage, Describe(outage))
+                : lost.Count > 0 ? new(Outage, $"the connection to {lost[0].Name} was lost")
+                : None;
         }
         if (error is not null)
         {
-            return new(Blame.Unknown, hidesText ? WithoutText(error) : $"{error.GetType()}: {error.Message}");
+            return new(Blame.Unknown, Describe(error));
         }
         // The application may have failed to connect. Without a reason, nothing counts while a database is down.
-        return new(Blame.Unknown, databases.Count > 0 ? "the transaction was disposed without a commit" : "");
+        var hasDatabase = isEnclosed || databases.Count > 0;
+        return new(Blame.Unknown, hasDatabase ? "the transaction was disposed without a commit" : "");
+
+        bool IsOfMessage(DatabaseError failure) =>
+            (isEnclosed && failure.IsOfData) || databases.Except(lost).Any(each => each.Blames(failure));
+
+        string Describe(Exception cause) => hidesText ? WithoutText(cause) : $"{cause.GetType()}: {cause.Message}";
     }
 
     /// <summary>Returns the error and its causes, because a library may wrap the driver's exception.</summary>
@@ -77,8 +92,9 @@ internal sealed record Verdict(Blame Blame, string Reason)
     public Verdict ForBatch() =>
         Blame is Blame.Message or Blame.Reject ? new(Blame.Unknown, $"its batch failed: {Reason}") : this;
 
-    public Proto Encode() => new Proto().Number(Wire.Blame.Kind, (int)Blame)
-        .Text(Wire.Blame.Error, Blame == Blame.None ? null : Shortened(Reason));
+    public Proto Encode(Session to) => Blame == Blame.None || (Blame == Outage && to.Version < Session.WithinSince)
+        ? new Proto().Number(Wire.Blame.Kind, Wire.BlameKind.None)
+        : new Proto().Number(Wire.Blame.Kind, (int)Blame).Text(Wire.Blame.Error, Shortened(Reason));
 
     /// <summary>Returns the error's type and code. The errors of verifying and decrypting quote only headers.</summary>
     private static string WithoutText(Exception error) => error switch

@@ -15,7 +15,7 @@ internal sealed record Target(Session Session, Proto? Name);
 /// manager, or null for the client's own server.
 /// </remarks>
 [SuppressMessage("Design", "CA1001", Justification = "A token source without a timer holds no resource.")]
-internal sealed class Work(
+internal sealed partial class Work(
     Server server, TimeSpan? timeout, Func<CancellationToken, Task<Session>> takeSession, Action<Session> returnSession)
 {
     private const long TimeoutDefault = 60_000;
@@ -63,14 +63,21 @@ internal sealed class Work(
 
     public string? Id { get; private set; }
 
+    /// <summary>Whether a receive waits for a message that is delayed for a retry, and does not pass it.</summary>
+    public bool IsInOrder { get; set; }
+
     private long Left => Math.Max(0, deadline - Clock.Now);
 
     private long WaitsEnd => deadline - Math.Min(WaitMargin, Left / 2);
 
     /// <summary>Checks that the transaction is usable, and takes its session if it has none.</summary>
-    public async Task<Session> EnterAsync(CancellationToken token) => isOver ? throw HasEnded()
-        : fault is not null ? throw RolledBack("the transaction can only be rolled back")
-        : session ??= await takeSession(token).ConfigureAwait(false);
+    public async Task<Session> EnterAsync(CancellationToken token)
+    {
+        CheckUsable();
+        return enclosure?.Prepare is null
+            ? session ??= await takeSession(token).ConfigureAwait(false)
+            : throw new InvalidOperationException("the transaction is prepared; do this in the body of WithinAsync");
+    }
 
     public Task<IReadOnlyList<ReceivedMessage>> ReceiveAsync(
         string? remote, string queue, int max, long waitMs, byte[]? key, CancellationToken token) =>
@@ -83,12 +90,15 @@ internal sealed class Work(
             var isMany = count > 1 || key is not null;
             var wait = named is null ? waitMs : Math.Min(waitMs, Left);
             var begin = named is null ? new Proto().Number(Wire.Begin.TimeoutMs, timeoutMs) : null;
+            var isInOrder = IsInOrder && from.Version >= Session.WithinSince;
             var request = isMany
                 ? new Proto().Message(Wire.ReceiveMany.Transaction, named).Text(Wire.ReceiveMany.Queue, queue)
                     .Number(Wire.ReceiveMany.Max, count).Bytes(Wire.ReceiveMany.OrderKey, key)
                     .Number(Wire.ReceiveMany.WaitMs, wait).Message(Wire.ReceiveMany.Begin, begin)
+                    .Flag(Wire.ReceiveMany.InOrder, isInOrder)
                 : new Proto().Message(Wire.Receive.Transaction, named).Text(Wire.Receive.Queue, queue)
-                    .Number(Wire.Receive.WaitMs, wait).Message(Wire.Receive.Begin, begin);
+                    .Number(Wire.Receive.WaitMs, wait).Message(Wire.Receive.Begin, begin)
+                    .Flag(Wire.Receive.InOrder, isInOrder);
             using var waiting = CancellationTokenSource.CreateLinkedTokenSource(stop, server.Closing);
             var receive = from.ReceiveAsync(isMany ? Ask.ReceiveMany : Ask.Receive, request, waiting.Token);
             var answer = await MustSucceedAsync("a receive", receive).ConfigureAwait(false);
@@ -164,13 +174,14 @@ internal sealed class Work(
         }, token);
 
     public Task<DbTransaction> JoinAsync(
-        string resource, DbConnection connection, string? isolation, CancellationToken token) =>
+        string resource, DbConnection connection, string? isolation, bool isGuarded, CancellationToken token) =>
         InTurnAsync(async stop =>
         {
-            var enlisted = await EnlistAtCoordinatorAsync(resource, stop).ConfigureAwait(false);
+            var enlisted =
+                await EnlistAtCoordinatorAsync(resource, Wire.EnlistMarker.Joined, stop).ConfigureAwait(false);
             var join = databases.Exists(each => each.Name == enlisted.Name)
                 ? throw Fail($"joining {resource}", new JoinException($"{resource} has joined the transaction already"))
-                : DatabaseBranch.JoinAsync(enlisted with { Isolation = isolation }, connection);
+                : DatabaseBranch.JoinAsync(enlisted with { Isolation = isolation, IsGuarded = isGuarded }, connection);
             var branch = await MustSucceedAsync($"joining {resource}", join).ConfigureAwait(false);
             databases.Add(branch);
             return branch.Transaction;
@@ -179,7 +190,7 @@ internal sealed class Work(
     public Task<string> EnlistAsync(string resource, CancellationToken token) =>
         InTurnAsync(async stop =>
         {
-            var enlisted = await EnlistAtCoordinatorAsync(resource, stop).ConfigureAwait(false);
+            var enlisted = await EnlistAtCoordinatorAsync(resource, Wire.EnlistMarker.Last, stop).ConfigureAwait(false);
             return enlisted.Kind == "participant"
                 ? enlisted.BranchName
                 : throw Fail($"enlisting {resource}", enlisted.IsNoKindFor(nameof(EnlistAsync)));
@@ -228,7 +239,11 @@ internal sealed class Work(
 
         async Task StepsAsync(Ending steps)
         {
-            if (token.IsCancellationRequested)
+            if (enclosure is { IsClosed: false })
+            {
+                Fail("the commit", new InvalidOperationException("WithinAsync has not returned yet; await it first"));
+            }
+            else if (enclosure is null && token.IsCancellationRequested)
             {
                 await steps.RollBackAsync(() => fault is null ? Verdict.None : Judge(null)).ConfigureAwait(false);
                 throw new OperationCanceledException("rolled back: the commit was cancelled", token);
@@ -255,35 +270,58 @@ internal sealed class Work(
 
     public async Task RollBackAsync(Verdict verdict)
     {
-        if (!await EndAsync(isFailure: false, steps => steps.RollBackAsync(() => verdict)).ConfigureAwait(false))
+        if (!await EndAsync(isFailure: false, steps => steps.GiveUpAsync(() => verdict, null)).ConfigureAwait(false))
         {
             throw HasEnded();
         }
     }
 
-    /// <summary>Rolls back because of this exception, or the last known one, unless the work has ended.</summary>
-    public Task AbandonAsync(Exception? cause) =>
-        EndAsync(isFailure: true, steps => steps.RollBackAsync(() => Judge(cause)));
+    /// <summary>Rolls back because of this exception, unless the work has ended.</summary>
+    public Task AbandonAsync(Exception cause) =>
+        EndAsync(isFailure: true, steps => steps.GiveUpAsync(() => Judge(cause), cause));
 
-    /// <summary>Rolls back at the queue managers, and leaves the databases to the end.</summary>
-    public async Task AbortAsync(string reason)
+    /// <summary>The same with the last known exception. After a prepare, any outcome is fine.</summary>
+    public async Task CloseAsync()
     {
-        await LastTurnAsync().ConfigureAwait(false);
         try
         {
-            if (!isOver)
-            {
-                Fail("the transaction", new TimeoutException(reason));
-                await NewEnding().TellAsync(new(Blame.Unknown, reason)).ConfigureAwait(false);
-            }
+            await EndAsync(isFailure: true, steps => steps.RollBackAsync(() => Judge(null))).ConfigureAwait(false);
         }
-        finally
+        catch (OutcomeUnknownException)
         {
-            turns.Release();
+            // The messages follow the database.
         }
     }
 
+    /// <summary>Stops a waiting call, and leaves the transaction only the rollback.</summary>
+    public Task DoomAsync(string call, Exception error) => InLastTurnAsync(() => Task.FromResult(Fail(call, error)));
+
+    /// <summary>Rolls back at the queue managers, while another thread may use the joined connections.</summary>
+    /// <param name="reason">What has timed out.</param>
+    /// <param name="disconnects">Whether to close those connections. Otherwise the end rolls them back.</param>
+    public Task AbortAsync(string reason, bool disconnects) => InLastTurnAsync(async () =>
+    {
+        if (!isOver)
+        {
+            Fail("the transaction", new TimeoutException(reason));
+            if (disconnects)
+            {
+                databases.ForEach(database => database.Release());
+            }
+            await NewEnding().Ahead().TellAsync(new(Blame.Unknown, reason)).ConfigureAwait(false);
+        }
+        return true;
+    });
+
     private static InvalidOperationException HasEnded() => new("this transaction has ended; begin another one");
+
+    private void CheckUsable()
+    {
+        if (isOver || fault is not null)
+        {
+            throw isOver ? HasEnded() : RolledBack("the transaction can only be rolled back");
+        }
+    }
 
     /// <summary>Reads the response to a receive.</summary>
     private async Task<List<ReceivedMessage>> TakeAsync(Session from, string queue, Fields answer)
@@ -320,16 +358,18 @@ internal sealed class Work(
         return MustSucceedAsync("a send", session!.AskAsync(Ask.Send, request));
     }
 
-    private async Task<Enlisted> EnlistAtCoordinatorAsync(string resource, CancellationToken stop)
+    private async Task<Enlisted> EnlistAtCoordinatorAsync(string resource, int marker, CancellationToken stop)
     {
         var (own, _) = await BeginAsync(null, stop).ConfigureAwait(false);
+        var checksMarkers = own.Version >= Session.WithinSince;
         var request = new Proto().Text(Wire.Enlist.Gtrid, Id).Text(Wire.Enlist.Resource, resource)
-            .Number(Wire.Enlist.Dependent, dependent);
+            .Number(Wire.Enlist.Dependent, dependent)
+            .Number(Wire.Enlist.Marker, checksMarkers ? marker : Wire.EnlistMarker.Last);
         try
         {
             var enlist = own.AskUntilAsync(Ask.Enlist, request, Math.Max(WaitMargin, WaitsEnd - Clock.Now), stop);
             return await MayBeRefusedAsync($"joining {resource}", enlist).ConfigureAwait(false) is { } answer
-                ? new(answer.Message(Wire.Enlisted.Resource), answer.Message(Wire.Enlisted.Xid), Id!, deadline)
+                ? new(answer, Id!, deadline, checksMarkers)
                 : throw Fail($"joining {resource}", stop.IsCancellationRequested
                     ? new OperationCanceledException(stop)
                     : new JoinException($"{resource} takes no more transactions for now", isRetryable: true));
@@ -356,7 +396,7 @@ internal sealed class Work(
         }
         if (remotes.Find(each => each.Name.Equals(remote, StringComparison.OrdinalIgnoreCase)) is not { } branch)
         {
-            var enlisted = await EnlistAtCoordinatorAsync(remote, stop).ConfigureAwait(false);
+            var enlisted = await EnlistAtCoordinatorAsync(remote, Wire.EnlistMarker.Last, stop).ConfigureAwait(false);
             var start = RemoteBranch.StartAsync(server, enlisted, stop);
             remotes.Add(branch = await MustSucceedAsync($"joining {remote}", start).ConfigureAwait(false));
         }
@@ -368,14 +408,15 @@ internal sealed class Work(
 
     private Verdict Judge(Exception? given)
     {
-        var error = given ?? fault?.Error ?? lastFailure;
+        // A framework's later errors, such as a refused commit, only follow from the first one.
+        var error = (enclosure is null ? given ?? fault?.Error : fault?.Error ?? given) ?? lastFailure;
         return refusedResource is not null && Verdict.Causes(error).Contains(refusedResource)
-            ? Verdict.None
-            : Verdict.Of(error, databases, receivedBytes, hasCiphertext);
+            ? new(Verdict.Outage, refusedResource.Message)
+            : Verdict.Of(error, databases, receivedBytes, hasCiphertext, enclosure is not null);
     }
 
     private Ending NewEnding() =>
-        new(session, Id, databases, remotes, batchSizes.Values.Any(size => size > 1), hasCiphertext);
+        new(session, Id, databases, remotes, enclosure, batchSizes.Values.Any(size => size > 1), hasCiphertext);
 
     /// <summary>Returns false if the transaction had ended before.</summary>
     /// <param name="isFailure">Whether any end but a commit makes the next batches smaller.</param>
@@ -394,6 +435,16 @@ internal sealed class Work(
         {
             await how(steps).ConfigureAwait(false);
             return true;
+        }
+        catch (RolledBackException) when (steps.HasCommitted)
+        {
+            // The rollback has come after the database's commit.
+            return true;
+        }
+        catch (RolledBackException error)
+        {
+            steps.LimitRetry(error);
+            throw;
         }
         finally
         {
@@ -422,6 +473,19 @@ internal sealed class Work(
     {
         ending.Cancel();
         return turns.TakeAsync(CancellationToken.None);
+    }
+
+    private async Task<T> InLastTurnAsync<T>(Func<Task<T>> step)
+    {
+        await LastTurnAsync().ConfigureAwait(false);
+        try
+        {
+            return await step().ConfigureAwait(false);
+        }
+        finally
+        {
+            turns.Release();
+        }
     }
 
     /// <summary>Runs a call with a token that both the caller and the end of the transaction can cancel.</summary>

@@ -5,19 +5,28 @@ using Handfast.Tests;
 namespace Handfast.Messaging.Tests;
 
 /// <summary>The worker for <c>handfast crash-test --program</c> that is written as for MSMQ and MSDTC.</summary>
-internal sealed class ScopeWorker(CrashHistory history, CancellationToken stop)
+/// <remarks>If it <c>enlists</c>, each statement opens a connection of its own, and the driver commits.</remarks>
+internal sealed class ScopeWorker(CrashHistory history, bool enlists, CancellationToken stop)
 {
     private const MessageQueueTransactionType Automatic = MessageQueueTransactionType.Automatic;
 
-    public static void Run()
+    public static void Run(bool enlists)
     {
         using var stop = new CancellationTokenSource();
         using var signal = CrashHistory.CancelOnTermination(stop);
         var threads = Enumerable.Range(1, CrashHistory.Workers)
-            .Select(number => new Thread(new ScopeWorker(new(number), stop.Token).Work))
+            .Select(number => new Thread(new ScopeWorker(new(number), enlists, stop.Token).Work))
             .ToList();
         threads.ForEach(thread => thread.Start());
         threads.ForEach(thread => thread.Join());
+    }
+
+    private static void ExecuteEnlisted(string sql, object?[] values)
+    {
+        using var connection = new EnlistingConnection(new("ledger", CrashHistory.Database));
+        Ambient.Enlist("ledger", connection);
+        connection.Open();
+        connection.Execute(sql, values);
     }
 
     private void Work()
@@ -57,7 +66,7 @@ internal sealed class ScopeWorker(CrashHistory history, CancellationToken stop)
         history.Tell("ok", "receive", id, "orders", CrashHistory.Described(key, body));
         try
         {
-            history.Write(Ambient.Join("ledger", connection), id, key, body);
+            history.Write(enlists ? ExecuteEnlisted : Ambient.Join("ledger", connection).Execute, id, key, body);
             using var shipments = new MessageQueue(@".\private$\shipments");
             order.Headers[CrashHistory.SentBy] = Bytes.Of(id);
             history.Tell("invoke", "send", id, "shipments", CrashHistory.Described(key, body, id));

@@ -142,24 +142,78 @@ internal static class TransactionTests
     }
 
     [Test]
-    public static void ATimeoutReturnsTheMessageAndLeavesTheConnectionToTheProgram()
+    public static void AfterATimeoutTheDatabasesTransactionEndsWithTheScope()
     {
         var (orders, ledger) = (NewQueue("a"), TestDatabase.Sqlite());
         using var connection = ledger.Open();
         var (scope, work) = JoinedBeforeATimeout(orders, ledger, connection);
-        orders.Peek(Long);
+        Eventually(() => Ambient.TransactionId is null);
         Insert(work, "after the timeout");
         Fails(TransactionSequence, () => orders.Send("late", Automatic));
         scope.Complete();
         Assert.Throws<TransactionAbortedException>(scope.Dispose);
-        Assert.Equal("", Rows(ledger));
+        connection.Execute("insert into booking values ('own')");
+        Assert.Equal(("own", 1), (Rows(ledger), orders.Stored().Abandoned));
 
         using (var next = new TransactionScope())
         {
             Insert(Ambient.Join(ledger.Name, connection), (string)orders.Receive(Long, Automatic).Body!);
             next.Complete();
         }
+        Assert.Equal(("", "a own"), (orders.Texts(), Rows(ledger)));
+    }
+
+    [Test]
+    public static async Task RowsAfterAFailedInnerScopeRollBackWithTheOuterOne()
+    {
+        var (orders, ledger) = (NewQueue("a"), TestDatabase.Sqlite());
+        using var connection = ledger.Open();
+        using (new TransactionScope(TransactionScopeAsyncFlowOption.Enabled))
+        {
+            orders.Receive(Automatic);
+            var work = Ambient.Join(ledger.Name, connection);
+            new TransactionScope(TransactionScopeAsyncFlowOption.Enabled).Dispose();
+            await Task.Yield();
+            Insert(work, "never");
+        }
+        connection.Execute("insert into booking values ('own')");
+        Assert.Equal(("a", "own"), (orders.Texts(), Rows(ledger)));
+    }
+
+    [Test]
+    public static void ARollbackWhoseScopeIsUnknownClosesTheConnectionUntilItsNextJoin()
+    {
+        var (orders, ledger) = (NewQueue("a"), TestDatabase.Sqlite());
+        using var connection = ledger.Open();
+        using (var transaction = new CommittableTransaction())
+        using (new TransactionScope(transaction))
+        {
+            orders.Receive(Automatic);
+            Ambient.Join(ledger.Name, connection);
+            transaction.Rollback();
+            Assert.Throws<InvalidOperationException>(() => connection.Execute("insert into booking values ('never')"));
+        }
+        using (var next = new TransactionScope())
+        {
+            Insert(Ambient.Join(ledger.Name, connection), (string)orders.Receive(Automatic).Body!);
+            next.Complete();
+        }
         Assert.Equal(("", "a"), (orders.Texts(), Rows(ledger)));
+    }
+
+    [Test]
+    public static void NoMessagePassesOneThatWaitsForItsRetry()
+    {
+        var orders = NewQueue("first");
+        for (var failure = 0; failure < 2; failure++)
+        {
+            using var scope = new TransactionScope();
+            orders.Receive(Long, Automatic);
+            Transaction.Current!.Rollback(new FormatException());
+        }
+        orders.Send("second");
+        Message[] read = [orders.Peek(Long), orders.Receive(Long), orders.Receive(Long)];
+        Assert.Equal(["first", "first", "second"], read.Select(message => message.Body));
     }
 
     [Test]
@@ -233,17 +287,29 @@ internal static class TransactionTests
     }
 
     [Test]
-    public static void AConnectionThatIsDisposedInsideTheScopeRollsEverythingBack()
+    public static void AConnectionThatIsClosedInsideTheScopeDeadLettersTheMessage()
     {
-        var (orders, ledger) = (NewQueue("a"), TestDatabase.Sqlite());
-        var connection = ledger.Open();
-        var scope = new TransactionScope();
-        orders.Send(orders.Receive(Automatic).Body + "2", Automatic);
-        Insert(Ambient.Join(ledger.Name, connection), "a");
-        connection.Dispose();
-        scope.Complete();
-        Assert.Contains("keep it open", Assert.Throws<TransactionAbortedException>(scope.Dispose).ToString());
-        Assert.Equal(("a", 1, ""), ((string?)orders.Peek(Long).Body, orders.GetCount(), Rows(ledger)));
+        foreach (var reopens in (bool[])[false, true])
+        {
+            var (orders, ledger) = (NewQueue("a"), TestDatabase.Sqlite());
+            using var connection = ledger.Open();
+            var scope = new TransactionScope();
+            var id = orders.Receive(Automatic).Id;
+            orders.Send("never", Automatic);
+            Insert(Ambient.Join(ledger.Name, connection), "a");
+            connection.Close();
+            if (reopens)
+            {
+                using var suppressed = new TransactionScope(TransactionScopeOption.Suppress);
+                connection.Open();
+            }
+            scope.Complete();
+            var error = Assert.Throws<TransactionAbortedException>(scope.Dispose).ToString();
+            Assert.Contains("closed its connection", error);
+            Assert.Contains("Ambient.Enlist", error);
+            Assert.Equal(id, new MessageQueue(@".\Deadletter$").ReceiveById(id, Long).Id);
+            Assert.Equal(("", ""), (orders.Texts(), Rows(ledger)));
+        }
     }
 
     [Test]
@@ -289,7 +355,8 @@ internal static class TransactionTests
     public static void IfTheProgramCommitsItsRowsStayAndItsMessageIsNotConsumed()
     {
         var (orders, ledger) = (NewQueue("a"), TestDatabase.Sqlite());
-        using var connection = ledger.Open();
+        using var connection = new EnlistingConnection(ledger);
+        connection.Open();
         var scope = new TransactionScope();
         var id = orders.Receive(Automatic).Id;
         orders.Send("never", Automatic);
@@ -299,7 +366,8 @@ internal static class TransactionTests
         scope.Complete();
         Assert.Throws<TransactionAbortedException>(scope.Dispose);
         Assert.Equal(id, new MessageQueue(@".\Deadletter$").ReceiveById(id, Long).Id);
-        Assert.Equal(("", "a"), (orders.Texts(), Rows(ledger)));
+        connection.Execute("insert into booking values ('own')");
+        Assert.Equal(("", "a own"), (orders.Texts(), Rows(ledger)));
     }
 
     [Test]

@@ -1,4 +1,3 @@
-using System.Data.Common;
 using System.Diagnostics;
 using System.Numerics;
 using System.Runtime.InteropServices;
@@ -48,12 +47,12 @@ internal sealed class CrashHistory(int number)
     }
 
     /// <summary>Inserts and records the rows of an order.</summary>
-    public void Write(DbTransaction work, string transaction, string key, byte[] body)
+    public void Write(Action<string, object?[]> execute, string transaction, string key, byte[] body)
     {
         var order = JsonNode.Parse(body)!;
         Tell("invoke", "write", transaction, Row());
-        work.Execute($"insert into {Setting("table")} (message, transaction_id) values (?, ?)", key, transaction);
-        work.Execute($"insert into {Setting("orders")} (id, amount) values (?, ?)", Value("id"), Value("amount"));
+        execute($"insert into {Setting("table")} (message, transaction_id) values (?, ?)", [key, transaction]);
+        execute($"insert into {Setting("orders")} (id, amount) values (?, ?)", [Value("id"), Value("amount")]);
         Tell("ok", "write", transaction, Row());
 
         JsonObject Row() =>

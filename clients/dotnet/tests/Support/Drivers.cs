@@ -46,7 +46,8 @@ internal static class Drivers
     public static void Execute(this DbTransaction work, string sql, params object?[] values) =>
         Execute(work.Connection ?? throw new InvalidOperationException("the transaction has ended"), work, sql, values);
 
-    public static void Execute(this DbConnection connection, string sql) => Execute(connection, null, sql, []);
+    public static void Execute(this DbConnection connection, string sql, params object?[] values) =>
+        Execute(connection, null, sql, values);
 
     private static void Execute(DbConnection connection, DbTransaction? work, string sql, object?[] values)
     {

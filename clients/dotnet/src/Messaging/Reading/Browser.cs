@@ -25,6 +25,9 @@ internal sealed class Browser(HandfastClient client, string queue, CancellationT
     public ReceivedMessage? Next(long? after, Deadline deadline = default) =>
         One(new() { Max = 1, After = after is { } id ? PlaceOf(id) : null, Wait = deadline.Left });
 
+    /// <summary>Waits for the message that a receive would get, which may be delayed for a retry.</summary>
+    public ReceivedMessage? Head(Deadline deadline) => One(new() { Max = 1, Wait = deadline.Left, IsInOrder = true });
+
     public ReceivedMessage? Previous(long before, bool withoutBody = false) =>
         One(new() { Max = 1, Before = PlaceOf(before), WithoutBodies = withoutBody });
 

@@ -48,6 +48,8 @@ internal sealed class Reader : IDisposable
 
     public Message[] PeekAll() => Call(() => browser.All(withoutBodies: false).Select(Wrap).ToArray());
 
+    public Message? Peek(Deadline deadline) => Call(() => browser.Head(deadline) is { } head ? Wrap(head) : null);
+
     public Message? Peek(Deadline deadline, Cursor cursor, PeekAction action) => Call(() =>
     {
         if (action == PeekAction.Current && cursor is { IsAtMessage: true, Position: { } position })
@@ -71,7 +73,7 @@ internal sealed class Reader : IDisposable
 
     /// <summary>Without <paramref name="work"/>, the receive is a transaction of its own.</summary>
     public Message? Receive(Deadline deadline, Cursor? cursor, SharedTransaction? work) => Call(() => cursor is null
-        ? Take(work, deadline, transaction => transaction.ReceiveAsync(queue, deadline.Left, null, closing.Token))
+        ? Take(work, deadline, transaction => ReceiveInOrderAsync(transaction, deadline))
         : TakeAtCursor(Cursor.Checked(cursor, PeekAction.Current), deadline, work));
 
     public Message? Receive(Search search, Deadline deadline, SharedTransaction? work) => Call(() => search
@@ -130,6 +132,13 @@ internal sealed class Reader : IDisposable
 
     private MessageQueueException AlreadyReceived() =>
         new(MessageQueueErrorCode.MessageAlreadyReceived, $"the message at the cursor is no longer in {queue}");
+
+    /// <summary>MSMQ has no retry delays, so no message may pass one that waits for its retry.</summary>
+    private Task<ReceivedMessage?> ReceiveInOrderAsync(HandfastTransaction transaction, Deadline deadline)
+    {
+        transaction.Work.IsInOrder = true;
+        return transaction.ReceiveAsync(queue, deadline.Left, null, closing.Token);
+    }
 
     private Message? TakeAtCursor(Cursor cursor, Deadline deadline, SharedTransaction? work)
     {

@@ -15,12 +15,25 @@ public static class Ambient
     /// It must be opened before the scope, so that its driver does not enlist, and stay open until the scope has ended.
     /// </param>
     /// <returns>The transaction that commands name. The scope ends it; the program must not.</returns>
-    public static DbTransaction Join(string resource, DbConnection connection)
+    public static DbTransaction Join(string resource, DbConnection connection) =>
+        Scope(nameof(Join), resource, connection).Join(resource, connection);
+
+    /// <summary>
+    /// Makes the scope's sends and receives commit with the transaction that a database's driver has in the scope. Call
+    /// it before the first write. Connections with the same settings may then open and close, one at a time.
+    /// </summary>
+    /// <param name="resource">The name under which the database is registered, without two-phase commit.</param>
+    /// <param name="connection">
+    /// It must be closed, and is then opened and closed again, or it must have been opened inside the scope.
+    /// </param>
+    public static void Enlist(string resource, DbConnection connection) =>
+        Scope(nameof(Enlist), resource, connection).Enlist(resource, connection);
+
+    private static ScopeEnlistment Scope(string method, string resource, DbConnection connection)
     {
         Check.NotNull(resource, nameof(resource));
         Check.NotNull(connection, nameof(connection));
-        var scope = ScopeEnlistment.Current() ?? throw new InvalidOperationException("Ambient.Join needs a "
+        return ScopeEnlistment.Current() ?? throw new InvalidOperationException($"Ambient.{method} needs a "
             + "TransactionScope; a scope outlasts an await only with TransactionScopeAsyncFlowOption.Enabled");
-        return scope.Join(resource, connection);
     }
 }

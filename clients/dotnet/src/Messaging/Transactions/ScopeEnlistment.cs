@@ -1,5 +1,7 @@
 using System.Collections.Concurrent;
 using System.Data.Common;
+using System.Diagnostics;
+using System.Diagnostics.CodeAnalysis;
 using System.Runtime.CompilerServices;
 using System.Transactions;
 
@@ -7,29 +9,48 @@ namespace Handfast.Messaging;
 
 /// <summary>Handfast's part in a <see cref="TransactionScope"/>.</summary>
 /// <remarks>
-/// It enlists once, as volatile. .NET then calls <see cref="SinglePhaseCommit"/> if it is alone, and
-/// <see cref="Prepare"/> if anything else has enlisted. No coordinator would recover that other resource after a
-/// crash, so such a scope is rolled back.
+/// It enlists as volatile, for a <see cref="Prepare"/> that precedes those of the drivers. With an
+/// <see cref="EnlistedDatabase"/>, it hands the decision to that database there. Otherwise it enlists again. .NET then
+/// calls <see cref="SinglePhaseCommit"/> if it is alone, and <see cref="Prepare"/> if anything else has enlisted. No
+/// coordinator would recover that other resource after a crash, so such a scope is rolled back.
 /// </remarks>
+[SuppressMessage("Design", "CA1001", Justification = "The end of the transaction disposes of the database.")]
 internal sealed class ScopeEnlistment : ISinglePhaseNotification
 {
+    private static readonly TimeSpan CompletedWithin = TimeSpan.FromSeconds(1);
     private static readonly ConcurrentDictionary<string, ScopeEnlistment> Open = new();
 
-    /// <summary>The scope that each connection has joined last. A timeout leaves its transaction open.</summary>
-    private static readonly ConditionalWeakTable<DbConnection, ScopeEnlistment> LastScope = new();
+    /// <summary>Mono ignores <see cref="EnlistmentOptions.EnlistDuringPrepareRequired"/>.</summary>
+    private static readonly bool HasEarlyPrepare = Type.GetType("Mono.Runtime") is null;
+
+    /// <summary>The connections that a rollback has closed, and that their next join opens again.</summary>
+    private static readonly ConditionalWeakTable<DbConnection, object> Closed = new();
+
+    /// <summary>The scope that this thread has used last. A timer's thread may still be rolling it back.</summary>
+    [ThreadStatic]
+    private static ScopeEnlistment? last;
 
     private readonly object gate = new();
+    private readonly object rollingBack = new();
     private readonly ConcurrentBag<DbConnection> connections = [];
     private readonly Dictionary<(string Resource, DbConnection Connection), DbTransaction> joined = [];
     private readonly Transaction transaction;
     private readonly string id;
     private bool isEnlisted;
+    private bool mayEnlistAgain = HasEarlyPrepare;
+    private EnlistedDatabase? database;
+
+    /// <summary>Whether <see cref="ScopeDisposals"/> reports the end of the outermost scope.</summary>
+    private volatile bool isWatched;
+
+    private bool isDisposed;
+
+    /// <summary>What is left of a rollback until that end.</summary>
+    private Action? deferred;
 
     private ScopeEnlistment(Transaction transaction, string id) => (this.transaction, this.id) = (transaction, id);
 
     public SharedTransaction Work { get; } = new(HandfastSettings.Client);
-
-    private bool IsAborted => transaction.TransactionInformation.Status == TransactionStatus.Aborted;
 
     /// <summary>The scope's level in SQL. A repeatable read of PostgreSQL and InnoDB reads a snapshot.</summary>
     private string? Isolation => transaction.IsolationLevel switch
@@ -50,7 +71,13 @@ internal sealed class ScopeEnlistment : ISinglePhaseNotification
         }
         // A scope disposes of its own object, and an inner scope does so before the transaction ends.
         var scope = Open.GetOrAdd(current.TransactionInformation.LocalIdentifier, id => new(current.Clone(), id));
-        scope.Enlist();
+        scope.EnlistOnce();
+        if (last != scope)
+        {
+            // No receive may pass the messages that the scope before returns.
+            last?.RollBackIfAborted();
+            last = scope;
+        }
         return scope;
     }
 
@@ -62,10 +89,6 @@ internal sealed class ScopeEnlistment : ISinglePhaseNotification
 
     public DbTransaction Join(string resource, DbConnection connection)
     {
-        if (LastScope.TryGetValue(connection, out var earlier) && earlier != this && earlier.IsAborted)
-        {
-            earlier.Work.Rollback();
-        }
         lock (gate)
         {
             // Each layer of a program may ask, as each could open a connection of the scope.
@@ -73,20 +96,48 @@ internal sealed class ScopeEnlistment : ISinglePhaseNotification
             {
                 return known;
             }
+            if (Closed.Remove(connection) && connection.State == System.Data.ConnectionState.Closed)
+            {
+                using var suppressed = new TransactionScope(TransactionScopeOption.Suppress);
+                connection.Open();
+            }
+            // A program that makes its own transaction the current one may have no scope.
+            isWatched |= !Work.HasEnded && Transaction.Current is not (CommittableTransaction or DependentTransaction)
+                && ScopeDisposals.Watch(id, OnDisposal);
             connections.Add(connection);
-            var work = Work.Run(joining => joining.JoinIsolatedAsync(resource, connection, Isolation));
-            LastScope.Remove(connection);
-            LastScope.Add(connection, this);
-            return joined[(resource, connection)] = work;
+            return joined[(resource, connection)] = Work.Run(
+                own => own.Work.JoinAsync(resource, connection, Isolation, isGuarded: false, CancellationToken.None));
+        }
+    }
+
+    public void Enlist(string resource, DbConnection connection)
+    {
+        if (!HasEarlyPrepare)
+        {
+            throw Errors.Unsupported("Mono cannot prepare Handfast before the driver commits; use Ambient.Join");
+        }
+        lock (gate)
+        {
+            if (!Work.HasEnded && resource.Equals(database?.Resource, StringComparison.OrdinalIgnoreCase))
+            {
+                return;
+            }
+            var enlisting = new EnlistedDatabase(resource, connection, transaction);
+            if (database is null)
+            {
+                database = enlisting;
+                // A driver may commit or roll back after this enlistment has been notified.
+                Transaction.Current!.TransactionCompleted += (_, _) => OnCompletion();
+            }
+            Work.Run(own => own.Work.OpenAsync(resource, enlisting.OpenAsync, CancellationToken.None));
         }
     }
 
     public void SinglePhaseCommit(SinglePhaseEnlistment singlePhaseEnlistment)
     {
-        Open.TryRemove(id, out _);
+        Forget();
         try
         {
-            RollBackIfDisconnected();
             Work.Commit();
         }
         catch (Exception error)
@@ -106,57 +157,170 @@ internal sealed class ScopeEnlistment : ISinglePhaseNotification
 
     public void Prepare(PreparingEnlistment preparingEnlistment)
     {
-        Open.TryRemove(id, out _);
-        Work.Rollback();
-        preparingEnlistment.ForceRollback(new MessageQueueException(
-            MessageQueueErrorCode.TransactionEnlist,
-            "another resource has enlisted in the scope, and cannot commit atomically with Handfast; open a database's "
-            + "connection before the scope and pass it to Ambient.Join, or use it in a suppressed scope"));
+        try
+        {
+            if (database is not null)
+            {
+                Work.Run(own => own.Work.PrepareAsync(_ => Task.CompletedTask, database.ProbeAsync));
+            }
+            else if (mayEnlistAgain)
+            {
+                mayEnlistAgain = false;
+                transaction.EnlistVolatile(this, EnlistmentOptions.None);
+            }
+            else
+            {
+                throw new MessageQueueException(
+                    MessageQueueErrorCode.TransactionEnlist,
+                    "another resource has enlisted in the scope, and cannot commit atomically with Handfast; pass a "
+                    + "database's connection to Ambient.Enlist before its first write, or open it before the scope and "
+                    + "pass it to Ambient.Join, or use it in a suppressed scope");
+            }
+        }
+        catch (Exception error)
+        {
+            if (database is null)
+            {
+                Forget();
+                Work.Rollback();
+            }
+            ExpectCompletion();
+            preparingEnlistment.ForceRollback(error);
+            return;
+        }
+        preparingEnlistment.Prepared();
     }
 
     public void Rollback(Enlistment enlistment)
     {
-        Open.TryRemove(id, out _);
-        var cause = CauseOfRollback();
-        if (cause is TimeoutException && !IsCalledFromScope())
+        if (database is null)
         {
-            // This is a timer's thread, and the program may be using a connection. If its transaction ended now, some
-            // drivers would commit each further command by itself. So it ends with the connection, or at its next Join.
-            Work.Abort("the TransactionScope has timed out");
-            if (connections.IsEmpty)
-            {
-                Work.Rollback();
-            }
+            RollBack();
         }
-        else if (cause is not null)
-        {
-            Work.Rollback(cause);
-        }
-        else
-        {
-            Work.Rollback();
-        }
+        Decided(enlistment);
+    }
+
+    public void Commit(Enlistment enlistment) => Decided(enlistment);
+
+    public void InDoubt(Enlistment enlistment) => Decided(enlistment);
+
+    private void Decided(Enlistment enlistment)
+    {
+        ExpectCompletion();
         enlistment.Done();
     }
 
-    // .NET calls these two only after a Prepare that has succeeded.
-    public void Commit(Enlistment enlistment) => enlistment.Done();
-
-    public void InDoubt(Enlistment enlistment) => enlistment.Done();
-
-    /// <summary>Under MSDTC a program could close its connection early. Here that has undone its rows.</summary>
-    /// <remarks>The attempt counts, because the program may have committed them itself, and would again.</remarks>
-    private void RollBackIfDisconnected()
+    /// <summary>.NET reports no completion if a driver throws, as MySqlConnector does without a connection.</summary>
+    private void ExpectCompletion()
     {
-        if (connections.Any(Sql.IsClosedByProgram))
+        if (database is not null)
         {
-            const string Text = "a connection was closed after Ambient.Join; keep it open until the scope has ended";
-            Work.Rollback(Blame.Message, Text);
-            throw new MessageQueueException(MessageQueueErrorCode.TransactionSequence, Text);
+            _ = Task.Delay(CompletedWithin).ContinueWith(_ => OnCompletion(), TaskScheduler.Default);
         }
     }
 
-    private void Enlist()
+    /// <summary>Waits until the messages have followed the enlisted database. The scope's outcome is fixed.</summary>
+    private void OnCompletion()
+    {
+        database!.Dispose();
+        if (transaction.TransactionInformation.Status != TransactionStatus.Committed)
+        {
+            RollBack();
+            return;
+        }
+        try
+        {
+            if (Forget())
+            {
+                Work.Commit();
+            }
+        }
+        catch (MessageQueueException error)
+        {
+            Trace.TraceError("Handfast: {0}", error.Message);
+        }
+    }
+
+    /// <summary>
+    /// The program may go on in a scope that has been rolled back. If a joined connection left its transaction then,
+    /// each further command would commit by itself. So it leaves it with the outermost scope, or else is closed.
+    /// </summary>
+    private void RollBack()
+    {
+        var (cause, isInside) = (CauseOfRollback(), ScopeDisposals.IsInside(id));
+        // The timer's thread has no scope.
+        var isTimeout = cause is TimeoutException && !isInside;
+        lock (rollingBack)
+        {
+            if (!Open.TryRemove(id, out _))
+            {
+                return;
+            }
+            // The scope of a dependent transaction on another thread may have been disposed of first.
+            var waits = isWatched && (isInside || !isDisposed);
+            var closes = !waits && (isInside || isTimeout);
+            var closing = closes ? connections.Where(each => new Sql(each).IsOpen).ToList() : [];
+            closing.ForEach(connection => Closed.GetValue(connection, _ => new()));
+            cause = isTimeout ? new TimeoutException("the TransactionScope has timed out") : cause;
+            if (isTimeout && !connections.IsEmpty)
+            {
+                Work.Abort(cause!.Message, closes);
+            }
+            else if (waits)
+            {
+                Work.Doom(cause ?? new TransactionAbortedException());
+            }
+            if (waits)
+            {
+                deferred = () => Finish(cause);
+                return;
+            }
+            Finish(cause);
+            closing.ForEach(connection => connection.Close());
+        }
+    }
+
+    private void Finish(Exception? cause)
+    {
+        Forget();
+        if (cause is null)
+        {
+            Work.Rollback();
+        }
+        else
+        {
+            Work.Rollback(cause);
+        }
+    }
+
+    /// <summary>Waits for a rollback that another thread has on its way, or takes it over.</summary>
+    private void RollBackIfAborted()
+    {
+        if (transaction.TransactionInformation.Status == TransactionStatus.Aborted)
+        {
+            RollBack();
+        }
+    }
+
+    /// <summary>The timer's thread must not touch the connections after this.</summary>
+    private void OnDisposal()
+    {
+        RollBackIfAborted();
+        lock (rollingBack)
+        {
+            isDisposed = true;
+            deferred?.Invoke();
+        }
+    }
+
+    /// <summary>Returns true the first time.</summary>
+    private bool Forget()
+    {
+        ScopeDisposals.Forget(id);
+        return Open.TryRemove(id, out _);
+    }
+
+    private void EnlistOnce()
     {
         lock (gate)
         {
@@ -164,7 +328,7 @@ internal sealed class ScopeEnlistment : ISinglePhaseNotification
             {
                 if (!isEnlisted)
                 {
-                    transaction.EnlistVolatile(this, EnlistmentOptions.None);
+                    transaction.EnlistVolatile(this, EnlistmentOptions.EnlistDuringPrepareRequired);
                     isEnlisted = true;
                 }
             }
@@ -174,20 +338,6 @@ internal sealed class ScopeEnlistment : ISinglePhaseNotification
                 throw new MessageQueueException(
                     MessageQueueErrorCode.TransactionSequence, "the TransactionScope has been rolled back", error);
             }
-        }
-    }
-
-    /// <summary>Tells the program's own rollback from that of the scope's timer, whose thread has no scope.</summary>
-    private bool IsCalledFromScope()
-    {
-        try
-        {
-            return Transaction.Current?.TransactionInformation.LocalIdentifier == id;
-        }
-        catch (InvalidOperationException)
-        {
-            // This thread's scope has been completed.
-            return true;
         }
     }
 

@@ -44,6 +44,8 @@ internal sealed class SharedTransaction(HandfastClient client)
         }
     }
 
+    public void Run(Func<HandfastTransaction, Task> call) => Run(own => HandfastClient.WithResultAsync(call(own)));
+
     public ReceivedMessage? Receive(
         Func<HandfastTransaction, Task<ReceivedMessage?>> receive,
         Exclusivity? exclusivity,
@@ -74,15 +76,22 @@ internal sealed class SharedTransaction(HandfastClient client)
     /// <summary>The same, with the blame that the client derives from an exception.</summary>
     public void Rollback(Exception cause) => Rollback(own => own.RollbackAsync(cause));
 
-    /// <summary>Rolls back at the server, and leaves the joined connections to a later rollback.</summary>
-    public void Abort(string reason)
+    /// <summary>Ends a waiting call, and leaves all else to a later rollback.</summary>
+    public void Doom(Exception cause)
+    {
+        hasEnded = true;
+        Blocking.Run(() => transaction?.Work.DoomAsync("the scope", cause) ?? Task.CompletedTask);
+    }
+
+    /// <inheritdoc cref="Work.AbortAsync"/>
+    public void Abort(string reason, bool disconnects)
     {
         HandfastTransaction? own;
         lock (gate)
         {
             (own, hasEnded) = (transaction, true);
         }
-        Blocking.Run(() => own?.AbortAsync(reason) ?? Task.CompletedTask);
+        Blocking.Run(() => own?.Work.AbortAsync(reason, disconnects) ?? Task.CompletedTask);
         Interlocked.Exchange(ref session, null)?.End(isSessionFree: false);
     }
 
@@ -109,9 +118,9 @@ internal sealed class SharedTransaction(HandfastClient client)
         {
             End(isCommit: false, own => Blocking.Run(() => how(own)));
         }
-        catch (RolledBackException error)
+        catch (Exception error) when (error is NotCommittedException or InvalidOperationException)
         {
-            // The program has committed at a database, and is probably on its way out with an exception of its own.
+            // A database may have committed, and the program is probably on its way out with an exception of its own.
             Trace.TraceError("Handfast: {0}", error.Message);
         }
     }

@@ -1,0 +1,102 @@
+using System.Data;
+using System.Data.Common;
+using System.Text.RegularExpressions;
+using System.Transactions;
+
+namespace Handfast.Messaging;
+
+/// <summary>
+/// A database whose driver enlists in a scope, and commits there. The driver keeps the scope's session while its
+/// connection is closed, and gives it to the next connection that is opened with the same settings.
+/// </summary>
+internal sealed class EnlistedDatabase(string resource, DbConnection connection, Transaction transaction) : IDisposable
+{
+    private const string Remedy = "open the connection inside the scope, and let its driver enlist";
+
+    /// <summary>A closed copy of the connection, which the program may dispose of before the prepare.</summary>
+    private DbConnection? spare;
+
+    public string Resource => resource;
+
+    /// <summary>Inserts the marker row in the driver's transaction.</summary>
+    public async Task OpenAsync(Enlisted enlisted)
+    {
+        if (connection.GetType().FullName == "MySqlConnector.MySqlConnection"
+            && !Regex.IsMatch(connection.ConnectionString, @"(?i)Use *XA *Transactions *= *(false|no)"))
+        {
+            throw Refuse("would prepare XA branches that nobody recovers; add UseXaTransactions=false to its settings");
+        }
+        using (new TransactionScope(TransactionScopeOption.Suppress))
+        {
+            spare = (connection as ICloneable)?.Clone() as DbConnection;
+            spare?.Close();
+        }
+        var (sql, isClosed) = (new Sql(connection), connection.State == ConnectionState.Closed);
+        if (isClosed)
+        {
+            connection.Open();
+        }
+        try
+        {
+            await RunAsync(sql, enlisted).ConfigureAwait(false);
+        }
+        catch (DbException error) when (!DatabaseError.Of(error).IsOutage)
+        {
+            throw Refuse($"is not in the scope's transaction at that database ({error.Message}); {Remedy}", error);
+        }
+        finally
+        {
+            if (isClosed)
+            {
+                connection.Close();
+            }
+        }
+    }
+
+    /// <summary>Runs a query in the scope's session, during the prepare.</summary>
+    public async Task ProbeAsync(string query)
+    {
+        if (new Sql(connection) is { IsOpen: true } own)
+        {
+            await own.ExecuteAsync(query).ConfigureAwait(false);
+        }
+        else if (spare is not null)
+        {
+            using var scope = new TransactionScope(transaction);
+            try
+            {
+                spare.Open();
+                await new Sql(spare).ExecuteAsync(query).ConfigureAwait(false);
+            }
+            finally
+            {
+                spare.Close();
+                scope.Complete();
+            }
+        }
+    }
+
+    public void Dispose() => spare?.Dispose();
+
+    private async Task RunAsync(Sql sql, Enlisted enlisted)
+    {
+        // Only at SQLite would the opening statements succeed outside of a transaction.
+        if (enlisted.Kind == "sqlite-marker" && await SqliteBranch.ReopenAsync(sql).ConfigureAwait(false))
+        {
+            await sql.ExecuteAsync("ROLLBACK").ConfigureAwait(false);
+            throw Refuse($"is not in the scope's transaction; {Remedy}, or use Ambient.Join if the driver cannot");
+        }
+        foreach (var statement in enlisted.OpeningSql)
+        {
+            await sql.ExecuteAsync(statement).ConfigureAwait(false);
+            // No connection may be free for the closing statements, so PostgreSQL's guard is removed at once.
+            if (Regex.Match(statement, @"^DECLARE (\w+) CURSOR") is { Success: true } guard)
+            {
+                await sql.ExecuteAsync($"CLOSE {guard.Groups[1]}").ConfigureAwait(false);
+            }
+        }
+    }
+
+    private JoinException Refuse(string why, Exception? cause = null) =>
+        new($"the connection given for {resource} {why}", cause: cause);
+}

@@ -1,0 +1,28 @@
+namespace Handfast;
+
+/// <summary>
+/// A database transaction that a framework begins and commits, and within which a Handfast transaction runs. The
+/// client only runs the server's statements in it. They insert the marker row first, and the server reads its fate.
+/// </summary>
+internal sealed class Enclosure(string resource)
+{
+    public string Resource => resource;
+
+    /// <summary>The commit request, which only prepares. From then on, the database decides.</summary>
+    public Call? Prepare { get; set; }
+
+    /// <summary>Whether the closing statements have run, so that the framework may commit.</summary>
+    public bool IsClosed { get; set; }
+
+    /// <summary>The blame that the prepare has found. It holds whatever error the program reports later.</summary>
+    public Verdict? Verdict { get; set; }
+
+    /// <summary>Runs statements with the program's function, in order.</summary>
+    public static async Task RunAsync(Func<string, Task> execute, List<string> statements)
+    {
+        foreach (var statement in statements)
+        {
+            await execute(statement).ConfigureAwait(false);
+        }
+    }
+}

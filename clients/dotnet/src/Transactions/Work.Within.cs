@@ -1,0 +1,131 @@
+namespace Handfast;
+
+/// <summary>The steps of a transaction that runs within an <see cref="Enclosure"/>. Any error dooms it.</summary>
+/// <remarks>The program's functions run outside of a turn, because they may call the transaction.</remarks>
+internal sealed partial class Work
+{
+    private const string Within = "the work within the database's transaction";
+
+    private Enclosure? enclosure;
+
+    public async Task<T> WithinAsync<T>(
+        string resource, Func<string, Task> execute, Func<Task<T>> body, CancellationToken token)
+    {
+        await OpenAsync(resource, enlisted => Enclosure.RunAsync(execute, enlisted.OpeningSql), token)
+            .ConfigureAwait(false);
+        var result = default(T)!;
+        await DoomOnErrorAsync(async () => result = await body().ConfigureAwait(false)).ConfigureAwait(false);
+        await PrepareAsync(execute, execute).ConfigureAwait(false);
+        return result;
+    }
+
+    /// <summary>The same as the whole transaction, whose end waits for no outcome.</summary>
+    public async Task<T> OnlyWithinAsync<T>(
+        string resource, Func<string, Task> execute, Func<Task<T>> body, CancellationToken token)
+    {
+        T result;
+        try
+        {
+            result = await WithinAsync(resource, execute, body, token).ConfigureAwait(false);
+        }
+        catch (Exception error)
+        {
+            await EndAsync(isFailure: true, steps => steps.Ahead().RollBackAsync(() => Judge(error)))
+                .ConfigureAwait(false);
+            throw;
+        }
+        await EndAsync(isFailure: false, steps => Task.FromResult(steps.Ahead())).ConfigureAwait(false);
+        return result;
+    }
+
+    /// <summary>Enlists the resource, and lets <paramref name="open"/> run the opening statements.</summary>
+    public Task OpenAsync(string resource, Func<Enlisted, Task> open, CancellationToken token) =>
+        DoomOnErrorAsync(async () =>
+        {
+            var enlisted = await InTurnAsync(stop => EncloseAsync(resource, stop), token).ConfigureAwait(false);
+            await open(enlisted).ConfigureAwait(false);
+            // A rollback during the insert may have found no marker row, and returned the messages.
+            await InTurnAsync(EnterAsync, token).ConfigureAwait(false);
+        });
+
+    /// <summary>Hands the decision to the database's transaction.</summary>
+    /// <param name="execute">Runs the closing statements.</param>
+    /// <param name="probe">Runs a query on the program's connection if the marker row is missing.</param>
+    public Task PrepareAsync(Func<string, Task> execute, Func<string, Task> probe) => DoomOnErrorAsync(async () =>
+    {
+        List<string> closing;
+        try
+        {
+            closing = await InLastTurnAsync(async () =>
+            {
+                await EnterAsync(CancellationToken.None).ConfigureAwait(false);
+                return await NewEnding().PrepareAsync(lastSends).ConfigureAwait(false);
+            }).ConfigureAwait(false);
+        }
+        catch (RefusedException error) when (error.Code == RefusalCode.MarkerAbsent)
+        {
+            throw await MarkerAbsentAsync(probe, error).ConfigureAwait(false);
+        }
+        try
+        {
+            await Enclosure.RunAsync(execute, closing).ConfigureAwait(false);
+        }
+        catch (Exception error)
+        {
+            throw await MarkerAbsentAsync(probe, error).ConfigureAwait(false);
+        }
+        await InLastTurnAsync(() =>
+        {
+            CheckUsable();
+            return Task.FromResult(enclosure!.IsClosed = true);
+        }).ConfigureAwait(false);
+    });
+
+    private async Task<Enlisted> EncloseAsync(string resource, CancellationToken stop)
+    {
+        if (!isOver && resource.Equals(enclosure?.Resource, StringComparison.OrdinalIgnoreCase))
+        {
+            const string Text = "WithinAsync was called twice on one transaction; if a framework retries its "
+                + "callback, begin the transaction inside of that callback";
+            throw new RolledBackException(Text, Id, isRetryable: true, fault?.Error);
+        }
+        (await EnterAsync(stop).ConfigureAwait(false)).Require(Session.WithinSince, "a framework's transaction");
+        var enlisted = await EnlistAtCoordinatorAsync(resource, Wire.EnlistMarker.Within, stop).ConfigureAwait(false);
+        enclosure = new(resource);
+        return enlisted;
+    }
+
+    /// <summary>If the connection still works, statements after a hidden rollback have committed alone.</summary>
+    private async Task<RolledBackException> MarkerAbsentAsync(Func<string, Task> probe, Exception cause)
+    {
+        var ended = $"the transaction at {enclosure!.Resource} has ended before Handfast could prepare";
+        try
+        {
+            await probe("SELECT 1").ConfigureAwait(false);
+        }
+        catch (Exception error)
+        {
+            // The server takes a rollback without blame as a rejection here.
+            var verdict = Verdict.Of(error, [], 0, hasCiphertext);
+            enclosure.Verdict = verdict.Blame == Blame.None ? new(Blame.Unknown, ended) : verdict;
+            return new($"{ended}: {error.Message}", Id, Verdict.IsOutage(error), error);
+        }
+        var text = $"{ended}, or has not run its statements. Later rows may be stored, so received messages are "
+            + "dead-lettered; run all statements in that transaction, and let its errors end the work";
+        enclosure.Verdict = new(Blame.Reject, text);
+        return new(text, Id, isRetryable: false, cause);
+    }
+
+    private async Task DoomOnErrorAsync(Func<Task> step)
+    {
+        try
+        {
+            await step().ConfigureAwait(false);
+        }
+        catch (Exception error)
+        {
+            await DoomAsync(Within, error).ConfigureAwait(false);
+            throw;
+        }
+    }
+}

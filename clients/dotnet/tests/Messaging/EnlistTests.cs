@@ -1,0 +1,135 @@
+using System.Data.Common;
+using System.Transactions;
+using Handfast.Tests;
+using static Handfast.Messaging.Tests.Msmq;
+
+namespace Handfast.Messaging.Tests;
+
+/// <summary>Scopes in which connections open and close, and their driver commits.</summary>
+internal static class EnlistTests
+{
+    private const MessageQueueTransactionType Automatic = MessageQueueTransactionType.Automatic;
+
+    [Test]
+    public static void ConnectionsOpenAndCloseInAScopeThatCommitsAllOrNothing()
+    {
+        foreach (var ledger in Databases())
+        {
+            var (orders, shipments) = (NewQueue("a"), NewQueue());
+            foreach (var completes in (bool[])[false, true])
+            {
+                Assert.Equal(("a", "", ""), (orders.Texts(), shipments.Texts(), Rows(ledger)));
+                Assert.Equal((0, 0), (orders.Stored().Attempts, orders.Stored().Abandoned));
+                using var scope = new TransactionScope();
+                shipments.Send(orders.Receive(Automatic).Body!, Automatic);
+                foreach (var row in (string[])["first", "second"])
+                {
+                    Enlist(ledger);
+                    Execute(ledger, $"insert into booking values ('{row}')");
+                }
+                if (completes)
+                {
+                    scope.Complete();
+                }
+            }
+            Assert.Equal(("", "a", "first second"), (orders.Texts(), shipments.Texts(), Rows(ledger)));
+        }
+    }
+
+    [Test]
+    public static void ATimeoutRollsBackTheDriversTransactionAndCounts()
+    {
+        var (orders, ledger) = (NewQueue("a"), TestDatabase.Sqlite());
+        using (new TransactionScope())
+        {
+            orders.Receive(Automatic);
+            Enlist(ledger);
+            Execute(ledger, "insert into booking values ('never')");
+            var transaction = Transaction.Current!;
+            var timer = new Thread(() => transaction.Rollback(new TimeoutException()));
+            timer.Start();
+            timer.Join();
+        }
+        Assert.Equal(("a", 1, ""), (orders.Texts(), orders.Stored().Abandoned, Rows(ledger)));
+    }
+
+    [Test]
+    public static void ADriverThatThrowsAtItsRollbackNeitherHoldsNorReordersTheMessage()
+    {
+        var (orders, ledger) = (NewQueue("a", "b"), TestDatabase.Sqlite());
+        for (var round = 0; round < 2; round++)
+        {
+            var scope = new TransactionScope();
+            Assert.Equal("a", orders.Receive(Automatic).Body);
+            using var connection = new EnlistingConnection(ledger) { FailsToRollBack = true };
+            Ambient.Enlist(ledger.Name, connection);
+            Assert.Throws<IOException>(scope.Dispose);
+        }
+        Eventually(() => orders.Texts() == "a b");
+    }
+
+    [Test(Nightly = "it needs PostgreSQL")]
+    public static void AHiddenRollbackDeadLettersAndASwallowedErrorDoesNot()
+    {
+        foreach (var isHidden in TestDatabase.Postgres is null ? [] : (bool[])[true, false])
+        {
+            var (orders, ledger, scope) = (NewQueue("a"), TestDatabase.Postgres!, new TransactionScope());
+            orders.Receive(Automatic);
+            Enlist(ledger);
+            if (isHidden)
+            {
+                Execute(ledger, "rollback");
+            }
+            else
+            {
+                Assert.Throws<DbException>(() => Execute(ledger, "select 1 / 0"));
+            }
+            scope.Complete();
+            Assert.Throws<TransactionAbortedException>(scope.Dispose);
+            Assert.Equal(isHidden ? "" : "a", orders.Texts());
+        }
+    }
+
+    [Test]
+    public static void AConnectionThatHasNotEnlistedIsRefused()
+    {
+        foreach (var ledger in Databases())
+        {
+            var orders = NewQueue("a");
+            using var connection = ledger.Open();
+            var scope = new TransactionScope();
+            orders.Receive(Automatic);
+            var error = Fails(MessageQueueErrorCode.TransactionEnlist, () => Ambient.Enlist(ledger.Name, connection));
+            Assert.Contains("open the connection inside the scope", error.Message);
+            scope.Complete();
+            Assert.Throws<TransactionAbortedException>(scope.Dispose);
+            Assert.Equal("a", orders.Texts());
+        }
+    }
+
+    /// <summary>SQLite, and at night PostgreSQL and MariaDB.</summary>
+    private static IEnumerable<TestDatabase> Databases()
+    {
+        TestDatabase?[] all = [TestDatabase.Sqlite(), TestDatabase.Postgres, TestDatabase.Mariadb];
+        foreach (var each in all.OfType<TestDatabase>())
+        {
+            yield return each;
+            Execute(each, "delete from booking");
+        }
+    }
+
+    private static string Rows(TestDatabase database) => string.Join(' ', database.Bodies());
+
+    private static void Enlist(TestDatabase ledger)
+    {
+        using var connection = new EnlistingConnection(ledger);
+        Ambient.Enlist(ledger.Name, connection);
+    }
+
+    private static void Execute(TestDatabase ledger, string sql)
+    {
+        using var connection = new EnlistingConnection(ledger);
+        connection.Open();
+        connection.Execute(sql);
+    }
+}
