@@ -152,7 +152,7 @@ class Commands:
     def enter(self, target: Server | Transaction, command: Json) -> None:
         if isinstance(target, Server):
             self.begin(target, command)
-        tx, db = self._objects[command.get("name", command["on"])], self._objects[command["connection"]]
+        tx, db = self._objects[command.get("name") or command["on"]], self._objects[command["connection"]]
         if command.get("execute") != "nothing":
             tx.execute = lambda sql: run(db, sql)
         try:
@@ -178,7 +178,11 @@ class Commands:
             raise
 
     def commit(self, tx: Transaction, command: Json) -> Json:
-        tx.post("commit")
+        try:
+            tx.post("commit")
+        except ProgramError as error:
+            error.kind = "unknown" if error.kind == "lost" else error.kind
+            raise
         return {"transaction": tx.id}
 
     def rollback(self, tx: Transaction, command: Json) -> None:

@@ -61,8 +61,9 @@ class Program:
         if self.isolation:
             yield Program(self.steps)
         for index, step in enumerate(self.steps):
-            others: list[tuple[Step, ...]] = [] if step.action not in WEIGHTS else [()]
-            others += [(step._replace(**{flag: False}),) for flag in ("swallows", "by_call") if getattr(step, flag)]
+            others: list[tuple[Step, ...]] = [()] if step.action in WEIGHTS else []
+            plainer = (step._replace(swallows=False), step._replace(by_call=False))
+            others += [(each,) for each in plainer if each != step]
             for other in others:
                 yield dataclasses.replace(self, steps=(*self.steps[:index], *other, *self.steps[index + 1 :]))
 

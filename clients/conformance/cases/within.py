@@ -183,6 +183,8 @@ def test_a_client_that_is_lost_before_the_prepare_rolls_back(
     assert job.is_held()
     db.run("rollback")
     assert job.stored() == RETURNED
+    with fails("rolled-back", retryable=True):
+        tx.commit()
 
 
 @first("postgres")
@@ -206,12 +208,12 @@ def test_a_server_that_dies_follows_the_database(
     tx = job.enter(hf) if end == "no prepare" else job.prepare(hf)
     server.kill()
     server.start()
-    server.await_resource(job.database.name)
     if end == "no prepare":
         assert tx.start("leave").error()
     else:
         assert job.is_held()
     db.run("commit" if end == "commit" else "rollback")
+    server.await_resource(job.database.name)
     error = tx.start("commit").error()
     assert (job.stored(), error and error.kind) == ((DONE, None) if end == "commit" else (RETURNED, "rolled-back"))
 
@@ -383,7 +385,7 @@ def test_a_second_within_of_a_transaction_is_refused(
 ) -> None:
     tx = job.prepare(hf)
     db.run(end, "begin")
-    with fails("rolled-back", retryable=True if end == "rollback" else None):
+    with fails("rolled-back", retryable=True) if end == "rollback" else fails("rolled-back", "refused"):
         db.enter(tx)
     db.run("rollback")
     error = tx.start("commit").error()
@@ -541,7 +543,8 @@ def test_a_commit_without_the_prepare_rolls_back(hf: Handle, job: Job, db: Frame
     assert job.stored() == RETURNED
 
 
-@first("sqlite")
+# The databases of one MariaDB server share their transactions, so there the marker row reaches the right one.
+@on("sqlite", nightly=("postgres",))
 def test_the_opening_sql_fails_at_another_database(driver: Driver, hf: Handle, databases: Databases, job: Job) -> None:
     other = Framework(driver, replace(databases(job.database.kind, 2), name=job.database.name))
     tx = job.receive(hf)
