@@ -41,6 +41,7 @@ class Commands:
         self._received: dict[str, handfast.Received] = {}
         self._errors: dict[int, BaseException] = {}
         self._in_doubt: dict[str, handfast.Unknown] = {}
+        self._bodies: dict[str, Any] = {}
         self._running: dict[int, asyncio.Task[None]] = {}
 
     async def serve(self) -> None:
@@ -77,6 +78,12 @@ class Commands:
         return {"client": "python", "capabilities": CAPABILITIES}
 
     async def reset(self, _: None, command: Json) -> None:
+        while self._bodies:
+            with contextlib.suppress(Exception):
+                await self._exit(self._bodies.popitem()[1], values.ApplicationError("reset"))
+        # A rollback would wait for the transactions that the suite has left open on its own connections.
+        for name in [name for name, each in self._objects.items() if hasattr(each, "cursor")]:
+            self._objects[name] = self._objects.pop(name)
         while self._objects:
             target = self._objects.popitem()[1]
             with contextlib.suppress(handfast.HandfastError, pymysql.Error):
@@ -222,8 +229,32 @@ class Commands:
         await self._call(tx.reject if command.get("blame") == "reject" else tx.rollback, command.get("text"))
 
     async def abandon(self, tx: Any, command: Json) -> None:
-        error = self._errors[command["command"]] if "command" in command else RuntimeError(command["text"])
-        await self._call(tx.__aexit__ if self._is_asyncio else tx.__exit__, type(error), error, error.__traceback__)
+        await self._exit(tx, self._thrown(command))
+
+    def _thrown(self, command: Json) -> BaseException:
+        return self._errors[command["command"]] if "command" in command else values.ApplicationError(command["text"])
+
+    async def _exit(self, block: Any, error: BaseException | None) -> None:
+        details = (type(error), error, error.__traceback__) if error else (None, None, None)
+        await self._call(block.__aexit__ if self._is_asyncio else block.__exit__, *details)
+
+    async def enter(self, target: Any, command: Json) -> None:
+        db = self._objects[command["connection"]]
+
+        def execute(sql: str) -> object:
+            return None if command.get("execute") == "nothing" else db.cursor().execute(sql)
+
+        block = target.within(command["resource"], execute)
+        tx = await self._call(block.__aenter__ if self._is_asyncio else block.__enter__)
+        self._bodies[command.get("name") or command["on"]] = block
+        if "name" in command:
+            self._objects[command["name"]] = tx
+
+    async def leave(self, _: Any, command: Json) -> None:
+        error = self._thrown(command) if "text" in command else None
+        await self._exit(self._bodies.pop(command["on"]), error)
+        if error:
+            raise error
 
     async def outcome(self, client: Any, command: Json) -> Json:
         return values.state(await self._call(client.outcome, command["transaction"]))
@@ -232,21 +263,28 @@ class Commands:
         return values.state(await self._call(self._in_doubt[command["on"]].ask_again))
 
     async def open(self, _: None, command: Json) -> None:
-        url = urlsplit(command["url"])
+        url, autocommit = urlsplit(command["url"]), command.get("autocommit", False)
         if url.scheme == "sqlite":
-            connection = await self._call(sqlite3.connect, url.path, check_same_thread=False)
+            level = None if autocommit else ""
+            connection = await self._call(sqlite3.connect, url.path, check_same_thread=False, isolation_level=level)
         elif url.scheme == "mysql":
             place = {"host": url.hostname, "port": url.port, "user": url.username, "database": url.path[1:]}
             # The client has a path for each setting of this flag.
             flag = pymysql.constants.CLIENT.MULTI_STATEMENTS if self._is_asyncio else 0
-            connection = await self._call(pymysql.connect, **place, client_flag=flag, ssl_disabled=True)
+            connection = await self._call(
+                pymysql.connect, **place, client_flag=flag, ssl_disabled=True, autocommit=autocommit
+            )
         else:
             kind = psycopg.AsyncConnection if self._is_asyncio else psycopg.Connection
-            connection = await self._call(kind.connect, command["url"], sslmode="disable", gssencmode="disable")
+            connection = await self._call(
+                kind.connect, command["url"], sslmode="disable", gssencmode="disable", autocommit=autocommit
+            )
         self._objects[command["name"]] = connection
 
     async def join(self, tx: Any, command: Json) -> None:
-        await self._call(tx.join, command["resource"], self._objects[command["connection"]])
+        await self._call(
+            tx.join, command["resource"], self._objects[command["connection"]], isolation=command.get("isolation")
+        )
 
     async def enlist(self, tx: Any, command: Json) -> Json:
         return {"branch": await self._call(tx.enlist, command["resource"])}
@@ -254,7 +292,13 @@ class Commands:
     async def execute(self, target: Any, command: Json) -> None:
         db = self._objects[command["connection"]] if "connection" in command else target
         sql = command["sql"] if isinstance(db, sqlite3.Connection) else command["sql"].replace("?", "%s")
-        await self._call(db.cursor().execute, sql, *([[command["value"]]] if "value" in command else []))
+        cursor = db.cursor()
+        try:
+            await self._call(cursor.execute, sql, *([[command["value"]]] if "value" in command else []))
+        finally:
+            # A stored error would keep the cursor alive, and with it SQLite's lock after the connection is closed.
+            if isinstance(cursor, sqlite3.Cursor):
+                cursor.close()
 
     async def end_connection(self, db: Any, command: Json) -> None:
         await self._call(getattr(db, command["by"]))

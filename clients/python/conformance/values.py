@@ -16,8 +16,14 @@ import handfast
 
 Json = dict[str, Any]
 
+
+class ApplicationError(Exception):
+    """What the suite makes the application throw."""
+
+
 # The first match counts.
 KINDS: list[tuple[type[BaseException] | tuple[type[BaseException], ...], str]] = [
+    (ApplicationError, "application"),
     (handfast.Refused, "refused"),
     (handfast.Unreachable, "unreachable"),
     (handfast.RequestError, "lost"),
@@ -88,6 +94,8 @@ def describe(received: handfast.Received) -> Json:
         **{
             name: getattr(received, name) for name in ("acknowledgment_class", "class_number", "topic", "encrypted_for")
         },
+        "deliveries": received.deliveries,
+        "redelivered": received.redelivered,
         "body": b64encode(received.body).decode(),
         "correlation_id": b64encode(received.correlation_id).decode(),
         "response_queue": received.response_queue or None,

@@ -1,12 +1,14 @@
 from __future__ import annotations
 
 import asyncio
+import inspect
 import sqlite3
 from contextlib import closing
+from typing import Callable
 
 import psycopg
 import pytest
-from conftest import Database, Databases
+from conftest import Database, Databases, counts
 from private_servers import Handfast
 
 import handfast
@@ -88,3 +90,18 @@ def test_a_receive_that_is_given_up_loses_no_message(server: Handfast, queue: st
                 assert (order.text, order.attempts, order.abandoned) == ("order", 0, 0)
 
     asyncio.run(main())
+
+
+@pytest.mark.filterwarnings("ignore:coroutine .* was never awaited")
+def test_a_call_without_await_rolls_back(server: Handfast, hf: handfast.Handfast, queue: str) -> None:
+    async def main(forget: Callable[[handfast.AsyncTransaction], object]) -> None:
+        async with handfast.AsyncHandfast(server.url) as client, client.transaction() as tx:
+            assert inspect.iscoroutinefunction(tx.send)
+            await tx.receive(queue)
+            forget(tx)
+
+    for forget in (lambda tx: tx.send(queue, "never"), lambda tx: tx.reject("no id")):
+        hf.send(queue, "order")
+        with pytest.raises(handfast.RolledBack, match=r"tx\.(send|reject)\(\) failed: it was never awaited"):
+            asyncio.run(main(forget))
+        assert counts(hf, queue) == (0, 1)

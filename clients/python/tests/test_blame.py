@@ -12,6 +12,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from typing import Any, Callable
+from unittest import mock
 
 import asyncpg
 import MySQLdb
@@ -27,6 +28,8 @@ from private_servers import Handfast, free_port
 from server_fixtures import Proxies
 
 import handfast
+from handfast import _wire as wire
+from handfast._session import Session
 
 pytestmark = pytest.mark.usefixtures("no_retry_delay")
 
@@ -230,27 +233,26 @@ def test_a_deadlock_at_mariadb_is_no_commit_of_the_program(
     assert counts(hf, queue) == (0, int(is_caught))
 
 
-@pytest.mark.parametrize("statement", ["start transaction", "create or replace table other (body text)"])
-def test_an_implicit_commit_after_a_caught_error_is_no_deadlock(
+@pytest.mark.parametrize("statement", ["start transaction", "set autocommit = 1", "create view other as select 1"])
+def test_mariadb_refuses_an_implicit_commit(
     hf: handfast.Handfast, queue: str, databases: Databases, statement: str
 ) -> None:
     database = databases("mariadb")
 
     def work(tx: handfast.Transaction) -> None:
         tx.join(database.name, db)
-        db.cursor().execute(database.insert, ["once"])
+        db.cursor().execute(database.insert, ["never"])
         with contextlib.suppress(pymysql.Error):
             db.cursor().execute(database.insert, ["bad"])
-        with contextlib.suppress(pymysql.Error):  # The session is read-only after the commit.
-            db.cursor().execute(statement)
+        db.cursor().execute(statement)
 
     with closing(database.connect()) as db:
-        assert isinstance(fail(hf, queue, work), handfast.EndedByProgram)
-    assert database.has(["once"])
-    assert hf.peek(queue) == []
+        error = fail(hf, queue, work)
+    assert (type(error), "within" in str(error)) == (handfast.EndedByProgram, True)
+    assert (database.bodies(), counts(hf, queue)) == ([], (0, 1))
 
 
-def test_a_rollback_between_the_marker_row_and_the_commit_loses_no_message(
+def test_a_rollback_between_the_check_and_the_commit_loses_no_message(
     hf: handfast.Handfast, queue: str, databases: Databases
 ) -> None:
     database = databases("sqlite")
@@ -258,17 +260,17 @@ def test_a_rollback_between_the_marker_row_and_the_commit_loses_no_message(
     class Shared(sqlite3.Connection):
         """Stands for another task that runs while the commit waits for the server."""
 
-        is_marked = False
+        is_checked = False
 
         def cursor(self, *args: Any) -> Any:
-            if self.is_marked:
-                self.is_marked = False
+            if self.is_checked:
+                self.is_checked = False
                 self.rollback()
                 self.execute("begin")
             return super().cursor(*args)
 
     def trace(sql: str) -> None:
-        db.is_marked |= sql.startswith("INSERT INTO handfast_outcome")
+        db.is_checked |= sql.startswith("RELEASE")
 
     def work(tx: handfast.Transaction) -> None:
         tx.join(database.name, db)
@@ -321,16 +323,30 @@ def test_a_refusal_counts_if_pymysql_is_installed_as_mysqldb(
 
 
 def commit_implicitly(database: Database, db: Any) -> None:
-    if database.kind == "sqlite":
-        db.executescript("select 1")
-    else:
-        db.cursor().execute("create or replace table other (body text)" if database.is_mariadb else "commit")
+    db.executescript("select 1") if database.kind == "sqlite" else db.cursor().execute("commit")
 
 
-@pytest.mark.parametrize("then", ["implicitly", "roll back", "join again"])
+@pytest.fixture
+def without_xa(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Makes MariaDB join as MySQL and Galera do, which cannot refuse a commit."""
+    monkeypatch.setattr("handfast._mysql.MysqlBranch._is_galera", mock.AsyncMock(return_value=True))
+
+
+@pytest.mark.usefixtures("without_xa")
+@pytest.mark.parametrize(
+    ("then", "version"), [("implicitly", 14), ("roll back", 14), ("join again", 14), ("roll back", 13)]
+)
 def test_a_commit_of_the_program_dead_letters_the_message(
-    hf: handfast.Handfast, queue: str, dead_letters: str, database: Database, then: str
+    server: Handfast,
+    monkeypatch: pytest.MonkeyPatch,
+    queue: str,
+    dead_letters: str,
+    database: Database,
+    then: str,
+    version: int,
 ) -> None:
+    monkeypatch.setattr("handfast._session.VERSION", version)
+    hf = handfast.Handfast(server.url)
     db, other = database.connect(), hf.transaction()
 
     def work(tx: handfast.Transaction) -> None:
@@ -357,10 +373,14 @@ def test_a_commit_of_the_program_dead_letters_the_message(
     assert database.has(["once", "other"])
     db.close()
     dead = hf.receive(dead_letters, wait=30).dead_letter
+    hf.close()
     assert dead
-    assert dead.error == str(error)
+    # The server gives its own reason if it has found an early marker stored.
+    is_checked = version == 14 and (database.is_mariadb or database.kind == "sqlite")
+    assert "committed" in dead.error if is_checked else dead.error == str(error)
 
 
+@pytest.mark.usefixtures("without_xa")
 def test_a_rollback_of_the_program_is_no_commit(hf: handfast.Handfast, queue: str, database: Database) -> None:
     def work(tx: handfast.Transaction) -> None:
         tx.join(database.name, db)
@@ -374,6 +394,80 @@ def test_a_rollback_of_the_program_is_no_commit(hf: handfast.Handfast, queue: st
         assert isinstance(fail(hf, queue, work), KeyboardInterrupt)
         assert counts(hf, queue) == (0, 0)
     assert database.has([])
+
+
+@pytest.mark.parametrize("habit", ["two blocks", "rollback, then commit", "reset session"])
+def test_a_commit_that_the_witness_misses_dead_letters_the_message(
+    hf: handfast.Handfast, queue: str, dead_letters: str, databases: Databases, habit: str
+) -> None:
+    database = databases("postgres")
+
+    def work(tx: handfast.Transaction) -> None:
+        tx.join(database.name, db)
+        if habit == "rollback, then commit":
+            db.rollback()
+        db.execute(database.insert, ["once"])
+        db.commit()
+        if habit == "two blocks":
+            db.close()
+            db.execute("select 1")
+        elif habit == "reset session":  # Behind a pooler, the next statement gets another session.
+            db.execute("reset all")
+            db.commit()
+            raise KeyError
+
+    with closing(database.connect()) as db:
+        assert isinstance(fail(hf, queue, work), handfast.EndedByProgram)
+    assert (database.bodies(), hf.receive(dead_letters, wait=30).text) == (["once"], "order")
+
+
+@pytest.mark.parametrize("kind", ["psycopg2", "mariadb"])
+def test_a_lost_connection_that_the_program_closes_counts_nothing(
+    hf: handfast.Handfast, queue: str, databases: Databases, proxies: Proxies, kind: Kind
+) -> None:
+    database = databases(kind)
+    proxy = proxies(database.port)
+
+    def work(tx: handfast.Transaction) -> None:
+        with closing(database.connect(proxy.port)) as db:
+            tx.join(database.name, db)
+            proxy.lose_request = b"select"
+            db.cursor().execute("select 1")
+
+    assert isinstance(fail(hf, queue, work), (psycopg2.OperationalError, pymysql.OperationalError))
+    assert counts(hf, queue) == (0, 0)
+
+
+@pytest.mark.parametrize("kind", ["postgres", "psycopg2", "psycopg2-two-phase"])
+def test_an_isolation_level_guards_against_a_commit(
+    hf: handfast.Handfast, queue: str, databases: Databases, kind: Kind
+) -> None:
+    database = databases(kind)
+
+    def work(tx: handfast.Transaction) -> None:
+        tx.join(database.name, db, isolation="repeatable read")
+        db.cursor().execute("insert into booking values (current_setting('transaction_isolation'))")
+
+    with closing(database.connect()) as db:
+        error = fail(hf, queue, lambda tx: (work(tx), db.commit()))  # type: ignore[func-returns-value]
+        assert (type(error), "within" in str(error)) == (handfast.EndedByProgram, True)
+        assert (database.bodies(), counts(hf, queue)) == ([], (1, 0))
+        with hf.transaction() as tx:
+            work(tx)
+    assert database.has(["repeatable read"])
+
+
+def test_an_older_server_is_not_told_of_an_outage(
+    server: Handfast, queue: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for version, expected in ((13, None), (14, wire.Blame(wire.Blame.OUTAGE, "psycopg.OperationalError: down"))):
+        monkeypatch.setattr("handfast._session.VERSION", version)
+        with (
+            handfast.Handfast(server.url) as hf,
+            mock.patch.object(Session, "start", autospec=True, side_effect=Session.start) as start,
+        ):
+            fail(hf, queue, raising(psycopg.OperationalError("down")))
+        assert start.call_args.args[1].blame == expected
 
 
 def test_the_first_receive_waits_longer_than_the_transaction_may_last(hf: handfast.Handfast, queue: str) -> None:

@@ -173,6 +173,23 @@ def test_an_enclosing_block_goes_on_after_a_failed_one(
     assert (shop.bodies(), left(hf, queue)) == (["before", "later"], ["sent"])
 
 
+@pytest.mark.parametrize("kind", ["mysqlclient", "sqlite"])
+def test_a_hidden_rollback_of_the_enclosing_block_sends_nothing(
+    hf: handfast.Handfast, queue: str, databases: Databases, kind: Kind
+) -> None:
+    shop = databases(kind)
+    with configured(shop):
+        with pytest.raises(handfast.JoinError, match="has rolled back"), transaction.atomic():
+            with handfast.django.atomic(shop.name, client=hf) as tx:
+                book("never")
+                tx.send(queue, "never")
+            db.connection.connection.rollback()  # As a deadlock does.
+        with transaction.atomic(), handfast.django.atomic(shop.name, client=hf) as tx:
+            book("order")
+            tx.send(queue, "sent")
+    assert (shop.bodies(), left(hf, queue)) == (["order"], ["sent"])
+
+
 def test_a_view_writes_and_sends_under_atomic_requests(
     hf: handfast.Handfast, queue: str, shop: Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:

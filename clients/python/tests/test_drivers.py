@@ -12,6 +12,7 @@ from typing import Any, Callable
 import asyncpg
 import MySQLdb
 import MySQLdb.cursors
+import psycopg
 import psycopg2.extras
 import pytest
 from conftest import Database, Databases, Kind, counts, left
@@ -90,7 +91,6 @@ def test_failures_with_asyncpg_are_counted(server: Handfast, hf: handfast.Handfa
     cases: list[tuple[Handler, type[Exception], tuple[int, int]]] = [
         (lambda _, db: db.execute(INSERT, "bad"), asyncpg.CheckViolationError, (1, 0)),
         (lambda _, db: db.execute(INSERT, 7), asyncpg.DataError, (1, 0)),
-        (lambda _, db: db.execute("rollback"), handfast.EndedByProgram, (1, 0)),
         (swallow, handfast.RolledBack, (0, 1)),
         (lambda _, db: db.close(), handfast.RolledBack, (0, 1)),
     ]
@@ -100,10 +100,11 @@ def test_failures_with_asyncpg_are_counted(server: Handfast, hf: handfast.Handfa
     assert shop.has([])
 
 
-def test_a_commit_of_the_program_is_noticed_with_asyncpg(
-    server: Handfast, hf: handfast.Handfast, queue: str, dead_letters: str, shop: Database
+@pytest.mark.parametrize("end", ["commit", "rollback"])
+def test_an_end_by_the_program_is_noticed_with_asyncpg(
+    server: Handfast, hf: handfast.Handfast, queue: str, dead_letters: str, shop: Database, end: str
 ) -> None:
-    assert isinstance(handle(server, queue, shop, lambda _, db: db.execute("commit")), handfast.EndedByProgram)
+    assert isinstance(handle(server, queue, shop, lambda _, db: db.execute(end)), handfast.EndedByProgram)
     assert hf.receive(dead_letters, wait=30).text == "order"
 
 
@@ -217,6 +218,47 @@ def test_psycopg2_keeps_its_settings(hf: handfast.Handfast, databases: Databases
     assert shop.has(["serializable"])
 
 
+def test_a_rollback_drops_the_prepared_statements_of_psycopg(hf: handfast.Handfast, databases: Databases) -> None:
+    shop = databases("postgres")
+
+    def read() -> None:
+        with hf.transaction() as tx:
+            tx.join(shop.name, db)
+            db.execute("select body from booking", prepare=True)
+
+    with closing(shop.connect()) as db:
+        read()
+        shop.run("alter table booking alter body type text")
+        with pytest.raises(psycopg.errors.FeatureNotSupported, match="cached plan"):
+            read()
+        read()
+
+
+def test_the_rest_of_a_failed_gather_leaves_no_row(server: Handfast, databases: Databases) -> None:
+    shop = databases("postgres")
+
+    async def main(count: int) -> None:
+        db = await psycopg.AsyncConnection.connect(shop.url(), autocommit=True)
+
+        async def fail() -> None:
+            await db.execute("select 1")
+            raise KeyError
+
+        async with handfast.AsyncHandfast(server.url) as hf:
+            with pytest.raises(KeyError):
+                async with hf.transaction() as tx:
+                    await tx.join(shop.name, db)
+                    works = [fail(), *(db.execute(shop.insert, ["never"]) for _ in range(count))]
+                    tasks = [asyncio.ensure_future(work) for work in works]
+                    await asyncio.gather(*tasks)
+        await asyncio.gather(*tasks, return_exceptions=True)
+        await db.close()
+
+    for count in (1, 5, 20):
+        asyncio.run(main(count))
+    assert shop.bodies() == []
+
+
 def test_unread_rows_of_mysqlclient_count(hf: handfast.Handfast, queue: str, databases: Databases) -> None:
     shop = databases("mysqlclient")
     hf.send(queue, "order")
@@ -230,7 +272,7 @@ def test_unread_rows_of_mysqlclient_count(hf: handfast.Handfast, queue: str, dat
 
 
 def test_an_error_of_the_mysql_client_library_leaves_the_commit_uncertain() -> None:
-    assert judge(Run(0, [], MySQLdb.OperationalError(2026, "TLS/SSL error: unexpected eof"))) == "uncertain"
+    assert judge(Run(0, [], MySQLdb.OperationalError(2026, "TLS/SSL error: unexpected eof")), 2) == "uncertain"
 
 
 def test_the_registered_user_is_read_from_the_address() -> None:

@@ -35,11 +35,10 @@ def test_the_database_is_lost_while_it_commits(
     proxy = proxies(database.port)
 
     def arm() -> None:
-        commit = b"COMMIT AND" if database.is_mariadb else b"COMMIT"
         if is_answer:
-            proxy.lose_answer_to = commit
+            proxy.lose_answer_to = b"COMMIT"
         else:
-            proxy.lose_request = commit
+            proxy.lose_request = b"COMMIT"
 
     if is_answer:
         book(hf, queue, database, proxy.port, arm)

@@ -27,7 +27,7 @@ def test_a_transaction_over_http_enlists(server: Handfast, stock: Stock, queue: 
     assert [each["kind"] for each in server.resources() if each["name"] == "stock"] == ["participant"]
     tx = "/v1/transactions/" + json.loads(server.request("POST", "/v1/transactions"))["gtrid"]
     for query, text in [
-        ("", "specify the participant"),
+        ("", "specify the resource"),
         ("?resource=A", "resource name"),
         ("?resource=b", "NOT_FOUND"),
     ]:

@@ -60,12 +60,13 @@ def run_example(server: Handfast, heading: str) -> str:
     pytest.fail(f"{heading} has no program")
 
 
-def test_the_first_program_and_the_batch_worker_run_as_they_stand(own_server: Handfast) -> None:
+def test_the_first_program_and_those_that_use_its_database_run_as_they_stand(own_server: Handfast) -> None:
     assert run_example(own_server, "A first program") == 'done: {"id": 1, "amount": 9.90}\n'
     assert own_server.run("receive", "shipments", "--output", "text").strip().endswith("ship it")
     assert run_example(own_server, "Batches") == "booked 100\nbooked 100\nbooked 50\n"
     with closing(sqlite3.connect(own_server.path / "shop.db")) as db:
         assert db.execute("select count(distinct body) from booking").fetchall() == [(251,)]
+    assert run_example(own_server, "Frameworks") == "lamp committed\n"
 
 
 def test_the_workers_on_a_keyed_queue_run_as_they_stand(own_server: Handfast) -> None:

@@ -33,12 +33,12 @@ JOINING = Joining(Blocking(), wire.Resource("ledger", "sqlite-marker"), f"{0:032
     ],
 )
 def test_the_number_of_answers_tells_how_a_commit_ended(answered: int, number: int, verdict: str) -> None:
-    assert judge(Run(answered, [], pymysql.err.OperationalError(number, ""))) == verdict
+    assert judge(Run(answered, [], pymysql.err.OperationalError(number, "")), 4) == verdict
 
 
 def test_all_answers_without_an_error_are_a_commit() -> None:
-    assert [judge(Run(answered, [], None)) for answered in (4, 3)] == ["committed", "uncertain"]
-    assert judge(Run(0, [], pymysql.err.InterfaceError(0, ""))) == "uncertain"
+    assert [judge(Run(answered, [], None), 4) for answered in (4, 3)] == ["committed", "uncertain"]
+    assert judge(Run(0, [], pymysql.err.InterfaceError(0, "")), 4) == "uncertain"
 
 
 def test_postgres_blames_the_message_for_its_own_faults_only() -> None:

@@ -311,6 +311,9 @@ def test_asyncio(
                 await session.commit()
             async with engine.connect() as connection:
                 await handle(client, connection, lambda sync: sync.execute(insert(Booking).values(body="core")))
+                async with client.transaction() as tx:
+                    await tx.join(shop.name, connection, isolation="serializable")
+                    assert await connection.scalar(text("show transaction_isolation")) == "serializable"
             with pytest.raises(handfast.JoinError, match="blocks; use Handfast"):
                 await handle(client, Session(), print)
 

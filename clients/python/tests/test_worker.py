@@ -14,10 +14,12 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
+from urllib.parse import urlsplit
 
 import psycopg
+import psycopg_pool
 import pytest
-from conftest import Databases, left, new_queue
+from conftest import Database, Databases, left, new_queue
 from private_servers import Handfast
 from proxy import REPORT_OUTCOME
 from server_fixtures import Proxies
@@ -168,7 +170,7 @@ def test_an_outage_is_waited_out_and_counts_against_no_message(
     assert caplog.text.count("trying again in") == 3
 
 
-def test_a_report_that_is_lost_after_the_commit_repeats_no_message(
+def test_a_report_that_is_lost_after_the_commit_repeats_and_reorders_no_message(
     server: Handfast, hf: handfast.Handfast, databases: Databases, proxies: Proxies
 ) -> None:
     database, orders, shipments, proxy = databases("postgres"), new_queue(hf), new_queue(hf), proxies(server.port)
@@ -183,7 +185,24 @@ def test_a_report_that_is_lost_after_the_commit_repeats_no_message(
     hf.send_many(orders, bodies)
     with running(worker):
         eventually(lambda: hf.queue(orders).messages == 0)
-    assert database.bodies() == sorted(left(hf, shipments)) == bodies
+    assert database.bodies() == left(hf, shipments) == bodies
+
+
+def test_a_pool_gets_back_the_connections_that_the_worker_replaces(
+    server: Handfast, hf: handfast.Handfast, databases: Databases
+) -> None:
+    shop, worker = databases("postgres"), Worker(server.url)
+    orders = new_queue(hf, dead_letter=new_queue(hf), max_attempts=1)
+    hf.send_many(orders, ["bad", "bad", "good"])
+    with psycopg_pool.ConnectionPool(shop.url(), min_size=1, timeout=5, open=True) as pool:
+
+        @worker.handler(orders, join={shop.name: pool.getconn}, isolation="serializable")
+        def book(tx: Transaction, order: Received, db: psycopg.Connection[Any]) -> None:
+            db.execute(shop.insert, [order.text])
+            db.execute("insert into booking values (current_setting('transaction_isolation'))")
+
+        worker.run(until_empty=True)
+    assert shop.bodies() == ["good", "serializable"]
 
 
 def test_a_worker_outlasts_a_restart_of_the_server(own_server: Handfast, caplog: pytest.LogCaptureFixture) -> None:
@@ -252,6 +271,7 @@ def test_a_wrong_registration_is_named() -> None:
             ("concurrency must be from 1", lambda: worker.handler("q", concurrency=0)(handle)),
             ("batch must be a whole number", lambda: worker.handler("q", batch=True)(handle)),
             ("timeout must be more", lambda: worker.handler("q", timeout=0)(handle)),
+            ("isolation applies to", lambda: worker.handler("q", isolation="serializable")(handle)),
             ("join must be a dict", lambda: worker.handler("q", join="ledger")(handle)),
             ("function that opens", lambda: worker.handler("q", join={"ledger": db})(handle)),
             (r"\(tx, message, ledger\)", lambda: worker.handler("q", join={"ledger": lambda: db})(handle)),
@@ -346,34 +366,34 @@ def test_a_worker_enlists_its_database_once_unless_another_one_joins(
 
 @pytest.mark.parametrize("second", ["good", "bad"])
 def test_work_at_a_database_that_is_no_longer_registered_neither_commits_nor_counts(
-    server: Handfast, hf: handfast.Handfast, tmp_path: Path, second: str
+    server: Handfast, hf: handfast.Handfast, postgres: str, second: str
 ) -> None:
-    old, new, name = tmp_path / "old.db", tmp_path / "new.db", new_queue(hf)
-    orders, worker, paths, seen = new_queue(hf), Worker(server.url), [old], []
-    for path, column in ((old, "body check (body <> 'bad')"), (new, "body")):
-        with contextlib.closing(sqlite3.connect(path)) as db:
-            db.execute(f"create table booking ({column})")
+    name, port = new_queue(hf), urlsplit(postgres).port or 0
+    old, new = (Database(name, "postgres", port, f"{age}_{second}") for age in ("old", "new"))
+    orders, worker, used, seen = new_queue(hf), Worker(server.url), [old], []
+    with psycopg.connect(postgres, autocommit=True) as admin:
+        for each, column in ((old, "body text check (body <> 'bad')"), (new, "body text")):
+            admin.execute(f"create database {each.address}")
+            each.run(f"create table booking ({column})")
 
-    @worker.handler(orders, join={name: lambda: sqlite3.connect(paths[-1])})
-    def book(tx: Transaction, order: Received, db: sqlite3.Connection) -> None:
+    @worker.handler(orders, join={name: lambda: used[-1].connect()})
+    def book(tx: Transaction, order: Received, db: psycopg.Connection[Any]) -> None:
         seen.append((order.text, order.attempts, order.abandoned))
-        db.execute("insert into booking values (?)", [order.text])
+        db.execute(old.insert, [order.text])
 
     def is_removed() -> bool:
         with contextlib.suppress(AssertionError):  # The server may still be deleting the marker row.
             server.run("resource", "remove", name)
         return all(each["name"] != name for each in server.resources())
 
-    server.add(name, "--sqlite", str(old))
+    server.add(name, "--database", old.url())
     hf.send(orders, "first")
     with running(worker):
         eventually(lambda: hf.queue(orders).messages == 0)
         eventually(is_removed)
-        server.add(name, "--sqlite", str(new))
-        paths.append(new)
+        server.add(name, "--database", new.url())
+        used.append(new)
         hf.send(orders, second)
         eventually(lambda: hf.queue(orders).messages == 0)
     assert seen == [("first", 0, 0), (second, 0, 0), (second, 0, 0)]
-    for path, body in ((old, "first"), (new, second)):
-        with contextlib.closing(sqlite3.connect(path)) as db:
-            assert db.execute("select body from booking").fetchall() == [(body,)]
+    assert (old.bodies(), new.bodies()) == (["first"], [second])

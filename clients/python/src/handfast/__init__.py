@@ -5,7 +5,7 @@ import handfast, psycopg
 hf = handfast.connect()
 with psycopg.connect("dbname=shop") as db, hf.transaction() as tx:
     order = tx.receive("orders", wait=5)
-    tx.join("ledger", db)
+    tx.join("ledger", db, isolation="read committed")
     db.execute("insert into orders(body) values (%s)", [order.text])
     tx.send("shipments", "ship it")
 """

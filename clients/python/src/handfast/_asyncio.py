@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Coroutine, Iterable
+import contextlib
+from collections.abc import AsyncIterator, Coroutine, Iterable
+from contextlib import AbstractAsyncContextManager
 from datetime import datetime, timedelta
 from types import TracebackType
 from typing import TYPE_CHECKING, Any
@@ -17,16 +19,18 @@ from ._administration import AsyncAdministration
 from ._arguments import as_text
 from ._blame import blame
 from ._blocking import server_url
+from ._branch import Isolation
 from ._dependent import DependentWork
 from ._ending import ask_outcome
 from ._io import Asyncio, clean_up
 from ._lease import Lease
-from ._operations import AsyncQueueOperations, AsyncQueuesBranch
+from ._operations import AsyncQueueOperations, AsyncQueuesBranch, noted
 from ._producer import AsyncProducer, ProducerStream
 from ._requests import WAIT, Request
 from ._sends import Outgoing
 from ._session import Server
 from ._temporary import AsyncTemporaryQueue
+from ._within import Execute
 from ._work import TIMEOUT, Work
 from .errors import Outcome
 from .keypairs import EncryptTo, PublicKey, Sign
@@ -49,6 +53,12 @@ class AsyncHandfast(AsyncAdministration):
     def transaction(self, timeout: float = TIMEOUT) -> AsyncTransaction:
         """Creates a transaction for an `async with` block. The server rolls it back after `timeout` seconds."""
         return AsyncTransaction(Work(self._server, timeout))
+
+    @contextlib.asynccontextmanager
+    async def within(self, name: str, execute: Execute, *, timeout: float = TIMEOUT) -> AsyncIterator[AsyncTransaction]:
+        """The asyncio version of `Handfast.within`. What `execute` returns is awaited."""
+        async with self.transaction(timeout) as tx, tx._within(name, execute, ends_with_it=True):
+            yield tx
 
     def join_transaction(self, token: str) -> AsyncDependent:
         """Joins another process's transaction in an `async with` block, with a token from its `export()`.
@@ -235,14 +245,29 @@ class AsyncTransaction(AsyncQueueOperations):
         """Returns the queues of the queue manager that is registered as the service `name`. It joins on first use."""
         return AsyncQueuesBranch(self._work, name)
 
-    async def join(self, name: str, connection: Connection) -> None:
+    @noted
+    async def join(self, name: str, connection: Connection, *, isolation: Isolation | None = None) -> None:
         """Adds the registered database `name` to the transaction, using your own connection to that database.
 
         It may also be an `AsyncSession` or `AsyncConnection` of SQLAlchemy.
         Use it as usual afterwards, but do not call its `commit()` or `rollback()`.
-        """
-        await self._work.join(name, connection)
 
+        `isolation` sets the level of the database's transaction. PostgreSQL then also refuses any other commit.
+        """
+        await self._work.join(name, connection, isolation)
+
+    def within(self, name: str, execute: Execute) -> AbstractAsyncContextManager[None]:
+        """The asyncio version of `Transaction.within`. What `execute` returns is awaited."""
+        return self._within(name, execute, ends_with_it=False)
+
+    @contextlib.asynccontextmanager
+    async def _within(self, name: str, execute: Execute, *, ends_with_it: bool) -> AsyncIterator[None]:
+        with self._work.around_within(ends_with_it=ends_with_it):
+            await self._work.enter_within(name, execute)
+            yield
+            await self._work.leave_within(execute)
+
+    @noted
     async def enlist(self, name: str) -> str:
         """Adds the service that is registered as the participant `name`, and returns the name of its branch.
 
@@ -250,6 +275,7 @@ class AsyncTransaction(AsyncQueueOperations):
         """
         return await self._work.enlist(name)
 
+    @noted
     async def send_with_commit(
         self,
         queue: str,
@@ -281,6 +307,7 @@ class AsyncTransaction(AsyncQueueOperations):
         """Commits without waiting for the block to exit. Raises `NotCommitted` unless the commit is confirmed."""
         await self._to_its_end(self._work.commit())
 
+    @noted
     async def rollback(self, error: str | None = None) -> None:
         """Rolls back without waiting for the block to exit, and without raising an exception.
 
@@ -289,6 +316,7 @@ class AsyncTransaction(AsyncQueueOperations):
         """
         await self._to_its_end(self._work.roll_back(blame(error)))
 
+    @noted
     async def reject(self, error: str) -> None:
         """Rolls back and immediately dead-letters the received messages. Use it if they can never be processed.
 

@@ -1,7 +1,8 @@
 """Decides whether a rollback counts against the received messages (P22, P103).
 
-- If a joined database rejected their values, it counts in `attempts`.
-- An interrupt, or an outage of a database or the server, is not counted.
+- If a database of the transaction rejected their values, it counts in `attempts`.
+- An interrupt is not counted.
+- An outage of a database or the server is reported as such. The server counts it only if other messages succeed.
 - Any other exception has an unknown cause and counts in `abandoned`.
 - A failure of a batch names no message, so it never counts in `attempts`.
 
@@ -51,6 +52,10 @@ MYSQL_SESSION_LIMITS = (1153, 4031)
 MYSQL_LOGIN = (1044, 1049, 1130, 1698, 1862, 3118, 4151)
 MYSQL_CLIENT = (*range(2000, 2014), 2026, 2055)
 
+# MariaDB refuses a statement that would end an XA transaction, and any write after a deadlock in one.
+MYSQL_XA_STATE = 1399
+MYSQL_DEADLOCK, MYSQL_GONE_AWAY, MYSQL_LOST = 1213, 2006, 2013
+
 # Maps SQLite error messages to result codes, which Python exposes only from 3.11 on.
 SQLITE_CODES = {
     "database is locked": 5,
@@ -72,6 +77,15 @@ def blame(error: object, kind: int = wire.Blame.MESSAGE) -> wire.Blame:
     return wire.Blame(kind, str(error).encode(errors="backslashreplace")[:ERROR_BYTES_MAX].decode(errors="ignore"))
 
 
+def is_counted(told: wire.Blame) -> bool:
+    """Whether the blame counts against the messages whatever becomes of others."""
+    return told.kind not in (wire.Blame.NONE, wire.Blame.OUTAGE)
+
+
+def blame_for_request(error: RequestError) -> wire.Blame:
+    return blame(error, wire.Blame.OUTAGE if is_outage(error) else wire.Blame.UNKNOWN)
+
+
 def of_batch(told: wire.Blame) -> wire.Blame:
     """The blame for a batch, in which most messages may be good.
 
@@ -90,17 +104,20 @@ def blame_for(
     received_bytes: int,
     *,
     hides_text: bool,
+    is_within: bool,
 ) -> wire.Blame:
     """The blame for the exception that ended a transaction, whose `branches` have been rolled back.
 
     `outer`: the exception that was being handled when the transaction began. Python links it to every later one.
     `hides_text`: a received message was encrypted, so the exception's text must not reach the server (S24).
+    `is_within`: one of the transaction's databases has no branch, because the application owns its transaction.
     """
     if not isinstance(error, Exception) or isinstance(error, concurrent.futures.CancelledError):
         return wire.Blame()
     found = causes(error, outer)
     for cause in found:
-        if any(branch.blames(cause) for branch in branches if not branch.is_lost):
+        is_blamed = any(branch.blames(cause) for branch in branches if not branch.is_lost)
+        if is_blamed or (is_within and _is_data_error(cause)):
             return blame(_without_text(cause) if hides_text else cause)
     # SQLAlchemy closes a lost connection before its branch can notice.
     is_invalidated = any(getattr(cause, "connection_invalidated", False) for cause in found)
@@ -108,13 +125,35 @@ def blame_for(
     is_down = any(map(is_outage, found)) or bool(lost)
     # MariaDB drops the connection at a statement that is too large. Escaping can double the size of a value.
     is_too_large = any(2 * received_bytes > branch.statement_bytes_max for branch in lost)
+    text = _without_text(error) if hides_text else "".join(traceback.format_exception_only(type(error), error))
     if is_down and not is_too_large and not any(map(_is_session_limit, found)):
-        return wire.Blame()
+        return blame(text.strip(), wire.Blame.OUTAGE)
     if not branches and any(map(_is_driver_cut_short, found)):
         # Without a reason, the server does not count the failure while a database is down.
         return blame("", wire.Blame.UNKNOWN)
-    text = _without_text(error) if hides_text else "".join(traceback.format_exception_only(type(error), error))
     return blame(text.strip(), wire.Blame.UNKNOWN)
+
+
+def _is_data_error(error: BaseException) -> bool:
+    """Whether a recipe lists the error as one that the values of a message cause."""
+    if is_of(error, ("sqlite3",)):
+        is_listed = sqlite_code(error) in recipe("sqlite").numbers("blame", "message")
+        return is_listed or is_of(error, ("sqlite3",), "IntegrityError", "DataError")
+    if is_of(error, POSTGRES_DRIVERS):
+        return sqlstate(error).startswith(recipe("postgres").codes("blame", "message")) and not refuses_all(error)
+    return mysql_number(error) in recipe("mysql").numbers("blame", "message")
+
+
+def is_abort(error: BaseException) -> bool:
+    """Whether the error shows that the database ended an open transaction, by a deadlock or with its connection.
+
+    The drivers that are listed here do not tell a lost connection from one that the program has closed afterwards.
+    """
+    if is_of(error, ("psycopg2",), "OperationalError"):
+        return sqlstate(error)[:3] in ("", "57P")
+    # mysqlclient has the last number also for a connection that was closed before.
+    numbers = (MYSQL_DEADLOCK, MYSQL_LOST, *([MYSQL_GONE_AWAY] if is_of(error, ("pymysql",)) else []))
+    return mysql_number(error) in numbers
 
 
 def _without_text(error: BaseException) -> str:

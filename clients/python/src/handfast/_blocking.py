@@ -6,7 +6,8 @@ import atexit
 import contextlib
 import dataclasses
 import os
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import AbstractContextManager
 from datetime import datetime, timedelta
 from types import TracebackType
 from typing import TYPE_CHECKING, Any
@@ -19,6 +20,7 @@ from ._admin import Setting
 from ._administration import Administration
 from ._arguments import as_text, as_wanted_key
 from ._blame import blame
+from ._branch import Isolation
 from ._dependent import DependentWork
 from ._ending import ask_outcome
 from ._foreign import Branch
@@ -32,6 +34,7 @@ from ._requests import WAIT, Request
 from ._sends import Outgoing
 from ._session import Server, log
 from ._temporary import TemporaryQueue
+from ._within import Execute
 from ._work import TIMEOUT, Work
 from .errors import HandfastError, Outcome
 from .keypairs import EncryptTo, PublicKey, Sign
@@ -65,6 +68,16 @@ class Handfast(Administration):
     def transaction(self, timeout: float = TIMEOUT) -> Transaction:
         """Creates a transaction for a `with` block. The server rolls it back after `timeout` seconds."""
         return Transaction(Work(self._server, timeout))
+
+    @contextlib.contextmanager
+    def within(self, name: str, execute: Execute, *, timeout: float = TIMEOUT) -> Iterator[Transaction]:
+        """Gives a `with` block a transaction that commits if the open one at the registered database `name` does.
+
+        `execute` runs one statement in that transaction, as `cursor.execute` does. Commit the database after the block,
+        or roll it back after an exception. The server reads the outcome there.
+        """
+        with self.transaction(timeout) as tx, tx._within(name, execute, ends_with_it=True):
+            yield tx
 
     def join_transaction(self, token: str) -> Dependent:
         """Joins another process's transaction in a `with` block, with a token from its `export()`.
@@ -280,13 +293,30 @@ class Transaction(QueueOperations):
         """Returns the queues of the queue manager that is registered as the service `name`. It joins on first use."""
         return QueuesBranch(self._work, name)
 
-    def join(self, name: str, connection: Connection) -> None:
+    def join(self, name: str, connection: Connection, *, isolation: Isolation | None = None) -> None:
         """Adds the registered database `name` to the transaction, using your own connection to that database.
 
         It may also be a session or connection of SQLAlchemy, or Django's connection.
         Use it as usual afterwards, but do not call its `commit()` or `rollback()`.
+
+        `isolation` sets the level of the database's transaction. PostgreSQL then also refuses any other commit.
         """
-        run(self._work.join(name, connection))
+        run(self._work.join(name, connection, isolation))
+
+    def within(self, name: str, execute: Execute) -> AbstractContextManager[None]:
+        """Makes the transaction commit with the open transaction at the registered database `name`, in a `with` block.
+
+        `execute` runs one statement in that transaction, as `cursor.execute` does. Do the database work and the sends
+        inside the block. Then commit the database, or roll it back after an exception, and end this transaction last.
+        """
+        return self._within(name, execute, ends_with_it=False)
+
+    @contextlib.contextmanager
+    def _within(self, name: str, execute: Execute, *, ends_with_it: bool) -> Iterator[None]:
+        with self._work.around_within(ends_with_it=ends_with_it):
+            run(self._work.enter_within(name, execute))
+            yield
+            run(self._work.leave_within(execute))
 
     def enlist(self, name: str) -> str:
         """Adds the service that is registered as the participant `name`, and returns the name of its branch.

@@ -10,7 +10,7 @@ import uuid
 import weakref
 from abc import ABC, abstractmethod
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Callable, NamedTuple, Union
+from typing import TYPE_CHECKING, Any, Callable, Literal, NamedTuple, Union, get_args
 
 from ._blame import is_of
 from ._io import Io, clean_up
@@ -53,6 +53,11 @@ COMMIT_WITHIN = 20.0
 
 ENDED = "its transaction has ended already"
 
+Isolation = Literal["read committed", "repeatable read", "serializable"]
+
+# The kinds of resources whose marker row a join inserts before the work, so that the server sees any commit.
+EARLY_KINDS = ("mysql-marker", "sqlite-marker")
+
 # The branch that each connection joined last, by the connection's `id`. A pool may lend it out again too early.
 _users: weakref.WeakValueDictionary[int, Branch] = weakref.WeakValueDictionary()
 
@@ -60,7 +65,7 @@ _users: weakref.WeakValueDictionary[int, Branch] = weakref.WeakValueDictionary()
 class Failure(Exception):
     """The work cannot be committed, and nothing of it was. `kind`: the blame for the received messages (P22)."""
 
-    def __init__(self, error: str, kind: int = Blame.NONE, *, is_retryable: bool = True) -> None:
+    def __init__(self, error: str, kind: int = Blame.OUTAGE, *, is_retryable: bool = True) -> None:
         super().__init__(error)
         self.kind = kind
         self.is_retryable = is_retryable
@@ -83,6 +88,12 @@ class Joining:
     seconds_left: float
     until: float = float("inf")
     """The join gives up waiting for the database at this time of `time.monotonic`."""
+    level: str | None = None
+    """The isolation level that the program has asked for, in SQL."""
+    has_early_marker: bool = False
+    """The server expects the marker row before the work."""
+    is_marked: bool = False
+    """The early marker row has been inserted."""
 
     @property
     def name(self) -> str:
@@ -116,7 +127,11 @@ class Joining:
 
     def transaction_is_open(self) -> JoinError:
         state = "is inside a transaction, which a SELECT may have opened as well"
-        return JoinError(f"the connection given for {self.name} {state}; commit or roll back first")
+        return JoinError(f"the connection given for {self.name} {state}; commit or roll back first, or use within")
+
+    def marker_is_gone(self) -> JoinError:
+        text = f"the transaction at {self.name} has rolled back, as after a deadlock that the program has caught"
+        return JoinError(f"{text}; do the work again", is_retryable=True)
 
 
 class Branch(ABC):
@@ -132,8 +147,10 @@ class Branch(ABC):
         """Handfast has committed, prepared or rolled back there, and the connection is the program's again."""
         self.is_lost = False
         """The database did not answer the rollback."""
-        self.was_committed = self.was_rolled_back = False
-        """The rollback found that the program had ended the transaction in this way."""
+        self.was_ended = False
+        """Someone else has ended the transaction, so rows of the received messages may be stored."""
+        self.is_unaccounted = False
+        """The rollback could not find the transaction. Either the program or the database has ended it."""
         self.is_adopted = False
         """The program had begun the transaction before the join, and its earlier work is part of it."""
         self.prepared_as: str | None = None
@@ -164,14 +181,26 @@ class Branch(ABC):
             raise
         self._is_joined = True
 
+    async def mark_early(self) -> None:
+        """Inserts the early marker row into the open transaction, which need not have joined yet."""
+        raise NotImplementedError
+
     def is_given_away(self) -> bool:
         """Whether the program has closed the connection, or has let it join another transaction."""
         return _users.get(self._key) is not self or self.is_disowned() or self.is_closed_by_program()
 
     async def end_by_rollback(self) -> None:
-        if not self.is_ended and not self.is_given_away():
+        if self.is_ended:
+            return
+        if not self.is_given_away():
             self.is_lost = not await self.roll_back()
+        elif not self.is_disowned():  # An ORM rolls back before it lets go of a connection.
+            self.is_unaccounted = True
         self.is_ended = True
+
+    def has_refused_end(self, error: BaseException) -> bool:
+        """Whether this is the error with which the database has refused a commit or rollback of the program."""
+        return False
 
     def cut_off(self) -> None:
         """Makes the database roll back and release its locks, while another thread has the connection."""
@@ -221,7 +250,7 @@ class Branch(ABC):
 
     @abstractmethod
     async def roll_back(self) -> bool:
-        """Rolls back what is open, and sets `was_committed` or `was_rolled_back`.
+        """Rolls back what is open, and sets `was_ended` or `is_unaccounted`.
 
         Returns false if the database did not answer; then the connection is closed.
         """
@@ -264,10 +293,22 @@ async def join(joining: Joining, connection: object, *, may_adopt: bool = False)
 
     `may_adopt`: an open transaction becomes the branch. The caller knows that no savepoint is open in it.
     """
-    module, _, kind = _driver_of(joining, connection).branch.partition(".")
-    branch: Branch = getattr(importlib.import_module(f".{module}", __package__), kind)(joining, connection)
+    branch = branch_on(joining, connection)
     await branch.start(may_adopt=may_adopt)
     return branch
+
+
+def branch_on(joining: Joining, connection: object) -> Branch:
+    module, _, kind = _driver_of(joining, connection).branch.partition(".")
+    branch: Branch = getattr(importlib.import_module(f".{module}", __package__), kind)(joining, connection)
+    return branch
+
+
+def as_level(isolation: object) -> str | None:
+    """The isolation level in SQL."""
+    if isolation is not None and isolation not in get_args(Isolation):
+        raise ValueError(f"isolation must be {' or '.join(map(repr, get_args(Isolation)))}, not {isolation!r}")
+    return None if isolation is None else str(isolation).upper()
 
 
 def _driver_of(joining: Joining, connection: object) -> Driver:
@@ -285,5 +326,5 @@ def _driver_of(joining: Joining, connection: object) -> Driver:
     orms = "SQLAlchemy's Session, AsyncSession, Connection or AsyncConnection, or Django's connection"
     raise JoinError(
         f"{given} cannot join {joining.name}, which is registered as {database}; "
-        f"give a connection of {names}, or on top of one of them {orms}"
+        f"give a connection of {names}, or on top of one of them {orms}; for any other, use within"
     )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from . import _wire as wire
 from ._arguments import as_text
-from ._blame import blame, is_outage
+from ._blame import blame_for_request
 from ._ending import ANSWERED_WITHIN, UNDECIDED, Ending
 from ._session import Server, Session
 from ._work import TIMEOUT, TOKENS_SINCE, Work
@@ -30,7 +30,7 @@ class Finishing(Ending):
                 # The owner may commit, so the prepared databases are left to the coordinator.
                 raise self._unknown() from error
             await self._roll_back_databases()
-            await self._tell_rollback(blame(None if is_outage(error) else error, wire.Blame.UNKNOWN), str(error))
+            await self._tell_rollback(blame_for_request(error), str(error))
             raise RolledBack(f"rolled back: {error}", self._id, is_retryable=False) from error
         self.outcome = FINISHED
 

@@ -192,6 +192,7 @@ class Enclosed(Django):
 
     The database joins only when the outermost block commits, because the release or rollback of a savepoint would
     remove what marks the branch. Django has no hook before a commit, so the connection's methods are replaced.
+    An early marker row outlasts the release of a savepoint, and so is inserted as soon as the transaction has an ID.
     """
 
     def __init__(self, connection: Any, work: Work, resource: str) -> None:
@@ -277,6 +278,11 @@ class Enclosed(Django):
 
     async def join(self, joining: Joining) -> Branch:
         return await self._join_driver(joining, may_adopt=True)
+
+    def note_begin(self) -> None:
+        # PostgreSQL has no early marker, and refuses to commit after an error.
+        if not self._is_committing and self._connection.vendor != "postgresql":
+            run(self.work.mark_early(self.resource, self._connection.connection))
 
     def note_call(self) -> None:
         if not self._is_committing:

@@ -20,10 +20,10 @@ from typing import TYPE_CHECKING, Callable, TypeVar
 
 from . import _wire as wire
 from ._arguments import as_text
-from ._blame import HIDDEN, blame, is_outage, of_batch
+from ._blame import HIDDEN, blame, blame_for_request, causes, is_abort, is_counted, of_batch
 from ._branch import Branch, Decision, Failure
 from ._io import run
-from ._session import Server, Session
+from ._session import WITHIN_SINCE, Server, Session
 from .errors import (
     COMMIT_UNDER_WAY,
     EndedByProgram,
@@ -58,8 +58,16 @@ UNDECIDED, COMMITTED, ROLLED_BACK = Outcome("undecided"), Outcome("committed"), 
 
 LEAVE_IT = (
     "leave commit() and rollback() to Handfast, and open the connection, or take it from its pool, "
-    "outside of the transaction's block"
+    "outside of the transaction's block; to commit yourself, use within in place of join"
 )
+
+
+class RowsStored(Outcome):
+    """A rollback after the database has committed the early marker. The received messages are dead letters."""
+
+
+class DatabaseOpen(Outcome):
+    """The database's transaction that has the early marker has not ended yet."""
 
 
 class Ending:
@@ -67,7 +75,10 @@ class Ending:
 
     `cached`: the last resource, if it has joined without being enlisted.
     `hides_errors`: the server must not get the text of a database's error (S24).
+    `outer`: the exception that was being handled when the transaction began.
     """
+
+    _remedy = LEAVE_IT
 
     def __init__(
         self,
@@ -80,11 +91,17 @@ class Ending:
         *,
         has_batch: bool,
         hides_errors: bool,
+        outer: BaseException | None,
     ) -> None:
         self.outcome = UNDECIDED
         self.is_counted = False
+        self.is_database_open = False
+        """The application has yet to end a transaction that may have an early marker, so a rollback does not wait."""
+        self.is_unconfirmed = False
+        """The commit was reported without waiting for the response."""
         self._has_batch = has_batch
         self._hides_errors = hides_errors
+        self._outer = outer
         self._server = server
         self._session = session
         self._id = id or ""
@@ -95,6 +112,8 @@ class Ending:
         self._request: wire.Commit | None = None
         self._deciding: Branch | None = None
         self._decision: Decision | None = None
+        # The server may have delegated to an early marker, which then decides even after a request to roll back.
+        self._follows_marker = False
 
     async def commit(self, sends: list[wire.NewMessage], *, is_ahead: bool) -> None:
         """Commits with the last `sends`, and raises an exception for any other outcome.
@@ -103,10 +122,19 @@ class Ending:
         """
         try:
             await self._commit(sends, is_ahead=is_ahead and len(self._branches) == 1 and not self._remotes)
-        except RolledBack:
-            # A coordinator that restarted before it prepared these branches does not know them.
-            await self._roll_back_remotes(wire.Blame())
-            raise
+        except RolledBack as error:
+            self._check_rollback(error)
+            if self.outcome != COMMITTED:
+                # A coordinator that restarted before it prepared these branches does not know them.
+                await self._roll_back_remotes(wire.Blame())
+                raise
+
+    def _check_rollback(self, error: BaseException | None) -> None:
+        """Raises in place of `error` if the server has found an early marker stored, or cannot tell yet."""
+        if isinstance(self.outcome, RowsStored) and not isinstance(error, EndedByProgram):
+            raise self._ended_by_program("committed") from error
+        if self.outcome.state != "rolled back" and not self.is_database_open:
+            self._conclude(self.outcome)
 
     async def _commit(self, sends: list[wire.NewMessage], *, is_ahead: bool) -> None:
         if self._session is None or not self._id:
@@ -115,6 +143,8 @@ class Ending:
         last = next((branch for branch in self._branches if branch.is_last), None)  # The coordinator allows only one.
         # Another queue manager can only record the blame before it prepares, so a failure must be found first (P22).
         is_early = self._branches == [last] and not self._remotes and self._session.version >= EARLY_COMMIT_SINCE
+        # An early marker that the program has committed must be found before the server relies on it (P48).
+        is_early &= last is not None and not last.joining.has_early_marker
         await self._reject_if_given_away()
         if not is_early:
             await self._finish()
@@ -125,7 +155,7 @@ class Ending:
             # No `go` came, and a late one is ignored: the last resource rolls back (P21).
             await self._roll_back_databases()
             if not error.may_have_happened and not (isinstance(error, Refused) and error.code == COMMIT_UNDER_WAY):
-                await self._tell_rollback(blame(None if is_outage(error) else error, wire.Blame.UNKNOWN), str(error))
+                await self._tell_rollback(blame_for_request(error), str(error))
                 raise RolledBack(f"rolled back: {error}", self._id, is_retryable=error.is_retryable) from error
             outcome = await self._ask_until(time.monotonic() + ASKED_FOR)
         else:
@@ -175,11 +205,12 @@ class Ending:
             except RequestError as error:
                 await self._roll_back_databases()
                 text = f"{remote.name} could not commit: {error}"
-                await self._tell_rollback(wire.Blame(), text)
+                await self._tell_rollback(blame(text, wire.Blame.OUTAGE), text)
                 raise RolledBack(f"rolled back: {text}", self._id) from error
 
     async def _decide(self, last: Branch, go: wire.Go, *, is_ahead: bool) -> None:
         """Commits at the last resource after `go`."""
+        self._follows_marker = last.joining.has_early_marker
         try:
             self._deciding = last
             decision = self._decision = await last.commit()
@@ -193,7 +224,7 @@ class Ending:
             # Without the report, the coordinator finds the marker row (P12).
             with contextlib.suppress(RequestError):
                 await self._session.tell(wire.ReportOutcome(self._id, committed=True, ahead=True))
-            self.outcome = COMMITTED
+            self.outcome, self.is_unconfirmed = COMMITTED, True
             return
         outcome = await self._report(decision.is_committed)
         if outcome.state == "rolled back" and decision.is_committed:
@@ -213,7 +244,11 @@ class Ending:
             # A report over another session decides nothing (P11). The coordinator asks the database itself.
             self._session.close()
             outcome = UNDECIDED
-        return await self._ask_until(until) if outcome.state == "undecided" else outcome
+        return outcome if self._is_final(outcome) else await self._ask_until(until)
+
+    def _is_final(self, outcome: Outcome) -> bool:
+        """Whether asking again is of no use. A database soon rolls back a branch whose connection is closed."""
+        return outcome.state != "undecided"
 
     async def recover(self) -> None:
         """Completes an interrupted commit or rollback and determines the outcome, without counting a failure."""
@@ -229,7 +264,7 @@ class Ending:
         await self._roll_back_databases()
         if not self._request:
             await self._roll_back_remotes(wire.Blame())
-        await tell_rollback(self._session, wire.Rollback(self._id))
+        await tell_rollback(self._session, wire.Rollback(self._id, ahead=self.is_database_open))
         self.outcome = await self._ask_until(time.monotonic() + ASKED_FOR) if self._request else ROLLED_BACK
 
     def release(self) -> None:
@@ -256,7 +291,7 @@ class Ending:
                 if not error.is_retryable:
                     return UNDECIDED
                 outcome = UNDECIDED
-            if outcome.state != "undecided" or time.monotonic() + pause >= until:
+            if self._is_final(outcome) or time.monotonic() + pause >= until:
                 return outcome
             await self._server.io.sleep(pause)
             # The members of a cluster pace their clients by holding requests until there is a leader.
@@ -273,19 +308,16 @@ class Ending:
             raise self._unknown()
 
     def _unknown(self) -> Unknown:
-        return Unknown(self._id, functools.partial(ask_blocking, self._server, self._id))
+        reason = self.outcome.reason if isinstance(self.outcome, DatabaseOpen) else ""
+        return Unknown(self._id, functools.partial(ask_blocking, self._server, self._id), reason)
 
     async def _fail(self, branch: Branch, failure: Failure) -> RolledBack:
         await self._roll_back_databases()
-        if error := await self._reject_if_committed():
+        if error := await self._reject_if_ended([]):
             return error
         text = f"{branch.name} could not commit: {failure}"
-        if branch.was_rolled_back:
-            text = f"the transaction at {branch.name} was ended by a rollback of the program; {LEAVE_IT}"
-            await self._tell_rollback(blame(text), text)
-            return EndedByProgram(text, self._id)
         # An error does not count against the messages if the database is unhealthy (P22).
-        kind = wire.Blame.NONE if failure.kind == wire.Blame.MESSAGE and branch.is_lost else failure.kind
+        kind = wire.Blame.OUTAGE if failure.kind == wire.Blame.MESSAGE and branch.is_lost else failure.kind
         told = f"{branch.name} could not commit: {HIDDEN}" if self._hides_errors else text
         await self._tell_rollback(blame(told, kind), text)
         is_retryable = failure.is_retryable and (kind != wire.Blame.MESSAGE or self._has_batch)
@@ -297,26 +329,40 @@ class Ending:
         `error`: the exception that ended the work. `told` gives the blame, once it is known which databases are well.
         """
         await self._roll_back_databases()
-        ended = await self._reject_if_committed()
+        found = [] if error is None else causes(error, self._outer)
+        ended = await self._reject_if_ended(found)
         if ended is None:
             await self._tell_rollback(told(), "")
-        elif error is None or isinstance(error, Exception):
+        if error is not None and not isinstance(error, Exception):
+            return
+        if ended:
             raise ended from error
+        self._check_rollback(error)
+        for branch in self._branches:
+            if any(map(branch.has_refused_end, found)):
+                text = f"rolled back: {branch.name} has refused that the program ends the transaction; {LEAVE_IT}"
+                raise EndedByProgram(text, self._id) from error
 
-    async def _reject_if_committed(self) -> EndedByProgram | None:
-        names = ", ".join(branch.name for branch in self._branches if branch.was_committed)
-        return await self._reject(f"committed at {names}") if names else None
+    async def _reject_if_ended(self, errors: list[BaseException]) -> EndedByProgram | None:
+        """`errors`: the exception that ended the work, and its causes."""
+        is_aborted = any(map(is_abort, errors))
+        names = [each.name for each in self._branches if each.was_ended or (each.is_unaccounted and not is_aborted)]
+        return await self._reject(f"committed, rolled back or closed at {', '.join(names)}") if names else None
 
     async def _reject(self, deed: str) -> EndedByProgram:
         """Dead-letters the received messages at once, because each further delivery would write their rows again.
 
         This includes every message of a batch, because nobody knows whose rows were committed.
         """
+        error = self._ended_by_program(deed)
+        await self._tell_rollback(blame(error, wire.Blame.REJECT), str(error), is_for_all=True)
+        return error
+
+    def _ended_by_program(self, deed: str) -> EndedByProgram:
         text = (
             f"the transaction was ended by the program, its pool or its ORM, which {deed}. Committed rows stay, "
-            f"nothing was sent, and received messages are dead-lettered; {LEAVE_IT}"
+            f"nothing was sent, and received messages are dead-lettered; {self._remedy}"
         )
-        await self._tell_rollback(blame(text, wire.Blame.REJECT), text, is_for_all=True)
         return EndedByProgram(text, self._id)
 
     async def _roll_back_databases(self) -> None:
@@ -334,15 +380,20 @@ class Ending:
         if self._session and self._request:
             # The coordinator refuses a rollback between a commit request and its `go` (P11).
             await self._session.settle()
-        if told.kind != wire.Blame.NONE and not is_for_all and await self._has_worked_elsewhere():
-            told = wire.Blame()
-        self.is_counted = told.kind != wire.Blame.NONE
+        if is_counted(told) and not is_for_all and await self._has_worked_elsewhere():
+            told = blame(told.error, wire.Blame.OUTAGE)
         # An older coordinator's rollback of these branches has no blame. Once asked to commit, it alone decides them.
         if not self._request:
             await self._roll_back_remotes(told)
+        outcome = UNDECIDED
         if self._session and self._id:
-            await tell_rollback(self._session, wire.Rollback(self._id, told))
-        self.outcome = Outcome("rolled back", reason)
+            outcome = await tell_rollback(self._session, wire.Rollback(self._id, told, self.is_database_open))
+        if self._follows_marker and not self._is_final(outcome) and not self.is_database_open:
+            outcome = await self._ask_until(time.monotonic() + ASKED_FOR)
+        is_checked = isinstance(outcome, (RowsStored, DatabaseOpen)) and outcome.state == "rolled back"
+        is_otherwise = self._follows_marker and outcome.state != "rolled back"
+        self.outcome = outcome if is_checked or is_otherwise else Outcome("rolled back", reason)
+        self.is_counted = is_counted(told) or isinstance(outcome, RowsStored)
 
     async def _has_worked_elsewhere(self) -> bool:
         """Whether the cached last resource is no longer the registered one, so that its failures do not count (P22)."""
@@ -359,17 +410,21 @@ class Ending:
 
 def understood(ask: R, session: Session) -> R:
     """Adapts a rollback request to the server's protocol version."""
-    if ask.blame and ask.blame.kind == wire.Blame.UNKNOWN and session.version < UNKNOWN_BLAME_SINCE:
+    since = {wire.Blame.UNKNOWN: UNKNOWN_BLAME_SINCE, wire.Blame.OUTAGE: WITHIN_SINCE}
+    if ask.blame and session.version < since.get(ask.blame.kind, 0):
         return dataclasses.replace(ask, blame=None)
     return ask
 
 
-async def tell_rollback(session: Session, ask: R) -> None:
+async def tell_rollback(session: Session, ask: R) -> Outcome:
     """Requests a rollback. If the request is lost, the server rolls back when it detects the disconnect."""
     ask = understood(ask, session)
     with contextlib.suppress(RequestError):
         # The coordinator answers with an outcome, and a queue manager with `Done`.
-        await (session.server if session.is_torn else session).ask(ask, wire.Answer, ASKED_FOR)
+        answer = await (session.server if session.is_torn else session).ask(ask, wire.Answer, ASKED_FOR)
+        if isinstance(answer, wire.TransactionOutcome):
+            return known(answer)
+    return UNDECIDED
 
 
 async def ask_outcome(server: Server, id: str, within: float = 2 * OUTCOME_WAIT) -> Outcome:  # noqa: A002
@@ -391,8 +446,9 @@ def known(outcome: wire.TransactionOutcome) -> Outcome:
     }
     if outcome.kind == outcome.COMMITTED:
         return Outcome("committed")
+    kind = RowsStored if outcome.rows_stored else DatabaseOpen if outcome.database_open else Outcome
     if outcome.kind == outcome.ROLLED_BACK:
-        return Outcome("rolled back", outcome.reason)
+        return kind("rolled back", outcome.reason)
     if outcome.kind == outcome.HEURISTIC:
         return Outcome("heuristic", heuristic.get(outcome.heuristic, "heuristic hazard"))
-    return Outcome("forgotten") if outcome.kind == outcome.FORGOTTEN else Outcome("undecided", outcome.reason)
+    return Outcome("forgotten") if outcome.kind == outcome.FORGOTTEN else kind("undecided", outcome.reason)

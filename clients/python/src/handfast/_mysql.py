@@ -1,11 +1,12 @@
 """Implements a MariaDB or MySQL branch. A subclass adapts each driver.
 
-The commit consists of four statements: a check that the open transaction is the one Handfast started (P48), an
-assignment of the outcome, which is null unless the server flushes every commit (P49), the marker row insert, and
-COMMIT. The number of statements that succeeded determines the result. They are sent in one round trip if the
-connection has the MULTI_STATEMENTS flag, and one at a time otherwise.
+The marker row takes two statements: an assignment of the outcome, which is null unless the server flushes every commit
+(P49), and the insert. They precede the work, or with an older Handfast server the COMMIT. Savepoints show that the open
+transaction is the one Handfast started (P48). The number of statements that succeeded determines the result of the
+commit. They are sent in one round trip if the connection has the MULTI_STATEMENTS flag, and one at a time otherwise.
 
-A branch of a two-phase resource is an XA transaction. It sends `XA END` and `XA PREPARE` in place of COMMIT.
+At MariaDB the branch is an XA transaction, which the program cannot end, and commits in one phase. A branch of a
+two-phase resource is one too. It sends the marker row, `XA END` and `XA PREPARE` in place of COMMIT.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from abc import abstractmethod
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
-from ._blame import MYSQL_DRIVERS, MYSQL_SESSION_LIMITS, is_of, mysql_number
+from ._blame import MYSQL_DRIVERS, MYSQL_SESSION_LIMITS, MYSQL_XA_STATE, is_of, mysql_number
 from ._branch import ENDED, Branch, Decision, Failure, Joining
 from ._recipe import recipe
 from ._wire import Blame
@@ -30,17 +31,11 @@ OUT_OF_SYNC = 2014
 
 MULTI_STATEMENTS = 1 << 16
 
-# The session's counters tell in which way a transaction has ended whose savepoint is gone. These count rollbacks,
-# commits, and the usual statements that commit implicitly.
-COUNTERS = (
-    "SHOW SESSION STATUS WHERE Variable_name IN ("
-    "'Handler_rollback', 'Com_rollback', 'Com_commit', 'Com_begin', 'Com_lock_tables', 'Com_truncate', "
-    "'Com_create_table', 'Com_alter_table', 'Com_rename_table', 'Com_drop_table', 'Com_create_index', "
-    "'Com_drop_index', 'Com_analyze', 'Com_optimize')"
-)
+IS_BEGUN = RECIPE.text("transaction", "is_begun")
+CONDITIONS = {name: RECIPE.text("condition", name) for name in ("is_flushed", "takes_writes")}
 
-# The indexes of the marker row insert and of COMMIT among the commit statements.
-MARK, COMMIT = 2, 3
+# The index of the marker row insert among the commit statements, if they have it.
+MARK = 2
 
 # The database closes a session that is idle for the transaction timeout plus this margin.
 WAIT_LONGER = 30
@@ -63,7 +58,8 @@ class MysqlBranch(Branch):
         super().__init__(joining, connection)
         self._connection = connection
         self._restore: Sequence[str] = []
-        self._counters: dict[str, str] = {}
+        self._is_mariadb = False
+        self._is_xa = not self.is_last
         self._session_id: object = None
         self._names = {"outcome": joining.table(OUTCOME_TABLE), "gtrid": joining.gtrid_bytes.hex()}
         self._xid = RECIPE.text("xa", "xid", bqual=self.name.encode().hex(), **self._names)
@@ -82,8 +78,9 @@ class MysqlBranch(Branch):
             raise self.joining.connection_is_closed()
         version, packet_bytes = (await self._do("SELECT VERSION(), @@max_allowed_packet")).row
         self.statement_bytes_max = int(packet_bytes)
+        self._is_mariadb = "MariaDB" in version
         # MariaDB and MySQL use different names for the access mode variable.
-        access = "tx_read_only" if "MariaDB" in version else "transaction_read_only"
+        access = "tx_read_only" if self._is_mariadb else "transaction_read_only"
         self._restore, is_open = await self._read_settings(
             "SELECT CONCAT('SET SESSION autocommit = ', @@SESSION.autocommit, ', SESSION completion_type = ', "
             "QUOTE(@@SESSION.completion_type), ', SESSION wait_timeout = ', @@SESSION.wait_timeout), "
@@ -92,34 +89,47 @@ class MysqlBranch(Branch):
         if is_open and not self.is_last:
             state = "is inside a transaction, which MySQL cannot prepare"
             raise JoinError(f"the connection given for {self.name} {state}; join before the first statement")
+        if is_open and self.joining.level:
+            state = "is inside a transaction, whose isolation level cannot change"
+            raise JoinError(f"the connection given for {self.name} {state}; join before the first statement")
         return is_open
 
     async def begin(self) -> None:
-        seconds = str(int(self.joining.seconds_left) + WAIT_LONGER)
-        begin = RECIPE.text("transaction" if self.is_last else "xa", "begin", seconds=seconds, xid=self._xid).split(
-            "; "
-        )
-        # `SET autocommit = 1` and START TRANSACTION would commit an open transaction.
-        if self.is_adopted:
-            begin = [statement for statement in begin if not statement.startswith("START")]
-        else:
+        if not self.is_adopted:
             await self._do(*RECIPE.text("session", "set").split("; "))
         await self._check()
+        if self._is_mariadb and not self.is_adopted and not await self._is_galera():
+            self._is_xa = True
+        seconds = str(int(self.joining.seconds_left) + WAIT_LONGER)
+        begin = RECIPE.text("xa" if self._is_xa else "transaction", "begin", seconds=seconds, xid=self._xid).split("; ")
+        if self.is_adopted:  # START TRANSACTION would commit it.
+            begin = [statement for statement in begin if not statement.startswith("START")]
+        if self.joining.level:
+            begin.insert(0, RECIPE.text("join", "isolate", level=self.joining.level))
+        if self.is_last:
+            begin.append(RECIPE.text("transaction", "set_spare", number="1"))
+        if self.joining.is_marked:
+            if not (await self._do(RECIPE.text("transaction", "read_outcome", **self._names))).row:
+                raise self.joining.marker_is_gone()
+        elif self.joining.has_early_marker:
+            begin += self._mark()
         await self._do(*begin)
         self._session_id = self._thread_id()
-        # The program cannot end an XA transaction.
-        self._counters = await self._read_counters() if self.is_last else {}
+
+    async def mark_early(self) -> None:
+        await self._check()
+        await self._do(*self._mark())
+
+    async def _is_galera(self) -> bool:
+        return "ON" in (await self._do(RECIPE.text("join", "find_galera"))).row
 
     def _thread_id(self) -> object:
         """The server's number of the session. It changes if the program reconnects, as `ping()` may."""
         return self._connection.thread_id()
 
-    async def _read_counters(self) -> dict[str, str]:
-        return {row[0]: row[1] for row in (await self._run(COUNTERS)).rows}
-
     async def _check(self) -> None:
         """Checks that the database is the registered one (P3), writable and durable."""
-        takes_writes, is_flushed = (RECIPE.text("condition", name) for name in ("takes_writes", "is_flushed"))
+        takes_writes, is_flushed = CONDITIONS["takes_writes"], CONDITIONS["is_flushed"]
         run = await self._run(
             f"SELECT (SELECT resource_id FROM {self.joining.table('handfast_resource')}), {takes_writes}, {is_flushed}"
         )
@@ -139,21 +149,26 @@ class MysqlBranch(Branch):
         await (self._examine() if self.is_last else self._prepare())
 
     async def _examine(self) -> None:
-        # A lost connection that is found now leaves no doubt about the outcome. The savepoint is left to the
+        # A lost connection that is found now leaves no doubt about the outcome. The first savepoint is left to the
         # commit: MariaDB cannot set it again after a read of an Aria table.
-        _fail_after(await self._run("DO 0"))
-        self._check_session()
+        release = RECIPE.text("transaction", "release_spare", number="1")
+        run = await self._run(release, RECIPE.text("join", "is_durable", **CONDITIONS))
+        self._fail_if_ended(run)
+        _fail_after(run)
+        if not run.row[0]:
+            raise Failure("it has become read-only, or no longer flushes its commits")
 
-    def _check_session(self) -> None:
-        if self._thread_id() != self._session_id:
-            raise Failure("its connection was lost, and has been opened again")
+    def _fail_if_ended(self, run: Run) -> None:
+        if run.error and _is_ended(run):
+            self.was_ended = True  # Unless the rollback finds an XA transaction, which has met a deadlock.
+            raise Failure(f"{ENDED} ({_text(run.error)}); do the work again after a deadlock", Blame.UNKNOWN)
 
     async def _prepare(self) -> None:
         """After a failure it may be prepared all the same, if only the answer was lost (P8)."""
-        self._check_session()
-        run = await self._run(*self._mark(), self._xa("end"), self._xa("prepare"))
-        if run.error and mysql_number(run.error) in RECIPE.numbers("answer", "ended"):
-            raise Failure(f"{ENDED} ({_text(run.error)}); do the work again after a deadlock", Blame.UNKNOWN)
+        if self._thread_id() != self._session_id:
+            raise Failure("its connection was lost, and has been opened again")
+        run = await self._run(IS_BEGUN, *self._mark(), self._xa("end"), self._xa("prepare"))
+        self._fail_if_ended(run)
         _fail_after(run)
         self.is_ended = True
         await self._end()
@@ -162,13 +177,7 @@ class MysqlBranch(Branch):
         return RECIPE.text("xa", entry, xid=self._xid, **self._names)
 
     def _mark(self) -> list[str]:
-        """The statements up to the insert of the marker row."""
-        condition = {name: RECIPE.text("condition", name) for name in ("is_flushed", "takes_writes")}
-        return [
-            RECIPE.text("transaction", "is_begun"),
-            RECIPE.text("transaction", "decide", **condition),
-            RECIPE.text("transaction", "mark", **self._names),
-        ]
+        return [RECIPE.text("transaction", "decide", **CONDITIONS), RECIPE.text("transaction", "mark", **self._names)]
 
     async def is_marker_row_locked(self) -> bool:
         if self.is_last or not self._connection.open:
@@ -179,8 +188,14 @@ class MysqlBranch(Branch):
         return error is not None and mysql_number(error) in RECIPE.numbers("answer", "locked")
 
     async def commit(self) -> Decision:
-        run = await self._run(*self._mark(), RECIPE.text("transaction", "commit"))
-        verdict, self._is_proved = judge(run), run.answered > 0
+        statements = [IS_BEGUN, *([] if self.joining.has_early_marker else self._mark())]
+        if self._is_xa:
+            statements += [self._xa("end"), RECIPE.text("join", "commit_xa", xid=self._xid)]
+        else:
+            statements.append(RECIPE.text("transaction", "commit"))
+        run = await self._run(*statements)
+        self._fail_if_ended(run)
+        verdict, self._is_proved = judge(run, len(statements)), run.answered > 0
         if verdict == "committed":
             self.is_ended = True
             await self._end()
@@ -188,9 +203,6 @@ class MysqlBranch(Branch):
         if verdict == "taken":
             return await self._read_outcome(RECIPE.text("transaction", "read_outcome", **self._names))
         error = _text(run.error) if run.error else ""
-        if verdict == "rolled back" and not self._is_proved:
-            # Unless the counters tell that the program has ended it, the program has caught a deadlock.
-            raise Failure(f"{ENDED} ({error}); do the work again after a deadlock", Blame.UNKNOWN)
         if verdict == "rolled back":
             raise Failure(error)
         self.close()
@@ -206,33 +218,29 @@ class MysqlBranch(Branch):
         await self.roll_back()
         return Decision(outcome == "committed")
 
-    async def _find_own_end(self) -> None:
-        """Finds out whether the program has ended the transaction, and in which way."""
-        if self._thread_id() != self._session_id:
-            return
-        error = (await self._run(RECIPE.text("transaction", "is_begun"))).error
-        if error is None:
-            self._is_proved = True
-        elif mysql_number(error) in RECIPE.numbers("answer", "ended") and (now := await self._read_counters()):
-            changed = {name for name, count in now.items() if count != self._counters.get(name)}
-            # Any failed statement counts in Handler_rollback, and a rare implicit commit changes no counter.
-            self.was_committed = not changed or not changed <= {"Com_rollback", "Handler_rollback"}
-            self.was_rolled_back = "Com_rollback" in changed
-
     async def roll_back(self) -> bool:
-        if self._connection.open and self._counters and not self._is_proved:
-            await self._find_own_end()
-        if self._connection.open and await self._send_rollback():
+        if self._connection.open and await (self._roll_back_xa() if self._is_xa else self._roll_back_plainly()):
             return await self._end()
         self.close()
         return False
 
-    async def _send_rollback(self) -> bool:
-        if self.is_last:
-            return (await self._run(RECIPE.text("transaction", "roll_back"))).error is None
+    async def _roll_back_xa(self) -> bool:
         await self._run(self._xa("end"))
         error = (await self._run(self._xa("roll_back"))).error
-        return error is None or mysql_number(error) in RECIPE.numbers("answer", "no_branch")
+        if error is None:
+            self.was_ended = False
+            return True
+        if not self.is_last:
+            return mysql_number(error) in RECIPE.numbers("answer", "no_branch")
+        return (await self._run(RECIPE.text("transaction", "roll_back"))).error is None
+
+    async def _roll_back_plainly(self) -> bool:
+        if self._is_joined and not self._is_proved and not self.joining.has_early_marker:
+            self.is_unaccounted = _is_ended(await self._run(IS_BEGUN))
+        return (await self._run(RECIPE.text("transaction", "roll_back"))).error is None
+
+    def has_refused_end(self, error: BaseException) -> bool:
+        return self._is_xa and mysql_number(error) == MYSQL_XA_STATE and "ACTIVE" in str(error)
 
     async def _end(self) -> bool:
         """Restores the session settings, and closes the connection if that fails."""
@@ -247,7 +255,7 @@ class MysqlBranch(Branch):
 
     def blames(self, error: BaseException) -> bool:
         number = mysql_number(error)
-        if number is None or _is_of_client(number):
+        if number is None or _is_of_client(number) or number == MYSQL_XA_STATE:
             return False
         return number not in RECIPE.numbers("blame", "cut", "connection", "world")
 
@@ -285,24 +293,27 @@ class MysqlBranch(Branch):
         return Run(answered, rows, None)
 
 
-def judge(run: Run) -> str:
-    """Interprets the results of the commit statements."""
+def judge(run: Run, count: int) -> str:
+    """Interprets the results of the `count` commit statements, of which the last one commits."""
     if run.error is None:
-        return "committed" if run.answered == COMMIT + 1 else "uncertain"
+        return "committed" if run.answered == count else "uncertain"
     number = mysql_number(run.error)
     if number is None or _is_of_client(number) or number in RECIPE.numbers("blame", "connection"):
         return "uncertain"
-    if run.answered == MARK and number in RECIPE.numbers("answer", "taken"):
-        return "taken"
-    if run.answered < COMMIT or number in RECIPE.numbers("answer", "rolled_back"):
-        return "rolled back"
-    return "uncertain"
+    if run.answered < count - 1:
+        return "taken" if run.answered == MARK and number in RECIPE.numbers("answer", "taken") else "rolled back"
+    return "rolled back" if number in RECIPE.numbers("answer", "rolled_back") else "uncertain"
+
+
+def _is_ended(run: Run) -> bool:
+    """Whether the run has failed because the open transaction is not the one that was begun."""
+    return run.error is not None and mysql_number(run.error) in RECIPE.numbers("answer", "ended")
 
 
 def _fail_after(run: Run) -> None:
     if run.error:
         may_recur = mysql_number(run.error) in (*MYSQL_SESSION_LIMITS, OUT_OF_SYNC)
-        raise Failure(_text(run.error), Blame.UNKNOWN if may_recur else Blame.NONE)
+        raise Failure(_text(run.error), Blame.UNKNOWN if may_recur else Blame.OUTAGE)
 
 
 def _is_of_client(number: int) -> bool:

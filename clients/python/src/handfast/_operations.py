@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import functools
 from abc import ABC, abstractmethod
-from collections.abc import Iterable
+from collections.abc import Coroutine, Iterable
 from datetime import datetime, timedelta
+from types import MethodType
+from typing import Any, Callable, TypeVar, cast
 
 from ._arguments import as_text
 from ._io import run
@@ -12,6 +15,8 @@ from ._sends import Outgoing
 from ._work import Work
 from .keypairs import EncryptTo, Sign
 from .messages import Message, Received
+
+F = TypeVar("F", bound=Callable[..., Coroutine[Any, Any, object]])
 
 
 class QueueOperations(ABC):
@@ -119,12 +124,30 @@ class QueuesBranch(QueueOperations):
         return self._work
 
 
+class _Noted(functools.partial):  # type: ignore[type-arg]
+    """Unlike a wrapper function, a `partial` still counts as a coroutine function for `inspect` and mocks."""
+
+    def __get__(self, instance: object, owner: type | None = None) -> object:
+        return self if instance is None else MethodType(self, instance)
+
+    def __call__(self, target: AsyncQueueOperations, /, *args: Any, **options: Any) -> object:
+        coroutine = self.func(target, *args, **options)
+        target._active().calls.append((self.func.__name__, coroutine))
+        return coroutine
+
+
+def noted(method: F) -> F:
+    """Tells the transaction of a call when it is made, so that a forgotten `await` does not commit the rest."""
+    return cast(F, functools.update_wrapper(_Noted(method), method))
+
+
 class AsyncQueueOperations(ABC):
     _remote: str | None = None
 
     @abstractmethod
     def _active(self) -> Work: ...
 
+    @noted
     async def receive(self, queue: str, wait: float | None = None, *, key: str | bytes | None = None) -> Received:
         """Receives and locks the next message. The lock is held until the transaction ends.
 
@@ -133,6 +156,7 @@ class AsyncQueueOperations(ABC):
         """
         return await self._active().receive(queue, wait, key, self._remote)
 
+    @noted
     async def receive_many(
         self,
         queue: str,
@@ -148,10 +172,12 @@ class AsyncQueueOperations(ABC):
         """
         return await self._active().receive_many(queue, max, wait, key, self._remote)
 
+    @noted
     async def receive_at(self, queue: str, place: str) -> Received:
         """Receives and locks the message at a `place` from `peek`. Raises `Refused` if it is locked or gone."""
         return await self._active().receive_at(queue, place, self._remote)
 
+    @noted
     async def send(
         self,
         queue: str,
@@ -174,6 +200,7 @@ class AsyncQueueOperations(ABC):
         )
         return ids[0]
 
+    @noted
     async def send_many(
         self,
         queue: str,
@@ -190,6 +217,7 @@ class AsyncQueueOperations(ABC):
         outgoing = Outgoing(queue, messages, key, after, at, wait, sign=sign, encrypt_to=encrypt_to)
         return await self._active().send(outgoing, self._remote)
 
+    @noted
     async def reply(
         self, request: Received, message: str | bytes | Message, *, sign: Sign = None, encrypt_to: EncryptTo = None
     ) -> str | None:
@@ -199,10 +227,12 @@ class AsyncQueueOperations(ABC):
         """
         return await self._active().reply(request, message, sign, encrypt_to, self._remote)
 
+    @noted
     async def cancel(self, queue: str, id: str) -> None:  # noqa: A002
         """Cancels a scheduled message when the transaction commits. Raises `Refused` if it is already due."""
         (await self._active().cancel(queue, id, self._remote))
 
+    @noted
     async def move_to(self, message: Received, queue: str) -> None:
         """Moves a message of this transaction to `queue` at the commit, instead of consuming it.
 
@@ -210,6 +240,7 @@ class AsyncQueueOperations(ABC):
         """
         (await self._active().move_to(message, queue, self._remote))
 
+    @noted
     async def reject_message(self, message: Received, error: str) -> None:
         """Dead-letters one message of this transaction at the commit. The rest of the transaction continues."""
         (await self._active().reject_message(message, error, self._remote))

@@ -37,6 +37,9 @@ class Orm(ABC):
     def note_call(self) -> None:  # noqa: B027
         """The program is about to receive, send or join."""
 
+    def note_begin(self) -> None:  # noqa: B027
+        """The transaction has begun at the server."""
+
     @abstractmethod
     async def flush(self) -> None:
         """Writes buffered changes before the commit. An exception rolls the transaction back."""

@@ -5,6 +5,8 @@ original user, the marker row insert, and COMMIT or PREPARE TRANSACTION. Postgre
 an error. If all five succeed, the transaction was valid and is committed or prepared. If any of the first four fails,
 the transaction is guaranteed to roll back (P6).
 
+A join with an isolation level sets a guard, which makes any other COMMIT fail. It is removed after the marker row.
+
 The drivers' `tpc_prepare()` is not used because they would then expect a `tpc_commit()`, whereas the coordinator
 commits the prepared transaction.
 """
@@ -30,6 +32,9 @@ OUTCOME_TABLE = "handfast_outcome"
 
 # The outcome is null if the open transaction is not the one that was begun.
 NOT_NULL = "23502"
+
+# The text in the error with which the guard refuses a commit.
+GUARD_ERROR = RECIPE.text("join", "guard").split("'")[1]
 
 # Two settings of the session tell whether the program has committed. The first names the transaction that joined last,
 # because a pooler changes the sessions. The second is turned on inside the transaction, and so stays on after a commit.
@@ -85,7 +90,7 @@ class Error(NamedTuple):
             text = f"the program caught an error that had aborted the transaction ({self.text}); {remedy}"
             return Failure(text, Blame.UNKNOWN, is_retryable=False)
         may_recur = self.code.startswith((*POSTGRES_SESSION_LIMITS, *RECIPE.codes("blame", "cut", "unlisted")))
-        return Failure(self.text, Blame.UNKNOWN if may_recur or self.may_recur else Blame.NONE)
+        return Failure(self.text, Blame.UNKNOWN if may_recur or self.may_recur else Blame.OUTAGE)
 
 
 class PostgresBranch(Branch):
@@ -100,6 +105,7 @@ class PostgresBranch(Branch):
         super().__init__(joining, connection)
         self._own_user: Step = []
         self._reopen = ["BEGIN"] if self.tracks_transaction else []
+        self._unguard = [RECIPE.text("join", "unguard")] if joining.level else []
 
     @abstractmethod
     def _is_idle(self) -> bool:
@@ -124,9 +130,11 @@ class PostgresBranch(Branch):
         if not self.is_adopted and (error := await self._enter()):
             raise self._unusable(error)
         begin, gtrid = RECIPE.text("transaction", "begin").split("; "), _literal(self.joining.gtrid)
+        level = self.joining.level or (None if self.is_adopted else self._isolation_level())
+        isolate = [RECIPE.text("join", "isolate", level=level)] if level else []
         if self.is_adopted:
-            # A rollback of the program removes this note too, and is then taken for a commit.
-            first, then = [self._identify()], [f"SET {JOINED} = {gtrid}", *begin[1:]]
+            # Any rollback removes this note too.
+            first, then = [*isolate, self._identify()], [f"SET {JOINED} = {gtrid}", *begin[1:]]
         else:
             notes = {JOINED: gtrid, WITNESS: "'off'"}
             note = ", ".join(f"pg_catalog.set_config('{name}', {value}, false)" for name, value in notes.items())
@@ -135,8 +143,9 @@ class PostgresBranch(Branch):
                 first, then = [self._identify()], [f"SELECT {note}", "COMMIT", *begin]
             else:
                 first, then = ["BEGIN", f"{self._identify()}, {note}"], ["COMMIT", *begin]
-            if level := self._isolation_level():
-                then.append(f"SET TRANSACTION ISOLATION LEVEL {level}")
+            then += isolate
+        if self.joining.level:
+            then.append(RECIPE.text("join", "guard"))
         run = await self._run(first, [*then, f"SET {WITNESS} = 'on'"])
         if run.rows:
             self._check(run.row)
@@ -193,7 +202,7 @@ class PostgresBranch(Branch):
         self._is_proved = True  # An interrupt may hide the PREPARE, which keeps the witness as a commit does.
         name = f"handfast:{self.joining.gtrid}:{self.name}"
         prepare = RECIPE.text("transaction", "prepare", name=name)
-        run = await self._run_after_deferred([*self._own_user, self._mark()], [prepare, *self._reopen])
+        run = await self._run_after_deferred([*self._own_user, self._mark()], [*self._unguard, prepare, *self._reopen])
         self._is_proved = run.error is None
         if run.error and run.error.code == NOT_NULL and run.rows:
             raise self._ended()
@@ -227,12 +236,12 @@ class PostgresBranch(Branch):
         return run
 
     def _ended(self) -> Failure:
-        self.was_rolled_back = True  # Unless the witness tells of a commit.
+        self.was_ended = True
         return Failure(ENDED)
 
     async def commit(self) -> Decision:
         commit = RECIPE.text("transaction", "commit")
-        run = await self._run([DEFERRED, *self._own_user, self._mark()], [commit, *self._reopen])
+        run = await self._run([DEFERRED, *self._own_user, self._mark()], [*self._unguard, commit, *self._reopen])
         error = run.error
         if error is None:
             if len(run.rows) == 2 and run.rows[0] == 1:
@@ -255,20 +264,19 @@ class PostgresBranch(Branch):
         return RECIPE.text("transaction", "mark", outcome=self.joining.table(OUTCOME_TABLE), gtrid=gtrid, **CONDITIONS)
 
     async def roll_back(self) -> bool:
-        if self._is_idle() and self._is_proved:
-            await self._leave()
-            return True
-        roll_back = [] if self._is_idle() else [RECIPE.text("transaction", "roll_back"), *self._reopen]
         settings = ", ".join(f"pg_catalog.current_setting('{name}', true)" for name in (JOINED, WITNESS))
-        run = await self._run([*roll_back, f"SELECT {settings}"])
+        run = await self._run([RECIPE.text("transaction", "roll_back"), *self._reopen, f"SELECT {settings}"])
         if run.error:
             self.close()
             return False
-        if not self._is_proved:
-            # If a pool has reset the session, a transaction that is gone at the commit may well have been committed.
-            self.was_committed = run.row[1] == "on" if run.row[0] == self.joining.gtrid else self.was_rolled_back
+        if self._is_joined and not self._is_proved:
+            # A pooler changes or resets the session only after the end of the transaction, which may have committed.
+            self.was_ended |= run.row[1] == "on" if run.row[0] == self.joining.gtrid else not self.is_adopted
         await self._leave()
         return True
+
+    def has_refused_end(self, error: BaseException) -> bool:
+        return is_of(error, POSTGRES_DRIVERS) and GUARD_ERROR in str(error)
 
     def blames(self, error: BaseException) -> bool:
         if not is_of(error, POSTGRES_DRIVERS) or refuses_all(error):

@@ -6,6 +6,7 @@ psycopg does not expose how many statements of a query succeeded, so queries are
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import itertools
 import time
@@ -15,6 +16,7 @@ import psycopg
 from psycopg import pq
 
 from ._branch import Failure, Joining
+from ._io import Blocking
 from ._postgres import Error, PostgresBranch, Run, Step
 from ._wire import Blame
 from .errors import JoinError
@@ -49,20 +51,44 @@ class PsycopgBranch(PostgresBranch):
         return None if level is None else psycopg.IsolationLevel(level).name.replace("_", " ")
 
     async def finish(self) -> None:
-        pgconn = self._connection.pgconn
-        if not self._connection.closed and (pgconn.pipeline_status or pgconn.transaction_status == Status.ACTIVE):
+        if not self._connection.closed and (self._connection.pgconn.pipeline_status or await self._is_in_use()):
             text = "a statement, a COPY or a pipeline is still running; finish it inside the transaction's block"
             raise Failure(text, Blame.UNKNOWN, is_retryable=False)
         await super().finish()
 
     async def roll_back(self) -> bool:
-        if self._connection.pgconn.transaction_status != Status.ACTIVE:
-            return await super().roll_back()
+        if not await self._is_in_use():
+            has_answered = await super().roll_back()
+            if has_answered:
+                await self._drop_prepared_statements()
+            return has_answered
         # Cancel the abandoned statement, or its locks would outlive the connection.
         with contextlib.suppress(psycopg.Error):
             self._connection.pgconn.get_cancel().cancel()
         self.close()
         return True
+
+    async def _is_in_use(self) -> bool:
+        """Whether a statement is running, or waits for its turn as after a failed `gather`."""
+        lock = self._connection.lock
+        if isinstance(lock, asyncio.Lock) and not lock.locked():
+            await self.io.sleep(0)  # The lock is free for a moment on its way to the next task.
+        return lock.locked() or self._connection.pgconn.transaction_status == Status.ACTIVE
+
+    async def _drop_prepared_statements(self) -> None:
+        """psycopg does so in its own `rollback()`. After a change of the schema they would fail for every message."""
+        connection = self._connection
+        if isinstance(connection, psycopg.AsyncConnection) and isinstance(self.io, Blocking):
+            return
+        if (await self._run(["BEGIN"])).error:
+            return
+        try:
+            if isinstance(connection, psycopg.AsyncConnection):
+                await connection.rollback()
+            else:
+                await self.io.call(connection.rollback)
+        except psycopg.Error:  # It refuses inside a block of `connection.transaction()`.
+            await self._run(["ROLLBACK"])
 
     def close(self) -> None:
         self._connection.pgconn.finish()

@@ -49,13 +49,15 @@ log = logging.getLogger("handfast")
 A = TypeVar("A", bound=wire.Answer)
 B = TypeVar("B", bound=wire.Answer)
 
-VERSION = 12
+VERSION = 14
 # The first version of the wire that has order keys and `ReceiveMany`.
 KEYS_SINCE = 8
 # The first version that has delivery options, temporary queues, replies and topics.
 DELIVERY_SINCE = 10
 # The first version that has a directory, and traces messages.
 DIRECTORY_SINCE = 12
+# The first version that has early markers and `Blame.OUTAGE`.
+WITHIN_SINCE = 14
 CLIENT = "handfast-python 0.1.0"
 
 # Programs compare `Refused.code` with the codes of version 3, which this client spoke first.

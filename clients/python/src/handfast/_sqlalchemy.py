@@ -27,7 +27,8 @@ T = TypeVar("T")
 
 LEAVE_IT = (
     "leave commit(), rollback() and close() to the end of the transaction's block; "
-    "use flush() to write, and begin_nested() to go on after an error"
+    "use flush() to write, and begin_nested() to go on after an error; "
+    "to commit yourself, use within in place of join"
 )
 
 _joined: weakref.WeakSet[Connection] = weakref.WeakSet()
@@ -110,8 +111,9 @@ class Sqlalchemy(Orm):
             self._connection.begin()
         driver: Any = self._connection.connection.driver_connection
         if is_of(driver, ["asyncpg"]) and not driver.is_in_transaction():
-            # SQLAlchemy begins asyncpg's transaction with the first statement, and refuses if another is open.
-            self._connection.exec_driver_sql("SELECT 1")
+            # SQLAlchemy begins asyncpg's transaction with the first statement, and refuses if another is open. After a
+            # query, the isolation level could not be set.
+            self._connection.exec_driver_sql("SHOW transaction_isolation")
 
     def _listen(self, target: object, name: str, listener: Callable[..., None]) -> None:
         event.listen(target, name, listener)

@@ -7,6 +7,7 @@ import os
 import sqlite3
 import time
 import warnings
+from collections.abc import Iterator
 from typing import Any
 
 from ._blame import sqlite_code
@@ -22,11 +23,7 @@ FULL, EXTRA = 2, 3
 
 # Python begins a transaction by itself if none is open. So a savepoint proves that the open one is still the one that
 # was begun.
-BEGUN = "SAVEPOINT handfast_begun"
-IS_BEGUN = "RELEASE handfast_begun"
-
-# A per-connection counter that is incremented inside the transaction. The increment survives only a commit.
-WITNESS = "PRAGMA temp.user_version"
+BEGUN, IS_BEGUN = RECIPE.text("join", "set_begun"), RECIPE.text("join", "is_begun")
 
 
 def has_wal_reset_bug(version: tuple[int, ...]) -> bool:
@@ -39,7 +36,6 @@ class SqliteBranch(Branch):
         super().__init__(joining, connection)
         self._connection = connection
         self._synchronous = 0
-        self._witness: int | None = None
 
     async def check(self) -> bool:
         if self.is_closed_by_program():
@@ -51,15 +47,34 @@ class SqliteBranch(Branch):
         return self._connection.in_transaction
 
     async def begin(self) -> None:
-        try:
+        with self._while_joining():
             self._check()
-            witness = (self._rows(WITNESS)[0][0] + 1) % (1 << 31)
             if not self.is_adopted:
                 # It takes the write lock at once: a transaction that reads first and writes later may not get it (P15).
                 await self._patiently(RECIPE.text("transaction", "begin"), self.joining.until - time.monotonic())
-            self._run(f"{WITNESS} = {witness}")
-            self._witness = witness
             self._run(BEGUN)
+            if self.joining.is_marked:
+                if not await self._has_marker():
+                    raise self.joining.marker_is_gone()
+            elif self.joining.has_early_marker:
+                self._mark()
+
+    async def mark_early(self) -> None:
+        self.is_adopted = True
+        with self._while_joining():
+            self._check()
+            self._mark()
+
+    def _mark(self) -> None:
+        self._run(RECIPE.text("transaction", "mark"), self.joining.gtrid_bytes)
+
+    async def _has_marker(self) -> bool:
+        return bool(await self._patiently(RECIPE.text("join", "find_mark"), COMMIT_WITHIN, self.joining.gtrid_bytes))
+
+    @contextlib.contextmanager
+    def _while_joining(self) -> Iterator[None]:
+        try:
+            yield
         except sqlite3.Error as error:
             is_retryable = not isinstance(error, sqlite3.ProgrammingError)
             raise JoinError(f"{self.name} cannot be used: {error}", is_retryable=is_retryable) from error
@@ -107,7 +122,7 @@ class SqliteBranch(Branch):
         if found < self._synchronous:
             raise JoinError(f"{self.name} would not be flushed: synchronous is {found}, {self._synchronous} expected")
 
-    async def _patiently(self, sql: str, within: float) -> None:
+    async def _patiently(self, sql: str, within: float, *parameters: object) -> list[tuple[Any, ...]]:
         """Retries while the database is locked. SQLite's busy wait would block all tasks, including the lock holder."""
         until, pause = time.monotonic() + within, 0.001
         timeout = self._rows("PRAGMA busy_timeout")[0][0]
@@ -115,7 +130,7 @@ class SqliteBranch(Branch):
         try:
             while True:
                 try:
-                    return self._run(sql)
+                    return self._rows(sql, *parameters)
                 except sqlite3.OperationalError as error:
                     if sqlite_code(error) != BUSY or time.monotonic() >= until:
                         raise
@@ -125,11 +140,12 @@ class SqliteBranch(Branch):
             self._run(f"PRAGMA busy_timeout = {timeout}")
 
     async def finish(self) -> None:
-        """Writes the marker row, so that only the COMMIT is left for `go`."""
+        """Leaves only the COMMIT for `go`."""
         try:
             self._check_begun()
             self._check_flush()
-            self._run(RECIPE.text("transaction", "mark"), self.joining.gtrid_bytes)
+            if not self.joining.has_early_marker:
+                self._mark()
         except sqlite3.ProgrammingError as error:  # The connection belongs to another thread.
             raise Failure(str(error), Blame.UNKNOWN, is_retryable=False) from error
         except (sqlite3.Error, JoinError) as error:
@@ -143,7 +159,7 @@ class SqliteBranch(Branch):
             if sqlite_code(error) == BUSY:
                 text = f"a statement is still running ({error}); fetch all of its rows inside the transaction's block"
                 raise Failure(text, Blame.UNKNOWN, is_retryable=False) from error
-            self.was_rolled_back = True  # Unless the witness tells of a commit.
+            self.was_ended = True
             raise Failure(ENDED) from error
         self._is_proved = True
 
@@ -151,26 +167,26 @@ class SqliteBranch(Branch):
         try:
             # BUSY leaves the transaction open and whole, and is never read as an outcome (P15).
             await self._patiently(RECIPE.text("transaction", "commit"), COMMIT_WITHIN)
-            # COMMIT also succeeds in a transaction that another task has begun since the marker row (P6).
-            is_own = self._has_witness()
+            # COMMIT also succeeds in a transaction that another task has begun since `finish` (P6).
+            is_own = await self._has_marker()
         except sqlite3.Error as error:
             # A transaction that is still open has not committed.
             if self._connection.in_transaction and await self.roll_back():
-                raise Failure(str(error), Blame.MESSAGE if self.blames(error) else Blame.NONE) from error
+                raise Failure(str(error), Blame.MESSAGE if self.blames(error) else Blame.OUTAGE) from error
             self.close()
             return Decision(False, str(error))
         self.is_ended = True
         return Decision(True) if is_own else Decision(False, ENDED)
 
-    def _has_witness(self) -> bool:
-        return bool(self._rows(WITNESS)[0][0] == self._witness)
-
     async def roll_back(self) -> bool:
         try:
+            if self._is_joined and not self._is_proved and not self.joining.has_early_marker:
+                try:
+                    self._run(IS_BEGUN)
+                except sqlite3.OperationalError as error:
+                    self.is_unaccounted = sqlite_code(error) != BUSY
             if self._connection.in_transaction:
                 self._run(RECIPE.text("transaction", "roll_back"))
-            if self._witness is not None and not self._is_proved:
-                self.was_committed = self._has_witness()
         except sqlite3.Error:
             self.close()
             return False
@@ -191,11 +207,11 @@ class SqliteBranch(Branch):
     def _run(self, sql: str, *parameters: object) -> None:
         self._connection.cursor().execute(sql, parameters)
 
-    def _rows(self, sql: str) -> list[tuple[Any, ...]]:
+    def _rows(self, sql: str, *parameters: object) -> list[tuple[Any, ...]]:
         cursor = self._connection.cursor()
         cursor.row_factory = None
         text_factory, self._connection.text_factory = self._connection.text_factory, str
         try:
-            return cursor.execute(sql).fetchall()
+            return cursor.execute(sql, parameters).fetchall()
         finally:
             self._connection.text_factory = text_factory

@@ -4,29 +4,41 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import inspect
 import os
 import sys
 import threading
 import time
-from collections.abc import Awaitable, Coroutine
+from collections.abc import Awaitable, Coroutine, Iterator
 from contextlib import AbstractAsyncContextManager
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, Callable, NamedTuple, Union
 
 from . import _wire as wire
 from ._arguments import as_batch_size, as_place, as_seconds, as_text, as_wanted_key
-from ._blame import blame, blame_for, causes
+from ._blame import blame, blame_for, causes, is_outage
 from ._bodies import PART_BYTES_MAX, ids, stage, whole_body
-from ._branch import Branch, Joining, join
-from ._ending import EARLY_COMMIT_SINCE, Ending, tell_rollback
+from ._branch import EARLY_KINDS, Branch, Joining, as_level, branch_on, join
+from ._ending import COMMITTED, EARLY_COMMIT_SINCE, Ending, tell_rollback
 from ._io import Owner, clean_up, run
 from ._names import as_queue
 from ._orm import MarkedForRollback, Orm, orm_of
 from ._protection import ENCRYPTION
 from ._remote import RemoteBranch
 from ._sends import Outgoing
-from ._session import DELIVERY_SINCE, KEYS_SINCE, Server, Session, Withdrawn, log
-from .errors import HandfastError, JoinError, NoMessage, NotCommitted, Outcome, Refused, RequestError, RolledBack
+from ._session import DELIVERY_SINCE, KEYS_SINCE, WITHIN_SINCE, Server, Session, Withdrawn, log
+from ._within import Execute, Following, run_sql
+from .errors import (
+    INVALID,
+    HandfastError,
+    JoinError,
+    NoMessage,
+    NotCommitted,
+    Outcome,
+    Refused,
+    RequestError,
+    RolledBack,
+)
 from .keypairs import EncryptTo, Sign
 from .messages import Message, Received, received
 
@@ -45,7 +57,9 @@ LAST_SENDS_MAX = 1_000
 # The first version of the wire that has tokens.
 TOKENS_SINCE = 10
 
-HAS_ENDED = "this transaction has ended; begin another one"
+HAS_ENDED = "this transaction has ended; make the call before the commit and not in its hooks, or begin another one"
+IS_PREPARED = "this transaction has left within, and is prepared; make the call inside that block"
+HAS_COMMITTED = "the transaction has committed with its database; do not repeat the work"
 
 Receive = Union[wire.Receive, wire.ReceiveMany]
 
@@ -69,6 +83,12 @@ class Fault(NamedTuple):
         error = RolledBack(f"{words}: {self.call} failed: {self.error}", id, is_retryable=self.error.is_retryable)
         error.__cause__ = self.error
         return error
+
+
+class Enlisted(NamedTuple):
+    resource: wire.Resource
+    xid: wire.Xid
+    sql: list[str]
 
 
 class Work:
@@ -95,6 +115,10 @@ class Work:
         """The rollback has counted against the received messages."""
         self.orms: list[Orm] = []
         """The joined ORMs whose own transaction has not ended."""
+        self.unconfirmed_on: Session | None = None
+        """The session that has carried the report of a commit ahead."""
+        self.calls: list[tuple[str, Coroutine[Any, Any, object]]] = []
+        """The calls of the asyncio client, with their names. The commit is refused if one has not been started."""
         # The name by which requests belong to the transaction.
         self._name: wire.Transaction | None = None
         self._server = server
@@ -113,6 +137,13 @@ class Work:
         self._last_sends: list[wire.NewMessage] = []
         self._last_sends_size = 0
         self._fault: Fault | None = None
+        # The last resource whose early marker row was inserted before its join.
+        self._marked: str | None = None
+        self._is_database_open = False
+        # The resource of `within`, the exception of its block, and the ending that its prepare has begun.
+        self._within: str | None = None
+        self._within_error: Exception | None = None
+        self._following: Following | None = None
         # The server's refusal of a join, which no message has caused: the resource is not registered, for example.
         self._refused_join: Refused | None = None
         self._received_bytes = 0
@@ -298,23 +329,26 @@ class Work:
             self._fail_unless_refused(call, error)
             raise
 
-    async def join(self, name: str, connection: Connection | Orm) -> None:
+    async def join(self, name: str, connection: Connection | Orm, isolation: str | None = None) -> None:
         as_text("the name of the resource", name)
+        level = as_level(isolation)
         async with self._turn():
-            session, transaction = await self._begin()
-            if name in self._branches:
+            session, _ = await self._begin()
+            if name in self._branches or name == self._within:
                 raise JoinError(f"{name} has joined the transaction already")
-            until = self._waits_end()
             try:
-                is_first = not self._branches and not self._remotes and session.version >= EARLY_COMMIT_SINCE
+                is_first = not (self._branches or self._remotes or self._within)
+                is_first &= session.version >= EARLY_COMMIT_SINCE
                 known = self.known_resources.get(name) if is_first else None
-                resource = known or (await self._enlist(session, name, until))[0]
-                joining = Joining(self._server.io, resource, transaction.gtrid or "", self._seconds_left(), until)
+                joining = await self._joining(session, name, known)
+                joining.level = level
                 orm = orm_of(connection, self)
                 self._branches[name] = await (orm.join(joining) if orm else join(joining, connection))
                 self._cached = known
-                if is_first and self._branches[name].is_last:
-                    self.known_resources[name] = resource
+                if joining.has_early_marker:
+                    self._is_database_open = False
+                elif is_first and self._branches[name].is_last:
+                    self.known_resources[name] = joining.resource
                 if orm and orm not in self.orms:
                     self.orms.append(orm)
             except BaseException as error:
@@ -323,12 +357,104 @@ class Work:
                 self._fail_unless_refused(f"joining {name}", error)
                 raise
 
+    async def _joining(self, session: Session, name: str, known: wire.Resource | None) -> Joining:
+        until = self._waits_end()
+        resource = known or (await self._enlist(session, name, until, wire.Enlist.JOINED)).resource
+        joining = Joining(self._server.io, resource, self.id or "", self._seconds_left(), until)
+        if not known and resource.kind in EARLY_KINDS and session.version >= WITHIN_SINCE:
+            joining.has_early_marker = self._is_database_open = True
+            joining.is_marked = name == self._marked
+        return joining
+
+    async def mark_early(self, name: str, connection: object) -> None:
+        """Inserts the early marker of a database that joins only at the commit. The caller has the turn."""
+        assert self._session
+        try:
+            joining = await self._joining(self._session, name, None)
+            if joining.has_early_marker:
+                await branch_on(joining, connection).mark_early()
+                self._marked = name
+        except BaseException as error:
+            if isinstance(error, Refused):
+                self._refused_join = error
+            self._fail(f"joining {name}", error)
+            raise
+
+    @contextlib.contextmanager
+    def around_within(self, *, ends_with_it: bool) -> Iterator[None]:
+        """Encloses `enter_within`, the block and `leave_within`. Any exception dooms the transaction.
+
+        `ends_with_it`: the transaction ends before the database's, and so never learns its outcome.
+        """
+        is_first = self._within is None
+        try:
+            yield
+        except BaseException as error:
+            self._fail_within(error)
+            raise
+        finally:
+            if is_first and not ends_with_it and self._ending_kind is Following:
+                self._is_database_open = False
+
+    async def enter_within(self, name: str, execute: Execute) -> None:
+        """Enlists the database and runs the opening SQL, outside of a turn because the hooks of an ORM may send."""
+        as_text("the name of the resource", name)
+        if not callable(execute):
+            raise TypeError("execute must be a function that runs one statement, such as cursor.execute")
+        async with self._turn():
+            if self._within is not None and not self._is_over:
+                raise RolledBack("a transaction can enter within only once; retry the whole transaction", self.id)
+            session, _ = await self._begin()
+            self._within = name
+            try:
+                session.require(WITHIN_SINCE, "within")
+                enlisted = await self._enlist(session, name, self._waits_end(), wire.Enlist.WITHIN)
+            except Refused as error:
+                self._refused_join = error
+                raise
+            self._ending_kind, self._is_database_open = Following, True
+        try:
+            await run_sql(self._server.io, execute, enlisted.sql)
+        except Exception as error:
+            remedy = "execute must run it in an open transaction at the registered database"
+            text = f"within could not run its SQL at {name}: {error}; {remedy}"
+            raise JoinError(text, is_retryable=any(map(is_outage, causes(error, self._outer)))) from error
+        if self._is_ending:
+            # The server may have found no marker and returned the messages, so their rows must not be written.
+            raise _ended_early("within")
+
+    def _fail_within(self, error: BaseException) -> None:
+        """The first exception gives the blame, because a framework may catch it or retry."""
+        if isinstance(error, Exception) and self._fault is None:
+            self._within_error = error
+        is_retryable = any(map(is_outage, causes(error, self._outer))) and getattr(error, "is_retryable", True)
+        failure = RolledBack(f"{type(error).__name__}: {error}", self.id, is_retryable=is_retryable)
+        failure.__cause__ = error
+        self._fail("within", failure)
+
+    async def leave_within(self, execute: Execute) -> None:
+        """Prepares the transaction and runs the closing SQL."""
+        if self._fault is None and not self._is_over:
+            for orm in self.orms:
+                await orm.flush()
+        async with self._last_turn():
+            if self._is_over:
+                raise RolledBack("rolled back: the transaction was ended inside within", self.id, is_retryable=False)
+            self._check_awaited()
+            if self._fault is not None:
+                raise self._fault.rolled_back("rolled back", self.id)
+            ending = self._new_ending()
+            assert isinstance(ending, Following)
+            self._following = ending
+            sql = await ending.prepare(self._last_sends)
+        await ending.close_database(execute, sql)
+
     async def enlist(self, name: str) -> str:
         as_text("the name of the resource", name)
         async with self._turn():
             session, transaction = await self._begin()
             try:
-                resource, _ = await self._enlist(session, name, self._waits_end())
+                resource = (await self._enlist(session, name, self._waits_end())).resource
                 if resource.kind != "participant":
                     raise JoinError(f"{name} is registered as {resource.kind}, not as a participant")
             except BaseException as error:
@@ -373,7 +499,7 @@ class Work:
 
     async def _flush(self) -> None:
         """Runs outside of a turn, because the hooks of an ORM may send."""
-        if self._is_over or self._fault is not None or not self._is_owner():
+        if self._is_over or self._following or self._fault is not None or not self._is_owner():
             return
         try:
             for orm in self.orms:
@@ -383,16 +509,26 @@ class Work:
             raise
 
     async def _commit(self, ending: Ending) -> None:
+        self._check_awaited()
         if self._fault is None:
             await ending.commit(self._last_sends, is_ahead=self.commits_ahead and not self._has_participant)
             return
         error = self._fault.rolled_back("rolled back", self.id)
         await ending.roll_back(error, lambda: self.blame_for(error))
-        raise error
+        if ending.outcome.state != "committed":
+            raise error
+
+    def _check_awaited(self) -> None:
+        calls, self.calls = self.calls, []
+        for name, coroutine in calls:
+            if inspect.getcoroutinestate(coroutine) == inspect.CORO_CREATED:
+                self._fail(f"tx.{name}()", HandfastError("it was never awaited"))
 
     async def roll_back(self, told: wire.Blame) -> None:
         if not await self._end(lambda ending: ending.roll_back(None, lambda: told)):
             raise HandfastError(HAS_ENDED)
+        if self.outcome == COMMITTED:
+            raise HandfastError(HAS_COMMITTED)
 
     async def give_back(self) -> None:
         """Rolls back and counts nothing, unless the transaction has ended."""
@@ -406,9 +542,12 @@ class Work:
                 await self._end(self._commit)
         elif self._is_owner():
             has_failed = isinstance(error, Exception)
-            await self._end(
+            has_ended = await self._end(
                 lambda ending: ending.roll_back(error, lambda: self.blame_for(error)), has_failed=has_failed
             )
+            denies_commit = isinstance(error, RolledBack) or (isinstance(error, HandfastError) and error.is_retryable)
+            if has_ended and self.outcome == COMMITTED and denies_commit:
+                raise HandfastError(HAS_COMMITTED) from error
         elif self._turns[0][0].process == os.getpid():
             self._discard()
 
@@ -434,15 +573,24 @@ class Work:
         self._session.close()
 
     def blame_for(self, error: BaseException | None) -> wire.Blame:
-        fault = self._fault
-        # `wait_for` around a call of ours turns its cancellation into a timeout.
-        is_timeout = isinstance(error, (asyncio.TimeoutError, TimeoutError))
-        if fault and fault.is_interrupt and (is_timeout or error is fault.error):
-            return wire.Blame()
+        fault, error = self._fault, self._within_error or error
+        if fault and fault.is_interrupt:
+            # `wait_for` around a call of ours turns its cancellation into a timeout.
+            if isinstance(error, (asyncio.TimeoutError, TimeoutError)):
+                return blame(f"{fault.call} was given up before it was answered", wire.Blame.OUTAGE)
+            if error is fault.error:
+                return wire.Blame()
         if error is not None and self._refused_join in causes(error, self._outer):
-            return wire.Blame()
-        branches = list(self._branches.values())
-        return blame_for(error, branches, self._outer, self._received_bytes, hides_text=self._has_ciphertext)
+            return blame(self._refused_join, wire.Blame.OUTAGE)
+        return blame_for(
+            error,
+            list(self._branches.values()),
+            self._outer,
+            self._received_bytes,
+            hides_text=self._has_ciphertext,
+            # An error of the opening SQL is none of the message's.
+            is_within=self._within is not None and not isinstance(error, JoinError),
+        )
 
     def adjust_batches(self, outcome: Outcome, *, has_failed: bool) -> None:
         """`has_failed`: an error ended the transaction, as opposed to an interrupt or the program's own rollback."""
@@ -508,6 +656,8 @@ class Work:
             raise HandfastError(HAS_ENDED)
         if self._fault is not None:
             raise self._fault.rolled_back("the transaction can only be rolled back", self.id)
+        if self._following:
+            raise Refused(IS_PREPARED, INVALID)
         for orm in self.orms:
             orm.note_call()
         if self._session is None:
@@ -533,7 +683,7 @@ class Work:
             return session, transaction
         if remote not in self._remotes:
             try:
-                resource, xid = await self._enlist(session, remote, self._waits_end())
+                resource, xid, _ = await self._enlist(session, remote, self._waits_end())
             except BaseException as error:
                 self._fail_unless_refused(f"joining {remote}", error)
                 raise
@@ -545,20 +695,21 @@ class Work:
         branch = self._remotes[remote]
         return branch.session, wire.Transaction(xid=branch.xid)
 
-    async def _enlist(self, session: Session, name: str, until: float) -> tuple[wire.Resource, wire.Xid]:
+    async def _enlist(self, session: Session, name: str, until: float, marker: int = wire.Enlist.LAST) -> Enlisted:
         """The coordinator validates each resource against the earlier ones, so a cached one is enlisted first."""
         assert self.id
         if cached := self._cached:
-            resource, _ = await _enlist(session, wire.Enlist(self.id, cached.name), until)
-            if resource != cached:
+            if (await _enlist(session, wire.Enlist(self.id, cached.name), until)).resource != cached:
                 raise JoinError(f"{cached.name} was registered anew during the transaction", is_retryable=True)
             self._cached = None
-        return await _enlist(session, wire.Enlist(self.id, name, self._dependent), until)
+        return await _enlist(session, wire.Enlist(self.id, name, self._dependent, marker), until)
 
     def _begun(self, name: wire.Transaction) -> None:
         self._name, self.id = name, name.gtrid or None
         # Zero selects the server's default.
         self._deadline = time.monotonic() + (self._timeout or TIMEOUT)
+        for orm in self.orms:
+            orm.note_begin()
 
     def _timeout_ms(self) -> int:
         return round(self._timeout * 1000)
@@ -596,22 +747,25 @@ class Work:
                 for orm in orms:
                     stack.push_async_callback(orm.end, is_committed=self.outcome.state == "committed")
 
+    def _new_ending(self) -> Ending:
+        return self._ending_kind(
+            self._server,
+            self._session,
+            self.id,
+            list(self._branches.values()),
+            list(self._remotes.values()),
+            self._cached,
+            has_batch=any(size > 1 for size in self._batch_sizes.values()),
+            hides_errors=self._has_ciphertext,
+            outer=self._outer,
+        )
+
     async def _end_in_turn(self, end: Callable[[Ending], Coroutine[Any, Any, None]], *, has_failed: bool) -> bool:
         async with self._last_turn():
             if self._is_over:
                 return False
-            has_batch = any(size > 1 for size in self._batch_sizes.values())
-            branches, remotes = list(self._branches.values()), list(self._remotes.values())
-            ending = self._ending_kind(
-                self._server,
-                self._session,
-                self.id,
-                branches,
-                remotes,
-                self._cached,
-                has_batch=has_batch,
-                hides_errors=self._has_ciphertext,
-            )
+            ending = self._following or self._new_ending()
+            ending.is_database_open = self._is_database_open
             try:
                 self._is_over = True
                 await end(ending)
@@ -624,6 +778,7 @@ class Work:
             finally:
                 self.outcome, self._outer = ending.outcome, None
                 self.is_counted = ending.is_counted
+                self.unconfirmed_on = self._session if ending.is_unconfirmed else None
                 if self.id and ending.outcome.state != "committed":
                     self.known_resources.clear()  # The registration may have changed.
                 if self._session and self._fault and self._fault.is_interrupt:
@@ -644,12 +799,12 @@ def _receive_request(session: Session, queue: str, count: int, key: bytes) -> Re
     return wire.ReceiveMany(queue=queue, max=count, order_key=key)
 
 
-async def _enlist(session: Session, ask: wire.Enlist, until: float) -> tuple[wire.Resource, wire.Xid]:
+async def _enlist(session: Session, ask: wire.Enlist, until: float) -> Enlisted:
     try:
         enlisted = await session.ask_either(ask, wire.Enlisted, wire.Enlisted, None, lambda: time.monotonic() < until)
     except Withdrawn:
         raise JoinError(f"{ask.resource} takes no more transactions for now", is_retryable=True) from None
-    return enlisted.resource or wire.Resource(ask.resource), enlisted.xid or wire.Xid()
+    return Enlisted(enlisted.resource or wire.Resource(ask.resource), enlisted.xid or wire.Xid(), enlisted.sql)
 
 
 def _ended_early(call: str) -> HandfastError:

@@ -188,7 +188,7 @@ class RolledBack(NotCommitted):
 
 
 class EndedByProgram(RolledBack):
-    """The application, its connection pool or its ORM committed, rolled back or closed a joined connection.
+    """The application, its connection pool or its ORM ended the database's transaction after `join` or inside `within`.
 
     The rest of the transaction is rolled back, but committed rows remain. Fix the application instead of retrying,
     because a retry would duplicate those rows.
@@ -203,16 +203,18 @@ class Heuristic(NotCommitted):
 
 
 class Unknown(NotCommitted):
-    """The response was lost, so the transaction may commit or roll back. Do not assume either outcome.
+    """The transaction may commit or roll back: the response was lost, or the database is still open after `within`.
 
-    Call `ask_again()` to query the outcome. That method blocks, so in asyncio use `await client.outcome(error.id)`.
+    Do not assume either outcome. Call `ask_again()` to query it. That method blocks, so in asyncio use
+    `await client.outcome(error.id)`.
     """
 
     received: Received | None = None
     """The message, if `Handfast.receive` raised this error. It was consumed if the outcome is `committed`."""
 
-    def __init__(self, id: str, ask: Callable[[], Outcome]) -> None:  # noqa: A002
-        super().__init__(f"the outcome of {id} is not known yet; ask again, or run: handfast transaction show {id}", id)
+    def __init__(self, id: str, ask: Callable[[], Outcome], reason: str = "") -> None:  # noqa: A002
+        text = f"the outcome of {id} is not known yet{reason and f': {reason}'}"
+        super().__init__(f"{text}; ask again, or run: handfast transaction show {id}", id)
         self.id: str = id
         self._query = _Query(ask)
 

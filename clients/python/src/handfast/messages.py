@@ -125,6 +125,10 @@ class Received:
     """MSMQ's number of that class."""
     topic: str | None = None
     """The topic that has made this copy of a message."""
+    deliveries: int = 0
+    """How often the message has returned to its queue, for any reason, since the last restart or failover."""
+    redelivered: bool = False
+    """Whether the message may have been delivered before."""
 
     @property
     def text(self) -> str:
@@ -330,6 +334,8 @@ def received(answer: wire.Received) -> Received:
         acknowledgment_class=answer.acknowledgment_class or None,
         class_number=answer.class_number if answer.acknowledgment_class else None,
         topic=answer.topic or None,
+        deliveries=answer.deliveries,
+        redelivered=bool(answer.deliveries or answer.attempts or answer.abandoned or answer.maybe_redelivered),
     )
     return message
 

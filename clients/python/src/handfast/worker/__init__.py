@@ -19,6 +19,7 @@ from collections.abc import Mapping
 from typing import Any, Callable, TypeVar
 
 from .._blocking import server_url
+from .._branch import Isolation
 from ..errors import HandfastError
 from ._handler import Handler, Reject
 from ._supervisor import Supervisor
@@ -45,18 +46,20 @@ class Worker:
         batch: int | None = None,
         join: Mapping[str, Callable[[], Any]] | None = None,
         timeout: float = 60.0,
+        isolation: Isolation | None = None,
     ) -> Callable[[_F], _F]:
         """Registers `function(tx, message, *connections)`. Returning commits `tx`, and an exception rolls it back.
 
         The function runs in `concurrency` threads, or in as many tasks if it is `async`. With `batch`, it gets a list
         of up to so many messages. `join` maps the name of each database to a function that opens a connection, which
-        the worker joins to the transaction and passes on. `timeout` is that of the transaction, in seconds.
+        the worker joins to the transaction with `isolation`, and passes on. `timeout` is that of the transaction, in
+        seconds.
         """
         if callable(queue):
             raise TypeError('handler needs the name of a queue, as in @worker.handler("orders")')
 
         def register(function: _F) -> _F:
-            handler = Handler(function, queue, concurrency, batch, join or {}, timeout)
+            handler = Handler(function, queue, concurrency, batch, join or {}, timeout, isolation)
             if handler.queue in self._handlers:
                 raise ValueError(f"queue {handler.queue} has a handler already")
             self._handlers[handler.queue] = handler

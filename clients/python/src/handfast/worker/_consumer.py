@@ -15,8 +15,9 @@ from typing import Any, Callable
 from .._asyncio import AsyncTransaction
 from .._blame import causes, is_of
 from .._blocking import Transaction
+from .._ending import ask_outcome
 from .._io import run
-from .._session import Server
+from .._session import Server, Session
 from .._wire import Resource
 from .._work import Work, handled
 from ..errors import HandfastError, NoMessage
@@ -62,6 +63,8 @@ class Consumer(ABC):
         self._connections: dict[str, Any] = {}
         self._resources: dict[str, Resource] = {}
         self._is_given_up = False
+        # The last transaction that has committed ahead, until the server is known to have its report.
+        self._unconfirmed: Work | None = None
 
     @property
     @abstractmethod
@@ -117,7 +120,7 @@ class Consumer(ABC):
 
     async def _attempt(self) -> Exception | None:
         """Runs one transaction. Returns its failure if that counted against no message, and so would recur at once."""
-        work = self.work = Work(self._server, self.handler.timeout)
+        work = self.work = Work(self._server, self.handler.timeout, self._take_session)
         self.messages = []
         # With `until_empty`, the sent messages must be visible before the other consumers look for them.
         work.commits_ahead = not self._shared.until_empty
@@ -137,6 +140,8 @@ class Consumer(ABC):
             log.exception("%s failed", self.subject)
             return None
         finally:
+            if work.unconfirmed_on:
+                self._unconfirmed = work
             if self.messages:
                 self._shared.last_end = object()
                 # A session would give the next message its cached objects, and commit what this one has left in it.
@@ -148,18 +153,30 @@ class Consumer(ABC):
         log.warning("%s was rolled back by its handler", self.subject)
         return None
 
+    async def _take_session(self) -> Session:
+        """A session keeps the order of its requests. On another, the sends could overtake those of the last commit."""
+        session = await self._server.session()
+        if self._unconfirmed is None or self._unconfirmed.unconfirmed_on is session:
+            return session
+        self._server.keep(session)
+        if (await ask_outcome(self._server, self._unconfirmed.id or "")).state == "undecided":
+            raise HandfastError(f"the server has not yet found the commit of {self._unconfirmed.id}")
+        self._unconfirmed = None
+        return await self._server.session()
+
     async def _process(self, tx: Transaction | AsyncTransaction) -> None:
         handler, last_end = self.handler, self._shared.last_end
         wait = WAIT_UNTIL_EMPTY if self._shared.until_empty else WAIT
         try:
             self.messages = await self._result(tx.receive_many(handler.queue, handler.batch or 1, wait))
         except NoMessage:
-            self.empty_after = last_end
+            self.empty_after, self._unconfirmed = last_end, None
             return
+        self._unconfirmed = None
         self.empty_after, self.deadline = None, time.monotonic() + handler.timeout + GRACE
         try:
             for name in handler.join:
-                await self._result(tx.join(name, self._connections[name]))
+                await self._result(tx.join(name, self._connections[name], isolation=handler.isolation))
             await self._call(tx, self.messages[0] if handler.batch is None else list(self.messages))
         except Reject as error:
             log.warning("%s is rejected: %s", self.subject, error)
@@ -193,8 +210,13 @@ class Consumer(ABC):
 
     async def _disconnect(self, is_meant: Callable[[Any], bool] = lambda _: True) -> None:
         for name in [name for name, connection in self._connections.items() if is_meant(connection)]:
+            connection = self._connections.pop(name)
             try:
-                await self._result(self._connections.pop(name).close())
+                await self._result(connection.close())
+                # The pools of psycopg replace a connection only once they have it back.
+                pool = getattr(connection, "_pool", None) or getattr(self.handler.join[name], "__self__", None)
+                if put_back := getattr(pool, "putconn", None):
+                    await self._result(put_back(connection))
             except Exception as error:
                 log.debug("closing the connection to %s failed: %s", name, error)
 

@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from typing import Any, Callable
 
 from .._arguments import as_batch_size, as_count, as_seconds, as_text
+from .._branch import Isolation, as_level
 from .._names import as_queue
 
 CONCURRENCY_MAX = 1_000
@@ -29,6 +30,7 @@ class Handler:
         batch: int | None,
         join: Mapping[str, Callable[[], Any]],
         timeout: float,
+        isolation: Isolation | None,
     ) -> None:
         self.function = function
         self.queue = as_queue("queue", queue)
@@ -38,6 +40,9 @@ class Handler:
         self.timeout = as_seconds("timeout", timeout)
         if self.timeout < 0.001:
             raise ValueError("timeout must be more than 0 seconds")
+        self.isolation = isolation
+        if as_level(isolation) and not self.join:
+            raise ValueError("isolation applies to the connections of join; pass it to tx.join for others")
         self.is_async = any(map(inspect.iscoroutinefunction, (function, type(function).__call__)))
         self._check_function()
 

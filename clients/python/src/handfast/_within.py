@@ -1,0 +1,134 @@
+"""Ends a transaction whose last resource the application begins and commits, as a framework does.
+
+The marker row precedes the work. The commit request only prepares, and its response has SQL that lets the database
+commit. From then on the server follows the marker row, so both a report and a rollback only ask for the outcome.
+"""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Sequence
+from typing import Callable, NamedTuple
+
+from . import _wire as wire
+from ._blame import HIDDEN, blame, blame_for_request, causes, is_outage
+from ._ending import ANSWERED_WITHIN, DatabaseOpen, Ending, known
+from ._io import Blocking, Io
+from .errors import COMMIT_UNDER_WAY, NotCommitted, Outcome, Refused, RequestError, RolledBack
+
+Execute = Callable[[str], object]
+
+PREPARED = Outcome("undecided", "prepared; the database's transaction decides")
+
+
+async def run_sql(io: Io, execute: Execute, statements: Sequence[str]) -> None:
+    for statement in statements:
+        result = execute(statement)
+        if not inspect.isawaitable(result):
+            continue
+        if isinstance(io, Blocking):
+            if inspect.iscoroutine(result):
+                result.close()
+            raise TypeError("the function belongs to asyncio; use AsyncHandfast")
+        await result
+
+
+class Postponed(NamedTuple):
+    """The rollback that a failed prepare leaves for the transaction's end, by when the database has rolled back."""
+
+    told: wire.Blame
+    is_for_all: bool = False
+
+
+class Following(Ending):
+    _remedy = "commit and roll back only outside of within, and let errors of the database leave its block"
+
+    _is_preparing = _is_prepared = False
+    _postponed: Postponed | None = None
+
+    async def prepare(self, sends: list[wire.NewMessage]) -> list[str] | None:
+        """Returns the closing SQL, or `None` if the server has found no open marker row."""
+        assert self._session
+        self._is_preparing = True
+        try:
+            await self._reject_if_given_away()
+            await self._finish()
+        finally:
+            self._is_preparing = False
+        self._request = wire.Commit(self._id, [branch.name for branch in self._branches], sends)
+        self._follows_marker = True
+        try:
+            answer = await self._session.ask_either(self._request, wire.Go, wire.TransactionOutcome, ANSWERED_WITHIN)
+        except RequestError as error:
+            code = error.code if isinstance(error, Refused) else None
+            if error.may_have_happened or code == COMMIT_UNDER_WAY:
+                raise
+            self._follows_marker = False
+            if code == wire.Refusal.MARKER_ABSENT:
+                return None
+            self._postponed = Postponed(blame_for_request(error))
+            raise RolledBack(f"rolled back: {error}", self._id, is_retryable=error.is_retryable) from error
+        if isinstance(answer, wire.Go):
+            return answer.sql
+        if answer.rows_stored:
+            raise self._ended_by_program("committed")
+        if answer.kind != answer.ROLLED_BACK:
+            raise NotCommitted(f"the transaction could not be prepared: {known(answer).state}", self._id)
+        self._follows_marker = False
+        raise RolledBack(f"rolled back: {answer.reason}", self._id)
+
+    async def close_database(self, execute: Execute, sql: list[str] | None) -> None:
+        """Runs the closing SQL from `prepare`. It fails if the open transaction is not the one with the marker row."""
+        if sql is None:
+            raise await self._marker_is_gone(execute)
+        try:
+            await run_sql(self._server.io, execute, sql)
+        except Exception as error:
+            raise await self._marker_is_gone(execute, error) from error
+        self._is_prepared = True
+
+    async def _marker_is_gone(self, execute: Execute, cause: Exception | None = None) -> RolledBack:
+        """If the connection still works, the statements since the rollback may have committed one by one."""
+        try:
+            await run_sql(self._server.io, execute, ["SELECT 1"])
+        except Exception as error:
+            is_down = any(map(is_outage, causes(error, self._outer)))
+            text = "the database's transaction has failed"
+            said = f"{text}: {HIDDEN if self._hides_errors else cause or error}"
+            self._postponed = Postponed(blame(said, wire.Blame.OUTAGE if is_down else wire.Blame.UNKNOWN))
+            return RolledBack(f"rolled back: {text}: {cause or error}", self._id, is_retryable=is_down)
+        ended = self._ended_by_program("rolled back inside within, or did not run its SQL")
+        self._postponed = Postponed(blame(ended, wire.Blame.REJECT), is_for_all=True)
+        return ended
+
+    async def _commit(self, sends: list[wire.NewMessage], *, is_ahead: bool) -> None:
+        if not self._is_prepared:
+            text = "commit() was called inside within, whose database commits"
+            await self._roll_back_databases()
+            await self._tell_rollback(blame(text, wire.Blame.UNKNOWN), text)
+            raise RolledBack(f"rolled back: {text}", self._id, is_retryable=False)
+        if self.is_database_open:
+            self.outcome = PREPARED
+        else:
+            self._conclude(await self._report(False))
+
+    def _check_rollback(self, error: BaseException | None) -> None:
+        super()._check_rollback(error)
+        if isinstance(self.outcome, DatabaseOpen) and getattr(error, "is_retryable", False):
+            text = f"{error}; the database's transaction is still open, and must roll back before a retry"
+            raise RolledBack(text, self._id, is_retryable=False) from error
+
+    def _is_final(self, outcome: Outcome) -> bool:
+        """The application may keep its transaction open until this one has ended."""
+        return super()._is_final(outcome) or isinstance(outcome, DatabaseOpen)
+
+    async def _tell_rollback(self, told: wire.Blame, reason: str, *, is_for_all: bool = False) -> None:
+        if self._is_preparing:
+            self._postponed = Postponed(told, is_for_all)
+            return
+        names_message = told.kind in (wire.Blame.MESSAGE, wire.Blame.REJECT)
+        if self._postponed and (self._postponed.is_for_all or not names_message):
+            told, is_for_all = self._postponed
+        await super()._tell_rollback(told, reason, is_for_all=is_for_all)
+        if self.outcome.state == "rolled back":
+            await self._roll_back_remotes(wire.Blame())
