@@ -14,6 +14,7 @@ import java.util.List;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
 import org.junit.jupiter.api.io.TempDir;
 import org.sqlite.SQLiteDataSource;
 
@@ -83,6 +84,20 @@ class WithinTest {
             assertThrows(CommittedException.class, () -> tx.rollback(new SQLException("a late error")));
         }
         assertShipped();
+    }
+
+    @Test
+    @EnabledIfEnvironmentVariable(named = "HANDFAST_MYSQL", matches = ".+")
+    void messagesFollowMysql() throws Exception {
+        try (TestDatabase database = TestDatabase.mysql(); Connection db = database.connect()) {
+            server.addResource("mysql", "--database", database.url());
+            db.setAutoCommit(false);
+            for (String end : List.of("rollback", "commit")) {
+                hf.within("mysql", db.createStatement()::execute, tx -> tx.send("shipments", Message.text(end)));
+                db.createStatement().execute(end);
+            }
+            assertEquals("commit", hf.receive("shipments", Duration.ofMinutes(1)).text());
+        }
     }
 
     @Test

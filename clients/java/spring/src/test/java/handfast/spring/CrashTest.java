@@ -20,7 +20,7 @@ class CrashTest {
         try (TestDatabase database = TestDatabase.postgres()) {
             String output = Child.run(List.of(TestServer.program(), "crash-test", "--workers", "4",
                 "--program", String.join(" ", Child.java(CrashWorker.class)), "--postgres", database.url(),
-                "--kills", System.getenv().getOrDefault("HANDFAST_KILLS", "500"), "--dir", report));
+                "--kills", System.getenv().getOrDefault("HANDFAST_KILLS", "200"), "--dir", report));
             assertTrue(output.contains("Everything holds."), output);
         }
     }

@@ -52,6 +52,8 @@ public class CrashWorker {
             context.close();
             Runtime.getRuntime().halt(0);
         }));
+        // The test sends its first order after the first line of the history.
+        new TestHistory(0).tell("invoke", "receive", null, "queue", "orders", "message", null);
         Handfast hf = Handfast.connect();
         while (!TestHistory.SETTINGS.get("until_empty").getAsBoolean() || !isEmpty(hf)) {
             Thread.sleep(500);
