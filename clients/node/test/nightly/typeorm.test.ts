@@ -1,6 +1,7 @@
 import { DataSource, EntitySchema, type EntityManager } from "typeorm";
 import { testFramework, type Open } from "../events.js";
 
+// eslint-disable-next-line @typescript-eslint/no-unsafe-class-instance-assignment -- TypeORM takes a plain object.
 const Booking = new EntitySchema<{ id: number; body: string }>({
   name: "booking",
   columns: { id: { type: Number, primary: true, generated: true }, body: { type: String } },
