@@ -400,12 +400,14 @@ internal sealed class Ending(
             return;
         }
         var isAnswered = answer?.Is(Wire.Reply.Outcome) == true;
-        if (isAnswered || request is not null)
+        if (isAnswered || request is not null || enclosure is not null)
         {
-            outcome = await SettledAsync(isAnswered ? Outcome.Of(answer!) : Outcome.Undecided, until)
+            var told = await SettledAsync(isAnswered ? Outcome.Of(answer!) : Outcome.Undecided, until)
                 .ConfigureAwait(false);
+            // Without a commit request, the rollback is certain, and only the fate of the rows is not.
+            outcome = request is not null || told.State == OutcomeState.RolledBack ? told : outcome;
+            mayStoreRows = told.IsDatabaseOpen || told.State != OutcomeState.RolledBack;
         }
-        mayStoreRows = outcome.IsDatabaseOpen || (enclosure is not null && !isAnswered && request is null);
         if (outcome.HasStoredRows || outcome.State is not (OutcomeState.Committed or OutcomeState.RolledBack))
         {
             throw NotCommitted(outcome, cause);

@@ -1,4 +1,5 @@
 using System.Data.Common;
+using System.Text.Json.Nodes;
 
 namespace Handfast.Tests;
 
@@ -34,6 +35,11 @@ internal sealed record TestDatabase(string Name, string Url)
             connection.Execute("create table booking (body text check (body <> 'bad'))");
         }
         TestServer.Shared.Run("resource", "add", database.Name, "--database", url);
+        // The server refuses a resource until it has reached it.
+        Assert.True(SpinWait.SpinUntil(database.IsAttached, Assert.Patience));
         return database;
     }
+
+    private bool IsAttached() => JsonNode.Parse(TestServer.Shared.Run("resource", "list", "--output", "json"))!
+        .AsArray().Any(each => (string?)each!["name"] == Name && (bool)each["attached"]!);
 }
