@@ -14,6 +14,7 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
+from unittest import mock
 from urllib.parse import urlsplit
 
 import psycopg
@@ -183,9 +184,12 @@ def test_a_report_that_is_lost_after_the_commit_repeats_and_reorders_no_message(
 
     proxy.lose_request = REPORT_OUTCOME
     hf.send_many(orders, bodies)
-    with running(worker):
+    with mock.patch.object(Session, "start", autospec=True, side_effect=Session.start) as start, running(worker):
         eventually(lambda: hf.queue(orders).messages == 0)
     assert database.bodies() == left(hf, shipments) == bodies
+    # The order must not depend on how soon the server notices the break.
+    asks = [type(call.args[1]) for call in start.call_args_list]
+    assert [ask for ask in asks if ask in (wire.Commit, wire.AskOutcome)][:2] == [wire.Commit, wire.AskOutcome]
 
 
 def test_a_pool_gets_back_the_connections_that_the_worker_replaces(
