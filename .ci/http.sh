@@ -1,7 +1,7 @@
 #!/bin/sh
 # Checks that /v1/openapi.json is valid OpenAPI and that the server conforms to it. schemathesis generates valid and invalid
 # requests from it. No response may have a status of 500 or above, or differ from the description.
-# Before that, it runs an earlier release's script for the command line, trigger files and HTTP.
+# Before that, it runs an earlier release's script for the command line, trigger files and HTTP, and .ci/go.sh.
 #
 #     .ci/http.sh [REQUESTS]
 #
@@ -19,6 +19,8 @@ fi
 frozen=$(realpath "$(dirname -- "$0")/../tests/compatibility/e60f778f")
 shellcheck "$frozen/check" "$frozen/application.sh"
 HANDFAST_PROGRAM=$program "$frozen/check" shell "$frozen/application.sh"
+
+HANDFAST_PROGRAM=$program "$(dirname -- "$0")/go.sh"
 
 mkdir -p "$cache"
 scratch=$(mktemp -d "$cache/http.XXXXXX")

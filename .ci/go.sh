@@ -1,0 +1,21 @@
+#!/bin/sh
+# Lints the Go example, and tests it against a private server and PostgreSQL. .ci/http.sh calls this script.
+set -eu
+. "$(dirname -- "$0")/clients.sh"
+
+if ! command -v go >/dev/null; then
+    go=$("$checkout/.ci/conda.sh" go 'the Go example' 'go-nocgo>=1.22')
+    [ -n "$go" ] || exit 0
+    PATH=$go/bin:$PATH
+fi
+cd "$checkout/examples/go"
+# Go compiles its standard library on first use, which is quicker without optimisation.
+export GOCACHE="$cache/go-build" CGO_ENABLED=0 GOFLAGS="-buildvcs=false '-gcflags=all=-N -l'"
+
+if gofmt -d . | grep .; then exit 1; fi
+go vet .
+PYTHONPATH=$checkout/clients/conformance python3 -c 'import os, pathlib, subprocess, sys, private_servers
+with private_servers.postgres() as url, private_servers.Handfast(pathlib.Path(sys.argv[1])).running() as server:
+    server.add("shop", "--database", url)
+    os.environ.update(HANDFAST_SERVER=server.url, DATABASE_URL=f"{url}?sslmode=disable")
+    sys.exit(subprocess.call(sys.argv[2:]))' "$scratch" go test -count=1 -vet=off .

@@ -1,0 +1,175 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/url"
+	"time"
+)
+
+// Server is the address of a Handfast server, and the API key if it has users.
+type Server struct {
+	URL, Key string
+}
+
+// Transaction is a Handfast transaction that has received a message.
+type Transaction struct {
+	server Server
+	path   string
+}
+
+// Problem is an error response of the server.
+type Problem struct {
+	Status       int
+	Code, Detail string
+}
+
+func (p *Problem) Error() string { return p.Detail }
+
+// errEnded means that the database's transaction has rolled back while the body ran, and that later statements may have
+// committed by themselves. Another delivery would repeat them.
+var errEnded = errors.New("the database's transaction has ended early")
+
+// Receive waits for a message and returns its body. The transaction is nil if none came.
+func (s Server) Receive(ctx context.Context, queue string) (*Transaction, []byte, error) {
+	var message struct {
+		Body     string
+		Encoding string `json:"body_encoding"`
+	}
+	header, err := s.request(ctx, "POST", "/queues/"+url.PathEscape(queue)+"/receive?wait=20s", nil, &message)
+	id := header.Get("Handfast-Transaction")
+	if err != nil || id == "" {
+		return nil, nil, err
+	}
+	body := []byte(message.Body)
+	if message.Encoding == "base64" {
+		if body, err = base64.StdEncoding.DecodeString(message.Body); err != nil {
+			return nil, nil, err
+		}
+	}
+	return &Transaction{s, "/transactions/" + id}, body, nil
+}
+
+// Send sends a message if the transaction commits.
+func (tx *Transaction) Send(ctx context.Context, queue string, body []byte) error {
+	return tx.post(ctx, "/messages?queue="+url.QueryEscape(queue), body, nil)
+}
+
+// Run calls body in a transaction of the database that is registered as resource, and ends both transactions together.
+func (tx *Transaction) Run(ctx context.Context, resource string, db *sql.DB, body func(*sql.Tx) error) error {
+	failure := tx.inDatabase(ctx, resource, db, body)
+	if failure == nil {
+		return tx.post(ctx, "/commit", nil, nil)
+	}
+	cause, err := json.Marshal(map[string]string{"blame": blame(failure), "error": failure.Error()})
+	if err == nil {
+		_, err = tx.server.request(context.WithoutCancel(ctx), "DELETE", tx.path, cause, nil)
+	}
+	return errors.Join(failure, err)
+}
+
+func (tx *Transaction) inDatabase(ctx context.Context, resource string, db *sql.DB, body func(*sql.Tx) error) error {
+	t, err := db.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer t.Rollback()
+	var opening, closing statements
+	if err := tx.post(ctx, "/enlist?resource="+url.QueryEscape(resource), nil, &opening); err != nil {
+		return err
+	}
+	if err := opening.run(ctx, t); err != nil {
+		return err
+	}
+	if err := body(t); err != nil {
+		return err
+	}
+	var problem *Problem
+	if err = tx.post(ctx, "/prepare", nil, &closing); err == nil {
+		if err = closing.run(ctx, t); err == nil {
+			return t.Commit()
+		}
+	} else if !errors.As(err, &problem) || problem.Code != "MARKER_ABSENT" {
+		return err
+	}
+	// A transaction that has merely failed refuses every statement.
+	if _, refusal := t.ExecContext(ctx, "SELECT 1"); refusal != nil {
+		return err
+	}
+	return fmt.Errorf("%w: %w", errEnded, err)
+}
+
+func (tx *Transaction) post(ctx context.Context, route string, body []byte, result any) error {
+	_, err := tx.server.request(ctx, "POST", tx.path+route, body, result)
+	return err
+}
+
+// statements is the response to enlist and to prepare.
+type statements struct{ SQL []string }
+
+func (s statements) run(ctx context.Context, t *sql.Tx) error {
+	for _, statement := range s.SQL {
+		if _, err := t.ExecContext(ctx, statement); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// blame tells the server how to count a failure against the message.
+func blame(failure error) string {
+	var statement interface{ SQLState() string }
+	var problem *Problem
+	var network net.Error
+	switch {
+	case errors.Is(failure, errEnded):
+		return "reject"
+	case errors.As(failure, &statement):
+		switch statement.SQLState()[:2] {
+		case "22", "23": // Invalid data, and constraints.
+			return "message"
+		case "08", "40", "53", "57": // Connections, conflicts, resources, and a shutdown.
+			return "outage"
+		}
+	case errors.Is(failure, driver.ErrBadConn), errors.As(failure, &network),
+		errors.As(failure, &problem) && problem.Status >= http.StatusServiceUnavailable:
+		return "outage"
+	}
+	return "unknown"
+}
+
+// request decodes the JSON of the response into result, unless that is nil.
+func (s Server) request(ctx context.Context, method, path string, body []byte, result any) (http.Header, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, method, s.URL+"/v1"+path, bytes.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	if s.Key != "" {
+		request.Header.Set("Authorization", "Bearer "+s.Key)
+	}
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	if response.StatusCode >= 300 {
+		problem := &Problem{Status: response.StatusCode, Detail: response.Status}
+		// The response of a proxy may not be JSON, and its status is the detail then.
+		_ = json.NewDecoder(response.Body).Decode(problem)
+		return nil, problem
+	}
+	if result == nil || response.StatusCode == http.StatusNoContent {
+		return response.Header, nil
+	}
+	return response.Header, json.NewDecoder(response.Body).Decode(result)
+}
