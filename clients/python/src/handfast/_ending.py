@@ -114,6 +114,8 @@ class Ending:
         self._decision: Decision | None = None
         # The server may have delegated to an early marker, which then decides even after a request to roll back.
         self._follows_marker = False
+        # The coordinator rolls back the other queue managers, with the blame that its check of the marker gives.
+        self._leaves_remotes = False
 
     async def commit(self, sends: list[wire.NewMessage], *, is_ahead: bool) -> None:
         """Commits with the last `sends`, and raises an exception for any other outcome.
@@ -262,9 +264,7 @@ class Ending:
             self.outcome = await self._report(self._decision is not None and self._decision.is_committed)
             return
         await self._roll_back_databases()
-        if not self._request:
-            await self._roll_back_remotes(wire.Blame())
-        await tell_rollback(self._session, wire.Rollback(self._id, ahead=self.is_database_open))
+        await self._request_rollback(wire.Blame())
         self.outcome = await self._ask_until(time.monotonic() + ASKED_FOR) if self._request else ROLLED_BACK
 
     def release(self) -> None:
@@ -371,7 +371,7 @@ class Ending:
             await branch.end_by_rollback()
 
     async def _roll_back_remotes(self, told: wire.Blame) -> None:
-        for remote in self._remotes:
+        for remote in [] if self._leaves_remotes else self._remotes:
             await remote.roll_back(told)
 
     async def _tell_rollback(self, told: wire.Blame, reason: str, *, is_for_all: bool = False) -> None:
@@ -382,18 +382,33 @@ class Ending:
             await self._session.settle()
         if is_counted(told) and not is_for_all and await self._has_worked_elsewhere():
             told = blame(told.error, wire.Blame.OUTAGE)
-        # An older coordinator's rollback of these branches has no blame. Once asked to commit, it alone decides them.
-        if not self._request:
-            await self._roll_back_remotes(told)
-        outcome = UNDECIDED
-        if self._session and self._id:
-            outcome = await tell_rollback(self._session, wire.Rollback(self._id, told, self.is_database_open))
+        outcome = await self._request_rollback(told)
         if self._follows_marker and not self._is_final(outcome) and not self.is_database_open:
             outcome = await self._ask_until(time.monotonic() + ASKED_FOR)
         is_checked = isinstance(outcome, (RowsStored, DatabaseOpen)) and outcome.state == "rolled back"
         is_otherwise = self._follows_marker and outcome.state != "rolled back"
         self.outcome = outcome if is_checked or is_otherwise else Outcome("rolled back", reason)
         self.is_counted = is_counted(told) or isinstance(outcome, RowsStored)
+        if self._has_early_marker() and self.outcome.state == "rolled back":
+            await self._roll_back_remotes(told)
+
+    def _has_early_marker(self) -> bool:
+        return self.is_database_open or any(branch.joining.has_early_marker for branch in self._branches)
+
+    async def _request_rollback(self, told: wire.Blame) -> Outcome:
+        if self._has_early_marker():
+            # The messages of other queue managers too must stay locked until the coordinator has checked the marker.
+            for remote in self._remotes:
+                with contextlib.suppress(RequestError):
+                    await remote.end()
+        elif not self._request:
+            # An older coordinator's rollback of these branches has no blame. Once asked to commit, it alone decides.
+            await self._roll_back_remotes(told)
+        if self._session is None or not self._id:
+            return UNDECIDED
+        outcome = await tell_rollback(self._session, wire.Rollback(self._id, told, self.is_database_open))
+        self._leaves_remotes = self._has_early_marker() and (outcome != UNDECIDED or self.is_database_open)
+        return outcome
 
     async def _has_worked_elsewhere(self) -> bool:
         """Whether the cached last resource is no longer the registered one, so that its failures do not count (P22)."""

@@ -44,8 +44,9 @@ class RemoteBranch:
 
     async def end(self) -> None:
         """From now on the branch waits for its coordinator, even if this client is lost."""
-        await self.session.ask(wire.BranchEnd(self.xid), wire.Done, ANSWERED_WITHIN)
-        self._is_active = False
+        if self._is_active:
+            await self.session.ask(wire.BranchEnd(self.xid), wire.Done, ANSWERED_WITHIN)
+            self._is_active = False
 
     async def roll_back(self, told: wire.Blame) -> None:
         if not self._is_rolled_back:

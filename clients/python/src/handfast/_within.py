@@ -118,6 +118,9 @@ class Following(Ending):
             text = f"{error}; the database's transaction is still open, and must roll back before a retry"
             raise RolledBack(text, self._id, is_retryable=False) from error
 
+    def _has_early_marker(self) -> bool:
+        return True
+
     def _is_final(self, outcome: Outcome) -> bool:
         """The application may keep its transaction open until this one has ended."""
         return super()._is_final(outcome) or isinstance(outcome, DatabaseOpen)
@@ -130,5 +133,3 @@ class Following(Ending):
         if self._postponed and (self._postponed.is_for_all or not names_message):
             told, is_for_all = self._postponed
         await super()._tell_rollback(told, reason, is_for_all=is_for_all)
-        if self.outcome.state == "rolled back":
-            await self._roll_back_remotes(wire.Blame())

@@ -416,9 +416,9 @@ class Work:
         try:
             await run_sql(self._server.io, execute, enlisted.sql)
         except Exception as error:
-            remedy = "execute must run it in an open transaction at the registered database"
-            text = f"within could not run its SQL at {name}: {error}; {remedy}"
-            raise JoinError(text, is_retryable=any(map(is_outage, causes(error, self._outer)))) from error
+            is_down = any(map(is_outage, causes(error, self._outer)))
+            remedy = "" if is_down else "; execute must run it in an open transaction at the registered database"
+            raise JoinError(f"within could not run its SQL at {name}: {error}{remedy}", is_retryable=is_down) from error
         if self._is_ending:
             # The server may have found no marker and returned the messages, so their rows must not be written.
             raise _ended_early("within")
