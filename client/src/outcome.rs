@@ -86,6 +86,12 @@ impl InDoubt {
         InDoubt { reason: Some(reason), ..self }
     }
 
+    /// What the outcome waits for, if the server has said so. Used by the HTTP API.
+    #[doc(hidden)]
+    pub fn reason(&self) -> Option<&str> {
+        self.reason.as_deref()
+    }
+
     fn because(&self) -> String {
         self.reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default()
     }

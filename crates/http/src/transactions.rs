@@ -239,7 +239,10 @@ async fn commit_with(
         CommitOutcome::Committed => KnownOutcome::Committed,
         CommitOutcome::RolledBack { why } => KnownOutcome::RolledBack { reason: why.to_string() },
         CommitOutcome::Heuristic { heuristic, .. } => KnownOutcome::Heuristic(heuristic),
-        CommitOutcome::Unknown(_) => in_doubt(),
+        CommitOutcome::Unknown(unknown) => match unknown.reason() {
+            Some(reason) => KnownOutcome::Undecided { state: format!("in doubt: {reason}") },
+            None => in_doubt(),
+        },
     })
 }
 
