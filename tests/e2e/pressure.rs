@@ -170,15 +170,25 @@ fn server_without_a_disk() -> Server {
     Server::start_on(crate::harness::handfast, tempfile::tempdir_in("/dev/shm").unwrap())
 }
 
-/// Sixteen workers send 200 messages each, one after another, and all of them are acknowledged and stored.
-async fn assert_others_are_served(handfast: &Handfast) {
+/// Sixteen workers send 200 messages each, one after another, and all of them are acknowledged and stored. Prints their
+/// throughput, which the part `figures` of `.ci/nightly` shows.
+async fn assert_others_are_served(handfast: &Handfast, when: &str) {
+    let (before, began) = (handfast.queue("others").await.unwrap().messages, Instant::now());
     let work = join_all((0..16).map(|_| async {
         for _ in 0..200 {
             handfast.send("others", Message::text("a word")).await.unwrap();
         }
     }));
     tokio::time::timeout(TIMEOUT, work).await.expect("the other clients are blocked");
-    assert_eq!(handfast.queue("others").await.unwrap().messages, 16 * 200);
+    println!("{when}: {:.0} sends a second", 16.0 * 200.0 / began.elapsed().as_secs_f64());
+    assert_eq!(handfast.queue("others").await.unwrap().messages, before + 16 * 200);
+}
+
+/// The throughput to compare with. Only the nightly run measures it.
+async fn print_undisturbed(handfast: &Handfast) {
+    if std::env::var_os("HANDFAST_NIGHTLY").is_some() {
+        assert_others_are_served(handfast, "undisturbed").await;
+    }
 }
 
 /// Requests 4 MiB responses without reading any, until the server stops reading requests.
@@ -208,6 +218,7 @@ async fn clients_that_read_no_responses_do_not_block_the_others() {
     for _ in 0..64 {
         handfast.send("orders", Message::bytes(vec![b'x'; 60 << 10])).await.unwrap();
     }
+    print_undisturbed(&handfast).await;
 
     let mut readers = Vec::new();
     for n in 0..4 {
@@ -216,7 +227,7 @@ async fn clients_that_read_no_responses_do_not_block_the_others() {
         clog(&mut reader).await;
         readers.push(reader);
     }
-    assert_others_are_served(&handfast).await;
+    assert_others_are_served(&handfast, "beside clients that read no responses").await;
     let peak = server.peak_memory();
     assert!(peak < 300 << 20, "{} MiB", peak >> 20);
 }
@@ -230,6 +241,7 @@ async fn a_resource_that_is_stuck_does_not_block_the_others() {
     handfast.create_queue("others", QueueSettings::default()).await.unwrap();
     far.run(&["queue", "create", "orders"]).ok();
     server.run(&["resource", "add", "far", "--service", &far.url()]).ok();
+    print_undisturbed(&handfast).await;
 
     let mut transactions: Vec<Transaction> = Vec::new();
     for _ in 0..STUCK {
@@ -240,7 +252,7 @@ async fn a_resource_that_is_stuck_does_not_block_the_others() {
     }
     far.signal(Signal::STOP);
     let commits: Vec<_> = transactions.into_iter().map(|transaction| tokio::spawn(transaction.commit())).collect();
-    assert_others_are_served(&handfast).await;
+    assert_others_are_served(&handfast, "beside a resource that is stuck").await;
     assert!(!commits.iter().any(|commit| commit.is_finished()), "nobody can have asked the one that stands still");
 
     far.signal(Signal::CONT);
