@@ -1,4 +1,4 @@
-//! Explores a model of delivery exhaustively, and checks that progress is possible from every state.
+//! Explores a model exhaustively, and checks that progress is possible from every state.
 
 use std::collections::HashMap;
 use std::fmt::Debug;
