@@ -153,14 +153,18 @@ impl Coordinator {
         name: &ResourceName,
         result: Result<ResourceResponse, CallFailed>,
     ) -> Result<(), StoreError> {
+        // The branch keeps its messages until the rollback is released, which then undoes it (P128).
+        if let Some(held) = self.transactions.get_mut(&id).filter(|found| found.phase == Phase::Holding) {
+            let branch = held.branches.get_mut(name).expect("only branches of the transaction are prepared");
+            branch.phase = if has_ended(&result) { BranchPhase::Refused } else { BranchPhase::Prepared };
+            return Ok(());
+        }
         let preparing = self.transactions.get_mut(&id).filter(|found| found.phase == Phase::Preparing);
         let Some(transaction) = preparing else {
-            match result {
-                Ok(
-                    ResourceResponse::Voted(PrepareVote::ReadOnly | PrepareVote::Rollback) | ResourceResponse::Unable,
-                ) => self.leave(cx, id, name),
-                // The branch is or may be prepared.
-                _ => self.enqueue(cx, name, ResourceCall::Undo { id }),
+            if has_ended(&result) {
+                self.leave(cx, id, name);
+            } else {
+                self.enqueue(cx, name, ResourceCall::Undo { id });
             }
             return Ok(());
         };
@@ -238,4 +242,12 @@ impl Coordinator {
             Err(_) => self.rollback(cx, id, RollbackReason::Conflict),
         }
     }
+}
+
+/// Whether the result of a prepare call rules out that the branch is prepared.
+fn has_ended(result: &Result<ResourceResponse, CallFailed>) -> bool {
+    matches!(
+        result,
+        Ok(ResourceResponse::Voted(PrepareVote::ReadOnly | PrepareVote::Rollback) | ResourceResponse::Unable)
+    )
 }

@@ -8,6 +8,11 @@ pub fn action(action: &Action) -> String {
         Action::Propose { proposal: _, command } => format!("propose {}", command_text(command)),
         Action::Response { .. } => unreachable!("answers are shown with their request"),
         Action::Call { call: _, resource, request } => format!("call {}: {}", resource.name, call_text(request)),
+        Action::RollbackLocal { id, reason, blame: Some(CountedBlame::Reject { .. }) } => {
+            format!("roll back local {} and reject its messages: {reason}", id_text(*id))
+        }
+        Action::HoldLocal { id } => format!("hold local {}", id_text(*id)),
+        Action::CloseLocal { id, reason } => format!("close local {}: {reason}", id_text(*id)),
         Action::RollbackLocal { id, reason, .. } => {
             format!("roll back local {}: {reason}", id_text(*id))
         }
@@ -64,6 +69,9 @@ fn call_text(request: &ResourceRequest) -> String {
             None => format!("rollback {}", xid_text(xid)),
         },
         ResourceRequest::Fence { id } => format!("fence {}", id_text(*id)),
+        ResourceRequest::FenceAll { ids } => format!("fence {}", ids_text(ids)),
+        ResourceRequest::Inspect { ids, is_prompt: false } => format!("inspect {}", ids_text(ids)),
+        ResourceRequest::Inspect { ids, is_prompt: true } => format!("inspect {} promptly", ids_text(ids)),
         ResourceRequest::CheckMarkers(check) => format!("check {} markers", check.ids.len()),
         ResourceRequest::ClearMarkers { from, through } => {
             format!("clear markers {} to {}", id_text(*from), id_text(*through))
@@ -80,6 +88,12 @@ pub fn answer(answer: &Result<Response, RequestRefused>) -> String {
         Ok(Response::Exported(_)) => "exported".to_owned(),
         Ok(Response::Joined { dependent, remaining, .. }) => format!("dependent {dependent}, {remaining:?} left"),
         Ok(Response::Go { .. }) => "go".to_owned(),
+        Ok(Response::Opening(within)) => format!("opening, number {}", within.number),
+        Ok(Response::Closing(within)) => format!("closing, number {}", within.number),
+        Ok(Response::DatabaseOpen { resource, rolled_back: None }) => format!("undecided, and open at {resource}"),
+        Ok(Response::DatabaseOpen { resource, rolled_back: Some(reason) }) => {
+            format!("rolled back, and open at {resource}: {reason}")
+        }
         Ok(Response::Outcome(known)) => known_text(known),
         Ok(Response::Unnotified { outcome, branches }) => {
             let branch =
@@ -141,6 +155,10 @@ fn id_text(id: GlobalId) -> String {
     } else {
         format!("{maker}{}.{}", id.epoch, id.sequence)
     }
+}
+
+fn ids_text(ids: &[GlobalId]) -> String {
+    ids.iter().map(|id| id_text(*id)).collect::<Vec<_>>().join(" ")
 }
 
 fn xid_text(xid: &Xid) -> String {

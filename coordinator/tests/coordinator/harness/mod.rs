@@ -12,7 +12,8 @@ use handfast_coordinator::{
     Resource, ResourceRequest, ResourceResponse, Votes,
 };
 use handfast_protocol::{
-    Caller, ConnectionId, CoordinatorId, GlobalId, Incarnation, Outcome, RequestId, ResourceName, Timestamp, Xid,
+    Caller, ConnectionId, CoordinatorId, CountedBlame, GlobalId, Incarnation, Outcome, RequestId, ResourceName,
+    Timestamp, Xid,
 };
 use handfast_store::{MemStore, Overlay, Store};
 use uuid::Uuid;
@@ -94,6 +95,9 @@ impl Harness {
                 self.call_back(resource, Some(transaction), response);
             }
             ["called", resource, response @ ..] => self.call_back(resource, None, response),
+            ["blame", transaction] => {
+                self.shown.push(format!("<{line}> {:?}", self.coordinator.blame_of(parse::id(transaction))));
+            }
             ["barrier"] => {
                 let barrier = self.barriers.pop_front().expect("a barrier is awaited");
                 self.event(Event::BarrierPassed { barrier });
@@ -116,11 +120,12 @@ impl Harness {
             [words @ .., "on", connection] => (words, parse::connection(connection)),
             words => (words, ConnectionId(1)),
         };
-        let req = parse::request(words).unwrap_or_else(|| panic!("no such command: {line}"));
         self.last_request += 1;
         let request = RequestId(self.last_request);
         self.requests.insert(request, line.to_owned());
-        self.event(Event::Request { caller: Caller::administrator(request, connection), request: req });
+        let caller = Caller::administrator(request, connection);
+        let event = parse::request(words).map(|request| Event::Request { caller, request });
+        self.event(event.or(parse::rollback(caller, words)).unwrap_or_else(|| panic!("no such command: {line}")));
     }
 
     fn event(&mut self, event: Event) {
@@ -145,7 +150,11 @@ impl Harness {
                     self.calls.insert(call, (resource, req));
                 }
                 Action::Barrier { barrier } => self.barriers.push_back(barrier),
-                Action::Response { .. } | Action::RollbackLocal { .. } | Action::Note(_) => {}
+                Action::Response { .. }
+                | Action::RollbackLocal { .. }
+                | Action::HoldLocal { .. }
+                | Action::CloseLocal { .. }
+                | Action::Note(_) => {}
             }
         }
     }
@@ -191,8 +200,8 @@ impl Harness {
         };
         let found = self.calls.iter().find(fits);
         let call = *found.unwrap_or_else(|| panic!("no call to {resource} awaits {response:?}: {:?}", self.calls)).0;
-        let (resource, _) = self.calls.remove(&call).expect("it was found above");
-        let result = parse::told(&resource.name, response);
+        let (resource, req) = self.calls.remove(&call).expect("it was found above");
+        let result = parse::told(&resource.name, &req, response);
         self.event(Event::Called { call, result });
     }
 

@@ -1,14 +1,20 @@
 //! Parses the commands of a scenario.
 
 use super::*;
-use handfast_coordinator::Token;
-use handfast_protocol::{Heuristic, PrepareVote};
+use handfast_coordinator::{EarlyMarker, Token};
+use handfast_protocol::{Heuristic, MarkerState, PrepareVote};
 
 pub fn request(words: &[&str]) -> Option<Request> {
     Some(match words {
         ["begin"] => Request::Begin { timeout: Duration::ZERO },
         ["begin", timeout] => Request::Begin { timeout: duration(timeout) },
         ["enlist", transaction, resource] => Request::Enlist { id: id(transaction), resource: name(resource) },
+        ["enlist", transaction, resource, marker @ ("within" | "joined"), dependent @ ..] => Request::EnlistEarly {
+            id: id(transaction),
+            dependent: dependent.last().map_or(0, |number| number.parse().unwrap()),
+            resource: name(resource),
+            marker: if *marker == "within" { EarlyMarker::Within } else { EarlyMarker::Joined },
+        },
         ["commit", transaction] => Request::Commit { id: id(transaction), votes: Votes::default() },
         ["commit", transaction, "prepared", names @ ..] => {
             let prepared = names.iter().map(|text| name(text)).collect();
@@ -49,6 +55,18 @@ pub fn request(words: &[&str]) -> Option<Request> {
     })
 }
 
+/// `rollback T1.1 ahead` and `rollback T1.1 blaming`, which are not plain requests.
+pub fn rollback(caller: Caller, words: &[&str]) -> Option<Event> {
+    let ["rollback", transaction, how] = words else { return None };
+    let error = "the body failed".to_owned();
+    let blame = match *how {
+        "ahead" => None,
+        "blaming" => Some(CountedBlame::Message { error }),
+        _ => return None,
+    };
+    Some(Event::Rollback { caller, id: id(transaction), blame, is_ahead: *how == "ahead" })
+}
+
 fn token(transaction: &str, secret: &str) -> Token {
     Token { id: id(transaction), secret: [secret.parse().unwrap(); 16] }
 }
@@ -81,7 +99,8 @@ pub fn fits(req: &ResourceRequest, response: &str) -> bool {
         ResourceRequest::Commit { .. } | ResourceRequest::Rollback { .. } | ResourceRequest::Abort { .. } => {
             matches!(response, "done" | "heuristic" | "unreachable" | "timed-out" | "refused")
         }
-        ResourceRequest::Fence { .. } => {
+        ResourceRequest::Inspect { .. } => matches!(response, "found" | "unreachable" | "timed-out"),
+        ResourceRequest::Fence { .. } | ResourceRequest::FenceAll { .. } => {
             matches!(response, "fenced" | "unreachable" | "timed-out" | "refused" | "wrong-resource")
         }
         ResourceRequest::ClearMarkers { .. } | ResourceRequest::CheckMarkers(_) | ResourceRequest::Forget { .. } => {
@@ -99,6 +118,7 @@ pub fn is_about(req: &ResourceRequest, transaction: &str) -> bool {
         | ResourceRequest::Abort { xid, .. }
         | ResourceRequest::Forget { xid } => of(xid),
         ResourceRequest::Fence { id: fenced } => *fenced == id(transaction),
+        ResourceRequest::Inspect { ids, .. } | ResourceRequest::FenceAll { ids } => ids.contains(&id(transaction)),
         ResourceRequest::Attach { .. }
         | ResourceRequest::Scan { .. }
         | ResourceRequest::ClearMarkers { .. }
@@ -106,7 +126,7 @@ pub fn is_about(req: &ResourceRequest, transaction: &str) -> bool {
     }
 }
 
-pub fn told(resource: &ResourceName, words: &[&str]) -> Result<ResourceResponse, CallFailed> {
+pub fn told(resource: &ResourceName, req: &ResourceRequest, words: &[&str]) -> Result<ResourceResponse, CallFailed> {
     let resource = resource.clone();
     Ok(match words {
         ["attached"] => ResourceResponse::Attached { slots: None },
@@ -125,6 +145,10 @@ pub fn told(resource: &ResourceName, words: &[&str]) -> Result<ResourceResponse,
         ["voted", "rollback"] => ResourceResponse::Voted(PrepareVote::Rollback),
         ["voted", "unable"] => ResourceResponse::Unable,
         ["done"] => ResourceResponse::Done,
+        ["found", states @ ..] => ResourceResponse::Inspected(states.iter().map(|word| marker_state(word)).collect()),
+        ["fenced", outcomes @ ..] if matches!(req, ResourceRequest::FenceAll { .. }) => {
+            ResourceResponse::FencedAll(outcomes.iter().map(|word| outcome(word)).collect())
+        }
         ["fenced", to] => ResourceResponse::Fenced(outcome(to)),
         ["heuristic", "commit"] => ResourceResponse::Heuristic(Heuristic::Commit),
         ["heuristic", "rollback"] => ResourceResponse::Heuristic(Heuristic::Rollback),
@@ -144,6 +168,15 @@ pub fn told(resource: &ResourceName, words: &[&str]) -> Result<ResourceResponse,
     })
 }
 
+fn marker_state(word: &str) -> MarkerState {
+    match word {
+        "open" => MarkerState::Open,
+        "stored" => MarkerState::Stored,
+        "absent" => MarkerState::Absent,
+        other => panic!("no such state of a marker: {other}"),
+    }
+}
+
 fn outcome(word: &str) -> Outcome {
     match word {
         "commit" | "committed" => Outcome::Committed,
@@ -153,7 +186,7 @@ fn outcome(word: &str) -> Outcome {
 }
 
 /// `T1.2`: epoch 1, sequence 2. `F1.2`: the same of another incarnation.
-fn id(text: &str) -> GlobalId {
+pub fn id(text: &str) -> GlobalId {
     let (incarnation, rest) = match text.split_at(1) {
         ("T", rest) => (INCARNATION, rest),
         ("F", rest) => (OTHER_INCARNATION, rest),

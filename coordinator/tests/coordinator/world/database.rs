@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use handfast_coordinator::{CallFailed, Identity, Resource, ResourceRequest, ResourceResponse};
-use handfast_protocol::{GlobalId, Heuristic, Outcome, PrepareVote, ResourceKind, Xid};
+use handfast_protocol::{GlobalId, Heuristic, MarkerState, Outcome, PrepareVote, ResourceKind, Xid};
 
 pub struct Database {
     pub resource: Resource,
@@ -65,14 +65,16 @@ impl Database {
                 }
                 ResourceResponse::Done
             }
-            ResourceRequest::Fence { id } => {
-                let outcome = *self.rows.entry(*id).or_insert(Outcome::RolledBack);
-                // An abandoned marker query may run after the row was deleted. The row that it writes then decides
-                // nothing, and its response is dropped.
-                if outcome == Outcome::RolledBack && !self.committed.contains(id) {
-                    self.rolled_back.insert(*id);
-                }
-                ResourceResponse::Fenced(outcome)
+            ResourceRequest::Fence { id } => ResourceResponse::Fenced(self.fence(*id)),
+            ResourceRequest::FenceAll { ids } => {
+                ResourceResponse::FencedAll(ids.iter().map(|id| self.fence(*id)).collect())
+            }
+            ResourceRequest::Inspect { ids, .. } => {
+                let found = |id| match self.rows.get(id) {
+                    Some(Outcome::Committed) => MarkerState::Stored,
+                    Some(Outcome::RolledBack) | None => MarkerState::Absent,
+                };
+                ResourceResponse::Inspected(ids.iter().map(found).collect())
             }
             ResourceRequest::CheckMarkers(_) => unreachable!("this host sets no feature level"),
             ResourceRequest::ClearMarkers { from, through } => {
@@ -85,6 +87,16 @@ impl Database {
             }
             ResourceRequest::Forget { .. } => ResourceResponse::Done,
         })
+    }
+
+    fn fence(&mut self, id: GlobalId) -> Outcome {
+        let outcome = *self.rows.entry(id).or_insert(Outcome::RolledBack);
+        // An abandoned marker query may run after the row was deleted. The row that it writes then decides nothing, and
+        // its response is dropped.
+        if outcome == Outcome::RolledBack && !self.committed.contains(&id) {
+            self.rolled_back.insert(id);
+        }
+        outcome
     }
 
     fn attach(&mut self, identity: Identity) -> ResourceResponse {
