@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use handfast_coordinator as coordinator;
 use handfast_forwarder::Forwarder;
-use handfast_protocol::{Caller, ConnectionId, Gauge, GlobalId, Outcome, RemoteName, RequestId, Timestamp, UserId};
+use handfast_protocol::{
+    Caller, ConnectionId, Gauge, GlobalId, Outcome, RemoteName, RequestId, RollbackReason, Timestamp, UserId,
+};
 use handfast_queue as queue;
 use handfast_queue::QueueId;
 use handfast_queue::leader::{self, Manager, Resolved, Space};
@@ -318,6 +320,15 @@ impl Leader {
         {
             let view = coordinator::Response::Transaction(coordinator::ended_view(id, Outcome::Committed));
             out.push(Action::Response { request: caller.request, response: Ok(Response::Coordinator(view)) });
+            return Ok(());
+        }
+        // If the queues have ended the local branch, its messages are back and can no longer be held (P128).
+        if let coordinator::Request::EnlistEarly { id, .. } = req
+            && self.coordinator.is_active(id)
+            && !self.manager.is_active(&crate::state::local_branch(id))
+        {
+            let refused = coordinator::RequestRefused::RolledBack { id, reason: RollbackReason::Conflict };
+            out.push(Action::Response { request: caller.request, response: Err(refused.into()) });
             return Ok(());
         }
         self.user = caller.user;

@@ -92,6 +92,9 @@ impl Member {
                 ResourceRequest::Scan { .. } => ResourceResponse::Scanned(Vec::new()),
                 ResourceRequest::Prepare { .. } => ResourceResponse::Voted(PrepareVote::Commit),
                 ResourceRequest::Fence { .. } => ResourceResponse::Fenced(Outcome::Committed),
+                ResourceRequest::Inspect { .. } | ResourceRequest::FenceAll { .. } => {
+                    unreachable!("no path has an early marker or a second epoch")
+                }
                 ResourceRequest::CheckMarkers(check) => {
                     let watermark = check.next.or(check.expected);
                     ResourceResponse::Checked(handfast_protocol::MarkersFound { watermark, missing: Vec::new() })

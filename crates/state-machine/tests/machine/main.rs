@@ -11,6 +11,7 @@ mod combined;
 mod conditions;
 mod dependents;
 mod directory;
+mod early;
 mod epochs;
 mod express;
 mod foreign;

@@ -6,7 +6,8 @@ use handfast_coordinator::{
     CallFailed, KnownOutcome, Note, Report, Request, ResourceRequest, ResourceResponse, Response, Votes,
 };
 use handfast_protocol::{
-    ConnectionId, GlobalId, Order, Outcome, RequestId, ResourceKind, ResourceName, RollbackReason, Settings, Timestamp,
+    ConnectionId, GlobalId, MarkerState, Order, Outcome, RequestId, ResourceKind, ResourceName, RollbackReason,
+    Settings, Timestamp,
 };
 use handfast_queue::leader;
 use handfast_state_machine::limits::LINGER;
@@ -36,6 +37,20 @@ pub fn delegated() -> (World, GlobalId) {
 
 pub fn is_fence(request: &ResourceRequest) -> bool {
     matches!(request, ResourceRequest::Fence { .. })
+}
+
+pub fn is_check(request: &ResourceRequest) -> bool {
+    matches!(request, ResourceRequest::Inspect { .. })
+}
+
+/// Responds to the check and the fence with which a new epoch reads these outcomes (P127).
+fn recover(world: &mut World, outcomes: &[(GlobalId, Outcome)]) {
+    let (ids, outcomes): (Vec<GlobalId>, Vec<Outcome>) = outcomes.iter().copied().unzip();
+    let found =
+        |outcome: &Outcome| if *outcome == Outcome::Committed { MarkerState::Stored } else { MarkerState::Absent };
+    world.told(is_check, Ok(ResourceResponse::Inspected(outcomes.iter().map(found).collect())));
+    let fence = ResourceRequest::FenceAll { ids };
+    world.told(|request| *request == fence, Ok(ResourceResponse::FencedAll(outcomes)));
 }
 
 #[test]
@@ -300,10 +315,11 @@ fn p16_a_forced_decision_names_the_message() {
 fn d9_recovery_queries_the_database_automatically() {
     let writes = delegated().0.node.store().unflushed();
     for kept in 0..=writes {
-        let mut world = delegated().0.crash(kept);
+        let (world, id) = delegated();
+        let mut world = world.crash(kept);
         assert_eq!(world.receive(None, "orders"), None, "locked while in doubt");
         world.attach();
-        world.told(is_fence, Ok(ResourceResponse::Fenced(Outcome::RolledBack)));
+        recover(&mut world, &[(id, Outcome::RolledBack)]);
         assert_eq!((world.count("orders"), world.count("shipments")), (1, 0));
         assert_eq!(world.receive(None, "orders").as_deref(), Some("one"));
         world.check();
@@ -347,10 +363,7 @@ fn p2_a_response_to_an_ended_leadership_decides_nothing() {
     world.settle();
     assert_eq!(world.receive(None, "orders"), None, "no row was read in this epoch");
 
-    for id in [first, second] {
-        let outcome = if id == second { Outcome::Committed } else { Outcome::RolledBack };
-        world.told(|request| *request == ResourceRequest::Fence { id }, Ok(ResourceResponse::Fenced(outcome)));
-    }
+    recover(&mut world, &[(first, Outcome::RolledBack), (second, Outcome::Committed)]);
     assert_eq!(world.receive(None, "orders").as_deref(), Some("second"));
     assert_eq!(world.receive(None, "orders"), None, "the first one's row says that it was rolled back");
     world.check();
