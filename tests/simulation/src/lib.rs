@@ -8,6 +8,7 @@
 //! - [`exhaustive`]: every single fault in a scenario. [`swarm`]: random plans generated from seeds.
 //! - [`delivery`]: forwarding between two queue managers. [`routing`]: the same over the routers of a directory.
 //! - [`features`]: express sends, joined transactions, replies, signatures, scheduled messages and topics together.
+//! - [`frameworks`]: transactions with early markers, which a careless framework commits.
 //! - [`throughput`]: simulated crash recoveries per second.
 //! - [`fixture`]: the data directories that upgrade tests keep.
 //! - [`reduce`]: shrinks a failing plan.
@@ -27,6 +28,7 @@ pub mod delivery;
 pub mod exhaustive;
 pub mod features;
 pub mod fixture;
+pub mod frameworks;
 pub mod limits;
 pub mod lost_commits;
 mod member;

@@ -63,6 +63,20 @@ pub fn mixed(seed: u64) -> Plan {
     if seed & 2 == 0 { plan(seed) } else { cluster(seed) }
 }
 
+/// Like [`mixed`], with a last resource at which the clients insert their markers first.
+pub fn early(seed: u64) -> Plan {
+    let (commit_mode, early) = [
+        (CommitMode::MarkerPostgres, 2),
+        (CommitMode::MarkerMysql, 1),
+        (CommitMode::MarkerMysql, 2),
+        (CommitMode::MarkerSqlite, 1),
+        (CommitMode::MarkerSqlite, 2),
+        (CommitMode::StandaloneMarker, 2),
+    ][(seed / 4 % 6) as usize];
+    let scenario = mixed(seed).scenario;
+    Plan::new(Scenario { commit_mode, early, combined: scenario.combined.min(1), ahead: 0, ..scenario })
+}
+
 /// A quarter of the runs have keys, and a quarter have batches.
 fn with_keys_and_batches(mut scenario: Scenario, generator: &mut SplitMix64) -> Scenario {
     let (has_keys, has_batches) = match generator.below(8) {

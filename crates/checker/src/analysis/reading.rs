@@ -150,6 +150,9 @@ impl<'h> Analysis<'h> {
             | Fact::PassedOn { .. }
             | Fact::Subscription { .. }
             | Fact::Drained { .. }
+            | Fact::EarlyWork { .. }
+            | Fact::EarlyPrepared { .. }
+            | Fact::EarlyForgotten { .. }
             | Fact::Corrupted
             | Fact::Repaired
             | Fact::Leads { .. }

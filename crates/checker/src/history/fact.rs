@@ -71,6 +71,13 @@ pub enum Fact {
     Subscription { topic: String, queue: String, prefix: String, step: SubscriptionStep },
     /// The topic had no message left to distribute.
     Drained { topic: String },
+    /// A transaction with an early marker is to receive a message, if any, write these rows, and send a message.
+    EarlyWork { received: Option<String>, rows: Vec<String>, sent: String },
+    /// The prepare of `within` has succeeded. The process commits its transactions in the order of these facts, and
+    /// they all send to one queue.
+    EarlyPrepared { transaction: String },
+    /// A new epoch has begun before the client knew the outcome, and no guard prevents a commit without a prepare.
+    EarlyForgotten { transaction: String },
     /// The coordinator gave the transaction up because of its timeout.
     TimedOut { transaction: String },
     /// A member of the cluster has begun this epoch, and serves.

@@ -37,6 +37,7 @@ mod a50_permissions;
 mod a51_audit;
 mod a52_signatures;
 mod a53_passing_on;
+mod a60_early_markers;
 mod substance;
 
 use crate::analysis::Analysis;
@@ -54,7 +55,7 @@ const fn property(id: &'static str, name: &'static str, check: fn(&Analysis<'_>,
     Property { id, name, check }
 }
 
-const PROPERTIES: [Property; 37] = [
+const PROPERTIES: [Property; 38] = [
     property("S", "substance", substance::check),
     property("A1", "atomicity", a01_atomicity::check),
     property("A2", "votes", a02_votes::check),
@@ -92,6 +93,7 @@ const PROPERTIES: [Property; 37] = [
     property("A51", "audit", a51_audit::check),
     property("A52", "signatures", a52_signatures::check),
     property("A53", "passing on", a53_passing_on::check),
+    property("A60", "early markers", a60_early_markers::check),
 ];
 
 /// Checks a history against all properties.

@@ -1,7 +1,7 @@
 //! The interface between a simulated client and the simulator: the client's role, the actions it requests and the
 //! results it receives.
 
-use handfast_coordinator::Resource;
+use handfast_coordinator::{EarlyMarker, Resource};
 use handfast_protocol::{GlobalId, Heuristic, QueueName};
 use handfast_queue::leader::NewMessage;
 use handfast_state_machine::Request;
@@ -28,6 +28,8 @@ pub struct Job {
     pub moves: bool,
     /// The last resource, if it joins with the request to commit and is not enlisted before.
     pub joining: Option<Resource>,
+    /// The client inserts the marker row before its work.
+    pub early: Option<EarlyMarker>,
     /// The client asks to commit before the last resource has done its work.
     pub delegates: bool,
     /// The client goes on when the last resource has committed, without waiting for the queues (phase one).

@@ -27,12 +27,14 @@ pub enum Statement {
     Decide {
         id: GlobalId,
     },
+    /// Begins a transaction with its marker row (P125).
+    Open {
+        id: GlobalId,
+    },
     /// The marker row alone. `Commit` follows in a second message.
-    #[cfg_attr(not(test), expect(dead_code, reason = "only the conformance tables stop between the two"))]
     Mark {
         id: GlobalId,
     },
-    #[cfg_attr(not(test), expect(dead_code, reason = "as above"))]
     Commit,
     Rollback,
 }
@@ -70,6 +72,13 @@ impl Database {
                 }
                 let reply = self.insert(connection, row);
                 self.reply(connection, reply);
+            }
+            Statement::Open { .. } if self.profile.is_embedded && self.is_locked_for(connection) => {
+                self.reply(connection, Reply::Busy);
+            }
+            Statement::Open { id } => {
+                self.blocks.entry(connection).or_default();
+                self.execute(connection, Statement::Mark { id });
             }
             Statement::Append(row) => {
                 let is_open = self.blocks.contains_key(&connection);

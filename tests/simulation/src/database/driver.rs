@@ -23,7 +23,8 @@ impl Database {
             return self.respond(caller, result);
         }
         // BUSY is never an outcome (P15).
-        if self.profile.is_embedded && (!self.blocks.is_empty() || self.is_committing()) {
+        let is_locked = self.profile.is_embedded && (!self.blocks.is_empty() || self.is_committing());
+        if is_locked && !matches!(request, ResourceRequest::Inspect { .. }) {
             return self.refuse(caller, BUSY);
         }
         let is_last = self.resource.kind != ResourceKind::PostgresTwoPhase;
@@ -33,12 +34,21 @@ impl Database {
             {
                 self.refuse(caller, "it has no branch of that name");
             }
-            ResourceRequest::Fence { .. } if !is_last => self.refuse(caller, "it is no last resource"),
+            ResourceRequest::Fence { .. } | ResourceRequest::FenceAll { .. } | ResourceRequest::Inspect { .. }
+                if !is_last =>
+            {
+                self.refuse(caller, "it is no last resource")
+            }
             ResourceRequest::Attach { identity, adopt } => self.attach(caller, *identity, *adopt),
             ResourceRequest::Scan { coordinator } => self.scan(caller, *coordinator),
             ResourceRequest::Commit { xid } => self.finish(caller, request, xid, Outcome::Committed),
             ResourceRequest::Rollback { xid } => self.finish(caller, request, xid, Outcome::RolledBack),
-            ResourceRequest::Fence { id } => self.fence(caller, *id),
+            ResourceRequest::Fence { id } => self.fence(caller, request, &[*id]),
+            ResourceRequest::FenceAll { ids } => self.fence(caller, request, ids),
+            ResourceRequest::Inspect { ids, .. } => {
+                let found = ids.iter().map(|id| self.live.marker_state(*id, is_locked || self.is_open(*id)));
+                self.respond(caller, Ok(ResourceResponse::Inspected(found.collect())));
+            }
             ResourceRequest::CheckMarkers(check) => match self.live.check(check) {
                 (Some(change), response) => self.write_and_respond(caller, change, response),
                 (None, response) => self.respond(caller, Ok(response)),
@@ -165,26 +175,35 @@ impl Database {
 
     /// Finds out how a last resource decided: waits for a commit in flight, keeps a late commit out, and makes the row durable
     /// that it reads (P12).
-    fn fence(&mut self, caller: Caller, id: GlobalId) {
+    fn fence(&mut self, caller: Caller, request: &ResourceRequest, ids: &[GlobalId]) {
+        let told = |outcomes: Vec<Outcome>| match request {
+            ResourceRequest::Fence { .. } => ResourceResponse::Fenced(outcomes[0]),
+            _ => ResourceResponse::FencedAll(outcomes),
+        };
         if self.mutant == Mutant::PresumesDelegated {
-            return self.respond(caller, Ok(ResourceResponse::Fenced(Outcome::RolledBack)));
+            return self.respond(caller, Ok(told(vec![Outcome::RolledBack; ids.len()])));
         }
         if !self.flushes {
             return self.refuse(caller, "it does not flush each commit (P49)");
         }
-        if self.is_held(id) {
+        if ids.iter().any(|id| self.is_held(*id)) {
             self.seen[Probe::Blocked] += 1;
-            return self.blocked.push(Blocked::Request { caller, request: ResourceRequest::Fence { id } });
+            return self.blocked.push(Blocked::Request { caller, request: request.clone() });
         }
-        let outcome = self.live.markers.get(&id).copied().unwrap_or(Outcome::RolledBack);
-        match outcome {
-            Outcome::Committed => self.seen[Probe::FencedCommitted] += 1,
-            Outcome::RolledBack => self.seen[Probe::FencedRolledBack] += 1,
+        let outcome_of = |id| self.live.markers.get(id).copied().unwrap_or(Outcome::RolledBack);
+        let outcomes: Vec<Outcome> = ids.iter().map(outcome_of).collect();
+        for outcome in &outcomes {
+            match outcome {
+                Outcome::Committed => self.seen[Probe::FencedCommitted] += 1,
+                Outcome::RolledBack => self.seen[Probe::FencedRolledBack] += 1,
+            }
         }
-        let is_trusted = self.mutant == Mutant::TrustsVisibleRow && outcome == Outcome::Committed;
+        let is_trusted = self.mutant == Mutant::TrustsVisibleRow && !outcomes.contains(&Outcome::RolledBack);
         if self.mutant == Mutant::LooksWithoutFence || is_trusted {
-            return self.respond(caller, Ok(ResourceResponse::Fenced(outcome)));
+            return self.respond(caller, Ok(told(outcomes)));
         }
-        self.write_and_respond(caller, Change::Fence { id }, ResourceResponse::Fenced(outcome));
+        let (&id, others) = ids.split_last().expect("a fence names a transaction");
+        others.iter().for_each(|&id| self.write(Change::Fence { id }, None));
+        self.write_and_respond(caller, Change::Fence { id }, told(outcomes));
     }
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use handfast_checker::history::State as Stage;
 use handfast_coordinator::Identity;
-use handfast_protocol::{CoordinatorId, GlobalId, MarkerCheck, Outcome, ResourceResponse, Xid};
+use handfast_protocol::{CoordinatorId, GlobalId, MarkerCheck, MarkerState, Outcome, ResourceResponse, Xid};
 
 /// A row of the table of orders: the order, and the transaction that inserted it. The table has no key, so an order that is
 /// inserted twice is there twice.
@@ -93,6 +93,15 @@ impl Image {
         };
         let change = Change::Watermark { old: check.expected.map(|old| check.key(old)), new: check.key(next) };
         (Some(change), ResourceResponse::Checked(check.advanced()))
+    }
+
+    /// What a check finds when it reads the row, after it has tested whether the marker is open (P125).
+    pub fn marker_state(&self, id: GlobalId, was_open: bool) -> MarkerState {
+        match self.markers.get(&id) {
+            Some(Outcome::Committed) => MarkerState::Stored,
+            Some(Outcome::RolledBack) | None if was_open => MarkerState::Open,
+            Some(Outcome::RolledBack) | None => MarkerState::Absent,
+        }
     }
 
     pub fn has_prepared(&self, xid: &Xid) -> bool {

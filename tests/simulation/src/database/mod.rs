@@ -154,6 +154,12 @@ impl Database {
         self.written.iter().any(is_written) || self.blocks.values().any(|block| block.marker == Some(id))
     }
 
+    /// Whether a client has inserted this marker row, and its commit is not visible yet (P125).
+    fn is_open(&self, id: GlobalId) -> bool {
+        let is_decision = |written: &Written| matches!(written.change, Change::Decide { id: of, .. } if of == id);
+        self.written.iter().any(is_decision) || self.blocks.values().any(|block| block.marker == Some(id))
+    }
+
     /// The administrator turns the flush of commits on or off.
     pub fn set_flush(&mut self, flushes: bool) {
         self.flushes = flushes;

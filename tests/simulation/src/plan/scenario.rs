@@ -62,6 +62,9 @@ pub struct Scenario {
     pub receives: u32,
     /// With 1, an exclusive reader too goes on once the last resource has committed. It needs level 3 of `combined`.
     pub ahead: u32,
+    /// With 1, clients insert the marker row first, as `join` does at MariaDB and SQLite. With 2, they use `within`. It
+    /// needs a last resource, and at most level 1 of `combined`.
+    pub early: u32,
     /// With 1, each server is a cluster of three members. With 2, one member of each also starts with the program of
     /// the previous feature level.
     pub cluster: u32,
@@ -118,6 +121,7 @@ impl Default for Scenario {
             standby: 0,
             receives: 0,
             ahead: 0,
+            early: 0,
             cluster: 0,
             abandoned: 0,
             sizes: Sizes::default(),
@@ -171,6 +175,7 @@ impl Scenario {
             "standby" => value.parse().map(|standby| self.standby = standby).is_ok(),
             "receives" => value.parse().map(|receives| self.receives = receives).is_ok(),
             "ahead" => value.parse().map(|ahead| self.ahead = ahead).is_ok(),
+            "early" => value.parse().map(|early| self.early = early).is_ok(),
             "cluster" => value.parse().map(|cluster| self.cluster = cluster).is_ok(),
             "abandoned" => value.parse().map(|abandoned| self.abandoned = abandoned).is_ok(),
             "clients" => value.parse().map(|clients| self.clients = clients).is_ok(),
@@ -221,6 +226,7 @@ impl std::fmt::Display for Scenario {
             standby,
             receives,
             ahead,
+            early,
             cluster,
             abandoned,
             sizes,
@@ -247,6 +253,7 @@ impl std::fmt::Display for Scenario {
             ("standby", standby),
             ("receives", receives),
             ("ahead", ahead),
+            ("early", early),
             ("cluster", cluster),
             ("abandoned", abandoned),
         ] {

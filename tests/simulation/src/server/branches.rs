@@ -40,7 +40,11 @@ pub fn asked_of_queues(request: &ResourceRequest) -> Option<Request> {
             let approach = if *adopt { Approach::Adopt } else { Approach::Again };
             return Some(Request::Attach { coordinator_identity: *identity, approach });
         }
-        ResourceRequest::Fence { .. } | ResourceRequest::ClearMarkers { .. } | ResourceRequest::CheckMarkers(_) => {
+        ResourceRequest::Fence { .. }
+        | ResourceRequest::FenceAll { .. }
+        | ResourceRequest::Inspect { .. }
+        | ResourceRequest::ClearMarkers { .. }
+        | ResourceRequest::CheckMarkers(_) => {
             return None;
         }
     };

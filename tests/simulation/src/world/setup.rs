@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use handfast_checker::history::{EventKind, Expectations, Fact, Finding, History, Op};
-use handfast_coordinator::{self as coordinator, Identity, Resource};
+use handfast_coordinator::{self as coordinator, EarlyMarker, Identity, Resource};
 use handfast_protocol::{ConnectionId, Order, Properties, QueueName, ResourceKind, ResourceName, Timestamp};
 use handfast_queue::SettingsInForce;
 use handfast_queue::leader::{self, NewBody, NewMessage};
@@ -320,6 +320,11 @@ fn job(scenario: &Scenario, slot: usize) -> Job {
             moves: scenario.moves > 0,
             delegates: scenario.combined > 3 && !commit_mode.is_standalone() && joining.is_some(),
             joining,
+            early: match scenario.early {
+                0 => None,
+                1 => Some(EarlyMarker::Joined),
+                _ => Some(EarlyMarker::Within),
+            },
             goes_on: goes_on(reads_alone),
             receives,
             named_keys,
@@ -335,6 +340,7 @@ fn job(scenario: &Scenario, slot: usize) -> Job {
             sends_invoices: false,
             moves: scenario.moves > 0,
             joining: None,
+            early: None,
             delegates: false,
             goes_on: false,
             receives,

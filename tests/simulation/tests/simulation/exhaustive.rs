@@ -115,6 +115,18 @@ fn sampled(sample: CommitMode) -> impl Iterator<Item = CommitMode> {
     CommitMode::all().filter(move |commit_mode| is_all || *commit_mode == sample)
 }
 
+/// The clients use `within`, or `join` with the marker first (P125 to P129).
+#[test]
+fn early_markers() {
+    use CommitMode::{MarkerMysql, MarkerPostgres, MarkerSqlite, StandaloneMarker};
+
+    let all = [(MarkerPostgres, 2), (MarkerMysql, 1), (MarkerSqlite, 1), (MarkerSqlite, 2), (StandaloneMarker, 2)];
+    let taken = if std::env::var_os("HANDFAST_NIGHTLY").is_some() { all.len() } else { 1 };
+    let scenario =
+        |(commit_mode, early)| Scenario { commit_mode, early, orders: 1, combined: 1, ..Scenario::default() };
+    search_all(all.into_iter().take(taken).map(scenario), &[InDoubtRecovered, FencedCommitted, FencedRolledBack]);
+}
+
 /// One client holds a batch of a key, and the other one waits for the third message of that key (Q16, Q27).
 #[test]
 fn keys_and_batches() {

@@ -10,6 +10,7 @@ mod delivery;
 mod determinism;
 mod exhaustive;
 mod features;
+mod frameworks;
 mod impostors;
 mod instructions;
 mod lost_commits;

@@ -117,9 +117,16 @@ const IN_CLUSTERS: [(&str, &str); 6] = [
     ("outcome-unasked", "A25"),
 ];
 
-/// These mutants are covered by `cluster.rs`, `delivery.rs`, `features.rs`, `routing.rs`, `catches.rs` and
-/// `impostors.rs`.
+/// These mutants are covered by `cluster.rs`, `delivery.rs`, `features.rs`, `frameworks.rs`, `routing.rs`,
+/// `catches.rs` and `impostors.rs`.
 const OF_OTHERS: &[&str] = &[
+    "prepares-unchecked",
+    "believes-rollback",
+    "concludes-unflushed",
+    "concludes-out-of-order",
+    "returns-while-open",
+    "returns-stored",
+    "returns-before-insert",
     "forgives-prepared",
     "forgives-lost-association",
     "overtakes-command",

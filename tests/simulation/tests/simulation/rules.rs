@@ -7,7 +7,7 @@ use std::fs;
 use handfast_simulation::plan::Mutant;
 
 /// The rule, the fault that it prevents, and the mutants that cause this fault, or tests as `FILE::FUNCTION`.
-const RULES: [(&str, &str, &[&str]); 125] = [
+const RULES: [(&str, &str, &[&str]); 132] = [
     ("P1", "a delayed message about an old transaction ends a new transaction", &["reuses-transaction-ids"]),
     (
         "P2",
@@ -81,6 +81,17 @@ const RULES: [(&str, &str, &[&str]); 125] = [
          both the message and its row are lost",
         &["marks-unflushed"],
     ),
+    ("P126", "after an early COMMIT, half of the work consumes the message", &["prepares-unchecked"]),
+    (
+        "P127",
+        "a client that has given up is believed, the application commits afterwards, and the row is written twice",
+        &["believes-rollback"],
+    ),
+    ("P127", "a message is consumed, and a power failure loses its row", &["concludes-unflushed"]),
+    ("P127", "two sends in one database transaction arrive in reverse", &["concludes-out-of-order"]),
+    ("P128", "a timeout returns the message, and the application commits afterwards", &["returns-while-open"]),
+    ("P128", "the rows are written at each delivery", &["returns-stored"]),
+    ("P128", "the message returns, and a slow client inserts the marker and commits", &["returns-before-insert"]),
     (
         "P111",
         "after a failover to an asynchronous standby, orders have neither a row nor a message, and nobody is told",

@@ -42,7 +42,8 @@ fn random_seeds_pass() {
 }
 
 /// Every property must be checked often enough, including those that need rare events. The exceptions need an earlier
-/// version (`upgrade.rs`), replies (`replies.rs`), signatures (`signatures.rs`) and express sends (`express.rs`).
+/// version (`upgrade.rs`), replies (`replies.rs`), signatures (`signatures.rs`), express sends (`express.rs`) and
+/// careless frameworks (`frameworks.rs`).
 #[test]
 fn properties_are_not_idle() {
     let mut checked: BTreeMap<&str, u64> = BTreeMap::new();
@@ -54,7 +55,7 @@ fn properties_are_not_idle() {
     }
     println!("{checked:?}");
     let few: Vec<(&str, u64)> = checked.into_iter().filter(|(_, count)| *count < CHECKS_MIN).collect();
-    assert_eq!(few, [("A19", 0), ("A44", 0), ("A45", 0), ("A46", 0), ("A52", 0), ("A53", 0)]);
+    assert_eq!(few, [("A19", 0), ("A44", 0), ("A45", 0), ("A46", 0), ("A52", 0), ("A53", 0), ("A60", 0)]);
 }
 
 const CHECKS_MIN: u64 = 50;

@@ -2,6 +2,7 @@
 
 use handfast_coordinator::{self as coordinator, KnownOutcome, Remembered, Report, RequestRefused, Votes};
 use handfast_protocol::{Heuristic, ResourceKind};
+use handfast_queue::Blame;
 use handfast_state_machine::{Refusal, Request, Response};
 
 use super::Worker;
@@ -42,7 +43,9 @@ impl Worker {
             // If the queue manager did not get the request, it learns from the coordinator that the branch is over.
             Step::RollingBackBranch => {
                 self.step = Step::RollingBack;
-                let request = Request::Rollback { id: self.attempt().id, blame: None };
+                // After `MarkerAbsent`, a rollback without a blame would make dead letters (P129).
+                let blame = self.attempt().blame.clone().filter(|_| self.job.early.is_some());
+                let request = Request::Rollback { id: self.attempt().id, blame };
                 self.actions.push(ClientAction::Request { server: self.coordinator(), request });
             }
             // Even if the request was lost, the transaction can no longer commit, because no commit will be requested.
@@ -56,6 +59,13 @@ impl Worker {
             RequestResult::Response(Ok(Response::Coordinator(coordinator::Response::Go { verifies }))) => {
                 self.attempt_mut().is_verified = verifies;
                 if self.attempt().is_delegated { self.insert() } else { self.decide() }
+            }
+            RequestResult::Response(Ok(Response::Coordinator(coordinator::Response::Closing(_)))) => self.decide(),
+            RequestResult::Response(Err(Refusal::Coordinator(refused)))
+                if matches!(*refused, RequestRefused::MarkerAbsent { .. }) =>
+            {
+                self.attempt_mut().blame = Some(Blame::Unknown { error: refused.to_string() });
+                self.roll_back();
             }
             RequestResult::Response(Ok(Response::Coordinator(coordinator::Response::Outcome(known)))) => match known {
                 KnownOutcome::Committed => self.let_go(Known::Committed),
@@ -76,7 +86,8 @@ impl Worker {
     pub(super) fn decide(&mut self) {
         self.step = Step::Deciding;
         let id = self.attempt().id;
-        self.actions.push(ClientAction::Execute(Statement::Decide { id }));
+        let statement = if self.job.early.is_some() { Statement::Commit } else { Statement::Decide { id } };
+        self.actions.push(ClientAction::Execute(statement));
     }
 
     /// The client will not accept a late `go`, so the last resource rolls back (P21).

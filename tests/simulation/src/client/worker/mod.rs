@@ -106,6 +106,7 @@ impl Worker {
             | Step::RollingBack
             | Step::ClearingUp => self.on_commit_result(heard),
             Step::Pausing
+            | Step::Marking
             | Step::Inserting
             | Step::Checking
             | Step::Preparing
@@ -131,6 +132,10 @@ impl Worker {
                 self.attempt_mut().inserted += 1;
                 self.insert();
             }
+            (Step::Marking, Reply::Done) => {
+                self.has_rows = true;
+                self.insert();
+            }
             (Step::Checking, Reply::Done) => self.commit(),
             (Step::Preparing, Reply::Done) => {
                 self.has_rows = false;
@@ -140,7 +145,7 @@ impl Worker {
                 self.has_rows = true;
                 self.give_up("a rule of the table forbids it");
             }
-            (Step::Inserting | Step::Checking | Step::Preparing, reply) => {
+            (Step::Marking | Step::Inserting | Step::Checking | Step::Preparing, reply) => {
                 // The database rolls back the transaction of a lost connection. If a branch was prepared, the coordinator finds
                 // it by its name (P8).
                 self.actions.push(ClientAction::HangUp);

@@ -23,6 +23,8 @@ pub enum Step {
     /// The body of a received message, which is stored apart from it.
     ReadingBody,
     EnlistingDatabase,
+    /// The insert of an early marker.
+    Marking,
     Inserting,
     Sending,
     EndingBranch,

@@ -1,7 +1,7 @@
 //! A worker's steps from the start of a transaction to the commit request.
 
 use bytes::Bytes;
-use handfast_coordinator as coordinator;
+use handfast_coordinator::{self as coordinator, EarlyMarker};
 use handfast_protocol::{Properties, ResourceKind};
 use handfast_queue::leader::{self, MoveTarget, NewBody, NewMessage, RequestRefused};
 use handfast_state_machine::{Refusal, Request, Response};
@@ -73,6 +73,10 @@ impl Worker {
                 self.complete_batch();
             }
             (Step::Receiving, Response::Queue(leader::Response::NoMessage)) => self.found_nothing(),
+            (Step::EnlistingDatabase, Response::Coordinator(_)) if self.job.early.is_some() => {
+                self.step = Step::Marking;
+                self.actions.push(ClientAction::Execute(Statement::Open { id: self.attempt().id }));
+            }
             (Step::EnlistingDatabase, Response::Coordinator(coordinator::Response::Enlisted(_))) => {
                 self.insert();
             }
@@ -121,6 +125,10 @@ impl Worker {
             self.commit();
         } else if self.job.joining.is_some() {
             self.insert();
+        } else if let Some(marker) = self.job.early {
+            self.step = Step::EnlistingDatabase;
+            let (id, resource) = (self.attempt().id, names::ledger());
+            self.request_coordinator(coordinator::Request::EnlistEarly { id, dependent: 0, resource, marker });
         } else if self.job.commit_mode.database().is_some() {
             self.step = Step::EnlistingDatabase;
             self.request_coordinator(coordinator::Request::Enlist { id: self.attempt().id, resource: names::ledger() });
@@ -138,7 +146,8 @@ impl Worker {
             return if *is_delegated { self.decide() } else { self.send() };
         };
         let row = OrderRow { order: payload::text(order), id: *id };
-        let statement = if *inserted == 0 { Statement::Insert(row) } else { Statement::Append(row) };
+        let begins = *inserted == 0 && self.job.early.is_none();
+        let statement = if begins { Statement::Insert(row) } else { Statement::Append(row) };
         self.step = Step::Inserting;
         self.actions.push(ClientAction::Execute(statement));
     }
@@ -209,6 +218,7 @@ impl Worker {
         match self.job.commit_mode.database() {
             _ if self.attempt().found_nothing => self.commit(),
             None => self.commit(),
+            Some(_) if self.job.early == Some(EarlyMarker::Within) => self.commit(),
             Some(ResourceKind::PostgresTwoPhase) => {
                 self.step = Step::Preparing;
                 let xid = self.attempt().id.branch(names::ledger().bqual());
@@ -216,7 +226,7 @@ impl Worker {
             }
             // The real client checks only after signs of a failure, so every other transaction skips the check.
             Some(ResourceKind::PostgresMarker | ResourceKind::MysqlMarker)
-                if self.attempt().id.sequence.is_multiple_of(2) =>
+                if self.job.early.is_none() && self.attempt().id.sequence.is_multiple_of(2) =>
             {
                 self.commit();
             }

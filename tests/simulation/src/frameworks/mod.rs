@@ -1,0 +1,334 @@
+//! Simulates applications whose transactions have early markers (P125 to P128). Their frameworks commit, roll back and
+//! swallow errors at any step. Meanwhile applications die, transactions time out, the server's calls are late or fail,
+//! the database loses power, and in half of the runs the server crashes. The checker judges rows and messages (A60).
+
+mod application;
+mod database;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use handfast_checker::check_history;
+use handfast_checker::history::{DeadLetter, EventKind, Fact, Finding, History, Message, Row};
+use handfast_coordinator::{self as coordinator, CallId, EarlyMarker, KnownOutcome};
+use handfast_protocol::{CallFailed, ConnectionId, GlobalId, Properties, Resource, ResourceKind, RollbackReason};
+use handfast_protocol::{QueueName, ResourceRequest, ResourceResponse, Timestamp};
+use handfast_queue::leader::{self, NewMessage};
+use handfast_queue::{SettingsInForce, StoredMessage};
+use handfast_state_machine::{Action, Event, Request, Response};
+use handfast_wal::disk::SplitMix64;
+use uuid::Uuid;
+
+use self::application::Application;
+use self::database::{Call, Database};
+use crate::delivery::Violation;
+use crate::limits::ABANDONED_MAX;
+use crate::member::Member;
+use crate::names;
+
+const ORDERS: usize = 12;
+const STEPS: u64 = 1_200;
+/// After the last fault, one careful application has this many rounds for the remaining orders.
+const ROUNDS_MAX: u64 = 2_000;
+const OPERATOR: ConnectionId = ConnectionId(1);
+
+/// What a run has reached.
+#[derive(Debug, Default)]
+pub struct Reached {
+    pub sent: usize,
+    pub dead_letters: usize,
+    /// Opening statements that have met a `rolled_back` row.
+    pub fenced_out: usize,
+    /// Responses which said that the database's transaction is still open.
+    pub told_open: usize,
+}
+
+/// What the simulator knows of a transaction.
+#[derive(Debug, Default)]
+struct Attempt {
+    /// The name of its rows and its send, which is that of its order if it has received one.
+    work: String,
+    is_prepared: bool,
+    told: Option<KnownOutcome>,
+    is_of_earlier_epoch: bool,
+}
+
+struct World {
+    server: Member,
+    now: Timestamp,
+    random: SplitMix64,
+    database: Database,
+    applications: Vec<Application>,
+    attempts: BTreeMap<GlobalId, Attempt>,
+    /// The server's calls that have not completed in the database, and the responses on their way back.
+    calls: Vec<Call>,
+    responses: Vec<(CallId, ResourceResponse)>,
+    last_connection: u64,
+    history: History,
+    reached: Reached,
+}
+
+/// Plays the run of this seed, up to its first violation.
+pub fn play(seed: u64) -> Result<Reached, Violation> {
+    let mut world = World::new(seed);
+    let (restarts, fault_one_in) = (world.random.coin(), [8, 25, 80][world.draw(3)]);
+    for _ in 0..STEPS {
+        if world.draw(fault_one_in) == 0 {
+            world.fault(restarts);
+        } else {
+            world.step()?;
+        }
+    }
+    world.finish()?;
+    world.judge()
+}
+
+/// A message whose label has its key and the transaction that sends it.
+fn message(queue: QueueName, key: &str, by: Option<GlobalId>) -> NewMessage {
+    let label = by.map_or(key.to_owned(), |by| format!("{key} {by}"));
+    NewMessage { properties: Properties { label, ..Properties::default() }, ..crate::features::message(queue) }
+}
+
+fn labelled(stored: &StoredMessage) -> Message {
+    let mut words = stored.properties.label.split(' ').map(str::to_owned);
+    Message { key: words.next().unwrap_or_default(), by: words.next(), ..Message::default() }
+}
+
+fn rows_of(work: &str) -> [String; 2] {
+    [format!("{work}-debit"), format!("{work}-credit")]
+}
+
+fn sent_for(work: &str) -> String {
+    format!("{work}-shipment")
+}
+
+impl World {
+    fn new(seed: u64) -> World {
+        let now = Timestamp(1_000);
+        let kinds = [ResourceKind::PostgresMarker, ResourceKind::MysqlMarker, ResourceKind::SqliteMarker];
+        let kind = kinds[(seed % 3) as usize];
+        let mut world = World {
+            server: if seed.is_multiple_of(4) { Member::of_cluster(1, now, seed) } else { Member::new(1, now) },
+            now,
+            random: SplitMix64::new(seed),
+            database: Database::new(kind),
+            applications: Vec::new(),
+            attempts: BTreeMap::new(),
+            calls: Vec::new(),
+            responses: Vec::new(),
+            last_connection: OPERATOR.0,
+            history: History::default(),
+            reached: Reached::default(),
+        };
+        let (id, address, schema) = (Uuid::from_u128(1), String::new(), String::new());
+        let name = names::ledger();
+        let resource = Resource { name, kind, address, id, schema, foreign_keys: false, passwords_bound: true };
+        world.operate(Request::Coordinator(coordinator::Request::AddResource { resource }));
+        for name in [names::orders(), names::shipments()] {
+            let mut settings = SettingsInForce::default();
+            settings.max_abandoned = ABANDONED_MAX;
+            world.operate(Request::Queue(leader::Request::CreateQueue { name, settings: settings.into() }));
+        }
+        for order in (0..ORDERS).map(|number| format!("order{number}")) {
+            let messages = vec![message(names::orders(), &order, None)];
+            world.operate(Request::Queue(leader::Request::Send { xid: None, producer: None, messages }));
+            world.note(
+                "driver",
+                Fact::EarlyWork { rows: rows_of(&order).into(), sent: sent_for(&order), received: Some(order) },
+            );
+        }
+        // At PostgreSQL, `join` inserts its marker last.
+        let joined = if kind == ResourceKind::PostgresMarker { EarlyMarker::Within } else { EarlyMarker::Joined };
+        for (marker, receives) in [(EarlyMarker::Within, true), (joined, true), (EarlyMarker::Within, false)] {
+            let connection = world.connect();
+            world.applications.push(Application::new(marker, receives, connection));
+        }
+        world
+    }
+
+    fn draw(&mut self, below: usize) -> usize {
+        self.random.below(below as u64) as usize
+    }
+
+    fn connect(&mut self) -> ConnectionId {
+        self.last_connection += 1;
+        ConnectionId(self.last_connection)
+    }
+
+    fn operate(&mut self, request: Request) -> Response {
+        let request = self.server.send_request(self.now, OPERATOR, request);
+        while self.server.commit(self.now) {}
+        self.server.answer(request).expect("it does not wait").expect("it is not refused")
+    }
+
+    fn note(&mut self, process: &str, fact: Fact) {
+        self.history.push(self.now.0 * 1_000, process, EventKind::Info(fact));
+    }
+
+    fn step(&mut self) -> Result<(), Violation> {
+        let (application, call) = (self.draw(self.applications.len()), self.draw(self.calls.len().max(1)));
+        match self.draw(20) {
+            0..=8 => self.go_on(application),
+            9..=11 => _ = self.server.commit(self.now),
+            12..=16 => self.execute(call)?,
+            17..=18 => self.respond(),
+            _ => self.pass(Duration::from_millis(10)),
+        }
+        self.collect();
+        Ok(())
+    }
+
+    fn fault(&mut self, restarts: bool) {
+        let application = self.draw(self.applications.len());
+        match self.draw(24) {
+            0..=4 => self.commit_database(application),
+            5..=6 => self.database.roll_back(application),
+            7..=10 => self.throw(application),
+            11 => self.disconnect(application),
+            12 => self.die(application),
+            13..=15 => self.pass(Duration::from_secs(2)),
+            16 => self.pass(Duration::from_secs(61)),
+            17..=18 => self.fail_calls(),
+            19..=20 => self.database.lose_power(),
+            21 if restarts => self.restart(),
+            _ => {}
+        }
+        self.collect();
+    }
+
+    fn pass(&mut self, duration: Duration) {
+        self.now = self.now.after(duration);
+        self.server.step(self.now, Event::Tick);
+    }
+
+    /// Takes the server's calls and its responses to the applications.
+    fn collect(&mut self) {
+        for action in std::mem::take(&mut self.server.for_resources) {
+            match action {
+                Action::Call { call, request, .. } => self.calls.push(Call::new(call, request)),
+                Action::Barrier { barrier } => {
+                    while self.server.commit(self.now) {}
+                    self.server.step(self.now, Event::BarrierPassed { barrier });
+                }
+                _ => {}
+            }
+        }
+        for (request, response) in std::mem::take(&mut self.server.responses) {
+            self.applications.iter_mut().for_each(|application| application.deliver(request, &response));
+        }
+    }
+
+    /// Runs the next statement of a call, unless it waits for a lock.
+    fn execute(&mut self, at: usize) -> Result<(), Violation> {
+        let Some(call) = self.calls.get_mut(at) else { return Ok(()) };
+        let is_prepared = |id: &&GlobalId| self.database.is_open(**id) && self.attempts[*id].is_prepared;
+        if let ResourceRequest::FenceAll { ids } = &call.request
+            && let Some(id) = ids.iter().find(is_prepared)
+        {
+            return Err(Violation { property: "A24", fact: format!("a fence waits for {id}, which is prepared") });
+        }
+        if let Some(response) = self.database.execute(call) {
+            self.responses.extend(self.calls.remove(at).id.map(|call| (call, response)));
+        }
+        Ok(())
+    }
+
+    fn respond(&mut self) {
+        if !self.responses.is_empty() {
+            let at = self.draw(self.responses.len());
+            let (call, response) = self.responses.remove(at);
+            self.server.step(self.now, Event::Called { call, result: Ok(response) });
+        }
+    }
+
+    /// The server gives up its calls, which may still run.
+    fn abandon_calls(&mut self) -> Vec<CallId> {
+        let running = self.calls.iter_mut().filter_map(|call| call.id.take());
+        running.chain(self.responses.drain(..).map(|(call, _)| call)).collect()
+    }
+
+    fn fail_calls(&mut self) {
+        for call in self.abandon_calls() {
+            let result = Err(CallFailed::TimedOut { resource: names::ledger() });
+            self.server.step(self.now, Event::Called { call, result });
+        }
+    }
+
+    fn restart(&mut self) {
+        self.abandon_calls();
+        let (more, kept) = (self.draw(3), self.draw(20));
+        self.server.crash(self.now, more, kept);
+        (0..self.applications.len()).for_each(|application| self.lose_session(application));
+        let mut forgotten = Vec::new();
+        for (id, attempt) in &mut self.attempts {
+            let is_dead = matches!(attempt.told, Some(KnownOutcome::RolledBack(RollbackReason::RowsStored { .. })));
+            if !std::mem::replace(&mut attempt.is_of_earlier_epoch, true) && !attempt.is_prepared {
+                forgotten.extend((!is_dead && !self.database.has_guard()).then(|| id.to_string()));
+            }
+        }
+        forgotten.into_iter().for_each(|transaction| self.note("server", Fact::EarlyForgotten { transaction }));
+    }
+
+    /// Ends all applications but one, which takes the remaining orders without a fault.
+    fn finish(&mut self) -> Result<(), Violation> {
+        (0..self.applications.len()).for_each(|application| self.die(application));
+        for _ in 0..ROUNDS_MAX {
+            while self.server.commit(self.now) || !self.calls.is_empty() && self.database.is_idle() {
+                self.collect();
+                self.execute(0)?;
+            }
+            let list = coordinator::Request::ListTransactions { in_doubt: false, after: None, limit: 1 };
+            self.collect();
+            let listed = self.operate(Request::Coordinator(list));
+            let is_idle = listed == Response::Coordinator(coordinator::Response::Transactions(Vec::new()));
+            if is_idle && self.server.messages(names::orders().as_str()).is_empty() {
+                return Ok(());
+            }
+            for at in (0..self.calls.len()).rev() {
+                self.execute(at)?;
+            }
+            self.respond();
+            self.go_on(0);
+            let is_waiting = self.applications[0].is_idle() && self.calls.is_empty() && self.responses.is_empty();
+            self.pass(Duration::from_millis(if is_waiting { 2_000 } else { 10 }));
+            self.collect();
+        }
+        Err(Violation { property: "A16", fact: "a transaction or an order is left after the last fault".to_owned() })
+    }
+
+    fn judge(mut self) -> Result<Reached, Violation> {
+        let checked = self.server.node.check_invariants();
+        checked.map_err(|broken| Violation { property: "invariant", fact: broken.to_string() })?;
+        let queue = names::shipments().to_string();
+        let messages: Vec<Message> = self.server.messages(&queue).iter().map(labelled).collect();
+        for (id, attempt) in &self.attempts {
+            let has_sent = messages.iter().any(|message| message.by == Some(id.to_string()));
+            if attempt.told.as_ref().is_some_and(|told| (*told == KnownOutcome::Committed) != has_sent) {
+                return Err(Violation { property: "A3", fact: format!("{id} was reported as {:?}", attempt.told) });
+            }
+        }
+        let dead_letter = |stored: &StoredMessage| DeadLetter {
+            message: labelled(stored),
+            queue: names::orders().to_string(),
+            reason: format!("{:?}", stored.dead_letter.as_ref().expect("it is a dead letter").reason),
+            dead_lettered_at: 0,
+            expires_at: None,
+        };
+        let dead = self.server.messages(QueueName::dead_letter().as_str());
+        let dead_letters: Vec<DeadLetter> = dead.iter().map(dead_letter).collect();
+        (self.reached.sent, self.reached.dead_letters) = (messages.len(), dead_letters.len());
+        let rows = self.database.rows().map(|row| Row { key: row.order.clone(), by: row.id.to_string(), tokens: 0 });
+        let rows = Finding::Rows { resource: names::LEDGER.to_owned(), rows: rows.collect() };
+        for finding in [Finding::Queue { queue, messages, held: 0 }, Finding::DeadLetters { dead_letters }, rows] {
+            self.history.push(self.now.0 * 1_000, "server", EventKind::Audit(finding));
+        }
+        // The checker's other properties need the clients' operations, and take rows for proof of a commit.
+        let report = check_history(&self.history);
+        for property in ["A60", "A9"] {
+            if let Some(violation) = report.violations().find(|violation| violation.id == property) {
+                return Err(Violation { property, fact: violation.what });
+            }
+        }
+        Ok(self.reached)
+    }
+}

@@ -1,0 +1,50 @@
+//! Tests transactions with early markers: under careless frameworks, and in the random plans of the main simulation.
+//!
+//! `cargo test -p handfast-simulation --features mutants --test simulation frameworks::`
+
+use handfast_simulation::frameworks::{Reached, play};
+use handfast_simulation::probes::Probe;
+use handfast_simulation::swarm;
+
+#[test]
+fn a_careless_framework_repeats_no_row_and_loses_no_message() {
+    let seeds = crate::seeds("HANDFAST_FRAMEWORKS_SEEDS", 200, 20_000);
+    let runs: Vec<Reached> =
+        seeds.map(|seed| play(seed).unwrap_or_else(|fault| panic!("seed {seed}: {fault:?}"))).collect();
+    let sum = |count: fn(&Reached) -> usize| runs.iter().map(count).sum::<usize>();
+    let sums = [sum(|run| run.sent), sum(|run| run.dead_letters), sum(|run| run.fenced_out), sum(|run| run.told_open)];
+    println!("{sums:?}");
+    assert!(!sums.contains(&0), "a rare state was never reached: {sums:?}");
+}
+
+#[test]
+fn random_plans_pass_with_early_markers() {
+    let seeds = crate::seeds("HANDFAST_FRAMEWORKS_SEEDS", 48, 5_000);
+    let probes = swarm::run(seeds, swarm::early).unwrap_or_else(|failed| panic!("{failed}")).probes;
+    for probe in [Probe::FencedCommitted, Probe::FencedRolledBack, Probe::InDoubtRecovered] {
+        assert!(probes[probe] > 0, "no seed reached {probe:?}: {probes}");
+    }
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn each_mutant_is_detected() {
+    use handfast_mutants::{Mutant, choose};
+
+    let expected = [
+        (Mutant::PreparesUnchecked, "was sent without row"),
+        (Mutant::BelievesRollback, "times"),
+        (Mutant::ConcludesUnflushed, "was sent without row"),
+        (Mutant::ConcludesOutOfOrder, "has overtaken"),
+        (Mutant::ReturnsWhileOpen, "times"),
+        (Mutant::ReturnsStored, "times"),
+        (Mutant::ReturnsBeforeInsert, "times"),
+    ];
+    for (mutant, fault) in expected {
+        choose(Some(mutant));
+        let seen = (0..2_000).find(|seed| play(*seed).is_err_and(|violation| violation.fact.contains(fault)));
+        choose(None);
+        println!("{mutant:?}: seed {seen:?}");
+        assert!(seen.is_some(), "{mutant:?}");
+    }
+}
