@@ -5,7 +5,7 @@ import { EndedByProgram, JoinError, RolledBack, textOf } from "../errors.js";
 import { BlameKind, type Blame } from "../generated/wire.js";
 import { blame, causesOf } from "./blame.js";
 
-/** Runs one SQL statement, which has no parameters or results, in the framework's open transaction. */
+/** Runs one SQL statement without parameters in the framework's open transaction. It must accept `SELECT 1` too. */
 export type Execute = (sql: string) => unknown;
 
 export class Within {
