@@ -2,6 +2,7 @@
 # Checks that /v1/openapi.json is valid OpenAPI and that the server conforms to it. schemathesis generates valid and invalid
 # requests from it. No response may have a status of 500 or above, or differ from the description.
 # Before that, it runs an earlier release's script for the command line, trigger files and HTTP, and .ci/go.sh.
+# With HANDFAST_NIGHTLY, it also kills a worker that commits with its database over HTTP.
 #
 #     .ci/http.sh [REQUESTS]
 #
@@ -38,6 +39,14 @@ trap 'exit 1' INT TERM
 export PIP_ROOT_USER_ACTION=ignore PIP_DISABLE_PIP_VERSION_CHECK=1
 python3 -m venv --without-pip "$scratch/venv"
 python3 -m pip --python "$scratch/venv/bin/python" install --quiet --no-compile schemathesis==4.32.5 openapi-spec-validator==0.9.0
+
+if [ -n "${HANDFAST_NIGHTLY:-}" ]; then
+    clients=$(realpath "$(dirname -- "$0")/../clients")
+    python3 -m pip --python "$scratch/venv/bin/python" install --quiet -r "$clients/conformance/requirements.txt"
+    PYTHONPATH=$clients/python/src:$clients/python/tests PYTHONPYCACHEPREFIX=$scratch/compiled \
+        "$program" crash-test --workers 4 --kills "${HANDFAST_KILLS:-500}" --dir "$scratch/crash-test" \
+        --program "'$scratch/venv/bin/python' '$clients/conformance/http_crash_worker.py'"
+fi
 
 "$program" serve --data "$scratch/data" --listen 127.0.0.1:0 >"$scratch/ready" 2>"$scratch/log" &
 server=$!

@@ -46,6 +46,7 @@ python -m pytest -p no:cacheprovider "$@"
     --driver "'$(dirname -- "$HANDFAST_PROGRAM")/examples/rust-driver'" \
     --driver 'python conformance' \
     --driver 'python conformance --asyncio' \
+    --driver 'python ../conformance/http_driver.py' \
     --sabotaged 'python conformance/sabotaged.py'
 status=0
 wait "$types" || status=$?

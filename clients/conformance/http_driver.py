@@ -12,13 +12,14 @@ import json
 import sqlite3
 import sys
 import traceback
-from base64 import b64decode
+from base64 import b64decode, b64encode
 from typing import Any, Callable
 from urllib.parse import urlsplit
 
 import psycopg
 import pymysql
-from driver import Json, encode
+
+Json = dict[str, Any]
 
 DATABASE_ERRORS = (psycopg.Error, pymysql.Error, sqlite3.Error)
 MARIADB_CHECK_FAILED = 4025
@@ -27,9 +28,9 @@ MARIADB_CHECK_FAILED = 4025
 class ProgramError(Exception):
     """An error in the terms of the driver protocol, with the blame that a rollback gives for it."""
 
-    def __init__(self, kind: str, text: str, *, code: str = "", blame: str = "unknown") -> None:
+    def __init__(self, kind: str, text: str, *, status: int = 0, code: str = "", blame: str = "unknown") -> None:
         super().__init__(text)
-        self.kind, self.code, self.blame = kind, code, blame
+        self.kind, self.status, self.code, self.blame = kind, status, code, blame
         self.is_retryable = False
 
 
@@ -49,7 +50,7 @@ class Server:
         if response.status >= 300:
             kinds = {(409, "ROLLED_BACK"): "rolled-back", (503, "UNKNOWN"): "unknown"}
             kind = kinds.get((response.status, answer["code"]), "refused")
-            raise ProgramError(kind, answer["detail"], code=answer["code"])
+            raise ProgramError(kind, answer["detail"], status=response.status, code=answer["code"])
         return answer, response.getheader("Handfast-Transaction", "")
 
     def close(self) -> None:
@@ -72,9 +73,9 @@ class Transaction:
         self.roll_back("none", "")
 
 
-def run(db: Any, sql: str) -> None:
+def run(db: Any, sql: str, *parameters: list[object]) -> None:
     try:
-        db.cursor().execute(sql)
+        db.cursor().execute(sql, *parameters)
     except DATABASE_ERRORS as error:
         blame = "unknown"
         if isinstance(error, (psycopg.IntegrityError, sqlite3.IntegrityError)) or error.args[0] == MARIADB_CHECK_FAILED:
@@ -143,7 +144,7 @@ class Commands:
     def receive(self, tx: Transaction, command: Json) -> Json:
         path = f"/queues/{command['queue']}/receive?wait={command.get('wait_ms', 0)}ms"
         found, _ = tx.server.request("POST", path, Handfast_Transaction=tx.id)
-        return {"messages": [{**found, "body": encode(found["body"])}] if found else []}
+        return {"messages": [{**found, "body": b64encode(found["body"].encode()).decode()}] if found else []}
 
     def send(self, tx: Transaction, command: Json) -> Json:
         [message] = command["messages"]

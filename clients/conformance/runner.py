@@ -14,11 +14,11 @@ from pathlib import Path
 import features
 import pytest
 from driver import Driver, DriverError
-from features import CAPABILITIES, CLIENTS, FEATURES, HTTP
+from features import CAPABILITIES, CLIENTS, FEATURES, HTTP, Row
 from private_servers import IS_NIGHTLY
 
 # What a case can name in `needs`.
-NEEDED = {**FEATURES, **CAPABILITIES}
+NEEDED = {**FEATURES, **CAPABILITIES, HTTP: Row("The routes themselves", clients=[], gaps={}, is_over_http=True)}
 
 
 class Suite:

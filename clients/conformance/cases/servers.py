@@ -11,7 +11,7 @@ from private_servers import Handfast, SecureHandfast
 from proxy import BRANCH_END, COMMIT, Proxy
 from server_fixtures import Proxies
 from stored import Database, Queue, eventually
-from work import Connection, Queues
+from work import Connection, Framework, Queues
 
 
 class World(NamedTuple):
@@ -56,6 +56,53 @@ def test_two_servers_and_a_database_commit_or_count_together(driver: Driver, wor
     tx.abandon(raised.value)
     assert (orders.counts(), by_hand.texts(), shipments.texts()) == ([(1, 0)], ["odd"], ["ship it"])
     assert world.ledger.bodies() == ["order"]
+
+
+@pytest.mark.needs("within")
+@pytest.mark.parametrize("event", ["the framework commits", "the body commits", "the body rolls back"])
+def test_the_messages_of_another_server_follow_the_framework(
+    driver: Driver, world: World, queues: Queues, event: str
+) -> None:
+    dead, shipments = queues(), Queue(world.south)
+    orders = queues(dead_letter=dead)
+    orders.put("order")
+    world.ledger.empty()
+    db, tx = Framework(driver, world.ledger), driver.connect(world.coordinator.url).begin()
+    order = tx.receive_text(orders, server="north")
+    db.run("begin")
+    db.enter(tx)
+    tx.send(shipments, order, server="south")
+    if event == "the body rolls back":
+        db.run("rollback")
+    db.insert(order)
+    if event == "the body commits":
+        db.run("commit")
+    error = tx.start("leave", **({"text": "a bug"} if event == "the body commits" else {})).error()
+    if error:
+        tx.start("abandon", command=error.command, text=error.text).error()
+    else:
+        db.run("commit")
+        tx.commit()
+    assert (orders.texts(), world.ledger.bodies()) == ([], ["order"])
+    assert (shipments.texts(), dead.texts()) == (
+        (["order"], []) if event == "the framework commits" else ([], ["order"])
+    )
+
+
+@pytest.mark.needs("shared-connections")
+def test_a_commit_of_the_application_dead_letters_at_another_server(
+    driver: Driver, world: World, queues: Queues
+) -> None:
+    dead = queues()
+    orders = queues(dead_letter=dead)
+    orders.put("order")
+    world.ledger.empty()
+    db, tx = Connection(driver, world.ledger), driver.connect(world.coordinator.url).begin()
+    db.book(tx, tx.receive_text(orders, server="north"))
+    is_refused = db.handle.start("end_connection", by="commit").error()
+    tx.start("abandon", text="a bug").error()
+    stored = (orders.texts(), dead.texts(), world.ledger.bodies())
+    assert stored == ((["order"], [], []) if is_refused else ([], ["order"], ["order"]))
 
 
 @pytest.mark.parametrize("lost", ["the end of a branch", "the commit", "the answer to the commit"])

@@ -9,6 +9,7 @@ from typing import Callable, NamedTuple
 
 import pytest
 from driver import Driver, Failed, Handle, fails
+from http_driver import ProgramError, Server, Transaction
 from private_servers import IS_NIGHTLY, Handfast
 from proxy import ANY, Proxy
 from stored import Database, Queue, eventually
@@ -553,4 +554,71 @@ def test_the_opening_sql_fails_at_another_database(driver: Driver, hf: Handle, d
         other.enter(tx)
     other.run("rollback")
     give_up(tx, raised.value)
+    assert job.stored() == RETURNED
+
+
+@on(nightly=("postgres",))
+def test_a_schema_name_that_an_orm_would_misread_is_refused(
+    driver: Driver, server: Handfast, hf: Handle, queue: Queue, database: Database
+) -> None:
+    odd = replace(database, name=queue.name, address=f"odd_{queue.name[-12:]}")
+    with contextlib.closing(database.connect()) as admin:
+        admin.autocommit = True
+        admin.execute(f"create database {odd.address}")
+    odd.run('create schema "a?b"', f'alter database {odd.address} set search_path = "a?b"')
+    server.add(odd.name, "--database", odd.url())
+    with fails("refused", "join", retryable=False, text="schema"):
+        Framework(driver, odd).enter(hf.begin())
+
+
+def receive_over_http(server: Handfast, job: Job) -> Transaction:
+    web = Server(server.url)
+    return Transaction(web, web.request("POST", f"/queues/{job.orders}/receive")[1])
+
+
+def status_of(request: Callable[..., object], *args: object) -> int:
+    with pytest.raises(ProgramError) as raised:
+        request(*args)
+    return raised.value.status
+
+
+@pytest.mark.needs("http")
+@first("postgres")
+def test_each_route_can_be_repeated_and_the_commit_is_optional(server: Handfast, job: Job, db: Framework) -> None:
+    tx, enlist = receive_over_http(server, job), f"enlist?resource={job.database.name}"
+    assert status_of(tx.post, "prepare") == 400
+    opening = tx.post(enlist)
+    assert tx.post(enlist) == opening
+    db.run("begin", *opening["sql"])
+    db.insert("order")
+    tx.post(f"messages?queue={job.shipments}", b"order")
+    closing = tx.post("prepare")
+    assert tx.post("prepare") == closing
+    assert status_of(tx.post, f"messages?queue={job.shipments}", b"late") == 400
+    db.run(*closing["sql"], "commit")
+    assert job.stored() == DONE
+    assert status_of(tx.roll_back, "unknown", "a bug") == 409
+    assert tx.post("commit")["outcome"] == "committed"
+
+
+@pytest.mark.needs("http")
+@first("postgres")
+def test_a_rollback_over_http_only_asks_after_the_prepare(server: Handfast, job: Job, db: Framework) -> None:
+    tx = receive_over_http(server, job)
+    db.run("begin", *tx.post(f"enlist?resource={job.database.name}")["sql"])
+    db.run(*tx.post("prepare")["sql"])
+    assert status_of(tx.roll_back, "unknown", "a bug") == 503
+    assert job.is_held()
+    db.run("commit")
+    assert job.stored() == Stored([], [], [], [])
+
+
+@pytest.mark.needs("http")
+@first("sqlite")
+def test_a_second_enlist_after_a_send_rolls_back(server: Handfast, job: Job, db: Framework) -> None:
+    tx, enlist = receive_over_http(server, job), f"enlist?resource={job.database.name}"
+    db.run("begin", *tx.post(enlist)["sql"])
+    tx.post(f"messages?queue={job.shipments}", b"order")
+    db.run("rollback")
+    assert status_of(tx.post, enlist) == 409
     assert job.stored() == RETURNED
