@@ -20,6 +20,7 @@ mod within;
 
 use std::sync::Arc;
 
+pub(crate) use classify::reported;
 use handfast_crash_points::{CrashPoint, reach};
 use handfast_db::{BranchFailure, Decision, LastResource, RollbackCause, code_only};
 use handfast_protocol::{Blame, GlobalId, Heuristic, Resource, ResourceName};
@@ -163,15 +164,18 @@ impl Ending {
     /// that the coordinator was told.
     pub async fn roll_back(mut self, blame: Blame) -> Result<Blame, RequestError> {
         roll_back_databases(&mut self.branches).await;
+        // The application may pardon a message that the client would blame, which is no outage.
+        let failure = self.failure.clone().filter(|failure| blame != Blame::None || failure.blame == Blame::None);
+        let failure = failure.as_ref().filter(|_| self.counts_attempts);
         let blame = self.fair(blame).await;
-        roll_back_branches(std::mem::take(&mut self.branches), blame.clone().into()).await;
+        roll_back_branches(std::mem::take(&mut self.branches), reported(&blame, failure)).await;
         self.settle_request().await;
         let is_fair = blame == Blame::None || self.elsewhere().await.is_none();
         let blame = if is_fair { blame } else { Blame::None };
-        self.send_rollback(blame.clone().into()).await.map(|()| blame)
+        self.send_rollback(reported(&blame, failure)).await.map(|()| blame)
     }
 
-    /// Rolls back after a failure of unknown cause (P103).
+    /// Rolls back after a failure of unknown cause (P103), or for an outage.
     pub async fn abandon(mut self, blame: v1::Blame) -> Result<(), RequestError> {
         roll_back_branches(std::mem::take(&mut self.branches), blame.clone()).await;
         self.settle_request().await;
@@ -265,7 +269,7 @@ impl Ending {
         match &failure.cause {
             RollbackCause::Send { error } if self.counts_refusals => v1::Blame::unknown(error.clone()),
             RollbackCause::OtherRole { text } => v1::Blame::unknown((*text).to_owned()),
-            _ => failure.blame.clone().into(),
+            _ => reported(&failure.blame, Some(failure).filter(|_| self.counts_attempts)),
         }
     }
 

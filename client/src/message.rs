@@ -135,6 +135,18 @@ impl Received {
         std::str::from_utf8(&self.message.body)
     }
 
+    /// Returns how often the message has returned to its queue, whatever the cause. The count starts again when the
+    /// server restarts or its leader changes.
+    pub fn deliveries(&self) -> u32 {
+        self.place.1.0.count
+    }
+
+    /// Returns whether the message may have been delivered before. After a restart of the server or a change of its
+    /// leader, that is true of every older message.
+    pub fn redelivered(&self) -> bool {
+        self.deliveries().max(self.attempts).max(self.abandoned) > 0 || self.place.1.0.is_incomplete
+    }
+
     /// Returns the authenticated sender, as recorded by the queue manager, or `None` if the sender needed no key.
     pub fn sender(&self) -> Option<&str> {
         let mut headers = self.message.properties.extension.iter();

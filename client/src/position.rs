@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use handfast_protocol::Priority;
+use handfast_protocol::{Aside, Priority};
 use handfast_wire::v1;
 
 /// A message's position in its queue: its priority and lookup id, written as `3.17`. Also serves as the cursor for
@@ -11,9 +11,21 @@ use handfast_wire::v1;
 ///
 /// All messages in the dead-letter queue are positioned at priority 3.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct QueuePosition(pub(crate) v1::MessageKey);
+pub struct QueuePosition(pub(crate) v1::MessageKey, pub(crate) Aside<Returns>);
+
+/// The earlier deliveries of the message at a position. They are no fields of [`crate::Received`], because applications
+/// write that as a literal.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Returns {
+    pub count: u32,
+    pub is_incomplete: bool,
+}
 
 impl QueuePosition {
+    pub(crate) fn new(key: v1::MessageKey) -> QueuePosition {
+        QueuePosition(key, Aside::default())
+    }
+
     /// Returns whether this position is delivered before `other`. Both must belong to the same queue.
     pub fn comes_before(&self, other: &QueuePosition) -> bool {
         (self.0.band, self.0.sequence) < (other.0.band, other.0.sequence)
@@ -42,7 +54,7 @@ impl FromStr for QueuePosition {
             let sequence = sequence.parse().ok().filter(|_| digits(sequence))?;
             let band = u32::from(Priority::HIGHEST.get() - priority.get());
             // Requests name the queue, and the server looks for the place there.
-            Some(QueuePosition(v1::MessageKey { queue: 0, band, sequence }))
+            Some(QueuePosition::new(v1::MessageKey { queue: 0, band, sequence }))
         };
         place().ok_or_else(|| QueuePositionError(text.to_owned()))
     }

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use handfast_db::RollbackCause;
-use handfast_protocol::{QueueName, Timestamp};
+use handfast_protocol::{Aside, QueueName, Timestamp};
 use handfast_wire::{Malformed, decode_class, decode_options, v1};
 
 use crate::admin::or_older;
 use crate::body;
 use crate::error::RequestError;
 use crate::message::{Journaled, Received};
-use crate::position::QueuePosition;
+use crate::position::{QueuePosition, Returns};
 use crate::session::{Answer, Ask, Session, expect_response};
 
 /// An error from receiving a message.
@@ -89,7 +89,8 @@ pub async fn whole(session: &Session, mut wire: v1::Received) -> Result<Received
 
 pub fn received(mut wire: v1::Received) -> Result<Received, Malformed> {
     let queue = QueueName::new(std::mem::take(&mut wire.queue))?;
-    let place = QueuePosition(wire.key.ok_or(Malformed::Missing("key"))?);
+    let returns = Returns { count: wire.deliveries, is_incomplete: wire.maybe_redelivered };
+    let place = QueuePosition(wire.key.ok_or(Malformed::Missing("key"))?, Aside(returns));
     let transaction = std::mem::take(&mut wire.transaction);
     let journaled = wire.received_at_ms.map(|at| Journaled { received_at: Timestamp(at), transaction });
     let topic = Some(std::mem::take(&mut wire.topic)).filter(|topic| !topic.is_empty());

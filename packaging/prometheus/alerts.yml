@@ -105,7 +105,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: The trigger of {{ $labels.queue }} cannot pass its messages on
+          summary: The consumer of {{ $labels.queue }} cannot pass its messages on
           description: >-
             `handfast trigger stalls` shows the error. If the messages are at fault, run `handfast trigger reject`.
             Later messages can pass only with several workers or order keys.

@@ -27,6 +27,9 @@ pub enum CountedBlame {
     /// The consumer failed or timed out, and it is unknown whether the message was the cause. Counts in `abandoned`.
     /// From the second such failure on, the message is delayed as after a failed attempt.
     Unknown { error: String },
+    /// The consumer infers an outage or a conflict. Counts in `abandoned` only if the message fails again and again
+    /// while others succeed.
+    Outage { error: String },
 }
 
 impl CountedBlame {
@@ -46,6 +49,7 @@ impl CountedBlame {
             CountedBlame::Reject { error } => CountedBlame::Reject { error: cut(error) },
             CountedBlame::Vanished => CountedBlame::Vanished,
             CountedBlame::Unknown { error } => CountedBlame::Unknown { error: cut(error) },
+            CountedBlame::Outage { error } => CountedBlame::Outage { error: cut(error) },
         }
     }
 

@@ -1,4 +1,4 @@
-//! `handfast trigger stalls` and `handfast trigger reject`: the queues whose trigger cannot pass its messages on.
+//! `handfast trigger stalls` and `handfast trigger reject`: the queues whose consumer cannot pass its messages on.
 
 use std::time::{Duration, Instant};
 
@@ -14,14 +14,14 @@ const RETRY_EVERY: Duration = Duration::from_millis(100);
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Action {
-    /// List the queues whose trigger keeps failing at its outside action
+    /// List the queues whose trigger keeps failing at its outside action, or where a message keeps returning
     Stalls,
-    /// Dead-letter the stalled messages of a queue, so that its trigger goes on with the next ones
+    /// Dead-letter the stalled messages of a queue, so that its consumer goes on with the next ones
     Reject {
         /// Name of the queue
         #[arg(value_parser = queue_to_read)]
         queue: QueueName,
-        /// How long to wait while the trigger is trying one of the messages again
+        /// How long to wait while the consumer is trying one of the messages again
         #[arg(long, value_name = "TIME", default_value = "10m", value_parser = parse_duration)]
         wait: Duration,
     },

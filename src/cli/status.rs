@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use handfast_client::{GaugeView, Overview, Usage};
+use handfast_client::{GaugeView, Overview, RequestError, Stall, Usage};
 use handfast_json::StatusRecord;
 use handfast_protocol::show_byte_count;
 use serde::Serialize;
@@ -31,15 +31,21 @@ struct Row {
 
 impl Args {
     pub async fn run(self, options: &Options) -> Result<Ended, CommandError> {
-        let overview = options.connect().await?.overview().await?;
+        let handfast = options.connect().await?;
+        let overview = handfast.overview().await?;
+        let stalls = match handfast.stalls().await {
+            // A standalone coordinator and an older server refuse the request.
+            Err(RequestError::Refused(_)) => Vec::new(),
+            stalls => stalls?,
+        };
         match options.output {
             OutputFormat::Text => {
-                print_pairs(&summary(&overview))?;
+                print_pairs(&[summary(&overview), stalls.iter().map(problem).collect()].concat())?;
                 print_report(OutputFormat::Text, &(), "")?;
                 let rows: Vec<Row> = overview.gauges.into_iter().map(Row::from).collect();
                 print_list(OutputFormat::Text, &rows, &["figure", "now", "limit", "what"])?;
             }
-            OutputFormat::Json => print_one(OutputFormat::Json, &StatusRecord::from(overview))?,
+            OutputFormat::Json => print_one(OutputFormat::Json, &StatusRecord::new(overview, stalls))?,
         }
         Ok(Ended::Done)
     }
@@ -60,6 +66,12 @@ fn summary(overview: &Overview) -> Vec<(&'static str, String)> {
     let problem = overview.clock_problem.clone().map(|problem| ("problem", problem));
     // An older server does not say who it is.
     identity.into_iter().filter(|_| !overview.version.is_empty()).chain(usage).chain(problem).collect()
+}
+
+fn problem(Stall { queue, error, messages, .. }: &Stall) -> (&'static str, String) {
+    let first = messages.first().map(|(id, _)| id.to_string()).unwrap_or_default();
+    let remedy = format!("if the message is at fault, run: handfast trigger reject {queue}");
+    ("problem", format!("queue {queue} is stalled at message {first}: {error:?}; {remedy}"))
 }
 
 /// Formats the two largest units, as in `3d 4h`.

@@ -1,4 +1,4 @@
-//! Stalled queues, whose trigger reports that it cannot pass their messages on.
+//! Stalled queues, whose trigger reports that it cannot pass their messages on, or where a message keeps returning.
 
 use bytes::Bytes;
 use handfast_protocol::{MessageId, Timestamp};
@@ -31,7 +31,7 @@ impl TryFrom<v1::Stall> for Stall {
     fn try_from(wire: v1::Stall) -> Result<Stall, Malformed> {
         let v1::Stall { queue, error, messages, checkpoint, since_ms } = wire;
         let message = |v1::StalledMessage { id, place }| {
-            Ok((id.parse()?, QueuePosition(place.ok_or(Malformed::Missing("place"))?)))
+            Ok((id.parse()?, QueuePosition::new(place.ok_or(Malformed::Missing("place"))?)))
         };
         let messages = messages.into_iter().map(message).collect::<Result<_, Malformed>>()?;
         Ok(Stall { queue, error, messages, checkpoint, since: Timestamp(since_ms) })

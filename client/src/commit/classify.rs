@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use handfast_db::{BranchFailure, Fault};
+use handfast_db::{BranchFailure, Fault, RollbackCause};
 use handfast_protocol::{Blame, Resource};
+use handfast_wire::v1;
 use tokio::time::timeout;
 
 use super::Ending;
@@ -28,6 +29,17 @@ impl Ending {
             (Some(refused), Blame::Message { .. }) if !is_healthy(&self.pool, &refused.by).await => Blame::None,
             (_, blame) => blame,
         }
+    }
+}
+
+/// Returns what the server is told. A failure for which no message is blamed is an outage or a conflict (P132), except
+/// for a refused send, which the application repeats in another way.
+pub(crate) fn reported(blame: &Blame, failure: Option<&BranchFailure>) -> v1::Blame {
+    match (blame, failure.map(|failure| &failure.cause)) {
+        (_, None | Some(RollbackCause::Send { .. })) | (Blame::Message { .. } | Blame::Reject { .. }, _) => {
+            blame.clone().into()
+        }
+        (Blame::None, Some(cause)) => v1::Blame::outage(cause.to_string()),
     }
 }
 

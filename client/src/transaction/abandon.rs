@@ -1,10 +1,13 @@
-//! Rollbacks with a cause unknown to the client: an application error, a panic or a drop (P103).
+//! Rollbacks with a cause unknown to the client: an application error, a panic or a drop (P103), and
+//! those for an outage.
 
+use handfast_db::code_only;
 use handfast_protocol::Blame;
 use handfast_wire::v1;
 
 use super::Transaction;
 use crate::branch::Branch;
+use crate::commit::reported;
 use crate::error::RequestError;
 use crate::queue_work::QueueWork;
 use crate::session::Ask;
@@ -18,13 +21,30 @@ impl Transaction {
     /// If the transaction had already failed, that failure determines the blame instead: a database outage or a full
     /// queue is not counted, and a value that the database rejected counts as a failed attempt.
     pub async fn abandon(self, error: &str) -> Result<(), RequestError> {
-        if self.is_explained() {
+        if self.failure().is_some() {
             let blame = self.blame();
             return self.rollback(blame).await.map(drop);
         }
+        if self.is_explained() {
+            return self.rollback_for_outage(error).await;
+        }
+        self.end_with(v1::Blame::unknown(error.to_owned())).await
+    }
+
+    /// Rolls back because something that the work needs seems unavailable, or after a conflict with other work.
+    ///
+    /// Nothing counts against the received messages while other messages fail too. From its third outage on, a message
+    /// lets later ones pass where order allows, and counts as abandoned if these succeed. The client reports an outage
+    /// by itself after such an error of a database that it has joined.
+    pub async fn rollback_for_outage(self, error: &str) -> Result<(), RequestError> {
+        let error = if self.hides_errors { code_only(error) } else { error.to_owned() };
+        self.end_with(v1::Blame::outage(error)).await
+    }
+
+    async fn end_with(self, blame: v1::Blame) -> Result<(), RequestError> {
         let (ending, in_doubt) = self.end();
         // Without a result, the runtime is shutting down.
-        in_doubt.runtime().spawn(ending.abandon(v1::Blame::unknown(error.to_owned()))).await.unwrap_or(Ok(()))
+        in_doubt.runtime().spawn(ending.abandon(blame)).await.unwrap_or(Ok(()))
     }
 
     fn queue_work(&self) -> impl Iterator<Item = &QueueWork> {
@@ -40,8 +60,11 @@ impl Transaction {
         self.failure().is_some() || self.queue_work().any(|work| work.has_met_outage)
     }
 
-    /// The blame for a drop that counts against the messages although no failure was seen.
+    /// The blame for a drop of a transaction that has not failed.
     fn blame_of_drop(&self) -> Option<v1::Blame> {
+        if self.failure().is_none() && self.is_explained() {
+            return Some(v1::Blame::outage("the server has refused a request for the time being".to_owned()));
+        }
         // The owner has no way to count a rollback that a dependent has made.
         if self.dependent().is_some() && !self.is_explained() {
             return Some(v1::Blame::unknown(String::new()));
@@ -64,7 +87,7 @@ impl Drop for Transaction {
         let unknown = self.blame_of_drop();
         let failure = self.failure();
         let is_doubtful = failure.as_ref().is_some_and(|failure| failure.pending_refusal().is_some());
-        let blame = failure.map(|failure| failure.blame).unwrap_or_default();
+        let blame = failure.as_ref().map(|failure| failure.blame.clone()).unwrap_or_default();
         let is_uncertain = self.joining.is_some() || is_doubtful;
         if self.commit_request.is_some() || is_uncertain && blame != Blame::None {
             // It is not certain yet whether the database decides, or whether the messages are to blame.
@@ -74,7 +97,7 @@ impl Drop for Transaction {
             }
             return;
         }
-        let mut blame = unknown.unwrap_or_else(|| blame.into());
+        let mut blame = unknown.unwrap_or_else(|| reported(&blame, failure.as_ref().filter(|_| self.counts_attempts)));
         if let Some(within) = &self.within {
             blame = within.blame(blame);
         }

@@ -53,7 +53,9 @@ impl Within {
     }
 
     pub fn blame(&self, named: v1::Blame) -> v1::Blame {
-        let prevails = |seen: &&v1::Blame| seen.kind() == v1::blame::Kind::Reject || named == Blame::None.into();
+        use v1::blame::Kind;
+        let prevails =
+            |seen: &&v1::Blame| seen.kind() == Kind::Reject || matches!(named.kind(), Kind::None | Kind::Outage);
         self.blame.as_ref().filter(prevails).cloned().unwrap_or(named)
     }
 }

@@ -143,7 +143,7 @@ impl TryFrom<v1::HeldMessages> for HeldPage {
 
     fn try_from(wire: v1::HeldMessages) -> Result<HeldPage, Malformed> {
         let messages = wire.messages.into_iter().map(HeldMessage::try_from).collect::<Result<_, _>>()?;
-        Ok(HeldPage { messages, next: wire.next.map(QueuePosition) })
+        Ok(HeldPage { messages, next: wire.next.map(QueuePosition::new) })
     }
 }
 
@@ -153,7 +153,7 @@ impl TryFrom<v1::HeldMessage> for HeldMessage {
     fn try_from(wire: v1::HeldMessage) -> Result<HeldMessage, Malformed> {
         let connection = HolderConnection { id: wire.connection, address: wire.address, client: wire.client };
         Ok(HeldMessage {
-            place: QueuePosition(wire.place.ok_or(Malformed::Missing("place"))?),
+            place: QueuePosition::new(wire.place.ok_or(Malformed::Missing("place"))?),
             id: wire.id.parse()?,
             label: wire.label,
             transaction: wire.transaction,

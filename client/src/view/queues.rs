@@ -101,7 +101,7 @@ impl TryFrom<v1::Received> for PeekedMessage {
     type Error = Malformed;
 
     fn try_from(wire: v1::Received) -> Result<PeekedMessage, Malformed> {
-        let place = QueuePosition(wire.key.ok_or(Malformed::Missing("key"))?);
+        let place = QueuePosition::new(wire.key.ok_or(Malformed::Missing("key"))?);
         let (body_length, apart_body) = (wire.body_length, wire.apart_body);
         // The server may omit the length of an inline body.
         let body_length = body_length.max(wire.body.len() as u64);

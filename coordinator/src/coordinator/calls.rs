@@ -124,8 +124,7 @@ impl Coordinator {
             ResourceCall::Verify(request) => request.clone(),
             ResourceCall::Forget { xid } => ResourceRequest::Forget { xid: xid.clone() },
         };
-        self.last_call += 1;
-        let call = CallId(self.last_call);
+        let call = self.next_call();
         out.push(Action::Call { call, resource: self.attachments[name].resource.clone(), request });
         self.calls.insert(call, (name.clone(), purpose));
     }

@@ -1,6 +1,6 @@
 //! The coordinator's inputs (events) and outputs (actions).
 
-use handfast_protocol::{Caller, ConnectionId, CountedBlame, GlobalId, RequestId, RollbackReason};
+use handfast_protocol::{Caller, ConnectionId, CountedBlame, GlobalId, RequestId, ResourceName, RollbackReason};
 
 use super::note::Note;
 use crate::{
@@ -81,6 +81,8 @@ pub enum Action {
         id: GlobalId,
         reason: RollbackReason,
         blame: Option<CountedBlame>,
+        /// What the transaction had enlisted. An outage there excuses its messages (P131).
+        resources: Vec<ResourceName>,
     },
     /// The transaction has an early marker. Whatever ends its local branch, only [`Action::RollbackLocal`] may return
     /// the messages (P128).

@@ -213,6 +213,12 @@ impl Coordinator {
         self.last_barrier
     }
 
+    /// Returns an id for a call of the host's own, which no other call of any epoch has.
+    pub fn next_call(&mut self) -> CallId {
+        self.last_call += 1;
+        CallId(self.last_call)
+    }
+
     /// Whether work may still join this transaction.
     pub fn is_active(&self, id: GlobalId) -> bool {
         self.transactions.get(&id).is_some_and(|transaction| transaction.phase == Phase::Active)

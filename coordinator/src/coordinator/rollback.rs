@@ -15,7 +15,7 @@ use super::timer::Timer;
 use super::transaction::{BranchPhase, Phase};
 use super::{Action, Context, Coordinator};
 use crate::limits::{OPEN_AWAITED_FOR, OUTAGE_GRACE_PERIOD};
-use crate::{CallFailed, KnownOutcome, RequestRefused, ResourceResponse, Response};
+use crate::{CallFailed, KnownOutcome, RequestRefused, Resource, ResourceResponse, Response};
 
 impl Coordinator {
     pub(super) fn rollback_requested(
@@ -79,23 +79,29 @@ impl Coordinator {
         }
     }
 
-    /// Whether a resource that the transaction may need is down. A transaction with no enlisted resource may need any
-    /// of them, because a client connects to its database first and a last resource may join with the commit. In that
-    /// case only a recent outage counts, so that a retired database does not excuse the timeouts of all other
-    /// consumers.
+    /// Whether a resource that the transaction may need is down.
     pub fn has_outage(&self, now: Timestamp, id: GlobalId) -> bool {
-        let is_down = |found: &Attachment| {
-            found.attach_state == AttachState::Attaching || found.problem.is_some() || found.outage.is_some()
-        };
-        let joined: Vec<_> = self.transactions.get(&id).into_iter().flat_map(|live| live.resources()).collect();
-        match joined.as_slice() {
-            [] => {
-                let is_recent =
-                    |found: &&Attachment| found.last_up.is_some_and(|up| now.since(up) < OUTAGE_GRACE_PERIOD);
-                self.attachments.values().filter(is_recent).any(is_down)
-            }
-            joined => joined.iter().filter_map(|name| self.attachments.get(*name)).any(is_down),
-        }
+        self.needed(now, &self.resources_of(id)).any(|(_, is_down)| is_down)
+    }
+
+    /// The resources that a live transaction has enlisted.
+    pub fn resources_of(&self, id: GlobalId) -> Vec<ResourceName> {
+        self.transactions.get(&id).into_iter().flat_map(|live| live.resources()).cloned().collect()
+    }
+
+    /// The resources that a transaction may need, each with whether it is down. A transaction with no enlisted resource
+    /// may need any of them, because a client connects to its database first and a last resource may join with the
+    /// commit. In that case only a recent outage counts, so that a retired database does not excuse the timeouts of all
+    /// other consumers. A resource that waits for an `adopt` must not be called, and is left out unless it is down.
+    pub fn needed(&self, now: Timestamp, enlisted: &[ResourceName]) -> impl Iterator<Item = (&Resource, bool)> {
+        let is_recent = move |found: &&Attachment| found.last_up.is_some_and(|up| now.since(up) < OUTAGE_GRACE_PERIOD);
+        let all = enlisted.is_empty().then(|| self.attachments.values().filter(is_recent));
+        let needed = enlisted.iter().filter_map(|name| self.attachments.get(name)).chain(all.into_iter().flatten());
+        needed.filter_map(|found| {
+            let has_failed = found.problem.is_some() || found.outage.is_some();
+            let is_down = found.attach_state == AttachState::Attaching || has_failed;
+            (is_down || found.attach_state == AttachState::Attached).then_some((&found.resource, is_down))
+        })
     }
 
     /// Handles a client's disconnect. The client can no longer commit at its last resource, unless it received `go`
@@ -165,7 +171,12 @@ impl Coordinator {
     ) {
         assert!(self.unrecorded.contains(&id), "what the log knows is not rolled back without it (P11)");
         self.ended.0.rolled_back += 1;
-        cx.out.push(Action::RollbackLocal { id, reason: reason.clone(), blame: blame.clone() });
+        cx.out.push(Action::RollbackLocal {
+            id,
+            reason: reason.clone(),
+            blame: blame.clone(),
+            resources: self.resources_of(id),
+        });
         for waiting in self.leave_queues(id) {
             self.respond(cx, waiting, Err(RequestRefused::RolledBack { id, reason: reason.clone() }));
         }

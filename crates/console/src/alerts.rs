@@ -186,14 +186,17 @@ fn suspended(seen: &Observed) -> Option<Alert> {
 }
 
 fn stalled(Stall { queue, error, messages, .. }: &Stall) -> Alert {
-    let messages = counted(messages.len() as u64, "message", "messages");
+    let messages = match &messages[..] {
+        [(id, _)] => format!("message {id}"),
+        all => counted(all.len() as u64, "message", "messages"),
+    };
     let cause = if error.is_empty() { String::new() } else { format!(" ({})", visible(error)) };
     Alert {
         urgency: Urgency::Now,
         title: format!("{queue} is stalled"),
         text: format!(
-            "Its trigger cannot pass on {messages}{cause}. Delivery resumes when the destination recovers. If the \
-             messages are at fault, dead-letter them. Later messages can pass only with several workers or order keys."
+            "Its consumer cannot pass on {messages}{cause}. Delivery resumes when the destination recovers. If the \
+             messages are at fault, dead-letter them. In strict order, no later message can pass."
         ),
         remedy: Remedy::Command(format!("handfast trigger reject {queue}")),
     }

@@ -28,7 +28,9 @@ use super::{Gateway, Problem};
     ),
 )]
 pub async fn status(caller: Caller) -> Result<Json<StatusRecord>, Problem> {
-    Ok(Json(caller.client().await?.overview().await?.into()))
+    let client = caller.client().await?;
+    // A standalone coordinator refuses to list stalls.
+    Ok(Json(StatusRecord::new(client.overview().await?, client.stalls().await.unwrap_or_default())))
 }
 
 /// Lists the members of the cluster. A single server lists itself.

@@ -280,6 +280,7 @@ pub enum BlameWord {
     Message,
     Reject,
     Unknown,
+    Outage,
 }
 
 /// Rolls back a transaction. The body can attribute the failure to the received messages.
@@ -310,6 +311,7 @@ pub async fn roll_back(
                 BlameWord::Message => drop(transaction.rollback(Blame::Message { error }).await?),
                 BlameWord::Reject => drop(transaction.rollback(Blame::Reject { error }).await?),
                 BlameWord::Unknown => transaction.abandon(&error).await?,
+                BlameWord::Outage => transaction.rollback_for_outage(&error).await?,
             }
             KnownOutcome::RolledBack { reason: "as asked".to_owned() }
         }

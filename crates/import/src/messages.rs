@@ -40,6 +40,8 @@ const HISTORY_MEMBERS: &[&str] = &[
     "id",
     "attempts",
     "abandoned",
+    "deliveries",
+    "redelivered",
     "lookup_id",
     "place",
     "sent_at",

@@ -27,6 +27,10 @@ pub struct MessageRecord {
     body_encoding: Option<&'static str>,
     attempts: u32,
     abandoned: u32,
+    /// How often the message has returned to its queue under the current leader, whatever the cause.
+    deliveries: u32,
+    /// Whether the message may have been delivered before.
+    redelivered: bool,
     priority: u8,
     correlation_id: String,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -145,6 +149,8 @@ impl From<&Received> for MessageRecord {
             body_encoding: body.encoding,
             attempts: message.attempts,
             abandoned: message.abandoned,
+            deliveries: received.deliveries(),
+            redelivered: received.redelivered(),
             priority: properties.priority.get(),
             correlation_id: correlation_id.text,
             correlation_id_encoding: correlation_id.encoding,

@@ -1,8 +1,10 @@
 //! JSON records for server status, console login links and backups.
 
-use handfast_client::{BackupView, GaugeView, Overview};
+use handfast_client::{BackupView, GaugeView, Overview, Stall};
 use serde::Serialize;
 use utoipa::ToSchema;
+
+use crate::StallRecord;
 
 #[derive(Debug, Serialize, ToSchema)]
 pub struct StatusRecord {
@@ -22,12 +24,14 @@ pub struct StatusRecord {
     connections_limit: Option<u64>,
     /// How the clock disagrees with the log's time, and what to do about it.
     clock_problem: Option<String>,
+    stalls: Vec<StallRecord>,
 }
 
-impl From<Overview> for StatusRecord {
-    fn from(overview: Overview) -> StatusRecord {
+impl StatusRecord {
+    pub fn new(overview: Overview, stalls: Vec<Stall>) -> StatusRecord {
         let is_reported = !overview.version.is_empty();
         StatusRecord {
+            stalls: stalls.into_iter().map(StallRecord::from).collect(),
             manager_id: overview.manager_id.to_string(),
             gauges: overview.gauges.into_iter().map(GaugeRecord::from).collect(),
             name: is_reported.then_some(overview.name),

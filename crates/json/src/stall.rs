@@ -4,7 +4,7 @@ use handfast_client::Stall;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// A queue whose trigger cannot pass its messages on.
+/// A queue whose consumer cannot pass its messages on.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct StallRecord {
     queue: String,

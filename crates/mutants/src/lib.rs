@@ -233,6 +233,24 @@ mutants! {
     PassesLockedKey = "passes-locked-key",
     /// A failed message leaves its key until its retry (Q17).
     PassesRetryingKey = "passes-retrying-key",
+    /// A failure counts although the server sees an outage (P131).
+    CountsInOutages = "counts-in-outages",
+    /// A count makes a dead letter without a probe of the resources (P131).
+    DeadLettersUnprobed = "dead-letters-unprobed",
+    /// A message that keeps failing with an outage lets no other pass (P132).
+    PassesNoOutage = "passes-no-outage",
+    /// Such a message lets others pass in strict order too (P132).
+    PassesInStrictOrder = "passes-in-strict-order",
+    /// A reported outage counts although no other message has succeeded (P133).
+    CountsUnseenOutages = "counts-unseen-outages",
+    /// A message that blocks its queue is not reported (P134).
+    BlocksSilently = "blocks-silently",
+    /// Messages that have timed out together return together (P135).
+    RedeliversTogether = "redelivers-together",
+    /// A receive in order passes a message whose failure is being counted (Q31).
+    PassesReturning = "passes-returning",
+    /// A long retry delay moves a message behind the others for a receive in order too (Q31).
+    SetsAsideInOrder = "sets-aside-in-order",
     /// The next message of a key does not move up when the first is dead-lettered (Q18).
     StallsKey = "stalls-key",
     /// The order of a queue changes while the queue has messages (Q19).

@@ -11,6 +11,7 @@ use handfast_protocol::{
     Timestamp, UserId, Xid,
 };
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::limits::ACTORS_LEVEL;
 use crate::remote::{Arrived, RemoteCommand};
@@ -79,6 +80,9 @@ pub enum Command {
     /// An active branch was rolled back: counts the failed receive of each message, and moves those that reached their
     /// queue's limit to the dead-letter queue, in one record (P22, D10). -> [`Done::Removed`]
     Return { messages: Vec<MessageKey>, blame: Blame },
+    /// Like [`Command::Return`], and the messages wait for `delay` in addition to their retry delay. Without `blame`,
+    /// nothing is counted (P131, P135).
+    ReturnDelayed { messages: Vec<MessageKey>, blame: Option<Blame>, delay: Duration },
     /// Atomically returns dead letters to their source queues, or to `to`, and resets their attempts. ->
     /// [`Done::Committed`], or [`Refused`] with nothing changed if a message or its queue no longer exists
     ReturnDeadLetters { messages: Vec<MessageKey>, to: Option<QueueId> },

@@ -89,6 +89,9 @@ pub const ROUTED_BODIES_BYTES_MAX: u64 = 60 << 20;
 /// The first feature level at which a sender can reject its own message (P120).
 pub const REJECTED_SENDS_LEVEL: u16 = 14;
 
+/// The first feature level with the setting `max-blocked`, and with delays that are not those of a count.
+pub const FAILURE_POLICY_LEVEL: u16 = 15;
+
 /// The first feature level with the audit log and the setting `audit`.
 pub const AUDIT_LEVEL: u16 = 12;
 

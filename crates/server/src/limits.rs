@@ -96,7 +96,7 @@ pub const PROPOSALS_MAX: usize = 512;
 
 /// The number of concurrent calls to resources: the coordinator's limit for the maximum number of resources. After a
 /// change of leadership, calls of the old leader may still be open, and new calls then wait.
-pub const CALLS_IN_FLIGHT_MAX: usize = RESOURCES_MAX * (CALLS_MAX + 2);
+pub const CALLS_IN_FLIGHT_MAX: usize = RESOURCES_MAX * (CALLS_MAX + 3);
 
 /// The number of pending read barriers: one per resource and one for held responses, plus those left over from earlier
 /// epochs.

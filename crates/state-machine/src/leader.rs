@@ -32,7 +32,8 @@ use audit::Auditor;
 use continuation::{AuditContinuation, Continuation, RemoteContinuation};
 use entries::Entries;
 use machines::Envelopes;
-use rollbacks::Rollbacks;
+use outages::Probes;
+use rollbacks::{Awaited, Rollbacks};
 use sources::Sources;
 pub(crate) use topics::suspended_subscriptions;
 
@@ -51,6 +52,7 @@ mod inspection;
 mod local_branches;
 mod machines;
 mod opened_envelopes;
+mod outages;
 mod outbound;
 mod remote_views;
 mod remotes;
@@ -83,6 +85,7 @@ pub(crate) struct Leader {
     /// ids yet.
     beginning: BTreeMap<RequestId, (GlobalId, Duration)>,
     rollbacks: Rollbacks,
+    probes: Probes,
     shown: ReadableBodies,
     /// A reusable buffer for the queue leader's actions. It is empty between steps.
     spare: Vec<leader::Action>,
@@ -108,7 +111,9 @@ impl Leader {
             epoch: identity.epoch,
             sizes,
             recovery,
-            manager: Manager::new(identity.manager_id, identity.epoch, sizes.queues).skipping_ids(leadership),
+            manager: Manager::new(identity.manager_id, identity.epoch, sizes.queues)
+                .skipping_ids(leadership)
+                .since(context.now),
             coordinator: coordinator::Coordinator::new(identity.coordinator(), before_first),
             entries: Entries::new(),
             user: UserId::ADMINISTRATOR,
@@ -118,6 +123,7 @@ impl Leader {
             is_stopping: false,
             beginning: BTreeMap::new(),
             rollbacks: Rollbacks::default(),
+            probes: Probes::default(),
             shown: ReadableBodies::default(),
             spare: Vec::new(),
             forwarder: Forwarder::new(identity.epoch, identity.manager_id.as_u128() as u64 ^ identity.incarnation.0),
@@ -196,8 +202,8 @@ impl Leader {
             Request::Participant(req) => self.handle_queue(context, caller, req, Via::ResourceManager, out),
             Request::Coordinator(req) => self.handle_coordinator(context, caller, req, out),
             Request::Access(req) => self.handle_access(context, caller, req, out),
-            Request::BeginReceive { timeout, queue, wait } => {
-                let receive = |xid| leader::Request::Receive { xid: Some(xid), queue, wait };
+            Request::BeginReceive { timeout, queue, wait, in_order } => {
+                let receive = |xid| leader::Request::Receive { xid: Some(xid), queue, wait, in_order };
                 self.begin_receive(context, caller, timeout, receive, out)
             }
             Request::BeginReceiveMany { timeout, queue, wait, batch } => {
@@ -321,6 +327,7 @@ impl Leader {
             return Ok(());
         }
         self.user = caller.user;
+        self.note_enlist(context.now, &req);
         self.step_coordinator(context, coordinator::Event::Request { caller, request: req }, out)
     }
 
@@ -433,16 +440,15 @@ impl Leader {
         match (continuation, applied) {
             (Continuation::Queue(proposal), Applied::Queue(result)) => {
                 self.step_manager(context, leader::Event::Applied { proposal, result }, out)?;
-                out.extend(self.rollbacks.applied(proposal));
+                out.extend(self.rollbacks.finished(Awaited::Count(proposal)));
                 Ok(())
             }
-            (Continuation::Coordinator { proposal, blame }, Applied::Coordinator { result, freed }) => {
+            (Continuation::Coordinator { proposal, rolled_back }, Applied::Coordinator { result, freed }) => {
                 let has_failed = matches!(result, Ok(coordinator::Done::Decided(Outcome::RolledBack)));
-                self.rollbacks.count = None;
-                self.wake(context, &freed, blame.filter(|_| has_failed), out)?;
+                let awaited = self.wake(context, &freed, rolled_back.filter(|_| has_failed), out)?;
                 let (event, mut actions) = (coordinator::Event::Applied { proposal, result }, Vec::new());
                 self.coordinator.step(&context.state.coordinator, context.store, context.now, event, &mut actions)?;
-                self.carry_coordinator(context, actions, self.rollbacks.count, out)
+                self.carry_coordinator(context, actions, awaited, out)
             }
             (Continuation::Idle { proposal, xid }, Applied::Coordinator { result, .. }) => {
                 let how = if result.is_ok() { Resolved::Committed(Vec::new()) } else { Resolved::RolledBack };
@@ -510,7 +516,6 @@ impl Leader {
         for action in actions.drain(..) {
             match action {
                 leader::Action::Propose { proposal, command } => {
-                    self.rollbacks.proposed(proposal, &command);
                     self.propose(context, Command::Queue(command), Continuation::Queue(proposal), out);
                 }
                 leader::Action::Response { request, response } => {
@@ -539,7 +544,7 @@ impl Leader {
         &mut self,
         context: StepContext<'_>,
         actions: Vec<coordinator::Action>,
-        mut count: Option<leader::Proposal>,
+        mut count: Option<Awaited>,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         for action in actions {
@@ -563,13 +568,11 @@ impl Leader {
                     self.manager.hold_messages(&crate::state::local_branch(id), true)
                 }
                 coordinator::Action::CloseLocal { id, reason } => {
-                    self.rollback_local(context, id, reason, None, out)?
+                    self.rollback_local(context, id, reason, None, &[], out)?;
                 }
-                coordinator::Action::RollbackLocal { id, reason, blame } => {
+                coordinator::Action::RollbackLocal { id, reason, blame, resources } => {
                     self.manager.hold_messages(&crate::state::local_branch(id), false);
-                    self.rollbacks.count = None;
-                    self.rollback_local(context, id, reason, blame, out)?;
-                    count = self.rollbacks.count;
+                    count = self.rollback_local(context, id, reason, blame, &resources, out)?;
                 }
             }
         }

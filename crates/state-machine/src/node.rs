@@ -259,9 +259,7 @@ impl<S: Store> Node<S> {
             Event::KeepAlive { connection } => leader.keep_alive(context, connection, out)?,
             Event::Disconnected { connection } => leader.disconnected(context, connection, true, out)?,
             Event::Interrupted { connection } => leader.disconnected(context, connection, false, out)?,
-            Event::Called { call, result } => {
-                leader.step_coordinator(context, coordinator::Event::Called { call, result }, out)?;
-            }
+            Event::Called { call, result } => leader.called(context, call, result, out)?,
             Event::Replication { resource, has_standbys } => {
                 leader.step_coordinator(context, coordinator::Event::Replication { resource, has_standbys }, out)?;
             }

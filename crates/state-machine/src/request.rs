@@ -33,6 +33,7 @@ pub enum Request {
         timeout: Duration,
         queue: QueueName,
         wait: Duration,
+        in_order: bool,
     },
     /// Like [`Request::BeginReceive`], for a batch. -> [`Response::BegunMany`] or [`queues::Response::NoMessage`]
     BeginReceiveMany {

@@ -399,7 +399,7 @@ impl Kind for Span {
     const UNIT: &'static str = "_ms";
 
     fn read(text: &str) -> Result<Option<Duration>, SettingInvalid> {
-        if text == NONE {
+        if text == NONE || text == "off" {
             return Ok(None);
         }
         parse_duration(text).map(Some).map_err(|error| SettingInvalid(error.to_string()))

@@ -185,6 +185,10 @@ settings! {
     /// public to get messages from other machines.
     34 public "public": Flag = false,
         "List the queue in the directory, where queue find shows it on every machine";
+    /// How long a message that no other may pass can fail with an apparent outage before it is dead-lettered. It
+    /// happens at most once in that time, and never in an outage that the server sees.
+    40 max_blocked "max-blocked": Span = None,
+        "Dead-letter a message that has blocked an ordered queue for this long with an apparent outage, or off";
 }
 
 impl Settings {
@@ -353,6 +357,7 @@ mod tests {
             "refuse",
             "refused",
             "true",
+            "10m",
         ];
         assert_eq!(others.len(), SETTINGS.len(), "a value for each row");
         let mut all = Settings::new();
@@ -389,6 +394,7 @@ mod tests {
             "refuse",
             "refused",
             "true",
+            "10m",
         ];
         assert_eq!(shown, expected);
     }

@@ -152,6 +152,11 @@ impl v1::Blame {
     pub fn unknown(error: String) -> v1::Blame {
         v1::Blame { kind: v1::blame::Kind::Unknown.into(), error: cut(error) }
     }
+
+    /// Reports an outage or a conflict. Servers older than protocol version 14 treat it as no blame.
+    pub fn outage(error: String) -> v1::Blame {
+        v1::Blame { kind: v1::blame::Kind::Outage.into(), error: cut(error) }
+    }
 }
 
 impl From<Blame> for v1::Blame {

@@ -28,6 +28,7 @@ pub fn set_cause(headers: &mut MetadataMap, AbortCause { reason, blame }: AbortC
         Some(CountedBlame::Message { error }) => (Kind::Message, error),
         Some(CountedBlame::Reject { error }) => (Kind::Reject, error),
         Some(CountedBlame::Unknown { error }) => (Kind::Unknown, error),
+        Some(CountedBlame::Outage { error }) => (Kind::Outage, error),
         Some(CountedBlame::Vanished) => (Kind::Unknown, reason.clone()),
     };
     let blame = Some(v1::Blame { kind: kind.into(), error: truncated(error) });
@@ -45,10 +46,11 @@ impl v1::Blame {
     /// Returns `None` if nothing counts against the messages.
     pub fn counted(self) -> Option<CountedBlame> {
         match self.kind() {
-            Kind::None | Kind::Outage => None,
+            Kind::None => None,
             Kind::Message => Some(CountedBlame::Message { error: self.error }),
             Kind::Reject => Some(CountedBlame::Reject { error: self.error }),
             Kind::Unknown => Some(CountedBlame::Unknown { error: self.error }),
+            Kind::Outage => Some(CountedBlame::Outage { error: self.error }),
         }
     }
 }

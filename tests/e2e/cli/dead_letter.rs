@@ -24,7 +24,7 @@ fn a_dead_letter_records_its_source_queue_and_reason() {
     let server = with_dead_letters();
     let letter = |body: &str, queue: &str, lookup_id: u64| {
         json!({
-            "id": "ID", "label": queue, "body": body, "attempts": 0, "abandoned": 0, "priority": 3, "correlation_id": "",
+            "id": "ID", "label": queue, "body": body, "attempts": 0, "abandoned": 0, "deliveries": 0, "redelivered": false, "priority": 3, "correlation_id": "",
             "response_queue": null, "time_to_be_received_ms": null, "drop_expired": false, "headers": [],
             "lookup_id": lookup_id, "place": format!("3.{lookup_id}"), "sent_at": "TIME", "arrived_at": "TIME", "queue": queue, "reason": "Purged",
             "error": "", "dead_at": "TIME",

@@ -38,7 +38,7 @@ fn a_message_comes_back_as_it_was_sent() {
     let found = received.json();
     assert_eq!(found[0]["id"], id.as_str());
     let expected = json!([{
-        "id": "ID", "label": "new", "body": "{\"id\": 1.10}", "attempts": 0, "abandoned": 0, "priority": 5,
+        "id": "ID", "label": "new", "body": "{\"id\": 1.10}", "attempts": 0, "abandoned": 0, "deliveries": 0, "redelivered": false, "priority": 5,
         "correlation_id": "abc", "response_queue": "answers", "time_to_be_received_ms": 3_600_000, "drop_expired": true,
         "headers": [{"name": "tenant", "value": "a=b"}, {"name": "tenant", "value": "c"}], "lookup_id": 0, "place": "5.0",
         "sent_at": "TIME", "arrived_at": "TIME",

@@ -1,4 +1,4 @@
-//! Searching for messages, and removing a single one.
+//! Searching for messages, removing a single one, and those that stall their queues.
 
 use std::time::Duration;
 
@@ -8,8 +8,8 @@ use handfast_client::{
 use serde_json::json;
 
 use super::{code, json, user, with_orders};
-use crate::harness::{Server, each, until};
-use crate::http::request;
+use crate::harness::{Server, each, http_get, until};
+use crate::http::{receive, request};
 
 const LONG: Duration = Duration::from_secs(600);
 
@@ -171,4 +171,30 @@ async fn removing_a_message_that_blocks_its_key_lets_the_next_one_through() {
     };
     let (received, ()) = tokio::join!(handfast.receive("orders", Duration::from_secs(60)), remove);
     assert_eq!(received.unwrap().unwrap().text().unwrap(), "next");
+}
+
+#[tokio::test]
+async fn a_message_that_keeps_returning_is_named_everywhere_until_an_operator_rejects_it() {
+    let (server, handfast) = with_orders(&["tea", "milk"]).await;
+    let (_, transaction) = receive(&server, "orders");
+    let outage = r#"{"blame": "outage", "error": "no kettle"}"#;
+    assert_eq!(request(&server, &format!("DELETE /v1/transactions/{transaction}"), outage).status, 200);
+    let tea = &request(&server, "GET /v1/queues/orders/messages", "").json()[0];
+    assert_eq!([&tea["deliveries"], &tea["redelivered"], &tea["abandoned"]], [&json!(1), &json!(true), &json!(0)]);
+
+    let _reader = handfast.open_exclusive("orders", LONG).await.unwrap();
+    for earlier in 1..=100 {
+        assert_eq!(handfast.stalls().await.unwrap(), []);
+        let (transaction, message) = handfast.begin_receive("orders", LONG).await.unwrap().unwrap();
+        assert_eq!((message.text(), message.deliveries()), (Ok("tea"), earlier));
+        transaction.rollback_for_outage("no kettle").await.unwrap();
+    }
+    let words = [tea["id"].as_str().unwrap(), "no kettle", "handfast trigger reject orders"];
+    let names_it = |text: &str| words.iter().all(|word| text.contains(word));
+    assert!(names_it(server.run(&["status"]).ok()) && names_it(&http_get(server.address(), "/")));
+    assert_eq!(request(&server, "GET /v1/status", "").json()["stalls"][0]["ids"][0], tea["id"]);
+    assert!(http_get(server.address(), "/metrics").contains("handfast_queue_stalled_messages{queue=\"orders\"} 1"));
+    until("the log names it", || names_it(&server.log()));
+    server.run(&["trigger", "reject", "orders"]).ok();
+    assert_eq!((server.bodies("dead-letter"), handfast.stalls().await.unwrap()), (vec!["tea".to_owned()], vec![]));
 }

@@ -132,7 +132,12 @@ impl Path {
     /// Runs `count` concurrent transactions to completion.
     fn transactions(self, member: &mut Member, count: u64) {
         for _ in 0..count {
-            member.request(Request::BeginReceive { timeout: Duration::ZERO, queue: source(), wait: Duration::ZERO });
+            member.request(Request::BeginReceive {
+                timeout: Duration::ZERO,
+                queue: source(),
+                wait: Duration::ZERO,
+                in_order: false,
+            });
         }
         let ids: Vec<GlobalId> = member.responses().into_iter().map(begun).collect();
         if self == Path::TwoPhase {

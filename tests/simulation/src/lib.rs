@@ -8,6 +8,7 @@
 //! - [`exhaustive`]: every single fault in a scenario. [`swarm`]: random plans generated from seeds.
 //! - [`delivery`]: forwarding between two queue managers. [`routing`]: the same over the routers of a directory.
 //! - [`features`]: express sends, joined transactions, replies, signatures, scheduled messages and topics together.
+//! - [`outages`]: the failure policy, over hours of outages and bad messages.
 //! - [`throughput`]: simulated crash recoveries per second.
 //! - [`fixture`]: the data directories that upgrade tests keep.
 //! - [`reduce`]: shrinks a failing plan.
@@ -31,6 +32,7 @@ pub mod limits;
 pub mod lost_commits;
 mod member;
 mod names;
+pub mod outages;
 mod payload;
 pub mod plan;
 pub mod probes;

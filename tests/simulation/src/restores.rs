@@ -137,7 +137,12 @@ impl World {
         for server in [NORTH, SOUTH] {
             let xid = id.branch(name(server).bqual());
             let work = match server {
-                NORTH => leader::Request::Receive { xid: Some(xid.clone()), queue: orders(), wait: Duration::ZERO },
+                NORTH => leader::Request::Receive {
+                    xid: Some(xid.clone()),
+                    queue: orders(),
+                    wait: Duration::ZERO,
+                    in_order: false,
+                },
                 _ => send(Some(xid.clone())),
             };
             for request in [leader::Request::Start { xid: xid.clone(), timeout }, work, leader::Request::End { xid }] {

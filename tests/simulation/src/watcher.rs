@@ -211,6 +211,7 @@ fn of_queue(command: &queue::Command) -> Option<(String, Stage)> {
         | queue::Command::Unstage { .. }
         | queue::Command::Release { .. }
         | queue::Command::Return { .. }
+        | queue::Command::ReturnDelayed { .. }
         | queue::Command::ReturnDeadLetters { .. }
         | queue::Command::Due { .. }
         | queue::Command::SetAside { .. }

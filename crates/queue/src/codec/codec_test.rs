@@ -149,6 +149,14 @@ fn commands() -> Vec<(&'static str, Command)> {
         ),
         ("send for later", Command::Send { producer: None, sends: later() }),
         ("due", Command::Due { messages: vec![key(1), key(2)] }),
+        (
+            "return, delayed",
+            Command::ReturnDelayed {
+                messages: vec![key(1)],
+                blame: Some(Blame::Vanished),
+                delay: Duration::from_secs(1),
+            },
+        ),
         ("set aside", Command::SetAside { messages: vec![key(1)] }),
         (
             "send once",
@@ -345,6 +353,7 @@ const FIXTURES: &[(&str, &str)] = &[
          00000100000000000300000003010103fbb80b00fc40420f00",
     ),
     ("due", "011102030401030402"),
+    ("return, delayed", "0119010304010102fbe803"),
     ("set aside", "011201030401"),
     ("send once", "01130161fb581b00"),
     ("create temporary queue", "0115064f726465727302010133030a313037333734313832340137"),

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use handfast_protocol::{ProducerName, ProducerSequence, UserId};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::foreign::ForeignCommandRecord;
 use super::parts::{
@@ -130,6 +131,12 @@ pub(super) enum CommandRecord<'a> {
         user: u32,
         command: Vec<u8>,
     },
+    ReturnDelayed {
+        messages: Vec<KeyRecord>,
+        #[serde(borrow)]
+        blame: Option<BlameRecord<'a>>,
+        delay_ms: u64,
+    },
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -168,7 +175,7 @@ impl<'a> From<&'a Blame> for BlameRecord<'a> {
             Blame::Message { error } => BlameRecord::Message { error },
             Blame::Reject { error } => BlameRecord::Reject { error },
             Blame::Vanished => BlameRecord::Vanished,
-            Blame::Unknown { error } => BlameRecord::Unknown { error },
+            Blame::Unknown { error } | Blame::Outage { error } => BlameRecord::Unknown { error },
         }
     }
 }
@@ -223,6 +230,11 @@ impl<'a> From<&'a Command> for CommandRecord<'a> {
             Command::RollbackPrepared { xid } => R::RollbackPrepared { xid: xid.into() },
             Command::Release { xid } => R::Release { xid: xid.into() },
             Command::Return { messages, blame } => R::Return { messages: key_records(messages), blame: blame.into() },
+            Command::ReturnDelayed { messages, blame, delay } => R::ReturnDelayed {
+                messages: key_records(messages),
+                blame: blame.as_ref().map(BlameRecord::from),
+                delay_ms: u64::try_from(delay.as_millis()).unwrap_or(u64::MAX),
+            },
             Command::ReturnDeadLetters { messages, to } => {
                 R::ReturnDeadLetters { messages: key_records(messages), to: to.map(|queue| queue.0) }
             }
@@ -293,6 +305,11 @@ impl CommandRecord<'_> {
             R::RollbackPrepared { xid } => Command::RollbackPrepared { xid: xid.into_xid()? },
             R::Release { xid } => Command::Release { xid: xid.into_xid()? },
             R::Return { messages, blame } => Command::Return { messages: message_keys(messages), blame: blame.into() },
+            R::ReturnDelayed { messages, blame, delay_ms } => Command::ReturnDelayed {
+                messages: message_keys(messages),
+                blame: blame.map(Blame::from),
+                delay: Duration::from_millis(delay_ms),
+            },
             R::ReturnDeadLetters { messages, to } => {
                 Command::ReturnDeadLetters { messages: message_keys(messages), to: to.map(QueueId) }
             }

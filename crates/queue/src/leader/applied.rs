@@ -138,6 +138,7 @@ impl Manager {
     ) {
         if let Ok(done) = result {
             self.unlock_removed(&received.key);
+            self.returned.forget(&received.key);
             // The received message was added to its queue's journal, which may now exceed its quota.
             if let Done::Committed(places) = done {
                 places.iter().for_each(|key| self.arrive(cx, *key, WindowEntry::Fresh));
@@ -175,7 +176,7 @@ impl Manager {
     ) {
         match result {
             Ok(Done::Committed(places)) => {
-                self.branch_done(id);
+                self.branch_done(id, false);
                 places.into_iter().for_each(|key| self.arrive(cx, key, WindowEntry::Fresh));
                 cx.respond(request, Ok(Response::Done));
             }
@@ -196,7 +197,7 @@ impl Manager {
     ) {
         let response = match result {
             Ok(_) => {
-                self.branch_done(id);
+                self.branch_done(id, true);
                 Ok(Response::Voted(PrepareVote::Commit))
             }
             Err(Refused::DuplicateXid { xid }) => {
@@ -239,7 +240,13 @@ impl Manager {
             Err(_) => BTreeSet::new(),
         };
         for key in messages {
-            if gone.contains(key) { self.unlock_removed(key) } else { self.requeue(cx, *key) }
+            if gone.contains(key) {
+                self.unlock_removed(key);
+                self.returned.forget(key);
+                self.passed.remove(key);
+            } else {
+                self.requeue(cx, *key);
+            }
         }
         if !gone.is_empty() {
             self.arrived_by(cx.state, ANY_DEAD_LETTER);

@@ -12,6 +12,7 @@ use super::limits::RECEIVE_BYTES;
 use super::waiting::Waiter;
 use super::window::Reading;
 use super::{Manager, Received};
+use crate::MessageKey;
 use crate::limits::{BODY_PART_BYTES, INLINE_BODY_BYTES_MAX};
 
 /// Selects the messages of one receive.
@@ -22,6 +23,8 @@ pub struct Batch {
     pub bytes_max: usize,
     /// Receives only messages of this key.
     pub order_key: Option<Bytes>,
+    /// As in [`super::Request::Receive`].
+    pub in_order: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -33,7 +36,7 @@ pub(super) struct BatchLimits {
 impl Batch {
     /// Selects up to `max` messages of any key.
     pub fn of(max: usize) -> Batch {
-        Batch { max, bytes_max: RECEIVE_BYTES_MAX, order_key: None }
+        Batch { max, bytes_max: RECEIVE_BYTES_MAX, order_key: None, in_order: false }
     }
 
     pub(super) fn limits(&self) -> BatchLimits {
@@ -53,14 +56,14 @@ impl Manager {
     ) -> Result<Vec<Received>, StoreError> {
         let (id, limits) = waiter.branch.zip(waiter.batch).expect("a batch is received in a branch");
         let (mut batch, mut bytes, mut next) = (Vec::new(), 0, first);
-        let is_alone = has_failed(&next.1);
+        let is_alone = self.has_failed(&next.0, &next.1);
         loop {
             let (key, reading) = next;
             bytes += response_bytes(&reading);
             let received = self.lock_for(cx, id, waiter.connection, key, *reading);
             batch.push(with_small_body(cx, received)?);
             let branch = self.branches.get_mut(id).expect("only a live branch receives");
-            branch.has_batch |= batch.len() > 1;
+            branch.consumer.has_batch |= batch.len() > 1;
             if is_alone || batch.len() >= limits.messages as usize || !branch.can_receive() {
                 return Ok(batch);
             }
@@ -70,18 +73,19 @@ impl Manager {
             };
             let Some((key, reading)) = found else { return Ok(batch) };
             let fits = bytes + response_bytes(&reading) <= u64::from(limits.bytes);
-            if has_failed(&reading) || !fits || !self.active.charge(RECEIVE_BYTES) {
+            if self.has_failed(&key, &reading) || !fits || !self.active.charge(RECEIVE_BYTES) {
                 self.ready.touch(key.queue, |window| window.put_back(key));
                 return Ok(batch);
             }
             next = (key, reading);
         }
     }
-}
 
-/// A rollback blames all messages of its transaction, so a message that has failed before gets no company (Q30).
-fn has_failed(reading: &Reading) -> bool {
-    (reading.status.attempts > 0 || reading.status.abandoned > 0) && !is(Mutant::BatchesFailed)
+    /// A rollback blames all messages of its transaction, so a message that has failed before gets no company (Q30).
+    fn has_failed(&self, key: &MessageKey, reading: &Reading) -> bool {
+        let is_counted = reading.status.attempts > 0 || reading.status.abandoned > 0;
+        (is_counted || self.returned.of(key).is_suspect()) && !is(Mutant::BatchesFailed)
+    }
 }
 
 /// Counts out-of-line bodies too, because the client holds the whole batch in memory.

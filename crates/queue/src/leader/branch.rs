@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use handfast_protocol::{ConnectionId, Timestamp, UserId, Xid};
 
+use super::failures::Consumer;
 use super::keyed::BranchKeys;
 use super::limits::{
     ACKNOWLEDGMENT_BYTES, BRANCH_BYTES, HEADER_BYTES_MIN, PART_SLACK_BYTES, RECEIVE_ENCODED_BYTES, SEND_BYTES,
@@ -49,8 +50,7 @@ pub(super) struct LiveBranch {
     pub receives: BTreeMap<QueueId, BTreeSet<MessageKey>>,
     /// The keys of these messages, per keyed queue.
     pub keys: BTreeMap<QueueId, BranchKeys>,
-    /// Whether one of its receives returned several messages.
-    pub has_batch: bool,
+    pub consumer: Consumer,
     /// Whether a rollback only leads to [`Phase::Held`].
     pub holds_messages: bool,
     /// For each queue, the connection through which the branch last received.
@@ -115,7 +115,7 @@ impl LiveBranch {
             phase: Phase::Active,
             receives: BTreeMap::new(),
             keys: BTreeMap::new(),
-            has_batch: false,
+            consumer: Consumer::new(user),
             holds_messages: false,
             readers: BTreeMap::new(),
             bodies: Vec::new(),

@@ -1,16 +1,15 @@
-//! Completes branches: unlocks or requeues their messages, and counts failed attempts.
+//! Completes branches: unlocks their messages, or hands them to the failure policy.
 
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{ConnectionId, RequestId, RollbackReason, Xid};
 
 use super::branch::{BranchId, LiveBranch, Phase};
 use super::context::StepContext;
-use super::in_flight::Continuation;
-use super::limits::RETURN_BATCH;
+use super::failures::Failure;
 use super::locks::Owner;
 use super::timers::Timer;
 use super::{Manager, RequestRefused, Response};
-use crate::{Blame, Command, MessageKey, QueueId};
+use crate::{Blame, MessageKey, QueueId};
 
 /// The caller that receives the response to a rollback, if any.
 #[derive(Debug, Clone, Copy)]
@@ -54,8 +53,13 @@ impl Manager {
 
     /// Cleans up after the branch's commit or prepare was applied. The state now holds its work and, if it is prepared,
     /// its locks.
-    pub(super) fn branch_done(&mut self, id: BranchId) {
+    pub(super) fn branch_done(&mut self, id: BranchId, is_prepared: bool) {
         let branch = self.remove_branch(id);
+        if !is_prepared {
+            branch.locked().for_each(|key| self.note_consumed(&key, branch.consumer.origin));
+        } else if !branch.receives.is_empty() {
+            self.failures.prepared.insert(branch.xid.clone(), branch.consumer);
+        }
         self.staged.release(branch.staged_charge);
         branch.locked().for_each(|key| self.unlock_removed(&key));
         if branch.expires.is_some() {
@@ -82,6 +86,7 @@ impl Manager {
         let branch = self.branches.get_mut(id).expect("it was there above");
         if branch.holds_messages {
             branch.phase = Phase::Held;
+            branch.locked().for_each(|key| self.locks.note_returning(key));
             let xid = branch.xid.clone();
             self.branches.remember(xid, reason);
             if let RespondTo::Caller(request) = to {
@@ -95,38 +100,10 @@ impl Manager {
         }
         self.unstage(cx, branch.stage(), &branch.bodies, branch.staged_charge);
         let keys: Vec<MessageKey> = branch.locked().collect();
-        let blame = if branch.has_batch { blame.map(Blame::of_batch) } else { blame };
+        let received_at = keys.iter().filter_map(|key| self.locks.get(key)).map(|lock| lock.since);
+        let timed_out_since = (reason == RollbackReason::TimedOut).then(|| received_at.min()).flatten();
+        self.give_back(cx, &branch.xid, Failure { keys, consumer: branch.consumer, blame, timed_out_since }, to);
         self.branches.remember(branch.xid, reason);
-        match blame {
-            Some(blame) if !keys.is_empty() => self.count_attempt(cx, &keys, &blame.shortened(), to),
-            Some(_) | None => {
-                keys.into_iter().for_each(|key| self.requeue(cx, key));
-                if let RespondTo::Caller(request) = to {
-                    cx.respond(request, Ok(Response::Done));
-                }
-            }
-        }
-    }
-
-    pub(super) fn count_attempt(
-        &mut self,
-        cx: &mut StepContext<'_>,
-        keys: &[MessageKey],
-        blame: &Blame,
-        to: RespondTo,
-    ) {
-        let batches = keys.chunks(RETURN_BATCH);
-        let last = batches.len().saturating_sub(1);
-        for (index, batch) in batches.enumerate() {
-            batch.iter().for_each(|key| self.locks.pass_on(key, Owner::Command));
-            let reply = match to {
-                RespondTo::Caller(request) if index == last => Some(request),
-                RespondTo::Caller(_) | RespondTo::Nobody => None,
-            };
-            let command = Command::Return { messages: batch.to_vec(), blame: blame.clone() };
-            let continuation = Continuation::Return { messages: batch.to_vec(), reply };
-            self.in_flight.propose(cx.out, command, continuation);
-        }
     }
 
     /// Handles the timeout of an undecided branch. The timeout counts against its messages, unless the consumer had

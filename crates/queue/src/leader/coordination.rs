@@ -95,21 +95,13 @@ impl Manager {
         assert_eq!(branch.phase, Phase::Ended, "branch {xid} is resolved by who ended it");
         match how {
             Resolved::Committed(places) => {
-                self.branch_done(id);
+                self.branch_done(id, false);
                 places.into_iter().for_each(|key| self.arrive(&cx, key, WindowEntry::Fresh));
             }
-            Resolved::Prepared => {
-                self.prepared_batches.extend(branch.has_batch.then(|| xid.clone()));
-                self.branch_done(id);
-            }
+            Resolved::Prepared => self.branch_done(id, true),
             Resolved::RolledBack => self.roll_back(&mut cx, id, RollbackReason::Conflict, None, RespondTo::Nobody),
         }
         self.finish_step(&mut cx)
-    }
-
-    /// Call this when proposing the outcome of a prepared branch. Returns the blame to pass to [`Manager::released`].
-    pub fn conclude(&mut self, xid: &Xid, blame: Option<Blame>) -> Option<Blame> {
-        if self.prepared_batches.remove(xid) { blame.map(Blame::of_batch) } else { blame }
     }
 
     /// Records that the caller has proposed the commit of a prepared branch. An exclusive reader may then receive the
@@ -123,14 +115,16 @@ impl Manager {
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         let Some(branch) = state.branch(&xid).filter(|_| !self.committing.contains(&xid)) else { return Ok(()) };
+        self.note_committed(&xid, &branch.receives);
         let read_alone = |queue: &QueueId| self.exclusive.reader(*queue).is_some();
         let queues: BTreeSet<QueueId> = branch.receives.iter().map(|key| key.queue).filter(read_alone).collect();
-        if queues.is_empty() {
+        if !queues.is_empty() {
+            self.committing.retain(|xid| state.is_prepared(xid));
+            self.committing.push(xid);
+            self.dirty_queues.extend(queues);
+        } else if self.dirty_queues.is_empty() {
             return Ok(());
         }
-        self.committing.retain(|xid| state.is_prepared(xid));
-        self.committing.push(xid);
-        self.dirty_queues.extend(queues);
         self.finish_step(&mut StepContext { state, store, now, out })
     }
 
@@ -168,22 +162,22 @@ impl Manager {
     }
 
     /// Reports messages that a command of the caller unlocked: prepared receives that were rolled back or committed,
-    /// and sends that were enqueued or released. Receives and purges that were waiting for them continue. With `blame`,
-    /// the receives failed, and their messages stay locked until the attempt is counted (P22).
+    /// and sends that were enqueued or released. Receives and purges that were waiting for them continue. `rolled_back`
+    /// names the branch whose receives have failed, and its blame (P22).
     pub fn released(
         &mut self,
         state: &State,
         store: &dyn Store,
         now: Timestamp,
         keys: &[MessageKey],
-        blame: Option<Blame>,
+        rolled_back: Option<(&Xid, Option<Blame>)>,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         let mut cx = StepContext { state, store, now, out };
-        if let Some(blame) = blame {
-            self.count_released(&mut cx, keys, blame, RespondTo::Nobody);
+        match rolled_back {
+            Some((xid, blame)) => self.give_back_prepared(&mut cx, xid, keys, blame, RespondTo::Nobody),
+            None => keys.iter().for_each(|key| self.arrive(&cx, *key, WindowEntry::Unread)),
         }
-        keys.iter().for_each(|key| self.arrive(&cx, *key, WindowEntry::Unread));
         // A purge may have waited for one of the messages, which may be a dead letter now.
         self.arrived_by(cx.state, ANY_DEAD_LETTER);
         self.schedule_expiry_check(now, keys);

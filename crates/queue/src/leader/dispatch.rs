@@ -24,11 +24,15 @@ pub(super) struct Search {
     /// The number of examined messages that could not be dispatched.
     pub skipped: usize,
     /// Whether the search yielded before it found a message or reached the end. It will resume soon.
-    unfinished: bool,
+    pub unfinished: bool,
+    /// For a receive in order, the number of delayed messages that earlier such receives wait for (Q31).
+    pub awaited: Option<usize>,
+    /// Whether the search has stopped at a delayed message, for which its receive in order now waits.
+    is_awaiting: bool,
     /// Expired messages, locked for the command that removes them.
     expired: Vec<MessageKey>,
     /// Failed messages with a long retry delay, locked for the command that moves them to `+later`.
-    deferred: Vec<MessageKey>,
+    pub deferred: Vec<MessageKey>,
 }
 
 /// A message that can be dispatched now. It is no longer in the window.
@@ -40,7 +44,8 @@ impl Manager {
         let (mut unfinished, mut wake_at_once) = (false, false);
         if self.waiting.count(queue) > 0 {
             let (order, expired, deferred) = (cx.state.order_of(queue), Vec::new(), Vec::new());
-            let mut search = Search { queue, order, skipped: 0, unfinished, expired, deferred };
+            let mut search =
+                Search { queue, order, skipped: 0, unfinished, awaited: None, is_awaiting: false, expired, deferred };
             self.serve_waiters(cx, &mut search)?;
             unfinished = search.unfinished;
             // If messages are being removed, the result of that command resumes the search, so no timer is needed.
@@ -59,22 +64,26 @@ impl Manager {
         if search.order.is_keyed() {
             return self.serve_keyed(cx, search, is_open);
         }
-        while is_open
-            && let Some(wait) = self.next_served(cx, search.queue)
-            && let Some(found) = self.next_receivable(cx, search, None)?
-        {
-            self.dispatch(cx, search, wait, found)?;
+        let (mut after, mut awaited) = (WaitId(0), 0);
+        while is_open && let Some((wait, in_order)) = self.next_served(cx, search.queue, after) {
+            (search.awaited, search.is_awaiting) = (in_order.then_some(awaited), false);
+            match self.next_receivable(cx, search, None)? {
+                Some(found) => self.dispatch(cx, search, wait, found)?,
+                None if search.is_awaiting => (after, awaited) = (wait, awaited + 1),
+                None if !search.unfinished && self.give_turn(search.queue) => {}
+                None => break,
+            }
         }
         Ok(())
     }
 
-    /// The first waiting receive that may be served. An exclusive reader gets nothing while another branch holds a
-    /// message of the queue, unless the commit of that branch is already proposed (P23).
-    fn next_served(&self, cx: &StepContext<'_>, queue: QueueId) -> Option<WaitId> {
-        let mut wait_list = self.waiting.wait_list(queue).peekable();
-        let first = wait_list.peek()?.id;
+    /// The first waiting receive behind `after` that may be served, and whether it is in order. An exclusive reader gets
+    /// nothing while another branch holds a message of the queue, unless its commit is already proposed (P23).
+    fn next_served(&self, cx: &StepContext<'_>, queue: QueueId, after: WaitId) -> Option<(WaitId, bool)> {
+        let mut wait_list = self.waiting.wait_list_after(queue, after).peekable();
+        let first = wait_list.peek()?;
         if self.exclusive.reader(queue).is_none() {
-            return Some(first);
+            return Some((first.id, first.in_order));
         }
         if cx.state.in_doubt_on(queue) > self.committing_on(cx, queue) && !is(Mutant::ReadsPastHeld) {
             return None;
@@ -84,7 +93,7 @@ impl Manager {
             let branch = waiter.branch.and_then(|branch| self.branches.get(branch));
             branch.map_or(0, |branch| branch.held_on(queue)) == locked
         };
-        wait_list.find(holds_all).map(|waiter| waiter.id)
+        wait_list.find(holds_all).map(|waiter| (waiter.id, waiter.in_order))
     }
 
     /// The number of the queue's messages that are held by prepared branches whose commit is proposed.
@@ -108,6 +117,9 @@ impl Manager {
     ) -> Result<Option<Found>, StoreError> {
         let queue = search.queue;
         let strict = self.exclusive.reader(queue).is_some();
+        if (strict || search.awaited.is_some()) && !search.order.is_keyed() && !is(Mutant::PassesInStrictOrder) {
+            self.end_passing(queue);
+        }
         loop {
             if search.skipped >= SEARCH_SKIPS_MAX || search.expired.len().max(search.deferred.len()) >= REMOVE_BATCH {
                 search.unfinished = true;
@@ -126,8 +138,13 @@ impl Manager {
             if before.is_some_and(|before| before <= key) {
                 return Ok(None);
             }
+            if search.awaited.is_some_and(|awaited| self.delays_before(key, awaited)) {
+                search.is_awaiting = true;
+                return Ok(None);
+            }
             let entry = self.ready.edit(queue, |window| window.take(&key)).expect("the first entry is there");
             let found = match search.order.is_keyed() {
+                _ if self.passed.contains(&key) => None,
                 true => self.examine_first(cx, key, search)?,
                 false => self.examine(cx, key, entry, search)?,
             };
@@ -136,6 +153,14 @@ impl Manager {
             }
             search.skipped += 1;
         }
+    }
+
+    /// Whether more than `count` messages before `key` are delayed, or still locked after a rollback.
+    fn delays_before(&self, key: MessageKey, count: usize) -> bool {
+        let is_before = |other: &MessageKey| *other < key;
+        let delayed = self.ready.get(key.queue).into_iter().flat_map(Window::delayed).take_while(is_before);
+        let returning = self.locks.returning(key.queue).filter(|_| !is(Mutant::PassesReturning));
+        delayed.chain(returning.take_while(is_before)).nth(count).is_some()
     }
 
     /// Reads the next candidate message. Returns `None` if it is missing, locked, marked for purging, delayed or
@@ -171,9 +196,7 @@ impl Manager {
                 return Ok(None);
             }
             let until = reading.status.not_before;
-            if self.is_long_retry(cx.now, &key, until) {
-                self.locks.lock(key, Owner::Command);
-                search.deferred.push(key);
+            if self.set_aside(cx.now, search, (key, reading.message.id), until) {
                 return Ok(None);
             }
             self.ready.edit(key.queue, |window| {
@@ -218,9 +241,7 @@ impl Manager {
             let until = status.not_before;
             if until > cx.now {
                 search.skipped += 1;
-                if self.is_long_retry(cx.now, &key, until) {
-                    self.locks.lock(key, Owner::Command);
-                    search.deferred.push(key);
+                if self.set_aside(cx.now, search, (key, message.id), until) {
                     self.ready.edit(queue, |window| window.pass(key));
                     continue;
                 }
@@ -249,9 +270,12 @@ impl Manager {
         (key, reading): Found,
     ) -> Result<(), StoreError> {
         let waiter = self.dequeue_waiter(wait);
+        let passes = !self.returned.of(&key).is_suspect();
         let Some(id) = waiter.branch else {
             let queue = cx.state.queue(key.queue).expect("a queue with a receivable message exists");
-            self.receive_autocommit(cx, waiter, Box::new(received(&queue.name, key, *reading)));
+            let received = self.returned.mark(received(&queue.name, key, *reading));
+            self.receive_autocommit(cx, waiter, Box::new(received));
+            self.give_turn(key.queue);
             return Ok(());
         };
         let response = match waiter.batch {
@@ -260,6 +284,9 @@ impl Manager {
         };
         self.close_wait(&waiter);
         cx.respond(waiter.request, Ok(response));
+        if passes {
+            self.give_turn(key.queue);
+        }
         self.stage_excess_work(cx, id);
         Ok(())
     }
@@ -291,7 +318,9 @@ impl Manager {
         if queue.order().is_keyed() {
             self.hold_key(id, key, reading.message.key_hash(queue.order()));
         }
-        received(&queue.name, key, reading)
+        self.passed.remove(&key);
+        self.returned.take_back(key, reading.message.id);
+        self.returned.mark(received(&queue.name, key, reading))
     }
 
     fn receive_autocommit(&mut self, cx: &mut StepContext<'_>, waiter: Waiter, mut received: Box<Received>) {

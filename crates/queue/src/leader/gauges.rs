@@ -3,10 +3,10 @@
 use handfast_protocol::Gauge;
 
 use super::Manager;
-use super::limits::{BRANCH_BYTES, STAGED_RECORD_BYTES, WAITING_MAX, WINDOWS_MAX};
+use super::limits::{BRANCH_BYTES, RETURNED_MAX, STAGED_RECORD_BYTES, WAITING_MAX, WINDOWS_MAX};
 
 impl Manager {
-    pub fn gauges(&self) -> [Gauge; 11] {
+    pub fn gauges(&self) -> [Gauge; 12] {
         let Manager { active, staged, express, ready, waiting, locks, branches, bodies, capacity, sizes, .. } = self;
         [
             Gauge::new("branches_active", "Transaction branches that are active or completing", branches.len())
@@ -19,6 +19,12 @@ impl Manager {
             Gauge::new("express_bytes", "Express messages that are acknowledged and not yet durable", express.used())
                 .of(express.limit()),
             Gauge::new("locked_messages", "Messages locked by active branches", locks.len()),
+            Gauge::new(
+                "returns_remembered",
+                "Records of messages that have returned to their queues",
+                self.returned.len(),
+            )
+            .of(RETURNED_MAX),
             Gauge::new("waiting_receives", "Receives and peeks waiting for a message", self.waits()).of(WAITING_MAX),
             Gauge::new("waiting_senders", "Senders waiting for capacity in a full queue", capacity.waiting())
                 .of(WAITING_MAX),

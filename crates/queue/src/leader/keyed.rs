@@ -73,6 +73,9 @@ impl Manager {
             keys.unsearched.extend(keys.last.keys());
             found = self.next_in_keyed(cx, search, branch, None)?;
         }
+        while found.is_none() && only.is_none() && !search.unfinished && self.give_turn(search.queue) {
+            found = self.next_in_keyed(cx, search, branch, None)?;
+        }
         let Some(found) = found else { return Ok(false) };
         self.dispatch(cx, search, wait, found).map(|()| true)
     }

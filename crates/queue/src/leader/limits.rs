@@ -163,6 +163,30 @@ pub const RETURN_BATCH: usize = 256;
 /// The reports of stalled queues that are kept, so that their list fits into one response. The oldest report gives way.
 pub const STALLS_MAX: usize = 256;
 
+/// The returned messages that the leader remembers, which take about 15 MB.
+pub const RETURNED_MAX: usize = 131_072;
+
+/// The return with an outage from which a message lets others pass (P132). A conflict rarely repeats so often.
+pub const OUTAGES_IN_PLACE: u32 = 3;
+
+/// The messages of one queue that others may pass. After so many failures, the next message would fail too.
+pub const PASSED_MAX: usize = 1_024;
+
+/// The least delay after a failure that does not count, if the consumer may not pause by itself (P131).
+pub const OUTAGE_DELAY: Duration = Duration::from_secs(1);
+
+/// How long a message may block others, and how often any message may return, before it is reported (P130, P134).
+pub const STALLED_AFTER: Duration = Duration::from_secs(60);
+pub const DELIVERIES_UNREPORTED: u32 = 100;
+
+/// Transactions that time out together are delayed by 0 to 3 steps, each twice their duration up to a maximum (P135).
+/// Larger groups are split further at their next timeout.
+pub const SPREAD_STEPS: u32 = 4;
+pub const SPREAD_STEP_MAX: Duration = Duration::from_secs(120);
+
+/// The consumers whose last timeout is remembered.
+pub const SPREAD_ORIGINS_MAX: usize = 1_024;
+
 /// The maximum number of bodies in one `Unstage`.
 pub const UNSTAGE_BATCH: usize = 1_024;
 

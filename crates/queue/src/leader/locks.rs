@@ -1,7 +1,7 @@
 //! Message locks held by active branches and in-flight commands. The locks of prepared branches are in the durable
 //! state.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use handfast_protocol::Timestamp;
 
@@ -13,7 +13,7 @@ use crate::{MessageKey, QueueId};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Owner {
     Branch(BranchId),
-    /// An in-flight command that removes the message or counts an attempt.
+    /// An in-flight command that removes the message or counts an attempt, or the probe before such a command.
     Command,
 }
 
@@ -32,6 +32,8 @@ pub(super) struct Locks {
     held: BTreeMap<MessageKey, Lock>,
     /// Contains only queues with locks.
     by_queue: BTreeMap<QueueId, usize>,
+    /// The messages of rollbacks that are not complete. They usually return to their positions.
+    returning: BTreeSet<MessageKey>,
 }
 
 impl Locks {
@@ -51,8 +53,13 @@ impl Locks {
         lock.owner = owner;
     }
 
+    pub fn note_returning(&mut self, key: MessageKey) {
+        self.returning.insert(key);
+    }
+
     pub fn release(&mut self, key: &MessageKey) -> Lock {
         let lock = self.held.remove(key).expect("whoever unlocks a message has locked it");
+        self.returning.remove(key);
         let count = self.by_queue.get_mut(&key.queue).expect("a queue with a lock is counted");
         *count -= 1;
         if *count == 0 {
@@ -75,6 +82,12 @@ impl Locks {
 
     pub fn count(&self, queue: QueueId) -> usize {
         self.by_queue.get(&queue).copied().unwrap_or(0)
+    }
+
+    /// The queue's messages that a rollback is returning, in order.
+    pub fn returning(&self, queue: QueueId) -> impl Iterator<Item = MessageKey> {
+        let (from, through) = super::purge::full_range(queue);
+        self.returning.range(from..=through).copied()
     }
 
     pub fn len(&self) -> usize {

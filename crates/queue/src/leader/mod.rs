@@ -41,6 +41,7 @@ mod exclusive;
 mod expire;
 mod expiry;
 mod express;
+mod failures;
 mod foreign;
 mod gauges;
 mod in_flight;
@@ -54,6 +55,7 @@ mod message_search;
 mod moves;
 mod ordinals;
 mod outgoing;
+mod passing;
 mod peeks;
 mod permissions;
 mod phase_two;
@@ -75,6 +77,7 @@ mod reply_marks;
 pub mod request;
 mod request_fields;
 mod return_paths;
+mod returned;
 mod scheduled;
 mod search;
 mod send_digests;
@@ -93,7 +96,7 @@ mod xa;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use handfast_protocol::{ConnectionId, QueueName, Xid};
+use handfast_protocol::{ConnectionId, QueueName, Timestamp, Xid};
 use uuid::Uuid;
 
 pub use activity::Hold;
@@ -101,6 +104,7 @@ pub use batches::Batch;
 pub use distribution::IsActive;
 pub use envelopes::NewEnvelope;
 pub use event::{Action, Event, Proposal, Resolved, Space};
+pub use failures::Outage;
 pub use foreign::Unprepared;
 pub use invariants::Leak;
 pub use key_list::{Blocked, KeyView};
@@ -127,14 +131,18 @@ use deferred::Deferred;
 use distribution::Distribution;
 use exclusive::ExclusiveReaders;
 use expiry::Expiry;
+use failures::Failures;
 use in_flight::InFlight;
 use journals::JournalChecks;
 use locks::Locks;
 use ordinals::Ordinals;
+use passing::Passed;
 use peeks::WaitingPeeks;
 use reach_waits::ReachWaits;
 use ready::Ready;
 use removals::Removals;
+use returned::Returned;
+use stalls::Blocker;
 use timers::Timers;
 use waiting::Waiting;
 
@@ -152,10 +160,12 @@ pub struct Manager {
     reach_waits: ReachWaits,
     exclusive: ExclusiveReaders,
     stalls: BTreeMap<QueueId, Stall>,
+    blockers: BTreeMap<QueueId, Blocker>,
+    returned: Returned,
+    passed: Passed,
+    failures: Failures,
     /// Prepared branches whose commit has been proposed, though perhaps not yet applied (P23).
     committing: Vec<Xid>,
-    /// The prepared branches of the local coordinator that have received a batch, until their outcome is proposed.
-    prepared_batches: BTreeSet<Xid>,
     removals: Removals,
     expiry: Expiry,
     journal_checks: JournalChecks,
@@ -206,8 +216,11 @@ impl Manager {
             reach_waits: ReachWaits::default(),
             exclusive: ExclusiveReaders::default(),
             stalls: BTreeMap::new(),
+            blockers: BTreeMap::new(),
+            returned: Returned::default(),
+            passed: Passed::default(),
+            failures: Failures::default(),
             committing: Vec::new(),
-            prepared_batches: BTreeSet::new(),
             removals: Removals::default(),
             expiry: Expiry::default(),
             journal_checks: JournalChecks::default(),
@@ -231,6 +244,13 @@ impl Manager {
             is_behind: false,
             resumed: false,
         }
+    }
+
+    /// Sets the start of the epoch. An earlier leader may have delivered the messages that had arrived by then (P130).
+    #[must_use]
+    pub fn since(mut self, now: Timestamp) -> Manager {
+        self.returned.incomplete_until = Some(now);
+        self
     }
 
     /// Starts the epoch's ids at a number that the random id of the leadership selects (P1).

@@ -21,6 +21,9 @@ pub(super) struct WaitingPeek {
     name: QueueName,
     after: Option<MessageKey>,
     deadline: Timestamp,
+    in_order: bool,
+    /// The end of the retry delay for which a peek in order waits.
+    retry_at: Option<Timestamp>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -31,6 +34,8 @@ pub(super) struct WaitingPeeks {
     /// The queues that may have a message for a peek. Other changes start no search, because a search passes every
     /// locked message.
     due: BTreeSet<QueueId>,
+    /// The peeks in order that wait for a delayed message. They search again at every change of their queue.
+    behind_delay: BTreeSet<(QueueId, WaitId)>,
 }
 
 impl WaitingPeeks {
@@ -83,6 +88,7 @@ impl WaitingPeeks {
         let peek = self.peeks.remove(&id)?;
         let of_queue = self.by_queue.get_mut(&peek.queue).expect("every peek is listed with its queue");
         of_queue.remove(&(peek.after, id));
+        self.behind_delay.remove(&(peek.queue, id));
         if of_queue.is_empty() {
             self.by_queue.remove(&peek.queue);
             self.due.remove(&peek.queue);
@@ -98,19 +104,26 @@ impl Manager {
         caller: &Caller,
         name: QueueName,
         (after, held): (Option<MessageKey>, bool),
-        wait: Duration,
+        (wait, in_order): (Duration, bool),
     ) -> Reply {
         // A subqueue is created by its first message, but its id is known before.
         let whole = named(cx, &name.whole())?.id;
         let queue = name.part().map_or(whole, |part| whole.with(part));
         let after = after.map(|after| MessageKey { queue, ..after });
-        let found = self.first_shown(cx, (queue, &name), after, held)?;
+        let in_order = in_order && !cx.state.order_of(queue).is_keyed();
+        let (found, delay) = match in_order {
+            true => self.first_in_order(cx, (queue, &name), after, held)?,
+            false => (self.first_shown(cx, (queue, &name), after, held)?, None),
+        };
         if found.is_some() || wait.is_zero() {
             return Ok(Some(Response::Peeked(Vec::from_iter(found))));
         }
         self.admit_wait(queue, &name)?;
         let (id, deadline) = (self.waiting.next_id(), cx.now.after(wait));
-        self.peeks.insert(id, WaitingPeek { caller: *caller, queue, name, after, deadline });
+        self.peeks.insert(id, WaitingPeek { caller: *caller, queue, name, after, deadline, in_order, retry_at: None });
+        if delay.is_some() {
+            self.wait_behind(id, delay, cx.now);
+        }
         self.connections.entry(caller.connection).peeks.insert(id);
         self.timers.set(deadline, Timer::Peek(id));
         Ok(None)
@@ -118,18 +131,50 @@ impl Manager {
 
     /// Goes through the peeks by position, so one search serves all that look behind the same message.
     pub(super) fn serve_peeks(&mut self, cx: &mut StepContext<'_>, queue: QueueId) -> Result<(), StoreError> {
-        if !self.peeks.due.remove(&queue) {
+        let is_due = self.peeks.due.remove(&queue);
+        if !is_due && self.peeks.behind_delay.is_empty() {
             return Ok(());
         }
-        let mut found: Option<Received> = None;
-        while let Some((after, id)) = self.peeks.first(queue) {
-            if found.as_ref().is_none_or(|found| Some(found.key) <= after) {
-                found = self.first_shown(cx, (queue, &self.peeks.peeks[&id].name), after, false)?;
+        let ids: Vec<WaitId> = match is_due {
+            true => self.peeks.by_queue[&queue].iter().map(|(_, id)| *id).collect(),
+            false => {
+                let behind = self.peeks.behind_delay.range((queue, WaitId(0))..=(queue, WaitId(u64::MAX)));
+                behind.map(|(_, id)| *id).collect()
             }
-            let Some(found) = &found else { break };
+        };
+        let mut first: Option<Received> = None;
+        for id in ids {
+            let peek = &self.peeks.peeks[&id];
+            if peek.in_order {
+                match self.first_in_order(cx, (queue, &peek.name), peek.after, false)? {
+                    (None, delay) => self.wait_behind(id, delay, cx.now),
+                    (found, _) => self.end_peek(cx, id, Ok(found)),
+                }
+                continue;
+            }
+            if first.as_ref().is_none_or(|found| Some(found.key) <= peek.after) {
+                first = self.first_shown(cx, (queue, &peek.name), peek.after, false)?;
+            }
+            let Some(found) = &first else { break };
             self.end_peek(cx, id, Ok(Some(found.clone())));
         }
         Ok(())
+    }
+
+    /// Records until when a peek in order waits for a delayed message, if it does.
+    fn wait_behind(&mut self, id: WaitId, delay: Option<Timestamp>, now: Timestamp) {
+        let peek = self.peeks.peeks.get_mut(&id).expect("only a waiting peek is delayed");
+        let retry_at = delay.filter(|until| *until > now);
+        if let Some(before) = std::mem::replace(&mut peek.retry_at, retry_at) {
+            self.timers.cancel(before, Timer::PeekRetry(id));
+        }
+        if let Some(at) = retry_at {
+            self.timers.set(at, Timer::PeekRetry(id));
+        }
+        match delay {
+            Some(_) => self.peeks.behind_delay.insert((peek.queue, id)),
+            None => self.peeks.behind_delay.remove(&(peek.queue, id)),
+        };
     }
 
     pub(super) fn end_peek(
@@ -138,7 +183,8 @@ impl Manager {
         id: WaitId,
         result: Result<Option<Received>, RequestRefused>,
     ) {
-        let Some(WaitingPeek { caller, deadline, .. }) = self.peeks.remove(id) else { return };
+        let Some(WaitingPeek { caller, deadline, retry_at, .. }) = self.peeks.remove(id) else { return };
+        retry_at.into_iter().for_each(|at| self.timers.cancel(at, Timer::PeekRetry(id)));
         self.timers.cancel(deadline, Timer::Peek(id));
         self.connections.close(caller.connection, |connection| {
             connection.peeks.remove(&id);
@@ -154,6 +200,34 @@ impl Manager {
                 self.end_peek(cx, id, Err(refused.clone()));
             }
         }
+    }
+
+    /// Returns the message that a receive in order would get (Q31). If that would wait for a delayed message, returns
+    /// instead when the first delay ends, which is now for a message that is still locked after a rollback.
+    fn first_in_order(
+        &self,
+        cx: &StepContext<'_>,
+        (queue, name): (QueueId, &QueueName),
+        after: Option<MessageKey>,
+        held: bool,
+    ) -> Result<(Option<Received>, Option<Timestamp>), StoreError> {
+        let awaited = self.waiting.wait_list(queue).filter(|waiter| waiter.in_order).count();
+        let (mut from, mut delays) = (after, Vec::new());
+        while let Some(found) = self.first_shown(cx, (queue, name), from, held)? {
+            let is_between = |key: &MessageKey| from < Some(*key) && *key < found.key;
+            delays.extend(self.locks.returning(queue).filter(is_between).map(|_| cx.now));
+            let until = cx.state.status(cx.store, &found.key)?.not_before;
+            delays.extend((until > cx.now).then_some(until));
+            if delays.len() > awaited {
+                break;
+            }
+            if until <= cx.now {
+                return Ok((Some(found), None));
+            }
+            from = Some(found.key);
+        }
+        let next = delays.iter().copied().filter(|until| *until > cx.now).min();
+        Ok((None, next.or(delays.first().copied())))
     }
 
     fn first_shown(

@@ -265,7 +265,8 @@ impl Manager {
                 continue;
             }
             let status = cx.state.status(cx.store, &key)?;
-            let mut shown = Received { held_by: holder, ..received(name, key, Reading { message, status }) };
+            let mut shown = self.returned.mark(received(name, key, Reading { message, status }));
+            shown.held_by = holder;
             if shown.message.body.len() > body_bytes {
                 // Copy the prefix, so that the response does not keep a large body in memory.
                 shown.message.body = Bytes::copy_from_slice(&shown.message.body[..body_bytes]);
@@ -305,6 +306,9 @@ fn require_level_of(cx: &StepContext<'_>, changes: &Settings, is_outgoing: bool)
     }
     if changes.changes().any(|(row, _)| row.name == "audit") {
         cx.require_level(crate::limits::AUDIT_LEVEL)?;
+    }
+    if changes.changes().any(|(row, _)| row.name == "max-blocked") {
+        cx.require_level(crate::limits::FAILURE_POLICY_LEVEL)?;
     }
     if changes.changes().any(|(row, _)| row.name == "public") {
         cx.require_level(MACHINES_LEVEL)?;
@@ -460,5 +464,7 @@ pub(super) fn received(queue: &QueueName, key: MessageKey, reading: Reading) -> 
         options,
         topic,
         class,
+        deliveries: 0,
+        maybe_redelivered: false,
     }
 }

@@ -50,6 +50,7 @@ impl Manager {
         self.charge(RECEIVE_BYTES, 0)?;
         self.ready.touch(key.queue, |window| window.forget(&key));
         let status = cx.state.status(cx.store, &key)?;
+        self.branches.get_mut(id).expect("it was found active above").consumer.origin.1 = self.failures.host;
         let received = self.lock_for(cx, id, caller.connection, key, Reading { message, status });
         self.stage_excess_work(cx, id);
         Ok(Some(Response::Received(Box::new(received))))

@@ -21,7 +21,7 @@ impl Manager {
         caller: &Caller,
         xid: Option<&Xid>,
         name: &QueueName,
-        wait: Duration,
+        (wait, in_order): (Duration, bool),
         batch: Option<&Batch>,
     ) -> Reply {
         let branch = match xid {
@@ -31,6 +31,8 @@ impl Manager {
                     let limit = TRANSACTION_BYTES_MAX;
                     return Err(RequestRefused::TransactionTooLarge { xid: xid.clone(), limit }.into());
                 }
+                branch.consumer.origin.1 = self.failures.host;
+                branch.consumer.in_order |= in_order;
                 Some(id)
             }
             None => None,
@@ -49,7 +51,7 @@ impl Manager {
         let Caller { request, connection, user } = *caller;
         let deadline = cx.now.after(wait);
         let batch = batch.map(Batch::limits);
-        self.enqueue_waiter(Waiter { id, request, connection, user, branch, queue, deadline, batch, key });
+        self.enqueue_waiter(Waiter { id, request, connection, user, branch, queue, deadline, batch, key, in_order });
         self.serve(cx, queue)?;
         if self.waiting.get(id).is_some() {
             let searching = self.ready.get(queue).is_some_and(|window| window.unfinished);

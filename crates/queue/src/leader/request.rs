@@ -142,6 +142,8 @@ pub enum Request {
         xid: Option<Xid>,
         queue: QueueName,
         wait: Duration,
+        /// Waits for a message that is delayed for its retry, instead of passing it (Q31).
+        in_order: bool,
     },
     /// Waits for one message, and also receives those that are available behind it. -> [`Response::ReceivedMany`]
     ReceiveMany {
@@ -216,6 +218,8 @@ pub enum Request {
         after: Option<MessageKey>,
         held: bool,
         wait: Duration,
+        /// Shows what a receive in order would get.
+        in_order: bool,
     },
     /// Like `Peek`, for the dead letters that came from these queues (S12). -> [`Response::Peeked`]
     PeekDeadLettersOf {
@@ -462,6 +466,10 @@ pub struct Received {
     pub options: Option<Box<DeliveryOptions>>,
     /// Set if the message is an acknowledgment.
     pub class: Option<AcknowledgmentClass>,
+    /// How often the message has returned to its queue, as far as this leader remembers (P130).
+    pub deliveries: u32,
+    /// Whether there may have been returns that this leader does not know.
+    pub maybe_redelivered: bool,
 }
 
 /// A queue as `queue show` prints it.

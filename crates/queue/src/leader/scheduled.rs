@@ -1,11 +1,14 @@
 //! Scheduled messages, which wait in a queue's `+later` part. They move to the queue when they are due, and can be
 //! cancelled until then.
 
+use handfast_mutants::{Mutant, is};
 use handfast_protocol::{Caller, MessageId, QueueName, QueuePart, Timestamp, Xid};
 
 use super::context::{Reply, StepContext, Stop};
+use super::dispatch::Search;
 use super::in_flight::Continuation;
 use super::limits::RETRY_IN_PLACE_MAX;
+use super::locks::Owner;
 use super::queues::{named, receivable};
 use super::window::WindowEntry;
 use super::{Manager, RequestRefused, Response};
@@ -58,11 +61,27 @@ impl Manager {
         self.expiry.mark_stale();
     }
 
-    /// Whether a failed message should wait for its retry in `+later` (Q11). With an exclusive reader, it keeps its
-    /// position instead.
-    pub(super) fn is_long_retry(&self, now: Timestamp, key: &MessageKey, until: Timestamp) -> bool {
+    /// Locks a failed message for its move to `+later`, if its retry is far away (Q11), and returns whether it has. With
+    /// an exclusive reader or a receive in order, the message keeps its position instead.
+    pub(super) fn set_aside(
+        &mut self,
+        now: Timestamp,
+        search: &mut Search,
+        (key, id): (MessageKey, MessageId),
+        until: Timestamp,
+    ) -> bool {
         let is_plain = key.queue.part().is_none() && key.queue != QueueId::DEAD_LETTER;
-        until.since(now) > RETRY_IN_PLACE_MAX && is_plain && self.exclusive.reader(key.queue).is_none()
+        let in_order = search.awaited.is_some() && !is(Mutant::SetsAsideInOrder);
+        let moves = until.since(now) > RETRY_IN_PLACE_MAX
+            && is_plain
+            && !in_order
+            && self.exclusive.reader(key.queue).is_none();
+        if moves {
+            self.locks.lock(key, Owner::Command);
+            self.returned.set_aside(&key, id);
+            search.deferred.push(key);
+        }
+        moves
     }
 
     /// Moves failed messages, which the caller has locked, to `+later` until their retry.

@@ -165,8 +165,20 @@ impl Manager {
         if let Err(refused) = &sent {
             self.forget_bodies(cx, caller.connection, &bodies);
             self.capacity.refused += u64::from(refused.is_full());
+            self.note_refusal(xid, refused);
         }
         sent
+    }
+
+    /// Records a refusal that explains a later rollback of the branch, because it passes (P131).
+    pub(super) fn note_refusal(&mut self, xid: &Xid, refused: &RequestRefused) {
+        use RequestRefused as R;
+        let is_busy = matches!(refused, R::TooMuchActive { .. } | R::QueueClosed { .. } | R::TimeAhead { .. });
+        if (is_busy || refused.is_full() || matches!(refused, R::NoSpace { .. } | R::NoSpaceForRemotes { .. }))
+            && let Ok((_, branch)) = self.branches.active(xid)
+        {
+            branch.consumer.was_refused = true;
+        }
     }
 
     /// Buffers the messages in the branch. Nothing is durable before the commit, so the response is sent immediately.
@@ -200,6 +212,7 @@ impl Manager {
         self.take_capacity_in(caller.connection, id, &capacity);
         let ids = outgoing.messages.iter().map(|message| message.id).collect();
         let branch = self.branches.get_mut(id).expect("it was found active above");
+        branch.consumer.was_refused = false;
         branch.charge += bytes;
         branch.staged_charge += staged + outgoing.staged_charge;
         branch.outgoing_load = outgoing_load.unwrap_or_default();

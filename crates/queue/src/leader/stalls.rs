@@ -1,15 +1,19 @@
 //! Keeps what consumers report about messages that they cannot pass on, for operators and for the consumer's next run.
-//! A report does not affect dispatch. A queue is stalled as long as it has one of the reported messages.
+//! The leader itself reports a message that keeps returning (P130, P134). A report does not affect dispatch. A queue is
+//! stalled as long as it has one of the reported messages.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use bytes::Bytes;
+use handfast_mutants::{Mutant, is};
 use handfast_protocol::{Caller, MessageId, QueueName, Timestamp};
 use handfast_store::StoreError;
 
 use super::completion::RespondTo;
 use super::context::{Reply, StepContext};
-use super::limits::STALLS_MAX;
+use super::failures::Fate;
+use super::limits::{STALLED_AFTER, STALLS_MAX};
 use super::locks::Owner;
 use super::queues::receivable;
 use super::{Manager, RequestRefused, Response};
@@ -31,10 +35,47 @@ pub struct Stall {
     reported_at: Timestamp,
 }
 
+/// The message for which the leader reports a queue as stalled.
+#[derive(Debug, Clone)]
+pub(super) struct Blocker {
+    key: MessageKey,
+    error: String,
+    since: Timestamp,
+    returned_at: Timestamp,
+}
+
 impl Manager {
+    /// Reports a message that has just returned, unless another one of its queue is reported and still returns.
+    pub(super) fn name_blocker(&mut self, now: Timestamp, key: MessageKey, blame: Option<&Blame>) {
+        let is_current = |blocker: &Blocker| {
+            self.returned.of(&blocker.key).deliveries > 0 && now.since(blocker.returned_at) < STALLED_AFTER
+        };
+        let history = self.returned.of(&key);
+        let since = match self.blockers.get(&key.queue) {
+            _ if is(Mutant::BlocksSilently) => return,
+            Some(blocker) if blocker.key == key => blocker.since,
+            Some(blocker) if is_current(blocker) => return,
+            Some(_) | None => history.blocks_since.unwrap_or(now),
+        };
+        let cause = match blame {
+            Some(
+                Blame::Message { error } | Blame::Reject { error } | Blame::Unknown { error } | Blame::Outage { error },
+            ) => error,
+            Some(Blame::Vanished) => "the consumer disconnected",
+            None => "rolled back without a cause",
+        };
+        let error = format!("{cause} (returned {} times)", history.deliveries);
+        self.blockers.insert(key.queue, Blocker { key, error, since, returned_at: now });
+        if self.blockers.len() > STALLS_MAX
+            && let Some((&oldest, _)) = self.blockers.iter().min_by_key(|(_, blocker)| blocker.returned_at)
+        {
+            self.blockers.remove(&oldest);
+        }
+    }
+
     pub(super) fn report_stall(&mut self, cx: &StepContext<'_>, mut report: StallReport) -> Reply {
         let queue = receivable(cx, &report.queue)?;
-        let ongoing = self.stall(cx, queue)?.filter(|stall| !stall.report.messages.is_empty());
+        let ongoing = self.reported_stall(cx, queue)?.filter(|stall| !stall.report.messages.is_empty());
         self.stalls.remove(&queue);
         if !report.messages.is_empty() || !report.checkpoint.is_empty() {
             if self.stalls.len() >= STALLS_MAX
@@ -54,9 +95,10 @@ impl Manager {
             return Ok(Some(Response::Stalls(Vec::from_iter(self.stall(cx, receivable(cx, name)?)?))));
         }
         let mut stalls = Vec::new();
-        for queue in self.stalls.keys() {
+        for queue in self.stalls.keys().chain(self.blockers.keys()).collect::<BTreeSet<_>>() {
             stalls.extend(self.stall(cx, *queue)?.filter(|stall| !stall.report.messages.is_empty()));
         }
+        stalls.truncate(STALLS_MAX);
         stalls.iter_mut().for_each(|stall| stall.report.checkpoint.clear());
         Ok(Some(Response::Stalls(stalls)))
     }
@@ -86,12 +128,28 @@ impl Manager {
             self.locks.lock(*key, Owner::Command);
         }
         let blame = Blame::Reject { error: format!("rejected by an operator while the queue was stalled: {error}") };
-        self.count_attempt(cx, &keys, &blame.shortened(), RespondTo::Caller(caller.request));
+        let fate = Fate { blame: Some(blame.shortened()), delay: Duration::ZERO };
+        self.record_return(cx, &keys, &fate, RespondTo::Caller(caller.request));
         Ok(keys.is_empty().then_some(Response::Done))
     }
 
-    /// The queue's report without the messages that have left it.
+    /// The consumer's report. If that names no message, the leader's own takes the place of all but its checkpoint.
     fn stall(&self, cx: &StepContext<'_>, queue: QueueId) -> Result<Option<Stall>, StoreError> {
+        let reported = self.reported_stall(cx, queue)?;
+        let has_messages = reported.as_ref().is_some_and(|stall| !stall.report.messages.is_empty());
+        let blocker = self.blockers.get(&queue).filter(|_| !has_messages);
+        let Some((Blocker { key, error, since, returned_at }, record)) = blocker.zip(cx.state.queue(queue)) else {
+            return Ok(reported);
+        };
+        let Some(message) = cx.state.message(cx.store, key)? else { return Ok(reported) };
+        let checkpoint = reported.map(|stall| stall.report.checkpoint).unwrap_or_default();
+        let messages = vec![(message.id, *key)];
+        let report = StallReport { queue: record.name.clone(), error: error.clone(), messages, checkpoint };
+        Ok(Some(Stall { report, since: *since, reported_at: *returned_at }))
+    }
+
+    /// The consumer's report without the messages that have left the queue.
+    fn reported_stall(&self, cx: &StepContext<'_>, queue: QueueId) -> Result<Option<Stall>, StoreError> {
         let exists = |stall: &&Stall| cx.state.queue_named(&stall.report.queue).is_some_and(|named| named.id == queue);
         let Some(mut stall) = self.stalls.get(&queue).filter(exists).cloned() else { return Ok(None) };
         for (id, key) in std::mem::take(&mut stall.report.messages) {

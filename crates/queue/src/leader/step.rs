@@ -116,9 +116,11 @@ impl Manager {
             Request::ReadStagedBody { body, part } => self.read_staged_body(cx, caller.connection, body, part),
             Request::ShowProducer { producer } => Ok(Some(Manager::show_producer(cx, caller, producer))),
 
-            Request::Receive { xid, queue, wait } => self.receive(cx, caller, xid.as_ref(), &queue, wait, None),
+            Request::Receive { xid, queue, wait, in_order } => {
+                self.receive(cx, caller, xid.as_ref(), &queue, (wait, in_order), None)
+            }
             Request::ReceiveMany { xid, queue, wait, batch } => {
-                self.receive(cx, caller, Some(&xid), &queue, wait, Some(&batch))
+                self.receive(cx, caller, Some(&xid), &queue, (wait, batch.in_order), Some(&batch))
             }
             Request::StopWaiting { request } => self.stop_waiting(cx, caller.connection, request),
             Request::ListKeys { queue, blocked, after, limit } => self.list_keys(cx, &queue, blocked, after, limit),
@@ -127,14 +129,22 @@ impl Manager {
             Request::RejectStalled { queue, ids } => self.reject_stalled(cx, caller, &queue, &ids),
             Request::ReceiveAt { xid, queue, place } => self.receive_at(cx, caller, &xid, &queue, place),
             Request::Cancel { xid, queue, id } => self.cancel(cx, caller, &xid, &queue, id),
-            Request::MoveReceived { xid, id, from, way } => self.move_received(cx, caller, &xid, (id, from), way),
+            Request::MoveReceived { xid, id, from, way } => {
+                self.move_received(cx, caller, &xid, (id, from), way).inspect_err(|stop| {
+                    if let Stop::Refused(refused) = stop {
+                        self.note_refusal(&xid, refused);
+                    }
+                })
+            }
             Request::PeekBack { queue, before, limit, body_bytes, held } => {
                 self.peek_back(cx, &queue, before, PageSize { limit, body_bytes, held })
             }
             Request::Peek { queue, after, limit, body_bytes, held } => {
                 self.peek(cx, &queue, None, after, PageSize { limit, body_bytes, held })
             }
-            Request::PeekNext { queue, after, held, wait } => self.peek_next(cx, caller, queue, (after, held), wait),
+            Request::PeekNext { queue, after, held, wait, in_order } => {
+                self.peek_next(cx, caller, queue, (after, held), (wait, in_order))
+            }
             Request::PeekDeadLettersOf { origins, after, limit, body_bytes } => {
                 let size = PageSize { limit, body_bytes, held: false };
                 self.peek(cx, &QueueName::dead_letter(), Some(&origins), after, size)
@@ -181,6 +191,7 @@ impl Manager {
                 Timer::Branch(branch) => self.time_out_branch(cx, branch),
                 Timer::Receive(wait) => self.time_out_receive(cx, wait),
                 Timer::Peek(wait) => self.end_peek(cx, wait, Ok(None)),
+                Timer::PeekRetry(wait) => self.dirty_queues.extend(self.peeks.get(wait).map(|peek| peek.queue)),
                 Timer::Reach(id) => self.end_reach_wait(cx, id),
                 Timer::Opener(queue, wait) => self.time_out_opener(cx, queue, wait),
                 Timer::Lease(connection) => self.lose_lease(cx, connection),

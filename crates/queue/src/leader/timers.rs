@@ -17,6 +17,8 @@ pub(super) enum Timer {
     Receive(WaitId),
     /// A waiting peek times out.
     Peek(WaitId),
+    /// The retry delay ends for which a peek in order waits.
+    PeekRetry(WaitId),
     /// A sender's wait for its message to reach its queue times out.
     Reach(MessageId),
     /// A request to become the exclusive reader times out.

@@ -28,6 +28,7 @@ pub(super) struct Waiter {
     pub batch: Option<BatchLimits>,
     /// The only key that the receive accepts.
     pub key: Option<KeyHash>,
+    pub in_order: bool,
 }
 
 /// The waiting receives of one queue.
@@ -108,6 +109,13 @@ impl Waiting {
     /// The queue's waiting receives in FIFO order, without those by key.
     pub fn wait_list(&self, queue: QueueId) -> impl Iterator<Item = &Waiter> {
         self.wait_lists.get(&queue).into_iter().flat_map(|list| &list.any_key).map(|id| &self.waiters[id])
+    }
+
+    /// Like [`Self::wait_list`], for the receives behind `after`.
+    pub fn wait_list_after(&self, queue: QueueId, after: WaitId) -> impl Iterator<Item = &Waiter> {
+        let ids =
+            self.wait_lists.get(&queue).into_iter().flat_map(move |list| list.any_key.range(WaitId(after.0 + 1)..));
+        ids.map(|id| &self.waiters[id])
     }
 
     /// The queue's waiting receives by key.

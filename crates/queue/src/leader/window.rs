@@ -172,6 +172,10 @@ impl Window {
         self.delayed.first_key_value().map(|(key, until)| (*key, *until))
     }
 
+    pub fn delayed(&self) -> impl Iterator<Item = MessageKey> {
+        self.delayed.keys().copied()
+    }
+
     pub fn delays_full(&self) -> bool {
         self.delayed.len() >= self.delayed_keys_max
     }

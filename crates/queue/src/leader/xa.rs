@@ -96,7 +96,7 @@ impl Manager {
         if branch.is_empty() {
             self.freeze(cx, id, Phase::Deciding);
             if !is(Mutant::KeepsReadOnly) {
-                self.branch_done(id);
+                self.branch_done(id, false);
             }
             return Ok(Some(Response::Voted(PrepareVote::ReadOnly)));
         }
@@ -132,7 +132,7 @@ impl Manager {
         let (id, branch) = self.branches.idle(xid)?;
         if branch.is_empty() {
             self.freeze(cx, id, Phase::Deciding);
-            self.branch_done(id);
+            self.branch_done(id, false);
             return Ok(Some(Response::Done));
         }
         let command = Command::Commit { xid: xid.clone(), work: branch.take_work(), hold: false };
@@ -152,7 +152,8 @@ impl Manager {
     ) -> Reply {
         refuse_forced(cx, xid)?;
         if cx.state.is_prepared(xid) {
-            let blame = blame.filter(|blame| matches!(blame, Blame::Unknown { .. }) && !is(Mutant::ForgivesPrepared));
+            let may_count = |blame: &Blame| matches!(blame, Blame::Unknown { .. } | Blame::Outage { .. });
+            let blame = blame.filter(|blame| may_count(blame) && !is(Mutant::ForgivesPrepared));
             let continuation = PhaseTwo::new(cx.state, caller.request, xid, Outcome::RolledBack);
             let continuation = Continuation::PhaseTwo(PhaseTwo { blame, ..continuation });
             return self.propose_for(cx, xid, Command::RollbackPrepared { xid: xid.clone() }, continuation);
@@ -173,8 +174,8 @@ impl Manager {
         }
     }
 
-    /// Rolls back for a Handfast coordinator (P117). A prepared branch no longer knows whether it has received a batch,
-    /// so every failure counts in `abandoned` there (Q30).
+    /// Rolls back for a Handfast coordinator (P117). A prepared branch may no longer know whether it has received a
+    /// batch, so every failure counts in `abandoned` there (Q30).
     pub(super) fn abort(&mut self, cx: &mut StepContext<'_>, caller: &Caller, xid: &Xid, cause: AbortCause) -> Reply {
         let AbortCause { reason, blame } = cause;
         let blame = match blame {

@@ -56,6 +56,7 @@ use handfast_store::{Overlay, Store, StoreError};
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 pub use acknowledgments::Settled;
 pub use actors::DeadLetterChoice;
@@ -68,6 +69,7 @@ pub(crate) use messages::expiry_of;
 pub use order::{KeyFront, Promoted};
 pub use outgoing::Departing;
 pub use producers::ProducerPlace;
+pub(crate) use returns::blamed;
 
 use crate::command::RemovalFate;
 use crate::limits::QUEUES_MAX;
@@ -237,7 +239,12 @@ impl State {
             Command::CommitPrepared { xid, hold } => self.apply_commit_prepared(overlay, now, &xid, hold),
             Command::RollbackPrepared { xid } => self.apply_rollback_prepared(overlay, now, &xid),
             Command::Release { xid } => self.apply_release(overlay, now, &xid).map(Ok),
-            Command::Return { messages, blame } => self.apply_return(overlay, now, &messages, &blame).map(Ok),
+            Command::Return { messages, blame } => {
+                self.apply_return(overlay, now, &messages, (Some(&blame), Duration::ZERO)).map(Ok)
+            }
+            Command::ReturnDelayed { messages, blame, delay } => {
+                self.apply_return(overlay, now, &messages, (blame.as_ref(), delay)).map(Ok)
+            }
             Command::ReturnDeadLetters { messages, to } => {
                 self.apply_return_dead_letters(overlay, now, &messages, to, user)
             }
@@ -308,6 +315,7 @@ impl State {
             | Command::Unstage { .. }
             | Command::Release { .. }
             | Command::Return { .. }
+            | Command::ReturnDelayed { .. }
             | Command::Due { .. }
             | Command::SetAside { .. }
             | Command::Topic(_)

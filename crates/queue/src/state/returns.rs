@@ -1,6 +1,7 @@
 //! Counts failed receives, dead-letters messages that reach their limit, and returns dead letters to queues (P22, G5).
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::limits::ERROR_TEXT_BYTES_MAX;
@@ -18,7 +19,7 @@ impl State {
         overlay: &mut Overlay<'_>,
         now: Timestamp,
         keys: &[MessageKey],
-        blame: &Blame,
+        fate: (Option<&Blame>, Duration),
     ) -> Result<Done, StoreError> {
         let mut left = Vec::new();
         for key in keys.iter().copied().collect::<BTreeSet<_>>() {
@@ -28,7 +29,7 @@ impl State {
             let Some(message) = self.read_message(overlay, &key)? else {
                 continue;
             };
-            if self.end_purge(overlay, now, &key)? || self.count(overlay, now, &key, message, blame)? {
+            if self.end_purge(overlay, now, &key)? || self.count(overlay, now, &key, message, fate)? {
                 left.push(key);
             }
         }
@@ -42,7 +43,7 @@ impl State {
         now: Timestamp,
         key: &MessageKey,
         message: StoredMessage,
-        blame: &Blame,
+        (blame, delay): (Option<&Blame>, Duration),
     ) -> Result<bool, StoreError> {
         if key.queue.part() == Some(QueuePart::Later) {
             // This is a failed cancellation. The message was never processed, so no attempt is counted (Q13).
@@ -50,8 +51,11 @@ impl State {
         }
         let mut status = self.read_status(overlay, key)?;
         let settings = self.queues.settings_of(key.queue).expect("the message was found in it");
-        let reason = blamed(&mut status, now, settings, blame);
-        let is_attempt = matches!(blame, Blame::Message { .. } | Blame::Reject { .. });
+        let reason = blame.and_then(|blame| blamed(&mut status, now, settings, blame));
+        if blame.is_none() || !delay.is_zero() {
+            status.not_before = status.not_before.max(now).after(delay);
+        }
+        let is_attempt = matches!(blame, Some(Blame::Message { .. } | Blame::Reject { .. }));
         self.queues.tally(key.queue).failed_attempts += u64::from(is_attempt);
         match reason {
             Some(reason) if key.queue != QueueId::DEAD_LETTER && key.queue.part() != Some(QueuePart::Journal) => {
@@ -123,7 +127,12 @@ impl State {
 
 /// Counts one failed receive. Returns the reason for a dead letter if the message reached its limit. Only a failure that
 /// the message itself caused counts in `attempts` (P22); the others count in `abandoned` (P103).
-fn blamed(status: &mut Status, now: Timestamp, settings: &SettingsInForce, blame: &Blame) -> Option<DeadLetterReason> {
+pub fn blamed(
+    status: &mut Status,
+    now: Timestamp,
+    settings: &SettingsInForce,
+    blame: &Blame,
+) -> Option<DeadLetterReason> {
     match blame {
         Blame::Message { .. } if is(Mutant::CountsNoAttempt) => {}
         Blame::Message { error } | Blame::Reject { error } => {
@@ -134,7 +143,7 @@ fn blamed(status: &mut Status, now: Timestamp, settings: &SettingsInForce, blame
         Blame::Vanished if is(Mutant::BlamesMessages) => status.abandoned = settings.max_abandoned,
         Blame::Vanished => status.abandoned = status.abandoned.saturating_add(1),
         Blame::Unknown { .. } if is(Mutant::IgnoresUnknownCauses) => {}
-        Blame::Unknown { error } => {
+        Blame::Unknown { error } | Blame::Outage { error } => {
             if status.abandoned > 0 {
                 status.not_before = now.after(settings.retry.after(status.abandoned));
             }
@@ -145,10 +154,12 @@ fn blamed(status: &mut Status, now: Timestamp, settings: &SettingsInForce, blame
     match blame {
         Blame::Reject { .. } => Some(DeadLetterReason::Rejected),
         Blame::Message { .. } if status.attempts >= settings.max_attempts => Some(DeadLetterReason::MaxAttempts),
-        Blame::Vanished | Blame::Unknown { .. } if status.abandoned >= settings.max_abandoned => {
+        Blame::Vanished | Blame::Unknown { .. } | Blame::Outage { .. }
+            if status.abandoned >= settings.max_abandoned =>
+        {
             Some(DeadLetterReason::MaxAbandoned)
         }
-        Blame::Message { .. } | Blame::Vanished | Blame::Unknown { .. } => None,
+        Blame::Message { .. } | Blame::Vanished | Blame::Unknown { .. } | Blame::Outage { .. } => None,
     }
 }
 

@@ -129,7 +129,7 @@ async fn write_stalls(page: &mut Page, core: &Core, user: UserId) -> Option<()> 
     let listed = core.send_request_as(user, Request::Queue(QueueRequest::ListStalls { queue: None }), None).await;
     let Ok(Ok(Response::Queue(QueueResponse::Stalls(stalls)))) = listed else { return None };
     let name = "handfast_queue_stalled_messages";
-    page.head(MetricKind::Gauge, name, "Messages that the queue's trigger cannot pass on; only for a stalled queue");
+    page.head(MetricKind::Gauge, name, "Messages that the queue's consumer cannot pass on; only for a stalled queue");
     for stall in stalls {
         page.line(name, &[("queue", stall.report.queue.as_str())], stall.report.messages.len() as u64);
     }

@@ -345,7 +345,7 @@ mod tests {
     fn a_larger_response_takes_more_of_the_window() {
         let queue = QueueName::new("orders").unwrap();
         let peek = queues::Request::Peek { queue: queue.clone(), after: None, limit: 1, body_bytes: 1, held: false };
-        let receive = queues::Request::Receive { xid: None, queue, wait: std::time::Duration::ZERO };
+        let receive = queues::Request::Receive { xid: None, queue, wait: std::time::Duration::ZERO, in_order: false };
         let asked = [peek, receive, queues::Request::ReadBody { body: handfast_queue::BodyId(1), part: 0 }];
         assert_eq!(asked.map(|req| units(&Request::Queue(req))), [2048, 4, 128]);
     }

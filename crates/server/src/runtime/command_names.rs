@@ -51,7 +51,7 @@ fn of_queue(command: &queue::Command) -> &'static str {
         Command::CommitPrepared { .. } => "commit-prepared",
         Command::RollbackPrepared { .. } => "rollback-prepared",
         Command::Release { .. } => "release",
-        Command::Return { .. } => "return",
+        Command::Return { .. } | Command::ReturnDelayed { .. } => "return",
         Command::ReturnDeadLetters { .. } => "return-dead-letters",
         Command::Due { .. } => "due",
         Command::SetAside { .. } => "set-aside",

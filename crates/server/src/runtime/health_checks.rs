@@ -1,14 +1,16 @@
-//! Checks the health of resources, and logs when a resource or a remote becomes unavailable or recovers.
+//! Checks the health of resources, and logs when a resource or a remote becomes unavailable, a queue stalls, or one of
+//! them recovers.
 //!
 //! The coordinator rarely calls an idle last resource, so its own calls would not reveal an outage. Remotes need no
 //! check here, because their sessions have heartbeats. A follower has checks of its own, in `standby`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use handfast_coordinator::{Request as CoordinatorRequest, Resource, ResourceView, Response as CoordinatorResponse};
 use handfast_drivers::Drivers;
 use handfast_protocol::{Identity, LostCommits, ResourceName};
+use handfast_queue::leader::{self, Stall};
 use handfast_state_machine::{Event, RemoteRequest, RemoteResponse, RemoteView, Request, Response};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep};
@@ -23,6 +25,7 @@ use crate::limits::{HEALTH_CHECK_EVERY, OUTAGE_LOGGED_EVERY};
 pub async fn watch_availability(core: Core, cluster: Arc<Cluster>, drivers: Arc<Drivers>) {
     let (mut probes, mut running) = (JoinSet::new(), BTreeMap::<ResourceName, AbortHandle>::new());
     let mut outages = Outages::default();
+    let mut stalled = BTreeSet::new();
     let mut losses = Losses::default();
     let mut standby = Standby::new(Arc::clone(&cluster), Arc::clone(&drivers));
     loop {
@@ -45,7 +48,12 @@ pub async fn watch_availability(core: Core, cluster: Arc<Cluster>, drivers: Arc<
             Health::Available | Health::Unknown => None,
         });
         cluster.report_problems(unusable.collect());
-        for line in outages.update(Instant::now(), seen.into_iter()) {
+        let Ok(stalls) = list_stalls(&core).await else { return };
+        let recovered =
+            std::mem::replace(&mut stalled, stalls.iter().map(|stall| stall.report.queue.clone()).collect());
+        let recovered = recovered.difference(&stalled).map(|queue| (format!("queue {queue}"), Health::Available));
+        for line in outages.update(Instant::now(), seen.into_iter().chain(stalls.iter().map(of_stall)).chain(recovered))
+        {
             match line {
                 LogLine::Outage(text) => tracing::warn!("{text}"),
                 LogLine::Return(text) => tracing::info!("{text}"),
@@ -80,6 +88,13 @@ pub async fn list_remotes(core: &Core) -> Result<Option<Vec<RemoteView>>, Stoppe
     Ok(match core.send_request(Request::Remote(RemoteRequest::List)).await? {
         Ok(Response::Remote(RemoteResponse::Remotes(remotes))) => Some(remotes),
         Ok(_) | Err(_) => None,
+    })
+}
+
+async fn list_stalls(core: &Core) -> Result<Vec<Stall>, Stopped> {
+    Ok(match core.send_request(Request::Queue(leader::Request::ListStalls { queue: None })).await? {
+        Ok(Response::Queue(leader::Response::Stalls(stalls))) => stalls,
+        Ok(_) | Err(_) => Vec::new(),
     })
 }
 
@@ -121,6 +136,13 @@ fn of_remote(view: &RemoteView) -> (String, Health) {
         None => Health::Unknown,
     };
     (format!("remote {}", view.name), health)
+}
+
+fn of_stall(Stall { report, .. }: &Stall) -> (String, Health) {
+    let (queue, first) = (&report.queue, report.messages.first().map(|(id, _)| id.to_string()).unwrap_or_default());
+    let remedy = format!("if the message is at fault, run: handfast trigger reject {queue}");
+    let problem = format!("message {first} keeps failing: {:?}; {remedy}", report.error);
+    (format!("queue {queue}"), Health::Unavailable { state: "stalled", problem })
 }
 
 #[derive(Debug, PartialEq, Eq)]

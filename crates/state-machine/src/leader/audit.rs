@@ -36,6 +36,7 @@ pub(super) struct Auditor {
 impl Leader {
     pub fn set_address(&mut self, address: Option<IpAddr>) {
         self.auditor.address = address;
+        self.manager.set_address(address);
     }
 
     #[inline]

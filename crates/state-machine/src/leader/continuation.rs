@@ -3,7 +3,7 @@
 use handfast_coordinator as coordinator;
 use handfast_directory::Ticket;
 use handfast_forwarder::Lane;
-use handfast_protocol::{RemoteName, RequestId, Xid};
+use handfast_protocol::{GlobalId, RemoteName, RequestId, Xid};
 use handfast_queue as queue;
 use handfast_queue::{QueueId, leader};
 use uuid::Uuid;
@@ -15,11 +15,11 @@ use crate::request::Response;
 #[derive(Debug, Clone)]
 pub(super) enum Continuation {
     Queue(leader::Proposal),
-    /// `blame` applies to the messages of a delegated transaction if it is rolled back. It is kept only in memory, so a
-    /// crash loses it, as it does for an active transaction.
+    /// `rolled_back` is the delegated transaction that the command rolls back, with its blame. That is kept only in
+    /// memory, so a crash loses it, as it does for an active transaction.
     Coordinator {
         proposal: coordinator::Proposal,
-        blame: Option<queue::Blame>,
+        rolled_back: Option<Box<(GlobalId, Option<queue::Blame>)>>,
     },
     /// A decision or delegation that includes the local branch's work. A branch without work uses [`Self::Idle`].
     /// `hold`: the branch's sends stay locked (P10).

@@ -3,7 +3,7 @@
 
 use handfast_coordinator as coordinator;
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::{GlobalId, Outcome, RollbackReason, Timestamp, UserId, Xid};
+use handfast_protocol::{GlobalId, Outcome, ResourceName, RollbackReason, Timestamp, UserId, Xid};
 use handfast_queue as queue;
 use handfast_queue::MessageKey;
 use handfast_queue::leader::Resolved;
@@ -11,6 +11,7 @@ use handfast_store::StoreError;
 
 use super::Leader;
 use super::continuation::Continuation;
+use super::rollbacks::Awaited;
 use crate::command::Command;
 use crate::event::Action;
 use crate::request::Refusal;
@@ -51,7 +52,7 @@ impl Leader {
                 return self.propose_conclusion(context, proposal, command, (id, outcome), out);
             }
             _ => {
-                let continuation = Continuation::Coordinator { proposal, blame: None };
+                let continuation = Continuation::Coordinator { proposal, rolled_back: None };
                 self.propose(context, Command::Coordinator(command), continuation, out);
                 return Ok(());
             }
@@ -89,9 +90,9 @@ impl Leader {
         (id, outcome): (GlobalId, Outcome),
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
-        let blame = if outcome == Outcome::RolledBack { self.coordinator.blame_of(id) } else { None };
+        let rolled_back = (outcome == Outcome::RolledBack).then(|| Box::new((id, self.coordinator.blame_of(id))));
         let xid = local_branch(id);
-        let continuation = Continuation::Coordinator { proposal, blame: self.manager.conclude(&xid, blame) };
+        let continuation = Continuation::Coordinator { proposal, rolled_back };
         self.propose(context, Command::Coordinator(command), continuation, out);
         if outcome != Outcome::Committed {
             return Ok(());
@@ -142,15 +143,20 @@ impl Leader {
         &mut self,
         context: StepContext<'_>,
         freed: &[MessageKey],
-        blame: Option<queue::Blame>,
+        rolled_back: Option<Box<(GlobalId, Option<queue::Blame>)>>,
         out: &mut Vec<Action>,
-    ) -> Result<(), StoreError> {
-        if freed.is_empty() && !self.manager.has_waiting_senders() {
-            return Ok(());
-        }
-        let mut actions = Vec::new();
-        self.manager.released(&context.state.queue, context.store, context.now, freed, blame, &mut actions)?;
-        self.carry_manager(context, actions, out)
+    ) -> Result<Option<Awaited>, StoreError> {
+        let (StepContext { state, store, now }, mut actions) = (context, Vec::new());
+        let Some((id, blame)) = rolled_back.map(|rolled_back| *rolled_back) else {
+            if !freed.is_empty() || self.manager.has_waiting_senders() {
+                self.manager.released(&state.queue, store, now, freed, None, &mut actions)?;
+                self.carry_manager(context, actions, out)?;
+            }
+            return Ok(None);
+        };
+        let needed = self.note_outage(now, id, blame.as_ref(), &self.coordinator.resources_of(id));
+        self.manager.released(&state.queue, store, now, freed, Some((&local_branch(id), blame)), &mut actions)?;
+        self.carry_rollback(context, id, needed, actions, out)
     }
 
     pub(super) fn rollback_local(
@@ -159,14 +165,15 @@ impl Leader {
         id: GlobalId,
         reason: RollbackReason,
         blame: Option<queue::Blame>,
+        resources: &[ResourceName],
         out: &mut Vec<Action>,
-    ) -> Result<(), StoreError> {
+    ) -> Result<Option<Awaited>, StoreError> {
         let xid = local_branch(id);
         if !self.manager.is_active(&xid) && !self.manager.keeps_locks(&xid) {
-            return Ok(());
+            return Ok(None);
         }
-        let mut actions = Vec::new();
+        let (needed, mut actions) = (self.note_outage(context.now, id, blame.as_ref(), resources), Vec::new());
         self.manager.rollback(&context.state.queue, context.store, context.now, &xid, reason, blame, &mut actions)?;
-        self.carry_manager(context, actions, out)
+        self.carry_rollback(context, id, needed, actions, out)
     }
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use handfast_coordinator as coordinator;
 use handfast_protocol::{Caller, GlobalId, RequestId};
 use handfast_queue as queue;
-use handfast_queue::leader::Proposal;
+use handfast_queue::leader::{self, Proposal};
 use handfast_store::StoreError;
 
 use super::Leader;
@@ -14,41 +14,52 @@ use crate::event::Action;
 use crate::request::{Refusal, Response};
 use crate::step_context::StepContext;
 
+/// What the messages of a rollback wait for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Awaited {
+    Count(Proposal),
+    /// The probe of the transaction's resources, which a count may follow (P131).
+    Probe(GlobalId),
+}
+
 /// The windows of the sessions bound the number of responses.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Rollbacks {
-    /// The last command that counts against messages, since the current rollback began.
-    pub count: Option<Proposal>,
-    responses: BTreeMap<Proposal, Vec<Action>>,
+    responses: BTreeMap<Awaited, Vec<Action>>,
 }
 
 impl Rollbacks {
-    pub fn proposed(&mut self, proposal: Proposal, command: &queue::Command) {
-        if matches!(command, queue::Command::Return { .. }) {
-            self.count = Some(proposal);
-        }
+    /// Returns the last of the queue leader's actions that counts against messages or delays them.
+    pub fn count_in(actions: &[leader::Action]) -> Option<Awaited> {
+        actions.iter().rev().find_map(|action| match action {
+            leader::Action::Propose {
+                proposal,
+                command: queue::Command::Return { .. } | queue::Command::ReturnDelayed { .. },
+            } => Some(Awaited::Count(*proposal)),
+            _ => None,
+        })
     }
 
     /// Passes on a response of the coordinator. An outcome waits for the `count` of the rollback that precedes it.
     pub fn respond(
         &mut self,
-        count: Option<Proposal>,
+        count: Option<Awaited>,
         request: RequestId,
         response: Result<Response, Refusal>,
         out: &mut Vec<Action>,
     ) {
-        let actions = match (count, &response) {
-            (Some(count), Ok(Response::Coordinator(coordinator::Response::Outcome(_)))) => {
-                self.responses.entry(count).or_default()
-            }
-            _ => out,
-        };
-        actions.push(Action::Response { request, response });
+        let is_outcome = matches!(response, Ok(Response::Coordinator(coordinator::Response::Outcome(_))));
+        self.hold(count.filter(|_| is_outcome), [Action::Response { request, response }], out);
     }
 
-    /// Returns the responses that have waited for this command.
-    pub fn applied(&mut self, proposal: Proposal) -> Vec<Action> {
-        self.responses.remove(&proposal).unwrap_or_default()
+    /// Passes on responses, unless there is something that they wait for.
+    pub fn hold(&mut self, until: Option<Awaited>, responses: impl IntoIterator<Item = Action>, out: &mut Vec<Action>) {
+        until.map_or(out, |until| self.responses.entry(until).or_default()).extend(responses);
+    }
+
+    /// Returns the responses that have waited for this.
+    pub fn finished(&mut self, awaited: Awaited) -> Vec<Action> {
+        self.responses.remove(&awaited).unwrap_or_default()
     }
 
     /// The responses stay true at the end of an epoch, whether or not the counts are lost.

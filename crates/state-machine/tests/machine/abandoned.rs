@@ -1,6 +1,6 @@
-//! Rollbacks of unknown cause, and transactions that time out (P103).
+//! Rollbacks of unknown cause, transactions that time out (P103), and outages (P130, P131).
 
-use handfast_coordinator::CallFailed;
+use handfast_coordinator::{CallFailed, ResourceRequest, ResourceResponse};
 use handfast_protocol::{DeadLetterReason, GlobalId, Message, ResourceKind, ResourceName, Settings, Timestamp};
 use handfast_queue::{Blame, leader};
 use handfast_state_machine::{Event, Request};
@@ -102,4 +102,54 @@ fn p103_a_database_that_is_down_explains_a_timeout() {
     take(&mut world);
     pass(&mut world, 60);
     assert_eq!(first(&mut world, "orders").abandoned, 2, "an old outage explains nothing");
+}
+
+fn marks(world: &mut World) -> (u32, bool) {
+    let peek = leader::Request::Peek { queue: queue("orders"), after: None, limit: 1, body_bytes: 9, held: true };
+    match world.queues(peek) {
+        Ok(leader::Response::Peeked(page)) => (page[0].deliveries, page[0].maybe_redelivered),
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn p130_every_return_counts_until_the_epoch_ends() {
+    let mut world = World::new();
+    pass(&mut world, 1);
+    world.create("orders");
+    let changes = Settings::new().set("retry", "2m").unwrap();
+    world.queues(leader::Request::SetQueue { name: queue("orders"), changes }).unwrap();
+    world.send(None, "orders", "bad");
+    assert_eq!(marks(&mut world), (0, false));
+    for blame in [None, Some(Blame::Message { error: "no".to_owned() })] {
+        let id = take(&mut world);
+        world.get(Request::Rollback { id, blame }).unwrap();
+    }
+    assert_eq!((world.receive(None, "orders"), world.count("orders")), (None, 0));
+    pass(&mut world, 120);
+    let id = take(&mut world);
+    world.get(Request::Rollback { id, blame: None }).unwrap();
+    assert_eq!(marks(&mut world), (3, false));
+    assert_eq!(marks(&mut world.crash(0)), (0, true));
+}
+
+#[test]
+fn p131_a_dead_letter_waits_for_a_probe_that_began_after_its_failure() {
+    let is_probe = |request: &ResourceRequest| matches!(request, ResourceRequest::Scan { .. });
+    let mut world = with_order();
+    world.send(None, "orders", "bad");
+    let changes = Settings::new().max_abandoned(1);
+    world.queues(leader::Request::SetQueue { name: queue("orders"), changes }).unwrap();
+    world.add(resource("ledger", ResourceKind::SqliteMarker));
+    let rollbacks = [take(&mut world), take(&mut world)]
+        .map(|id| world.send_request(Request::Rollback { id, blame: Some(Blame::Unknown { error: "no".to_owned() }) }));
+    world.settle();
+    assert_eq!((world.response(rollbacks[0]), world.receive(None, "orders")), (None, None));
+
+    world.told(is_probe, Ok(ResourceResponse::Scanned(Vec::new())));
+    assert_eq!(rollbacks.map(|rollback| world.response(rollback).is_some()), [true, false]);
+    world.told(is_probe, Err(CallFailed::TimedOut { resource: ResourceName::new("ledger").unwrap() }));
+    world.response(rollbacks[1]).unwrap().unwrap();
+    assert_eq!((world.count("dead-letter"), first(&mut world, "orders").abandoned), (1, 0));
+    world.check();
 }

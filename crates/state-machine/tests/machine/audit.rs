@@ -233,7 +233,8 @@ fn s21_a_refusal_is_recorded_with_its_cause_also_if_the_answer_hides_the_queue()
         world.get_as(eve, send(name)).unwrap_err();
     }
     grant(&mut world, Some("payroll"), "eve", Rights::SET_QUEUE_PROPERTIES, Rights::NONE);
-    let receive = leader::Request::Receive { xid: None, queue: queue("payroll"), wait: Duration::ZERO };
+    let receive =
+        leader::Request::Receive { xid: None, queue: queue("payroll"), wait: Duration::ZERO, in_order: false };
     world.get_as(eve, Request::Queue(receive)).unwrap_err();
     world.get_as(eve, set("payroll", Settings::new().label("mine"))).unwrap();
     world.get_as(eve, set("payroll", Settings::new().audit(Audit::None))).unwrap_err();

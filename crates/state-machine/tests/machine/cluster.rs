@@ -71,7 +71,12 @@ fn p73_no_message_waits_for_a_barrier_after_the_wait() {
     let mut world = cluster();
     world.create("shipments");
     let (xid, wait) = (Some(local_branch(world.begin())), Duration::from_secs(1));
-    let request = world.send_request(Request::Queue(leader::Request::Receive { xid, queue: queue("orders"), wait }));
+    let request = world.send_request(Request::Queue(leader::Request::Receive {
+        xid,
+        queue: queue("orders"),
+        wait,
+        in_order: false,
+    }));
     world.send(None, "shipments", "one");
     world.now = world.now.after(wait);
     world.step(Event::Tick);

@@ -10,7 +10,12 @@ use handfast_state_machine::{Event, Refusal, Request, Response};
 use crate::world::{World, message, queue, resource};
 
 fn begin_receive(wait: u64) -> Request {
-    Request::BeginReceive { timeout: Duration::from_secs(20), queue: queue("orders"), wait: Duration::from_secs(wait) }
+    Request::BeginReceive {
+        timeout: Duration::from_secs(20),
+        queue: queue("orders"),
+        wait: Duration::from_secs(wait),
+        in_order: false,
+    }
 }
 
 fn send_commit(id: GlobalId, to: &str) -> Request {
@@ -71,7 +76,8 @@ fn without_a_message_there_is_no_transaction() {
     assert_eq!(world.response(waiting), Some(none));
     assert_eq!(open_transactions(&mut world), 0);
 
-    let nowhere = Request::BeginReceive { timeout: Duration::ZERO, queue: queue("none"), wait: Duration::ZERO };
+    let nowhere =
+        Request::BeginReceive { timeout: Duration::ZERO, queue: queue("none"), wait: Duration::ZERO, in_order: false };
     assert!(matches!(world.get(nowhere), Err(Refusal::Queue(_))));
     assert_eq!(open_transactions(&mut world), 0);
 }

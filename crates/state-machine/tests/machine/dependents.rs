@@ -24,7 +24,12 @@ fn joined() -> (World, GlobalId, Received, UserId) {
     let bob = add(&mut world, "bob");
     grant(&mut world, Some("picks"), "bob", Rights::WRITE_MESSAGE, Rights::NONE);
     world.send(None, "orders", "order");
-    let begin = Request::BeginReceive { timeout: Duration::ZERO, queue: queue("orders"), wait: Duration::ZERO };
+    let begin = Request::BeginReceive {
+        timeout: Duration::ZERO,
+        queue: queue("orders"),
+        wait: Duration::ZERO,
+        in_order: false,
+    };
     let Ok(Response::Begun { id, received, .. }) = world.get(begin) else { panic!("no order") };
     world.coordinator(coordinator::Request::Export { token: token(id, 0) }).unwrap();
     assert!(is_hidden(&send(&mut world, bob, id, "picks")));

@@ -51,7 +51,12 @@ fn a_waiting_receive_ends_the_lingering_and_gets_only_a_durable_message() {
     // With the smallest size, the send itself seals its entry.
     for batch_bytes in [1, Sizes::default().batch_bytes] {
         let mut world = with_queue().with_sizes(Sizes { batch_bytes, ..Sizes::default() });
-        let receive = leader::Request::Receive { xid: None, queue: queue("readings"), wait: Duration::from_secs(9) };
+        let receive = leader::Request::Receive {
+            xid: None,
+            queue: queue("readings"),
+            wait: Duration::from_secs(9),
+            in_order: false,
+        };
         let request = world.send_request(Request::Queue(receive));
         assert!(is_acknowledged(&mut world, "1"));
         assert_eq!((world.proposed.len(), world.response(request)), (1, None));

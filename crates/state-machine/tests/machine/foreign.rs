@@ -34,7 +34,9 @@ fn prepare(world: &mut World, xid: &Xid) {
     let (xid, wait) = (xid.clone(), Duration::ZERO);
     world.send(None, "orders", "order");
     world.queues(leader::Request::Start { xid: xid.clone(), timeout: Duration::from_secs(60) }).unwrap();
-    world.queues(leader::Request::Receive { xid: Some(xid.clone()), queue: queue("orders"), wait }).unwrap();
+    world
+        .queues(leader::Request::Receive { xid: Some(xid.clone()), queue: queue("orders"), wait, in_order: false })
+        .unwrap();
     world.queues(leader::Request::End { xid: xid.clone() }).unwrap();
     let voted = world.get(Request::Participant(leader::Request::Prepare { xid }));
     assert_eq!(voted, Ok(Response::Queue(leader::Response::Voted(PrepareVote::Commit))));

@@ -60,7 +60,8 @@ fn belongings(world: &mut World, owner: UserId) -> Things {
     world.now.0 += 1;
     let send = |body| leader::Request::Send { xid: None, producer: None, messages: vec![message("orders", body)] };
     world.get_as(owner, Request::Queue(send("bad"))).unwrap();
-    let begin = Request::BeginReceive { timeout: Duration::from_secs(60), queue: queue("orders"), wait: WAIT };
+    let begin =
+        Request::BeginReceive { timeout: Duration::from_secs(60), queue: queue("orders"), wait: WAIT, in_order: false };
     let id = match world.get_as(owner, begin) {
         Ok(Response::Begun { id, .. }) => id,
         other => panic!("{other:?}"),
@@ -94,7 +95,7 @@ fn of_queues(things: &Things) -> Vec<Row> {
     let orders = || queue("orders");
     let xid = || things.xid.clone();
     let send = |xid| Q::Send { xid, producer: None, messages: vec![message("orders", "x")] };
-    let receive = |xid| Q::Receive { xid, queue: orders(), wait: WAIT };
+    let receive = |xid| Q::Receive { xid, queue: orders(), wait: WAIT, in_order: false };
     let create = Q::CreateQueue { name: queue("new"), settings: Arc::default() };
     let line = Q::SendPipelined { line: 1, messages: vec![message("orders", "x")] };
     let express = Q::SendExpress { messages: vec![message("orders", "x")] };
@@ -217,7 +218,7 @@ fn peek(queue: QueueName) -> leader::Request {
 }
 
 fn peek_next(queue: QueueName) -> leader::Request {
-    leader::Request::PeekNext { queue, after: None, held: false, wait: WAIT }
+    leader::Request::PeekNext { queue, after: None, held: false, wait: WAIT, in_order: false }
 }
 
 fn of_coordinator(things: &Things) -> Vec<Row> {
@@ -268,7 +269,7 @@ fn of_machine(things: &Things) -> Vec<Row> {
         (
             "begin-receive",
             Given::Queue(Rights::RECEIVE_MESSAGE),
-            Request::BeginReceive { timeout, queue: queue("orders"), wait: WAIT },
+            Request::BeginReceive { timeout, queue: queue("orders"), wait: WAIT, in_order: false },
             Q_ONLY,
         ),
         (

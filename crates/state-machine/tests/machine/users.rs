@@ -17,7 +17,7 @@ use crate::rights::{add, grant};
 use crate::world::{World, message, queue};
 
 fn receive(wait: Duration) -> Request {
-    Request::Queue(leader::Request::Receive { xid: None, queue: queue("orders"), wait })
+    Request::Queue(leader::Request::Receive { xid: None, queue: queue("orders"), wait, in_order: false })
 }
 
 fn bodies(reply: Result<Response, Refusal>) -> Vec<String> {
@@ -63,7 +63,8 @@ fn s6_revoking_a_permission_ends_only_that_users_waiting_peeks() {
         let user = add(&mut world, name);
         grant(&mut world, Some("orders"), name, Rights::PEEK_MESSAGE, Rights::NONE);
         let wait = Duration::from_secs(60);
-        let peek = leader::Request::PeekNext { queue: queue("orders"), after: None, held: false, wait };
+        let peek =
+            leader::Request::PeekNext { queue: queue("orders"), after: None, held: false, wait, in_order: false };
         world.ask_as(user, ConnectionId(9), Request::Queue(peek))
     });
     grant(&mut world, Some("orders"), "ann", Rights::WRITE_MESSAGE, Rights::PEEK_MESSAGE);

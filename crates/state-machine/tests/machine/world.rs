@@ -276,8 +276,12 @@ impl World {
 
     /// The body of the next message, if there is one to be had now.
     pub fn receive(&mut self, id: Option<GlobalId>, name: &str) -> Option<String> {
-        let receive =
-            leader::Request::Receive { xid: id.map(local_branch), queue: queue(name), wait: std::time::Duration::ZERO };
+        let receive = leader::Request::Receive {
+            xid: id.map(local_branch),
+            queue: queue(name),
+            wait: std::time::Duration::ZERO,
+            in_order: false,
+        };
         let request = self.send_request(Request::Queue(receive));
         self.settle();
         self.now = Timestamp(self.now.0 + 1);

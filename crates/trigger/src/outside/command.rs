@@ -110,6 +110,8 @@ impl Command {
             .env("HANDFAST_MESSAGE_ID", message.id.to_string())
             .env("HANDFAST_LABEL", message.properties.label.replace('\0', " "))
             .env("HANDFAST_ATTEMPTS", message.attempts.to_string())
+            .env("HANDFAST_DELIVERIES", message.deliveries().to_string())
+            .env("HANDFAST_REDELIVERED", message.redelivered().to_string())
             .stdin(body)
             .stdout(Stdio::null())
             .stderr(Stdio::piped())

@@ -200,6 +200,13 @@ impl Runner {
         failure: FailureKind,
         reporter: &Reporter,
     ) -> FailureKind {
+        if let FailureKind::Unavailable { at: Dependency::Database, what } = &failure {
+            let id = transaction.id();
+            reporter.report(id, WorkerStep::RollsBack);
+            let is_certain = transaction.rollback_for_outage(what).await.is_ok();
+            reporter.report(id, WorkerStep::RolledBack { is_certain });
+            return failure;
+        }
         let blame = match &failure {
             FailureKind::Message { error } => Blame::Message { error: error.clone() },
             FailureKind::Unusable { error } => Blame::Reject { error: error.clone() },

@@ -277,7 +277,11 @@ impl Users {
         let ((server, from), number) = (locate(from), self.transactions);
         let xid = || xid(number);
         self.ask(server, user, Start { xid: xid(), timeout: Duration::from_secs(60) });
-        let received = self.ask(server, user, Receive { xid: Some(xid()), queue: queue(from), wait: Duration::ZERO });
+        let received = self.ask(
+            server,
+            user,
+            Receive { xid: Some(xid()), queue: queue(from), wait: Duration::ZERO, in_order: false },
+        );
         if let Some(Response::Queue(leader::Response::Received(received))) = received {
             self.ask(server, user, work(xid(), *received));
         }

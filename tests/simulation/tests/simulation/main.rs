@@ -14,6 +14,7 @@ mod impostors;
 mod instructions;
 mod lost_commits;
 mod mutants;
+mod outages;
 mod pairs;
 mod passing_on;
 mod regressions;

@@ -117,8 +117,8 @@ const IN_CLUSTERS: [(&str, &str); 6] = [
     ("outcome-unasked", "A25"),
 ];
 
-/// These mutants are covered by `cluster.rs`, `delivery.rs`, `features.rs`, `routing.rs`, `catches.rs` and
-/// `impostors.rs`.
+/// These mutants are covered by `cluster.rs`, `delivery.rs`, `features.rs`, `routing.rs`, `catches.rs`, `outages.rs`
+/// and `impostors.rs`.
 const OF_OTHERS: &[&str] = &[
     "forgives-prepared",
     "forgives-lost-association",
@@ -152,6 +152,15 @@ const OF_OTHERS: &[&str] = &[
     "ends-for-anybody",
     "gives-outgoing-to-sender",
     "ignores-unknown-causes",
+    "counts-in-outages",
+    "dead-letters-unprobed",
+    "passes-no-outage",
+    "passes-in-strict-order",
+    "counts-unseen-outages",
+    "blocks-silently",
+    "redelivers-together",
+    "passes-returning",
+    "sets-aside-in-order",
     "expires-in-flight",
     "numbers-without-leadership",
     "leaves-uncleared",

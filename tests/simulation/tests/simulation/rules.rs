@@ -7,7 +7,7 @@ use std::fs;
 use handfast_simulation::plan::Mutant;
 
 /// The rule, the fault that it prevents, and the mutants that cause this fault, or tests as `FILE::FUNCTION`.
-const RULES: [(&str, &str, &[&str]); 125] = [
+const RULES: [(&str, &str, &[&str]); 134] = [
     ("P1", "a delayed message about an old transaction ends a new transaction", &["reuses-transaction-ids"]),
     (
         "P2",
@@ -136,6 +136,13 @@ const RULES: [(&str, &str, &[&str]); 125] = [
         "one message that its consumer cannot handle blocks the queue forever",
         &["ignores-unknown-causes", "forgives-prepared"],
     ),
+    ("P131", "a database is down for two hours, and good messages become dead letters", &["counts-in-outages"]),
+    ("P131", "the last count falls between two health checks", &["dead-letters-unprobed"]),
+    ("P132", "one message that always looks like an outage blocks an unordered queue", &["passes-no-outage"]),
+    ("P132", "an exclusive reader gets the second message before the first", &["passes-in-strict-order"]),
+    ("P133", "a host loses its route to the database, and dead-letters the queue", &["counts-unseen-outages"]),
+    ("P134", "an ordered queue stands still, and nobody learns why", &["blocks-silently"]),
+    ("P135", "a message that blocks an event loop takes its neighbours to the dead letters", &["redelivers-together"]),
     (
         "P122",
         "a daily limit dead-letters the whole queue",
@@ -175,6 +182,8 @@ const RULES: [(&str, &str, &[&str]); 125] = [
         "an operator deletes the queue that collects dead letters from orders, and the next failing order is lost",
         &["drops-without-target"],
     ),
+    ("Q31", "the next receive comes before a timeout is counted, and gets the second message", &["passes-returning"]),
+    ("Q31", "a long delay puts the first message last", &["sets-aside-in-order"]),
     (
         "Q13",
         "a cancellation is prepared together with its database row, the message becomes due and is received, and \

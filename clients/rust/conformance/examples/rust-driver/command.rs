@@ -199,6 +199,8 @@ pub fn describe(received: &Received) -> Value {
         "encrypted_for": received.encrypted_for().map(|key| key.to_string()),
         "attempts": received.attempts,
         "abandoned": received.abandoned,
+        "deliveries": received.deliveries(),
+        "redelivered": received.redelivered(),
         "place": received.place.to_string(),
         "deliver_at_ms": received.deliver_at.map(|time| time.0),
         "dead_letter": dead_letter,

@@ -82,7 +82,7 @@ impl Fixture {
     }
 
     fn receive(&mut self, branch: &str, wait: Duration) -> Vec<RequestResult> {
-        self.send_request(Request::Receive { xid: Some(xid(branch)), queue: orders(), wait })
+        self.send_request(Request::Receive { xid: Some(xid(branch)), queue: orders(), wait, in_order: false })
     }
 
     /// Receives up to `count` messages in a branch, and returns their positions.

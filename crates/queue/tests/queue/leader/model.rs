@@ -92,7 +92,10 @@ impl Oracle {
                 let until = self.world.now.after(wait);
                 let pending = PendingReceive { connection, queue: self.queues[queue], branch: branch.clone(), until };
                 self.receives.insert(self.requests + 1, pending);
-                self.send_request(connection, Request::Receive { xid: branch, queue: name_of(QUEUES[queue]), wait });
+                self.send_request(
+                    connection,
+                    Request::Receive { xid: branch, queue: name_of(QUEUES[queue]), wait, in_order: false },
+                );
             }
             Op::Start { connection, branch, timeout } => {
                 let (xid, timeout) = (xid(XIDS[branch]), Duration::from_millis(timeout));
@@ -404,6 +407,7 @@ fn names(command: &Command, key: &MessageKey) -> bool {
             work.receives.contains(key)
         }
         Command::Return { messages, .. }
+        | Command::ReturnDelayed { messages, .. }
         | Command::Expire { messages }
         | Command::ReturnDeadLetters { messages, .. } => messages.contains(key),
         Command::Sweep { from, through, .. } => from <= key && key <= through,

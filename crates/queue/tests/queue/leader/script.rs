@@ -65,6 +65,7 @@ impl Script {
                 return self.world.crash();
             }
             ["level", level] => return self.world.state.set_level(level.parse().unwrap()),
+            ["host", last] => return self.world.manager.set_address(Some([192, 0, 2, number(last) as u8].into())),
             ["space", space] => {
                 let space = if space == "low" { Space::Low } else { Space::Ample };
                 return self.world.manager.set_space(space);
@@ -258,7 +259,7 @@ fn parse(words: &[&str]) -> Request {
         }
         "await" => Request::AwaitReached { id: message_id(words[1]), wait },
         "producer" => Request::ShowProducer { producer: ProducerName::new(words[1]).unwrap() },
-        "receive" => Request::Receive { xid: option("in").map(xid), queue: name(1), wait },
+        "receive" => Request::Receive { xid: option("in").map(xid), queue: name(1), wait, in_order: flag("in-order") },
         "peek" => Request::Peek { queue: name(1), after: None, limit: 10, body_bytes: 8, held: flag("held") },
         "peek-next" => {
             let after =
@@ -267,7 +268,7 @@ fn parse(words: &[&str]) -> Request {
                     priority_level: level.parse().unwrap(),
                     sequence: sequence.parse().unwrap(),
                 });
-            Request::PeekNext { queue: name(1), after, held: flag("held"), wait }
+            Request::PeekNext { queue: name(1), after, held: flag("held"), wait, in_order: flag("in-order") }
         }
         "read" => {
             let body = BodyId(1 << 40 | words[1].parse::<u64>().unwrap());
@@ -286,7 +287,8 @@ fn parse(words: &[&str]) -> Request {
             let failed = option("failed").map(|error| Blame::Message { error: error.to_owned() });
             let rejected = option("rejected").map(|error| Blame::Reject { error: error.to_owned() });
             let unknown = option("unknown").map(|error| Blame::Unknown { error: error.to_owned() });
-            Request::Rollback { xid: xid(words[1]), blame: failed.or(rejected).or(unknown) }
+            let outage = option("outage").map(|error| Blame::Outage { error: error.to_owned() });
+            Request::Rollback { xid: xid(words[1]), blame: failed.or(rejected).or(unknown).or(outage) }
         }
         "recover" => Request::Recover { of: None, after: option("after").map(xid), limit: 2 },
         "forget" => Request::Forget { xid: xid(words[1]) },
@@ -335,7 +337,8 @@ fn parse_place_or_group(words: &[&str]) -> Request {
             // receive-many QUEUE MAX in XID [wait MS] [key KEY] [bytes N]
             let order_key = option("key").map(|key| Bytes::copy_from_slice(key.as_bytes()));
             let bytes_max = number("bytes").map_or(usize::MAX, |bytes| bytes as usize);
-            let batch = Batch { max: words[2].parse().unwrap(), bytes_max, order_key };
+            let batch =
+                Batch { max: words[2].parse().unwrap(), bytes_max, order_key, in_order: words.contains(&"in-order") };
             let wait = option("wait").map_or(Duration::ZERO, millis);
             Request::ReceiveMany { xid: xid(option("in").unwrap()), queue: name(1), wait, batch }
         }
@@ -357,6 +360,8 @@ fn parse_place_or_group(words: &[&str]) -> Request {
             let outcome = (words[2] != "forget").then_some(outcome);
             Request::Resolve { xid: xid(words[1]), outcome, force: words.contains(&"force") }
         }
+        "stalls" => Request::ListStalls { queue: None },
+        "reject-stalled" => Request::RejectStalled { queue: name(1), ids: [message_id(words[2])].into() },
         "groups" => Request::ListGroups,
         "return-group" => Request::ReturnGroup {
             group: GroupId::of_text(words[1]).unwrap(),

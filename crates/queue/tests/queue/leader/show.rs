@@ -2,7 +2,7 @@
 
 use handfast_protocol::{Filter, MessageId, QueueName, Xid};
 use handfast_queue::command::RemovalFate;
-use handfast_queue::leader::{Blocked, KeyView, Received, RequestRefused, Response};
+use handfast_queue::leader::{Blocked, KeyView, Received, RequestRefused, Response, Stall};
 use handfast_queue::state::DeadLetterGroup;
 use handfast_queue::topic::{Recipients, SubscriptionId, TopicCommand};
 use handfast_queue::{
@@ -58,6 +58,10 @@ impl World {
             Command::RollbackPrepared { xid } => format!("RollbackPrepared {}", show_xid(xid)),
             Command::Release { xid } => format!("Release {}", show_xid(xid)),
             Command::Return { messages, blame } => format!("Return {} {}", self.keys(messages), show_blame(blame)),
+            Command::ReturnDelayed { messages, blame, delay } => {
+                let blame = blame.as_ref().map_or_else(|| "uncounted".to_owned(), show_blame);
+                format!("Return {} {blame}, {delay:?} later", self.keys(messages))
+            }
             Command::Due { messages } => format!("Due {}", self.keys(messages)),
             Command::SetAside { messages } => format!("SetAside {}", self.keys(messages)),
             Command::SendOnce { once, sends } => format!("SendOnce {} {}", once.id, self.sends(sends)),
@@ -152,7 +156,13 @@ impl World {
                 let batch: Vec<String> = batch.iter().map(|received| self.received(received)).collect();
                 format!("Received [{}]", batch.join(", "))
             }
-            Ok(Response::Stalls(stalls)) => format!("{} stalls", stalls.len()),
+            Ok(Response::Stalls(stalls)) => {
+                let show = |Stall { report, .. }: &Stall| {
+                    let ids: Vec<MessageId> = report.messages.iter().map(|(id, _)| *id).collect();
+                    format!("{} {} {:?}", report.queue, show_ids(&ids), report.error)
+                };
+                format!("Stalls [{}]", stalls.iter().map(show).collect::<Vec<_>>().join(", "))
+            }
             Ok(Response::Keys { keys, next }) => {
                 let show = |key: &KeyView| {
                     let blocked = match &key.blocked {
@@ -307,7 +317,7 @@ fn show_blame(blame: &Blame) -> String {
         Blame::Message { error } => format!("failed: {error}"),
         Blame::Reject { error } => format!("rejected: {error}"),
         Blame::Vanished => "vanished".to_owned(),
-        Blame::Unknown { error } => format!("unknown: {error}"),
+        Blame::Unknown { error } | Blame::Outage { error } => format!("unknown: {error}"),
     }
 }
 

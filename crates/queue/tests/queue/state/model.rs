@@ -1,6 +1,7 @@
 //! A naive model of the state: one list of messages per queue, in arrival order.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use bytes::Bytes;
 use handfast_protocol::{
@@ -120,7 +121,10 @@ impl Model {
             Command::CommitPrepared { xid, hold } => self.commit_prepared(&xid, hold),
             Command::RollbackPrepared { xid } => self.rollback_prepared(&xid),
             Command::Release { xid } => Ok(self.release(&xid)),
-            Command::Return { messages, blame } => Ok(self.give_back(&messages, &blame)),
+            Command::Return { messages, blame } => Ok(self.give_back(&messages, Some(&blame), None)),
+            Command::ReturnDelayed { messages, blame, delay } => {
+                Ok(self.give_back(&messages, blame.as_ref(), Some(delay)))
+            }
             Command::ReturnDeadLetters { messages, to } => self.return_dead_letters(&messages, to),
             Command::Due { messages } => Ok(self.due(&messages)),
             Command::SetAside { messages } => Ok(self.set_aside(&messages)),
@@ -355,28 +359,28 @@ impl Model {
         true
     }
 
-    fn give_back(&mut self, keys: &[MessageKey], blame: &Blame) -> Done {
+    fn give_back(&mut self, keys: &[MessageKey], blame: Option<&Blame>, delay: Option<Duration>) -> Done {
         let keys: BTreeSet<MessageKey> = keys.iter().copied().collect();
         let left = |key: &MessageKey| {
             let free = self.stored(key).is_some_and(|stored| stored.holder.is_none());
-            free && (self.finish_pending_purges(key) || self.count(key, blame))
+            free && (self.finish_pending_purges(key) || self.count(key, blame, delay))
         };
         Done::Removed(keys.into_iter().filter(left).collect())
     }
 
-    fn count(&mut self, key: &MessageKey, blame: &Blame) -> bool {
+    fn count(&mut self, key: &MessageKey, blame: Option<&Blame>, delay: Option<Duration>) -> bool {
         if key.queue.part() == Some(QueuePart::Later) {
             return false;
         }
         let of_whole = self.queues.get(&key.queue.whole()).unwrap_or_else(|| &self.queues[&key.queue]);
         let (settings, now) = (of_whole.settings.clone(), self.now);
         let status = &mut self.stored_mut(key).unwrap().status;
-        let reason = match blame {
+        let reason = blame.and_then(|blame| match blame {
             Blame::Vanished => {
                 status.abandoned += 1;
                 (status.abandoned >= settings.max_abandoned).then_some(DeadLetterReason::MaxAbandoned)
             }
-            Blame::Unknown { error } => {
+            Blame::Unknown { error } | Blame::Outage { error } => {
                 status.abandoned += 1;
                 status.error.clone_from(error);
                 if status.abandoned > 1 {
@@ -391,7 +395,10 @@ impl Model {
                 let enough = (status.attempts >= settings.max_attempts).then_some(DeadLetterReason::MaxAttempts);
                 if matches!(blame, Blame::Reject { .. }) { Some(DeadLetterReason::Rejected) } else { enough }
             }
-        };
+        });
+        if let Some(delay) = delay {
+            status.not_before = status.not_before.max(now).after(delay);
+        }
         match reason.filter(|_| key.queue != QueueId::DEAD_LETTER) {
             Some(reason) => drop(self.move_to_dead_letters(key, reason)),
             None => return false,

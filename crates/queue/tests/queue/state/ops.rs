@@ -49,6 +49,7 @@ pub enum CommandOp {
     RollbackPrepared { xid: u8 },
     Release { xid: u8 },
     Return { messages: Vec<Index>, blame: Blame },
+    ReturnDelayed { messages: Vec<Index>, blame: Option<Blame>, millis: u64 },
     ReturnDeadLetters { messages: Vec<Index>, to: Option<u8> },
     Due { messages: Vec<Index> },
     SetAside { messages: Vec<Index> },
@@ -131,6 +132,8 @@ fn command_op() -> impl Strategy<Value = CommandOp> {
         2 => (0..4u8).prop_map(|xid| CommandOp::RollbackPrepared { xid }),
         3 => (0..4u8).prop_map(|xid| CommandOp::Release { xid }),
         4 => (indexes(), blame()).prop_map(|(messages, blame)| CommandOp::Return { messages, blame }),
+        1 => (indexes(), prop::option::of(blame()), 1..2_000u64)
+            .prop_map(|(messages, blame, millis)| CommandOp::ReturnDelayed { messages, blame, millis }),
         2 => (indexes(), prop::option::of(0..5u8)).prop_map(|(messages, to)| CommandOp::ReturnDeadLetters { messages, to }),
         3 => indexes().prop_map(|messages| CommandOp::Due { messages }),
         2 => indexes().prop_map(|messages| CommandOp::SetAside { messages }),
@@ -262,6 +265,11 @@ impl Drawer {
             CommandOp::RollbackPrepared { xid: number } => Command::RollbackPrepared { xid: pick_xid(model, number) },
             CommandOp::Release { xid: number } => Command::Release { xid: xid(number) },
             CommandOp::Return { messages, blame } => Command::Return { messages: pick_keys(model, &messages), blame },
+            CommandOp::ReturnDelayed { messages, blame, millis } => Command::ReturnDelayed {
+                messages: pick_keys(model, &messages),
+                blame,
+                delay: Duration::from_millis(millis),
+            },
             CommandOp::ReturnDeadLetters { messages, to } => {
                 let all = model.queues.values().flat_map(|queue| &queue.letters);
                 let dead: Vec<MessageKey> =

@@ -15,32 +15,34 @@ use super::branches::{required_transaction, transaction};
 const PEEK_MAX: usize = 1000;
 
 pub fn receive(wire: v1::Receive) -> Result<Request, Malformed> {
-    let v1::Receive { transaction: within, begin, queue, wait_ms, in_order: _ } = wire;
+    let v1::Receive { transaction: within, begin, queue, wait_ms, in_order } = wire;
     let wait = Duration::from_millis(wait_ms);
     Ok(match begin {
         None => Request::Queue(leader::Request::Receive {
             xid: transaction(within)?,
             queue: QueueName::to_read(queue)?,
             wait,
+            in_order,
         }),
         Some(_) if within.is_some() => return Err(Malformed::BeginInTransaction),
         Some(begin) => Request::BeginReceive {
             timeout: Duration::from_millis(begin.timeout_ms),
             queue: QueueName::to_read(queue)?,
             wait,
+            in_order,
         },
     })
 }
 
 pub fn receive_many(wire: v1::ReceiveMany) -> Result<Request, Malformed> {
-    let v1::ReceiveMany { transaction: within, begin, queue, wait_ms, max, order_key, in_order: _ } = wire;
+    let v1::ReceiveMany { transaction: within, begin, queue, wait_ms, max, order_key, in_order } = wire;
     let (queue, wait, max) = (QueueName::to_read(queue)?, Duration::from_millis(wait_ms), max as usize);
     if !(1..=RECEIVE_MESSAGES_MAX).contains(&max) {
         return Err(Malformed::ReceiveCount(max));
     }
     let order_key = Some(order_key).filter(|key| !key.is_empty());
     order_key.as_ref().map_or(Ok(()), check_order_key)?;
-    let batch = Batch { order_key, ..Batch::of(max) };
+    let batch = Batch { order_key, in_order, ..Batch::of(max) };
     Ok(match begin {
         None => Request::Queue(leader::Request::ReceiveMany { xid: required_transaction(within)?, queue, wait, batch }),
         Some(_) if within.is_some() => return Err(Malformed::BeginInTransaction),
@@ -72,9 +74,9 @@ pub fn peek(wire: v1::Peek) -> Result<leader::Request, Malformed> {
 }
 
 pub fn peek_next(wire: v1::PeekNext) -> Result<leader::Request, Malformed> {
-    let v1::PeekNext { queue, after, held, wait_ms, in_order: _ } = wire;
+    let v1::PeekNext { queue, after, held, wait_ms, in_order } = wire;
     let (queue, wait) = (QueueName::to_read(queue)?, Duration::from_millis(wait_ms));
-    Ok(leader::Request::PeekNext { queue, after: after.map(message_key), held, wait })
+    Ok(leader::Request::PeekNext { queue, after: after.map(message_key), held, wait, in_order })
 }
 
 pub fn peek_back(wire: v1::PeekBack) -> Result<leader::Request, Malformed> {
@@ -133,6 +135,8 @@ pub fn encode_received(received: Received) -> v1::Received {
         order_key,
         options,
         class,
+        deliveries,
+        maybe_redelivered,
     } = received;
     let (received_at_ms, transaction) =
         journaled.map(|(at, transaction)| (Some(at.0), transaction)).unwrap_or_default();
@@ -150,8 +154,8 @@ pub fn encode_received(received: Received) -> v1::Received {
         sent_at_ms: message.sent_at.0,
         arrived_at_ms: message.arrived_at.0,
         dead_letter: message.dead_letter.map(v1::DeadLetter::from),
-        deliveries: 0,
-        maybe_redelivered: false,
+        deliveries,
+        maybe_redelivered,
         begun: None,
         held_by: held_by.map(|xid| xid.to_string()).unwrap_or_default(),
         deliver_at_ms: deliver_at.map(|at| at.0),

@@ -42,7 +42,7 @@ impl Worker {
         let (timeout, queue) = (self.job.timeout, self.job.from.clone());
         let request = match self.next_receive() {
             Some((batch, wait)) => Request::BeginReceiveMany { timeout, queue, wait, batch },
-            None => Request::BeginReceive { timeout, queue, wait: CLIENT_WAIT },
+            None => Request::BeginReceive { timeout, queue, wait: CLIENT_WAIT, in_order: false },
         };
         self.actions.push(ClientAction::Request { server: ServerId::Queues, request });
     }
@@ -52,7 +52,7 @@ impl Worker {
         let (xid, queue) = (self.attempt().xid.clone(), self.job.from.clone());
         let request = match self.next_receive() {
             Some((batch, wait)) => leader::Request::ReceiveMany { xid, queue, wait, batch },
-            None => leader::Request::Receive { xid: Some(xid), queue, wait: CLIENT_WAIT },
+            None => leader::Request::Receive { xid: Some(xid), queue, wait: CLIENT_WAIT, in_order: false },
         };
         self.request_queues(request);
     }
@@ -78,7 +78,7 @@ impl Worker {
             let (xid, queue) = (Some(xid.clone()), self.job.from.clone());
             self.attempt_mut().has_topped_up = true;
             self.step = Step::ToppingUp;
-            return self.request_queues(leader::Request::Receive { xid, queue, wait: Duration::ZERO });
+            return self.request_queues(leader::Request::Receive { xid, queue, wait: Duration::ZERO, in_order: false });
         }
         self.singles = self.singles.saturating_sub(1);
         self.work();

@@ -1,0 +1,306 @@
+//! The failure policy (P130 to P135): what becomes of the messages of a rollback. A message returns at once, or stays
+//! locked until one record has counted its failure or delayed it.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use handfast_mutants::{Mutant, is};
+use handfast_protocol::{Timestamp, UserId, Xid, duration_text};
+use handfast_store::{Store, StoreError};
+
+use super::completion::RespondTo;
+use super::context::StepContext;
+use super::in_flight::Continuation;
+use super::limits::{
+    DELIVERIES_UNREPORTED, OUTAGE_DELAY, RETURN_BATCH, SPREAD_ORIGINS_MAX, SPREAD_STEP_MAX, SPREAD_STEPS, STALLED_AFTER,
+};
+use super::locks::Owner;
+use super::returned::{History, Origin};
+use super::{Action, Manager, Response};
+use crate::limits::FAILURE_POLICY_LEVEL;
+use crate::state::{State, blamed};
+use crate::{Blame, Command, MessageKey, QueueId, Status};
+
+/// What the server knows about an outage that would explain a rollback (P131).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub enum Outage {
+    #[default]
+    Unseen,
+    /// The transaction may need resources, which the caller probes before a message becomes a dead letter.
+    Possible,
+    Seen,
+}
+
+/// Who has received the messages of a branch, and how.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Consumer {
+    pub origin: Origin,
+    pub in_order: bool,
+    /// Whether one of its receives returned several messages.
+    pub has_batch: bool,
+    /// Whether its last send was refused for a reason that passes, such as a full queue.
+    pub was_refused: bool,
+    pub outage: Outage,
+}
+
+impl Consumer {
+    pub fn new(user: UserId) -> Consumer {
+        Consumer { origin: (user, None), in_order: false, has_batch: false, was_refused: false, outage: Outage::Unseen }
+    }
+
+    fn is_excused(self) -> bool {
+        (self.was_refused || self.outage == Outage::Seen) && !is(Mutant::CountsInOutages)
+    }
+}
+
+/// A rollback whose messages are still locked.
+#[derive(Debug, Clone)]
+pub(super) struct Failure {
+    pub keys: Vec<MessageKey>,
+    pub consumer: Consumer,
+    pub blame: Option<Blame>,
+    /// If the transaction has timed out, when it received its first message.
+    pub timed_out_since: Option<Timestamp>,
+}
+
+/// What the log records for a returned message. The default needs no record.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(super) struct Fate {
+    pub blame: Option<Blame>,
+    /// In addition to the retry delay of `blame`.
+    pub delay: Duration,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Failures {
+    /// The address of the client whose request is being handled.
+    pub host: Option<IpAddr>,
+    /// The consumers of the branches that were prepared in this epoch and hold messages.
+    pub prepared: BTreeMap<Xid, Consumer>,
+    /// The rollbacks that wait for [`Manager::probed`].
+    unprobed: BTreeMap<Xid, Failure>,
+    /// The time of each consumer's last repeated timeout, and the steps by which that was delayed (P135).
+    timeouts: BTreeMap<Origin, (Timestamp, u32)>,
+    /// When `max-blocked` last made a dead letter in each queue.
+    unblocked: BTreeMap<QueueId, Timestamp>,
+}
+
+impl Manager {
+    /// Sets the client's address for the following requests.
+    pub fn set_address(&mut self, address: Option<IpAddr>) {
+        self.failures.host = address;
+    }
+
+    /// Tells the leader about the resources of a branch before its rollback. After [`Outage::Possible`], the caller
+    /// must ask [`Manager::awaits_probe`].
+    pub fn note_outage(&mut self, xid: &Xid, outage: Outage) {
+        let live = self.branches.find(xid).map(|(id, _)| id).and_then(|id| self.branches.get_mut(id));
+        if let Some(consumer) = live.map(|branch| &mut branch.consumer).or(self.failures.prepared.get_mut(xid)) {
+            consumer.outage = consumer.outage.max(outage);
+        }
+    }
+
+    /// Whether the messages of this rolled-back branch stay locked until [`Manager::probed`].
+    pub fn awaits_probe(&self, xid: &Xid) -> bool {
+        self.failures.unprobed.contains_key(xid)
+    }
+
+    /// Completes a rollback whose resources were probed.
+    pub fn probed(
+        &mut self,
+        (state, store, now): (&State, &dyn Store, Timestamp),
+        xid: &Xid,
+        is_down: bool,
+        out: &mut Vec<Action>,
+    ) -> Result<(), StoreError> {
+        let Some(mut failure) = self.failures.unprobed.remove(xid) else { return Ok(()) };
+        failure.consumer.outage = if is_down { Outage::Seen } else { Outage::Unseen };
+        let mut cx = StepContext { state, store, now, out };
+        self.give_back(&mut cx, xid, failure, RespondTo::Nobody);
+        self.finish_step(&mut cx)
+    }
+
+    /// Returns the messages of a rollback to their queues. `to` gets its response when they are back.
+    pub(super) fn give_back(&mut self, cx: &mut StepContext<'_>, xid: &Xid, mut failure: Failure, to: RespondTo) {
+        let blame = failure.blame.map(Blame::shortened);
+        failure.blame = if failure.consumer.has_batch { blame.map(Blame::of_batch) } else { blame };
+        if self.needs_probe(cx, &failure) {
+            failure.keys.iter().for_each(|key| self.hold_returning(key));
+            self.failures.unprobed.insert(xid.clone(), failure);
+            return;
+        }
+        let spread = self.spread(cx, &failure);
+        let mut records: Vec<(Fate, Vec<MessageKey>)> = Vec::new();
+        for &key in &failure.keys {
+            let (history, mut fate) = self.judge(cx, &key, &failure);
+            fate.delay = if cx.state.level() >= FAILURE_POLICY_LEVEL { fate.delay + spread } else { Duration::ZERO };
+            self.remember(cx, key, history, &failure, &fate);
+            match records.last_mut() {
+                _ if fate == Fate::default() => self.requeue(cx, key),
+                Some((last, keys)) if *last == fate => keys.push(key),
+                _ => records.push((fate, vec![key])),
+            }
+        }
+        match (records.pop(), to) {
+            (Some((fate, keys)), _) => {
+                records.iter().for_each(|(fate, keys)| self.record_return(cx, keys, fate, RespondTo::Nobody));
+                self.record_return(cx, &keys, &fate, to);
+            }
+            (None, RespondTo::Caller(request)) => cx.respond(request, Ok(Response::Done)),
+            (None, RespondTo::Nobody) => {}
+        }
+    }
+
+    /// Proposes the fate of locked messages.
+    pub(super) fn record_return(&mut self, cx: &mut StepContext<'_>, keys: &[MessageKey], fate: &Fate, to: RespondTo) {
+        let batches = keys.chunks(RETURN_BATCH);
+        let last = batches.len().saturating_sub(1);
+        for (index, batch) in batches.enumerate() {
+            batch.iter().for_each(|key| self.hold_returning(key));
+            let reply = match to {
+                RespondTo::Caller(request) if index == last => Some(request),
+                RespondTo::Caller(_) | RespondTo::Nobody => None,
+            };
+            let command = match fate.clone() {
+                Fate { blame: Some(blame), delay: Duration::ZERO } => {
+                    Command::Return { messages: batch.to_vec(), blame }
+                }
+                Fate { blame, delay } => Command::ReturnDelayed { messages: batch.to_vec(), blame, delay },
+            };
+            let continuation = Continuation::Return { messages: batch.to_vec(), reply };
+            self.in_flight.propose(cx.out, command, continuation);
+        }
+    }
+
+    fn hold_returning(&mut self, key: &MessageKey) {
+        self.locks.pass_on(key, Owner::Command);
+        self.locks.note_returning(*key);
+    }
+
+    /// Whether a count would make a dead letter, although a resource may have failed since its last health check.
+    fn needs_probe(&self, cx: &StepContext<'_>, failure: &Failure) -> bool {
+        let is_last = |key: &MessageKey| {
+            let counted = self.judge(cx, key, failure).1.blame.zip(cx.state.queue(key.queue));
+            counted
+                .is_some_and(|(blame, queue)| blamed(&mut status(cx, key), cx.now, &queue.settings, &blame).is_some())
+        };
+        failure.consumer.outage == Outage::Possible
+            && !matches!(failure.blame, Some(Blame::Reject { .. }))
+            && !is(Mutant::DeadLettersUnprobed)
+            && failure.keys.iter().any(is_last)
+    }
+
+    /// Returns the message's history after this failure, and its fate.
+    fn judge(&self, cx: &StepContext<'_>, key: &MessageKey, failure: &Failure) -> (History, Fate) {
+        let (history, consumer) = (self.returned.of(key), failure.consumer);
+        let outages = history.outages.saturating_add(1);
+        match &failure.blame {
+            None => (history, Fate::default()),
+            Some(Blame::Vanished | Blame::Outage { .. }) if consumer.is_excused() => {
+                (History { blocks_since: None, ..history }, Fate::default())
+            }
+            // The consumer does not know of the outage, and relies on the retry delay.
+            Some(Blame::Message { .. } | Blame::Unknown { .. }) if consumer.is_excused() => {
+                let Status { attempts, abandoned, .. } = status(cx, key);
+                let next = attempts.max(abandoned).saturating_add(1);
+                let retry = cx.state.queue(key.queue).map(|queue| queue.settings.retry.after(next));
+                let delay = retry.unwrap_or_default().max(OUTAGE_DELAY);
+                (History { outages, blocks_since: None, ..history }, Fate { blame: None, delay })
+            }
+            Some(Blame::Outage { error }) => {
+                let blocks = !consumer.has_batch && self.holds_up_others(cx, key.queue, consumer);
+                let blocks_since = blocks.then(|| history.blocks_since.unwrap_or(cx.now));
+                let history = History { outages, blocks_since, ..history };
+                let is_judged = history.is_suspect() && !consumer.has_batch;
+                (
+                    history,
+                    if is_judged { self.judge_suspect(cx, key, history, consumer, error) } else { Fate::default() },
+                )
+            }
+            blame => (history, Fate { blame: blame.clone(), delay: Duration::ZERO }),
+        }
+    }
+
+    /// Decides about a message whose consumers keep reporting an outage that the server does not see (P133, P134).
+    fn judge_suspect(
+        &self,
+        cx: &StepContext<'_>,
+        key: &MessageKey,
+        history: History,
+        consumer: Consumer,
+        error: &str,
+    ) -> Fate {
+        let has_lasted = |since: &Timestamp, limit: Duration| cx.now.since(*since) >= limit;
+        let is_over = |limit: &Duration| {
+            history.blocks_since.is_some_and(|since| has_lasted(&since, *limit))
+                && self.failures.unblocked.get(&key.queue).is_none_or(|last| has_lasted(last, *limit))
+        };
+        if let Some(limit) = cx.state.queue(key.queue).and_then(|queue| queue.settings.max_blocked).filter(is_over) {
+            let error = format!("blocked its queue for {}: {error}", duration_text(limit));
+            return Fate { blame: Some(Blame::Reject { error }.shortened()), delay: Duration::ZERO };
+        }
+        let counts = self.returned.has_committed_since(key, consumer.origin) || is(Mutant::CountsUnseenOutages);
+        // An operator can dead-letter the message only while no consumer holds it.
+        let delay = if is_stalled(history, cx.now) { OUTAGE_DELAY } else { Duration::ZERO };
+        Fate { blame: counts.then(|| Blame::Unknown { error: error.to_owned() }), delay }
+    }
+
+    /// Updates the leader's memory for a message that returns with this fate.
+    fn remember(&mut self, cx: &StepContext<'_>, key: MessageKey, history: History, failure: &Failure, fate: &Fate) {
+        let Failure { consumer, blame, .. } = failure;
+        let is_outage = history.outages > self.returned.of(&key).outages;
+        if self.returned.make_room(cx.now) {
+            self.end_all_passing();
+        }
+        self.returned.record(key, history);
+        if is_outage {
+            self.returned.watch(key.queue, consumer.origin);
+        }
+        if is_outage && matches!(fate.blame, Some(Blame::Reject { .. })) {
+            self.failures.unblocked.retain(|queue, _| cx.state.queue(*queue).is_some());
+            self.failures.unblocked.insert(key.queue, cx.now);
+            return;
+        }
+        if is_outage && history.is_suspect() && !consumer.has_batch {
+            self.let_others_pass(cx, key, *consumer);
+        }
+        if history.deliveries >= DELIVERIES_UNREPORTED || is_stalled(history, cx.now) {
+            self.name_blocker(cx.now, key, blame.as_ref());
+        }
+    }
+
+    /// The delay that separates a transaction's messages from those that have timed out beside them before (P135).
+    fn spread(&mut self, cx: &StepContext<'_>, failure: &Failure) -> Duration {
+        let Failure { keys, consumer, blame, timed_out_since } = failure;
+        let is_repeated = || keys.iter().any(|key| status(cx, key).abandoned > 0);
+        let counts = blame.is_some() && !consumer.is_excused() && !is(Mutant::RedeliversTogether);
+        let Some(since) = timed_out_since.filter(|_| counts && is_repeated()) else { return Duration::ZERO };
+        let timeouts = &mut self.failures.timeouts;
+        let beside = timeouts.remove(&consumer.origin).filter(|(at, _)| *at > since);
+        let steps = beside.map_or(0, |(_, steps)| (steps + 1) % SPREAD_STEPS);
+        if timeouts.len() >= SPREAD_ORIGINS_MAX {
+            timeouts.clear();
+        }
+        timeouts.insert(consumer.origin, (cx.now, steps));
+        (cx.now.since(since) * 2).min(SPREAD_STEP_MAX) * steps
+    }
+
+    /// Records that a consumer has committed the receive of this message.
+    pub(super) fn note_consumed(&mut self, key: &MessageKey, origin: Origin) {
+        self.returned.note_commit(key.queue, origin);
+        if self.returned.forget(key).is_some_and(History::is_suspect) {
+            // The outage was real, and is over.
+            self.end_passing(key.queue);
+        }
+    }
+}
+
+fn is_stalled(history: History, now: Timestamp) -> bool {
+    history.is_suspect() && history.blocks_since.is_some_and(|since| now.since(since) >= STALLED_AFTER)
+}
+
+/// An error of the store is fatal when the message is next read, by apply or by a receive.
+fn status(cx: &StepContext<'_>, key: &MessageKey) -> Status {
+    cx.state.status(cx.store, key).unwrap_or_default()
+}

@@ -1,0 +1,116 @@
+//! What the leader remembers of messages that have returned to their queues (P130), and of their consumers' commits
+//! (P133).
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use handfast_protocol::{MessageId, Timestamp, UserId};
+
+use super::Received;
+use super::limits::{OUTAGES_IN_PLACE, RETURNED_MAX};
+use crate::{MessageKey, QueueId};
+
+/// The user and the host of a consumer.
+pub(super) type Origin = (UserId, Option<IpAddr>);
+
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct History {
+    pub deliveries: u32,
+    /// The returns that were put down to an outage.
+    pub outages: u32,
+    /// Since when other messages have had to wait for it, in an outage that the server does not see (P134).
+    pub blocks_since: Option<Timestamp>,
+    /// The number of its last return.
+    pub number: u64,
+}
+
+impl History {
+    /// Whether the message has failed in so many outages that it may be their cause.
+    pub fn is_suspect(self) -> bool {
+        self.outages >= OUTAGES_IN_PLACE
+    }
+}
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Returned {
+    by_key: BTreeMap<MessageKey, History>,
+    /// The messages that wait in `+later` (Q11), and come back with another key.
+    set_aside: BTreeMap<MessageId, History>,
+    /// For the consumers that have reported an outage, the number of returns at their last commit in that queue.
+    commits: BTreeMap<(QueueId, Origin), u64>,
+    /// The number of returns so far, which orders returns and commits.
+    count: u64,
+    /// A message that had arrived by this time may have had returns that are not recorded here.
+    pub incomplete_until: Option<Timestamp>,
+}
+
+impl Returned {
+    pub fn of(&self, key: &MessageKey) -> History {
+        self.by_key.get(key).copied().unwrap_or_default()
+    }
+
+    pub fn len(&self) -> usize {
+        self.by_key.len() + self.set_aside.len() + self.commits.len()
+    }
+
+    /// Records one more return of a message.
+    pub fn record(&mut self, key: MessageKey, history: History) {
+        self.count += 1;
+        let deliveries = history.deliveries.saturating_add(1);
+        self.by_key.insert(key, History { deliveries, number: self.count, ..history });
+    }
+
+    /// Forgets all but the latest returns if the limit is reached, and returns whether it has. Messages that were purged
+    /// or have expired leave in no other way.
+    pub fn make_room(&mut self, now: Timestamp) -> bool {
+        let is_full = self.len() >= RETURNED_MAX;
+        if is_full {
+            let oldest = self.count.saturating_sub(RETURNED_MAX as u64 / 2);
+            self.by_key.retain(|_, history| history.number > oldest);
+            self.set_aside.retain(|_, history| history.number > oldest);
+            self.commits.clear();
+            self.incomplete_until = Some(now);
+        }
+        is_full
+    }
+
+    pub fn forget(&mut self, key: &MessageKey) -> Option<History> {
+        self.by_key.remove(key)
+    }
+
+    pub fn set_aside(&mut self, key: &MessageKey, id: MessageId) {
+        self.set_aside.extend(self.by_key.remove(key).map(|history| (id, history)));
+    }
+
+    /// Gives a message that was set aside its history again.
+    pub fn take_back(&mut self, key: MessageKey, id: MessageId) {
+        if let Some(history) = self.set_aside.remove(&id) {
+            self.by_key.insert(key, history);
+        }
+    }
+
+    /// Adds to a message what its reader is told about earlier deliveries.
+    pub fn mark(&self, mut received: Received) -> Received {
+        let history = self.by_key.get(&received.key).or_else(|| self.set_aside.get(&received.message.id));
+        received.deliveries = history.map_or(0, |history| history.deliveries);
+        received.maybe_redelivered = Some(received.message.arrived_at) <= self.incomplete_until;
+        received
+    }
+
+    /// Starts to record the consumer's commits in this queue.
+    pub fn watch(&mut self, queue: QueueId, origin: Origin) {
+        self.commits.entry((queue, origin)).or_default();
+    }
+
+    pub fn note_commit(&mut self, queue: QueueId, origin: Origin) {
+        if let Some(last) = self.commits.get_mut(&(queue, origin)) {
+            *last = self.count;
+        }
+    }
+
+    /// Whether the consumer has committed another message of the queue since the last return of this one.
+    pub fn has_committed_since(&self, key: &MessageKey, origin: Origin) -> bool {
+        let (history, commit) = (self.by_key.get(key), self.commits.get(&(key.queue, origin)));
+        history.zip(commit).is_some_and(|(history, commit)| *commit >= history.number)
+    }
+}

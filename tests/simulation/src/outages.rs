@@ -1,0 +1,284 @@
+//! Simulates the failure policy (P130 to P135, Q31): consumers meet outages, bad messages and timeouts for hours, in each
+//! kind of order. No good message becomes a dead letter (A9), order holds where it is promised (A8), and no message
+//! blocks others silently (A60).
+
+use std::time::Duration;
+
+use handfast_coordinator::{self as coordinator, CallFailed, Report, Resource, ResourceRequest, ResourceResponse};
+use handfast_protocol::{ConnectionId, GlobalId, QueueName, ResourceKind, ResourceName, Settings, Timestamp};
+use handfast_queue::leader::{self, NewBody, NewMessage};
+use handfast_queue::{Blame, SettingsInForce};
+use handfast_state_machine::{Action, Event, Request, Response};
+use uuid::Uuid;
+
+use crate::delivery::Violation;
+use crate::features::message;
+use crate::member::Member;
+
+const CONSUMER: ConnectionId = ConnectionId(2);
+const HEALTH_CHECK_EVERY: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(2);
+const MESSAGES: u8 = 12;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Order {
+    Any,
+    Exclusive,
+    /// The consumer receives with `in_order`.
+    Receives,
+    /// Even and odd messages have a key each.
+    Keys,
+}
+
+pub const ORDERS: [Order; 4] = [Order::Any, Order::Exclusive, Order::Receives, Order::Keys];
+
+/// A server with the queue `orders` and the database `shop`. The body of a message is its number.
+struct World {
+    server: Member,
+    now: Timestamp,
+    order: Order,
+    is_down: bool,
+    checked_at: Timestamp,
+    sent: u8,
+    committed: Vec<u8>,
+}
+
+fn orders() -> QueueName {
+    QueueName::new("orders").expect("it is a name")
+}
+
+fn shop() -> Resource {
+    Resource {
+        name: ResourceName::new("shop").expect("it is a name"),
+        kind: ResourceKind::PostgresMarker,
+        address: "shop".to_owned(),
+        id: Uuid::from_u128(9),
+        schema: String::new(),
+        foreign_keys: false,
+        passwords_bound: true,
+    }
+}
+
+fn require(holds: bool, property: &'static str, fact: impl FnOnce() -> String) -> Result<(), Violation> {
+    if holds { Ok(()) } else { Err(Violation { property, fact: fact() }) }
+}
+
+fn outage() -> Blame {
+    Blame::Outage { error: "connection refused".to_owned() }
+}
+
+impl World {
+    fn new(order: Order, settings: &[(&str, &str)], messages: u8) -> World {
+        let now = Timestamp(1_000);
+        let server = Member::new(1, now);
+        let mut world =
+            World { server, now, order, is_down: false, checked_at: now, sent: messages, committed: Vec::new() };
+        let keyed = Some(("order", "key")).filter(|_| order == Order::Keys);
+        let changes = settings.iter().chain(&keyed).try_fold(Settings::new(), |all, (name, text)| all.set(name, text));
+        let settings =
+            changes.and_then(|changes| SettingsInForce::default().changed(&changes)).expect("they are valid");
+        world.call(Request::Queue(leader::Request::CreateQueue { name: orders(), settings: settings.into() }));
+        world.call(Request::Coordinator(coordinator::Request::AddResource { resource: shop() }));
+        for number in 0..messages {
+            let (body, order_key) = (NewBody::Inline(vec![number].into()), keyed.map(|_| (number % 2).to_string()));
+            let messages = vec![NewMessage { body, order_key, ..message(orders()) }];
+            world.call(Request::Queue(leader::Request::Send { xid: None, producer: None, messages }));
+        }
+        world
+    }
+
+    fn failure(&self) -> Option<CallFailed> {
+        self.is_down.then(|| CallFailed::Unreachable { resource: shop().name, cause: "refused".to_owned() })
+    }
+
+    /// Commits the log and answers the calls, except those about old marker rows, on which nothing here depends.
+    fn settle(&mut self) {
+        while self.server.commit(self.now) || !self.server.for_resources.is_empty() {
+            for action in std::mem::take(&mut self.server.for_resources) {
+                let (call, response) = match action {
+                    Action::Call { call, request: ResourceRequest::Attach { .. }, .. } => {
+                        (call, ResourceResponse::Attached { slots: None })
+                    }
+                    Action::Call { call, request: ResourceRequest::Scan { .. }, .. } => {
+                        (call, ResourceResponse::Scanned(Vec::new()))
+                    }
+                    _ => continue,
+                };
+                self.server.step(self.now, Event::Called { call, result: self.failure().map_or(Ok(response), Err) });
+            }
+        }
+    }
+
+    /// Lets time pass. What the timers propose is not committed yet.
+    fn tick(&mut self, time: Duration) {
+        self.now = self.now.after(time);
+        if self.now.since(self.checked_at) >= HEALTH_CHECK_EVERY {
+            self.checked_at = self.now;
+            self.server.step(self.now, Event::Probed { resource: Box::new(shop()), failure: self.failure() });
+        }
+        self.server.step(self.now, Event::Tick);
+    }
+
+    /// Returns `None` for a refusal.
+    fn call(&mut self, request: Request) -> Option<Response> {
+        let request = self.server.send_request(self.now, CONSUMER, request);
+        self.settle();
+        self.server.answer(request).expect("nothing is left to wait for").ok()
+    }
+
+    fn receive(&mut self) -> Option<(GlobalId, u8)> {
+        if self.order == Order::Exclusive {
+            self.call(Request::Queue(leader::Request::OpenExclusive { queue: orders(), wait: Duration::ZERO }));
+        }
+        let in_order = self.order == Order::Receives;
+        match self.call(Request::BeginReceive { timeout: TIMEOUT, queue: orders(), wait: Duration::ZERO, in_order })? {
+            Response::Begun { id, received, .. } => Some((id, received.message.body[0])),
+            _ => None,
+        }
+    }
+
+    /// Works at the database, and commits unless there is a blame. With `is_late`, the failure follows the delegation.
+    fn finish(&mut self, (id, number): (GlobalId, u8), blame: Option<Blame>, is_late: bool) {
+        self.call(Request::Coordinator(coordinator::Request::Enlist { id, resource: shop().name }));
+        let commit = Request::Coordinator(coordinator::Request::Commit { id, votes: Default::default() });
+        let may_commit = (blame.is_none() || is_late)
+            && matches!(self.call(commit), Some(Response::Coordinator(coordinator::Response::Go { .. })));
+        if blame.is_none() && may_commit {
+            self.call(Request::Coordinator(coordinator::Request::Report { id, report: Report::Committed }));
+            self.committed.push(number);
+        } else {
+            self.call(Request::Rollback { id, blame });
+        }
+    }
+
+    /// Runs one consumer for a time, or until the queue is empty. It pauses after each failure.
+    fn consume(&mut self, time: Duration, seed: u64, mut work: impl FnMut(u8) -> Option<Blame>) {
+        let (end, pause) = (self.now.after(time), Duration::from_secs(1 + seed * 7 % 9).max(time / 50));
+        while self.now < end && self.waiting() > 0 {
+            let before = self.committed.len();
+            if let Some(received) = self.receive() {
+                self.finish(received, work(received.1), seed % 2 == 1);
+            }
+            if self.committed.len() == before {
+                self.tick(pause);
+            }
+        }
+    }
+
+    /// The messages that are neither committed nor dead letters.
+    fn waiting(&self) -> usize {
+        usize::from(self.sent) - self.committed.len() - self.server.messages("dead-letter").len()
+    }
+
+    /// Checks the end: exactly the messages `dead` are dead letters, and the others are committed in the promised order.
+    fn judge(&mut self, dead: &[u8]) -> Result<(), Violation> {
+        let (letters, committed) = (self.server.messages("dead-letter"), &self.committed);
+        require(letters.len() <= dead.len(), "A9", || format!("{} dead letters", letters.len()))?;
+        let is_done =
+            self.waiting() == 0 && letters.len() == dead.len() && !dead.iter().any(|it| committed.contains(it));
+        require(is_done, "A60", || format!("{} messages are left after {committed:?}", self.waiting()))?;
+        self.check_order()?;
+        let invariants = self.server.node.check_invariants();
+        require(invariants.is_ok(), "A17", || format!("{invariants:?}"))
+    }
+
+    fn check_order(&self) -> Result<(), Violation> {
+        let keys = if self.order == Order::Keys { 2 } else { 1 };
+        let is_sorted = |key| self.committed.iter().filter(|number| *number % keys == key).is_sorted();
+        require(self.order == Order::Any || (0..keys).all(is_sorted), "A8", || format!("{:?}", self.committed))
+    }
+
+    fn stalls(&mut self) -> Vec<leader::Stall> {
+        match self.call(Request::Queue(leader::Request::ListStalls { queue: None })) {
+            Some(Response::Queue(leader::Response::Stalls(stalls))) => stalls,
+            other => panic!("{other:?}"),
+        }
+    }
+}
+
+/// The database is down for two hours, from just after a health check. One failure of any kind would be the last.
+pub fn seen_outage(order: Order, seed: u64) -> Result<(), Violation> {
+    let mut world =
+        World::new(order, &[("max-attempts", "1"), ("max-abandoned", "1"), ("max-blocked", "1s")], MESSAGES);
+    let error = "no route to host".to_owned();
+    let blames = [outage(), Blame::Unknown { error: error.clone() }, Blame::Message { error }];
+    world.is_down = true;
+    world.consume(Duration::from_hours(2), seed, |_| Some(blames[seed as usize % 3].clone()));
+    world.is_down = false;
+    world.consume(Duration::from_mins(5), seed, |_| None);
+    world.judge(&[])
+}
+
+/// The consumer alone cannot reach the database, for 50 minutes.
+pub fn unseen_outage(order: Order, seed: u64) -> Result<(), Violation> {
+    let mut world = World::new(order, &[("max-abandoned", "1")], MESSAGES);
+    world.consume(Duration::from_mins(50), seed, |_| Some(outage()));
+    world.consume(Duration::from_mins(1), seed, |_| None);
+    world.judge(&[])
+}
+
+/// The first message always looks like an outage. Where it blocks others, `max-blocked` or the operator ends that.
+pub fn bad_message(order: Order, seed: u64) -> Result<(), Violation> {
+    let max_blocked = if seed % 4 < 2 { "off" } else { "5m" };
+    let max_abandoned = if order == Order::Any { "3" } else { "none" };
+    let mut world = World::new(order, &[("max-abandoned", max_abandoned), ("max-blocked", max_blocked)], MESSAGES);
+    let work = |number| (number == 0).then(outage);
+    let bad = world.server.messages("orders")[0].id;
+    world.consume(Duration::from_secs(80), seed, work);
+    if order != Order::Any {
+        world.check_order()?;
+        let stalls = world.stalls();
+        let names_it =
+            |stall: &leader::Stall| stall.report.messages[0].0 == bad && stall.report.error.contains("refused");
+        require(stalls.iter().any(names_it), "A60", || format!("the stalls are {stalls:?}"))?;
+        if max_blocked == "off" {
+            world.call(Request::Queue(leader::Request::RejectStalled { queue: orders(), ids: [bad].into() }));
+        }
+        world.consume(Duration::from_mins(4), seed, work);
+    }
+    world.judge(&[0])
+}
+
+/// The first message times out four times. The consumer asks for the next one before the timeout is in the log.
+pub fn retries_in_order(seed: u64) -> Result<(), Violation> {
+    let mut world = World::new(Order::Receives, &[("retry", ["10s", "2m"][seed as usize % 2])], MESSAGES);
+    let mut timeouts = 0;
+    while world.waiting() > 0 && world.now < Timestamp(1_000_000) {
+        match world.receive() {
+            Some((_, 0)) if timeouts < 4 => timeouts += 1,
+            Some(received) => world.finish(received, None, false),
+            None => {}
+        }
+        world.tick(TIMEOUT);
+    }
+    world.judge(&[])
+}
+
+/// Four workers share a thread, which one message blocks past their timeout. The others take 700 ms.
+pub fn blocked_thread(seed: u64) -> Result<(), Violation> {
+    let mut world = World::new(Order::Any, &[("max-abandoned", "4")], 4);
+    let (heavy, after) = ((seed % 4) as u8, |now: Timestamp, millis| now.after(Duration::from_millis(millis)));
+    let mut workers = [(world.now, None); 4];
+    while world.waiting() > 0 && world.now < Timestamp(100_000) {
+        for (wakes_at, work) in &mut workers {
+            match work.take_if(|_| *wakes_at <= world.now) {
+                _ if *wakes_at > world.now => {}
+                None => {
+                    *work = world.receive();
+                    *wakes_at =
+                        after(world.now, work.map_or(100, |(_, number)| if number == heavy { 200 } else { 700 }));
+                }
+                Some(received) => {
+                    for _ in 0..if received.1 == heavy { 25 } else { 0 } {
+                        world.tick(Duration::from_millis(100));
+                        world.settle();
+                    }
+                    world.finish(received, None, false);
+                    *wakes_at = after(world.now, 500);
+                }
+            }
+        }
+        world.tick(Duration::from_millis(100));
+    }
+    world.judge(&[heavy])
+}

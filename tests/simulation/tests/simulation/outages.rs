@@ -1,0 +1,72 @@
+//! Tests the failure policy (P130 to P135, Q31).
+//!
+//! `cargo test -p handfast-simulation --features mutants --test simulation outages::`
+
+use handfast_simulation::delivery::Violation;
+use handfast_simulation::outages::{
+    ORDERS, Order, bad_message, blocked_thread, retries_in_order, seen_outage, unseen_outage,
+};
+
+/// Enough for each blame, before and after the delegation.
+const SEEDS: u64 = 6;
+
+fn play(run: impl Fn(u64) -> Result<(), Violation>) -> Result<(), Violation> {
+    (0..SEEDS).try_for_each(run)
+}
+
+fn in_each_order(run: fn(Order, u64) -> Result<(), Violation>) {
+    for order in ORDERS {
+        for seed in 0..SEEDS {
+            assert_eq!(run(order, seed), Ok(()), "{order:?}, seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn two_hours_of_a_seen_outage_make_no_dead_letter() {
+    in_each_order(seen_outage);
+}
+
+#[test]
+fn fifty_minutes_of_a_reported_outage_make_no_dead_letter() {
+    in_each_order(unseen_outage);
+}
+
+#[test]
+fn a_bad_message_blocks_no_unordered_queue_and_no_ordered_one_silently() {
+    in_each_order(bad_message);
+}
+
+#[test]
+fn a_receive_in_order_keeps_the_order_over_retries() {
+    assert_eq!(play(retries_in_order), Ok(()));
+}
+
+#[test]
+fn a_message_that_blocks_its_process_takes_no_other_to_the_dead_letters() {
+    assert_eq!(play(blocked_thread), Ok(()));
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn each_mutant_is_detected() {
+    use handfast_mutants::{Mutant, choose};
+    type Run = fn(u64) -> Result<(), Violation>;
+    let expected: [(Mutant, Run, &str); 9] = [
+        (Mutant::CountsInOutages, |seed| seen_outage(Order::Any, seed), "A9"),
+        (Mutant::DeadLettersUnprobed, |seed| seen_outage(Order::Any, seed), "A9"),
+        (Mutant::PassesNoOutage, |seed| bad_message(Order::Any, seed), "A60"),
+        (Mutant::PassesInStrictOrder, |seed| unseen_outage(Order::Exclusive, seed), "A8"),
+        (Mutant::CountsUnseenOutages, |seed| unseen_outage(Order::Any, seed), "A9"),
+        (Mutant::BlocksSilently, |seed| bad_message(Order::Keys, seed), "A60"),
+        (Mutant::RedeliversTogether, blocked_thread, "A9"),
+        (Mutant::PassesReturning, retries_in_order, "A8"),
+        (Mutant::SetsAsideInOrder, retries_in_order, "A8"),
+    ];
+    for (mutant, run, property) in expected {
+        choose(Some(mutant));
+        let seen = play(run);
+        choose(None);
+        assert_eq!(seen.map_err(|violation| violation.property), Err(property), "{mutant:?}");
+    }
+}
