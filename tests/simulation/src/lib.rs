@@ -9,6 +9,7 @@
 //! - [`delivery`]: forwarding between two queue managers. [`routing`]: the same over the routers of a directory.
 //! - [`features`]: express sends, joined transactions, replies, signatures, scheduled messages and topics together.
 //! - [`frameworks`]: transactions with early markers, which a careless framework commits.
+//! - [`outages`]: the failure policy, over hours of outages and bad messages.
 //! - [`throughput`]: simulated crash recoveries per second.
 //! - [`fixture`]: the data directories that upgrade tests keep.
 //! - [`reduce`]: shrinks a failing plan.
@@ -33,6 +34,7 @@ pub mod limits;
 pub mod lost_commits;
 mod member;
 mod names;
+pub mod outages;
 mod payload;
 pub mod plan;
 pub mod probes;

@@ -134,7 +134,12 @@ impl World {
             self.applications[at].connection = Some(self.connect());
         }
         let request = match self.applications[at].receives {
-            true => Request::BeginReceive { timeout: TIMEOUT, queue: names::orders(), wait: Duration::ZERO },
+            true => Request::BeginReceive {
+                timeout: TIMEOUT,
+                queue: names::orders(),
+                wait: Duration::ZERO,
+                in_order: false,
+            },
             false => Request::Coordinator(coordinator::Request::Begin { timeout: TIMEOUT }),
         };
         self.request(at, Step::Beginning, request);

@@ -117,8 +117,8 @@ const IN_CLUSTERS: [(&str, &str); 6] = [
     ("outcome-unasked", "A25"),
 ];
 
-/// These mutants are covered by `cluster.rs`, `delivery.rs`, `features.rs`, `frameworks.rs`, `routing.rs`,
-/// `catches.rs` and `impostors.rs`.
+/// These mutants are covered by `cluster.rs`, `delivery.rs`, `features.rs`, `frameworks.rs`, `outages.rs`,
+/// `routing.rs`, `catches.rs` and `impostors.rs`.
 const OF_OTHERS: &[&str] = &[
     "prepares-unchecked",
     "believes-rollback",
@@ -159,6 +159,15 @@ const OF_OTHERS: &[&str] = &[
     "ends-for-anybody",
     "gives-outgoing-to-sender",
     "ignores-unknown-causes",
+    "counts-in-outages",
+    "dead-letters-unprobed",
+    "passes-no-outage",
+    "passes-in-strict-order",
+    "counts-unseen-outages",
+    "blocks-silently",
+    "redelivers-together",
+    "passes-returning",
+    "sets-aside-in-order",
     "expires-in-flight",
     "numbers-without-leadership",
     "leaves-uncleared",
