@@ -81,7 +81,7 @@ internal sealed class Ending(
                 throw NotCommitted(outcome, null);
             }
         }
-        catch (RolledBackException) when (!HasCommitted)
+        catch (RolledBackException) when (!HasEarlyMarker)
         {
             // A coordinator that restarted before it prepared these branches does not know them.
             await RollBackRemotesAsync(Verdict.None).ConfigureAwait(false);
@@ -351,6 +351,22 @@ internal sealed class Ending(
         }
     }
 
+    /// <summary>Hands the branches to the coordinator, so that their messages wait for its check.</summary>
+    private async Task LeaveRemotesAsync()
+    {
+        foreach (var remote in remotes.Where(each => each.IsActive))
+        {
+            try
+            {
+                await remote.EndAsync().ConfigureAwait(false);
+            }
+            catch (RequestException)
+            {
+                // That queue manager has rolled its branch back, or does so when the session closes.
+            }
+        }
+    }
+
     private async Task RejectIfGivenAwayAsync(bool sparesEarlyMarker = false)
     {
         if (databases.Find(each => each.IsGivenAway && !(sparesEarlyMarker && each.HasEarlyMarker)) is { Name: var name })
@@ -380,7 +396,7 @@ internal sealed class Ending(
         outcome = new(OutcomeState.RolledBack, verdict.Reason);
         if (request is null)
         {
-            await RollBackRemotesAsync(verdict).ConfigureAwait(false);
+            await (HasEarlyMarker ? LeaveRemotesAsync() : RollBackRemotesAsync(verdict)).ConfigureAwait(false);
         }
         else
         {
@@ -400,13 +416,18 @@ internal sealed class Ending(
             return;
         }
         var isAnswered = answer?.Is(Wire.Reply.Outcome) == true;
-        if (isAnswered || request is not null || enclosure is not null)
+        if (isAnswered || request is not null || enclosure is not null || remotes.Count > 0)
         {
             var told = await SettledAsync(isAnswered ? Outcome.Of(answer!) : Outcome.Undecided, until)
                 .ConfigureAwait(false);
             // Without a commit request, the rollback is certain, and only the fate of the rows is not.
             outcome = request is not null || told.State == OutcomeState.RolledBack ? told : outcome;
             mayStoreRows = told.IsDatabaseOpen || told.State != OutcomeState.RolledBack;
+            if (!isAnswered && !mayStoreRows && !told.HasStoredRows)
+            {
+                // A coordinator that has restarted does not know these branches.
+                await RollBackRemotesAsync(verdict).ConfigureAwait(false);
+            }
         }
         if (outcome.HasStoredRows || outcome.State is not (OutcomeState.Committed or OutcomeState.RolledBack))
         {

@@ -11,6 +11,8 @@ internal sealed class RemoteBranch(string name, Session session, Proto xid)
 
     public string Name => name;
 
+    public bool IsActive => isActive;
+
     public Target Target => new(session, new Proto().Message(Wire.Transaction.Xid, xid));
 
     /// <summary>Checks that the address leads to the registered queue manager (P3), and starts the branch.</summary>
