@@ -369,7 +369,8 @@ internal sealed class Ending(
 
     private async Task RejectIfGivenAwayAsync(bool sparesEarlyMarker = false)
     {
-        if (databases.Find(each => each.IsGivenAway && !(sparesEarlyMarker && each.HasEarlyMarker)) is { Name: var name })
+        if (databases.Find(each => each.IsGivenAway && !(sparesEarlyMarker && each.HasEarlyMarker))
+            is { Name: var name })
         {
             await RollBackDatabasesAsync().ConfigureAwait(false);
             await RejectAsync($"closed its connection to {name}, and may have committed").ConfigureAwait(false);
