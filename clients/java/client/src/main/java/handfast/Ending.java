@@ -374,8 +374,7 @@ final class Ending {
             // Without a commit request, the transaction cannot have been prepared.
             outcome = request == null ? outcome : settled(told, Clock.now() + Session.PATIENCE);
             checkRolledBack();
-        } else if (answer != null && answer.is(Wire.Reply.OUTCOME)
-                && databases.stream().anyMatch(DatabaseBranch::hasEarlyMarker)) {
+        } else if (answer != null && answer.is(Wire.Reply.OUTCOME) && hasEarlyMarker()) {
             outcome = read(answer).state() == Outcome.State.COMMITTED ? Outcome.COMMITTED : outcome;
             checkRolledBack();
         }
@@ -384,8 +383,10 @@ final class Ending {
     /** Returns the response, or null. If the request is lost, the server rolls back when it detects the disconnect. */
     private Fields requestRollback(Verdict verdict, boolean ahead) {
         outcome = new Outcome(Outcome.State.ROLLED_BACK, verdict.reason());
+        // Messages at other queue managers must not return before the coordinator has checked an early marker (P128).
+        boolean holds = hasEarlyMarker() && verdict.blame() != Blame.REJECT;
         if (request == null) {
-            remotes.forEach(remote -> remote.rollBack(verdict));
+            remotes.forEach(holds ? RemoteBranch::hold : remote -> remote.rollBack(verdict));
         } else {
             // The coordinator refuses a rollback between a commit request and its response (P11).
             session.settle(request);
@@ -396,11 +397,22 @@ final class Ending {
         try {
             Encoder rollback = new Encoder().text(Wire.Rollback.GTRID, id)
                 .message(Wire.Rollback.BLAME, verdict.encode(session)).flag(Wire.Rollback.AHEAD, ahead);
-            return session.ask(Ask.ROLLBACK, rollback, Session.PATIENCE);
+            Fields answer = session.ask(Ask.ROLLBACK, rollback, Session.PATIENCE);
+            if (hasEarlyMarker()) {
+                remotes.forEach(RemoteBranch::leaveToCoordinator);
+            }
+            return answer;
         } catch (RequestException error) {
             session.close();
+            if (request == null && !ahead) {
+                remotes.forEach(remote -> remote.rollBack(verdict));
+            }
             return null;
         }
+    }
+
+    private boolean hasEarlyMarker() {
+        return within || databases.stream().anyMatch(DatabaseBranch::hasEarlyMarker);
     }
 
     /** Releases the connections. If the outcome is unknown, closes them so that the coordinator can find it (P21). */

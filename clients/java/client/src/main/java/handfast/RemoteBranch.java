@@ -61,6 +61,22 @@ final class RemoteBranch {
         active = false;
     }
 
+    /** Keeps the branch's messages locked until the coordinator rolls it back. */
+    void hold() {
+        try {
+            if (active) {
+                end();
+            }
+        } catch (RequestException error) {
+            // The branch has timed out, or has ended with its connection.
+        }
+    }
+
+    /** The coordinator has taken on the rollback. */
+    void leaveToCoordinator() {
+        rolledBack = true;
+    }
+
     void rollBack(Verdict verdict) {
         if (rolledBack) {
             return;

@@ -8,6 +8,6 @@ import java.sql.SQLException;
  */
 @FunctionalInterface
 public interface SqlExecutor {
-    /** Runs one statement, which has no parameters. Its result is ignored. */
+    /** Runs one statement, which has no parameters. It may be a query, whose result is ignored. */
     void execute(String sql) throws SQLException;
 }

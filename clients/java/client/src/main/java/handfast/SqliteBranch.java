@@ -204,7 +204,7 @@ final class SqliteBranch extends DatabaseBranch {
             }
         }
         execute(RECIPE.text("transaction.roll_back"));
-        // The coordinator finds the marker row too, but cannot dead-letter the messages of other queue managers.
+        // The coordinator finds the marker row too, unless it has restarted since the begin.
         gone |= !proved && hasEarlyMarker() && hasMarker();
     }
 

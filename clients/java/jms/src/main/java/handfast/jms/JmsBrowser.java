@@ -74,7 +74,7 @@ final class JmsBrowser implements QueueBrowser {
                 List<Received> found = Errors.checked(() -> connection.client().peek(queue.getQueueName(), next));
                 next = found.isEmpty() ? null : next.after(found.get(found.size() - 1).place());
                 for (Received received : found) {
-                    JmsMessage message = MessageMapping.decode(received, queue, connection);
+                    JmsMessage message = MessageMapping.decode(received, 0, queue, connection);
                     message.delivered(null);
                     if (correlationId == null || correlationId.equals(message.getJMSCorrelationID())) {
                         page.add(message);

@@ -1,5 +1,6 @@
 package handfast.jms;
 
+import handfast.Received;
 import handfast.Stop;
 import jakarta.jms.Destination;
 import jakarta.jms.IllegalStateException;
@@ -20,12 +21,21 @@ final class JmsConsumer implements QueueReceiver, TopicSubscriber {
         T read(Message message) throws JMSException;
     }
 
+    /** The last message that a reader has refused, and how often. By the specification that is no redelivery. */
+    private record Unread(String id, int times) {
+        int timesOf(Received message) {
+            // After a restart the server counts from 0, and marks the message.
+            return id.equals(message.id()) && times <= message.deliveries() ? times : 0;
+        }
+    }
+
     private final JmsSession session;
     private final Destination destination;
     private final String selector;
     private final AtomicBoolean closed = new AtomicBoolean();
     private volatile Source source;
     private volatile MessageListener listener;
+    private volatile Unread unread = new Unread("", 0);
 
     JmsConsumer(JmsSession session, Destination destination, String selector, Source source) {
         this.session = session;
@@ -69,7 +79,9 @@ final class JmsConsumer implements QueueReceiver, TopicSubscriber {
     }
 
     JmsMessage decode(Delivery delivery) {
-        JmsMessage message = MessageMapping.decode(delivery.received(), destination, session.connection());
+        Received received = delivery.received();
+        JmsMessage message =
+            MessageMapping.decode(received, unread.timesOf(received), destination, session.connection());
         message.delivered(session);
         return message;
     }
@@ -100,6 +112,11 @@ final class JmsConsumer implements QueueReceiver, TopicSubscriber {
         try {
             result = reader.read(decode(delivery));
         } catch (JMSException | RuntimeException unreadable) {
+            Received received = delivery.received();
+            // The mark of a message from before a restart would be lost in the subtraction.
+            if (delivery.own() != null && (received.deliveries() > 0 || !received.isRedelivered())) {
+                unread = new Unread(received.id(), unread.timesOf(received) + 1);
+            }
             delivery.release();
             throw unreadable;
         }

@@ -126,8 +126,8 @@ final class MessageMapping {
         return result;
     }
 
-    /** Returns a message that is still writable. */
-    static JmsMessage decode(Received received, Destination from, JmsConnection connection) {
+    /** Returns a message that is still writable. {@code unseen} of its earlier deliveries do not count. */
+    static JmsMessage decode(Received received, int unseen, Destination from, JmsConnection connection) {
         Map<String, String> headers = new LinkedHashMap<>();
         received.headers().forEach((name, value) -> headers.put(name, new String(value, UTF_8)));
         JmsMessage message = BodyMapping.decode(received.body(), headers, connection.trusted());
@@ -149,6 +149,7 @@ final class MessageMapping {
         }
         decodeShortenedFields(received, fields, message);
         decodeProperties(received, headers, message);
+        decodeRedelivery(received, unseen, message);
         return message;
     }
 
@@ -185,10 +186,14 @@ final class MessageMapping {
         if (headers.containsKey(SENDER)) {
             properties.put(USER_ID, headers.get(SENDER));
         }
-        // A restart resets the deliveries, and the specification wants a count above 1 for every redelivery.
-        int earlier = Math.max(received.deliveries(), received.attempts() + received.abandoned());
-        properties.put(DELIVERY_COUNT, received.isRedelivered() ? Math.max(earlier, 1) + 1 : 1);
-        message.setJMSRedelivered(received.isRedelivered());
+    }
+
+    /** A restart resets the deliveries, and the specification wants a count above 1 for every redelivery. */
+    private static void decodeRedelivery(Received received, int unseen, JmsMessage message) {
+        int earlier = Math.max(received.deliveries() - unseen, received.attempts() + received.abandoned());
+        earlier = received.deliveries() == 0 && received.isRedelivered() ? Math.max(earlier, 1) : earlier;
+        message.properties().put(DELIVERY_COUNT, earlier + 1);
+        message.setJMSRedelivered(earlier > 0);
     }
 
     private static Object typed(String text, String typeName) {

@@ -315,11 +315,12 @@ class ListenerTest {
     void aDataSourceOfAnotherManagerReachesNoListenerAndCountsNothing() throws Exception {
         BlockingQueue<Throwable> errors = new LinkedBlockingQueue<>();
         HandfastListenerContainerFactory factory = factory(new DriverManagerDataSource(database.jdbcUrl()));
-        factory.setErrorHandler(errors::add);
         SimpleJmsListenerEndpoint endpoint = new SimpleJmsListenerEndpoint();
         endpoint.setDestination(server.queue("order"));
         endpoint.setMessageListener((MessageListener) message -> DELIVERIES.incrementAndGet());
         DefaultMessageListenerContainer container = factory.createListenerContainer(endpoint);
+        // A message that arrives during the stop would be rolled back, and count as abandoned.
+        container.setErrorHandler(error -> container.stop(() -> errors.add(error)));
         container.afterPropertiesSet();
         container.start();
         assertTrue(errors.take().getMessage().contains("does not manage this DataSource"));
