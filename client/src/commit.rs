@@ -168,7 +168,7 @@ impl Ending {
         let failure = self.failure.clone().filter(|failure| blame != Blame::None || failure.blame == Blame::None);
         let failure = failure.as_ref().filter(|_| self.counts_attempts);
         let blame = self.fair(blame).await;
-        roll_back_branches(std::mem::take(&mut self.branches), reported(&blame, failure)).await;
+        self.roll_back_branches(reported(&blame, failure)).await;
         self.settle_request().await;
         let is_fair = blame == Blame::None || self.elsewhere().await.is_none();
         let blame = if is_fair { blame } else { Blame::None };
@@ -177,9 +177,18 @@ impl Ending {
 
     /// Rolls back after a failure of unknown cause (P103), or for an outage.
     pub async fn abandon(mut self, blame: v1::Blame) -> Result<(), RequestError> {
-        roll_back_branches(std::mem::take(&mut self.branches), blame.clone()).await;
+        self.roll_back_branches(blame.clone()).await;
         self.settle_request().await;
         self.send_rollback(blame).await
+    }
+
+    /// After `within`, the coordinator rolls back the other queue managers, once it knows whether rows are stored (P128).
+    async fn roll_back_branches(&mut self, blame: v1::Blame) {
+        let mut branches = std::mem::take(&mut self.branches);
+        match self.within {
+            Some(_) => roll_back_databases(&mut branches).await,
+            None => roll_back_branches(branches, blame).await,
+        }
     }
 
     /// If the request to commit went out ahead, waits for its answer before the coordinator hears anything else. After a `go`,
@@ -249,7 +258,7 @@ impl Ending {
             failure.blame = Blame::None;
         }
         let blame = self.blame_of(&failure);
-        roll_back_branches(std::mem::take(&mut self.branches), blame).await;
+        self.roll_back_branches(blame).await;
         self.settle_request().await;
         if failure.blame != Blame::None
             && let Some(cause) = self.elsewhere().await

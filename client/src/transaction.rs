@@ -568,7 +568,7 @@ impl Transaction {
 
     /// Makes the client report only the codes of database errors to the server, and in the outcome of the commit. Call it
     /// before decrypted values go to a database, whose error texts may quote them. A text that you pass to
-    /// [`Self::rollback`] or [`Self::abandon`] is reported as it is.
+    /// [`Self::rollback`], [`Self::abandon`] or [`Self::abandon_for`] is reported as it is.
     pub fn hide_database_errors(&mut self) {
         self.hides_errors = true;
     }

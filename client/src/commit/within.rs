@@ -1,13 +1,12 @@
 //! The end of a transaction whose database the application commits. Its requests only ask for the outcome (P127).
 
 use handfast_db::RollbackCause;
-use handfast_protocol::Blame;
 use handfast_wire::v1;
 use handfast_wire::v1::transaction_outcome::Kind;
 use tokio::time::{Instant, timeout_at};
 
 use super::Ending;
-use crate::branch::roll_back_branches;
+use crate::branch::roll_back_databases;
 use crate::error::{RefusalCode, Refused, RequestError};
 use crate::limits::OUTCOME_ASKED_FOR;
 use crate::outcome::{CommitOutcome, KnownOutcome, cause_of, known};
@@ -18,6 +17,7 @@ const NOT_PREPARED: &str = "commit was requested without prepare; call prepare b
 
 impl Ending {
     pub(super) async fn commit_within(mut self, within: &Within) -> CommitOutcome {
+        roll_back_databases(&mut self.branches).await;
         let gtrid = self.id.to_string();
         let failure = self.failure.take();
         let unprepared = || RollbackCause::OtherRole { text: NOT_PREPARED };
@@ -31,7 +31,7 @@ impl Ending {
             }
         };
         let deadline = Instant::now() + OUTCOME_ASKED_FOR;
-        let outcome = match timeout_at(deadline, self.session.send_request(ask)).await {
+        match timeout_at(deadline, self.session.send_request(ask)).await {
             Ok(Ok(Answer::Outcome(outcome))) => match known(&outcome) {
                 KnownOutcome::RolledBack { .. } => {
                     let own = cause.filter(|_| !outcome.rows_stored && !outcome.database_open);
@@ -44,11 +44,7 @@ impl Ending {
                 known => self.in_doubt().conclude(known),
             },
             _ => self.in_doubt().ask_until(deadline).await,
-        };
-        if let CommitOutcome::RolledBack { .. } = outcome {
-            roll_back_branches(self.branches, Blame::None.into()).await;
         }
-        outcome
     }
 }
 
@@ -56,9 +52,9 @@ impl Ending {
 pub(super) fn check_rolled_back(outcome: &v1::TransactionOutcome) -> Result<(), RequestError> {
     let (code, text) = match outcome.kind() {
         Kind::RolledBack if !outcome.rows_stored => return Ok(()),
-        Kind::RolledBack => (RefusalCode::RolledBack, outcome.reason.clone()),
+        Kind::RolledBack => (RefusalCode::DatabaseDisagrees, outcome.reason.clone()),
         Kind::Committed | Kind::Heuristic => {
-            (RefusalCode::TransactionNotActive, "the transaction has committed, and cannot be rolled back".to_owned())
+            (RefusalCode::DatabaseDisagrees, "the transaction has committed, and cannot be rolled back".to_owned())
         }
         Kind::Undecided | Kind::Forgotten => {
             (RefusalCode::Unknown, format!("the outcome is not known: {}", outcome.reason))

@@ -1,7 +1,9 @@
 //! Rollbacks with a cause unknown to the client: an application error, a panic or a drop (P103), and
 //! those for an outage.
 
-use handfast_db::code_only;
+use std::error::Error;
+
+use handfast_db::{code_only, with_causes};
 use handfast_protocol::Blame;
 use handfast_wire::v1;
 
@@ -29,6 +31,21 @@ impl Transaction {
             return self.rollback_for_outage(error).await;
         }
         self.end_with(v1::Blame::unknown(error.to_owned())).await
+    }
+
+    /// Like [`Self::abandon`], with the error itself. If it or one of its sources is an error of a driver that this client
+    /// has, that decides the blame: a value that the database has refused counts as a failed attempt, and an outage or a
+    /// conflict does not count. Use it after [`Self::within`], where the client does not see your statements.
+    pub fn abandon_for(self, error: &(dyn Error + 'static)) -> impl Future<Output = Result<(), RequestError>> + use<> {
+        let mut causes = std::iter::successors(Some(error), |error| (*error).source());
+        let (blame, text) = (causes.find_map(blame_of_driver), with_causes(error));
+        async move {
+            match blame {
+                None => self.abandon(&text).await,
+                Some(Blame::None) => self.rollback_for_outage(&text).await,
+                Some(blame) => self.rollback(blame).await.map(drop),
+            }
+        }
     }
 
     /// Rolls back because something that the work needs seems unavailable, or after a conflict with other work.
@@ -77,6 +94,23 @@ impl Transaction {
     }
 }
 
+#[cfg_attr(not(any(feature = "mysql", feature = "postgres", feature = "sqlite")), expect(unused_variables))]
+fn blame_of_driver(error: &(dyn Error + 'static)) -> Option<Blame> {
+    #[cfg(feature = "postgres")]
+    if let Some(error) = error.downcast_ref() {
+        return Some(crate::blame_of(error));
+    }
+    #[cfg(feature = "mysql")]
+    if let Some(error) = error.downcast_ref() {
+        return Some(crate::blame_of_mysql(error));
+    }
+    #[cfg(feature = "sqlite")]
+    if let Some(error) = error.downcast_ref() {
+        return Some(crate::blame_of_sqlite(error));
+    }
+    None
+}
+
 impl Drop for Transaction {
     fn drop(&mut self) {
         // Without received messages, a prepared transaction has nothing to tell the server.
@@ -101,7 +135,7 @@ impl Drop for Transaction {
         if let Some(within) = &self.within {
             blame = within.blame(blame);
         }
-        for branch in self.branches.values() {
+        for branch in self.branches.values().filter(|_| self.within.is_none()) {
             if let Branch::Queues(branch) = branch {
                 branch.abandon(blame.clone());
             }

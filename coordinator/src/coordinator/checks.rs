@@ -42,7 +42,9 @@ impl LiveTransaction {
     fn needs_check(&self) -> bool {
         match self.phase {
             Phase::Holding => self.early.as_ref().is_some_and(|early| !early.awaits_cause),
-            Phase::Delegated | Phase::InDoubt => !self.fence.is_rolled_back && !self.fence.is_inconclusive,
+            Phase::Delegated | Phase::InDoubt => {
+                !self.fence.is_rolled_back && !self.fence.is_inconclusive && !self.fence.in_flight
+            }
             _ => false,
         }
     }
@@ -216,6 +218,8 @@ impl Coordinator {
             (MarkerState::Absent, Phase::Holding) if is_past_insert || is(Mutant::ReturnsBeforeInsert) => {
                 self.release(cx, id, Outcome::RolledBack);
             }
+            // A marker of an earlier epoch may be late, and locked although no check sees that. It must hold up no other.
+            (MarkerState::Absent, _) if transaction.early.is_none() => self.fence_alone(cx, id),
             (MarkerState::Stored, _) if is(Mutant::ConcludesUnflushed) => {
                 self.conclude(cx, id, Outcome::Committed, false);
             }

@@ -173,6 +173,11 @@ impl Coordinator {
             transaction.fence.is_inconclusive = false;
             return self.check_now(cx, id);
         }
+        self.fence_alone(cx, id);
+    }
+
+    pub(super) fn fence_alone(&mut self, cx: &mut Context<'_>, id: GlobalId) {
+        let transaction = self.transactions.get_mut(&id).expect("the caller found it");
         transaction.fence.in_flight = true;
         let last = transaction.last.clone().expect("only a transaction with a last resource is delegated");
         self.enqueue(cx, &last, ResourceCall::Fence { id });

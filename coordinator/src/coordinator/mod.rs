@@ -243,7 +243,7 @@ impl Coordinator {
     /// Rolls back a transaction whose id no client received, unless it has already ended.
     pub fn abandon(&mut self, state: &State, store: &dyn Store, now: Timestamp, id: GlobalId, out: &mut Vec<Action>) {
         if self.is_active(id) {
-            self.rollback(&mut Context { state, store, now, out }, id, RollbackReason::Requested);
+            self.discard(&mut Context { state, store, now, out }, id, RollbackReason::Requested, None);
             self.ended.0.rolled_back -= 1;
         }
     }

@@ -8,9 +8,7 @@ use std::time::Duration;
 
 use handfast_coordinator as coordinator;
 use handfast_forwarder::Forwarder;
-use handfast_protocol::{
-    Caller, ConnectionId, Gauge, GlobalId, Outcome, RemoteName, RequestId, RollbackReason, Timestamp, UserId,
-};
+use handfast_protocol::{Caller, ConnectionId, Gauge, GlobalId, Outcome, RemoteName, RequestId, Timestamp, UserId};
 use handfast_queue as queue;
 use handfast_queue::QueueId;
 use handfast_queue::leader::{self, Manager, Resolved, Space};
@@ -328,12 +326,7 @@ impl Leader {
             out.push(Action::Response { request: caller.request, response: Ok(Response::Coordinator(view)) });
             return Ok(());
         }
-        // If the queues have ended the local branch, its messages are back and can no longer be held (P128).
-        if let coordinator::Request::EnlistEarly { id, .. } = req
-            && self.coordinator.is_active(id)
-            && !self.manager.is_active(&crate::state::local_branch(id))
-        {
-            let refused = coordinator::RequestRefused::RolledBack { id, reason: RollbackReason::Conflict };
+        if let Some(refused) = self.refuse_early_marker(context, &req) {
             out.push(Action::Response { request: caller.request, response: Err(refused.into()) });
             return Ok(());
         }

@@ -10,6 +10,9 @@ pub const FEATURE_LEVEL: u16 = 15;
 /// The feature level from which the log's time can be repaired (P109).
 pub const CLOCK_REPAIR_LEVEL: u16 = 14;
 
+/// The first level whose leaders conclude early markers in order (P127). An older one may take over at a lower level.
+pub const WITHIN_LEVEL: u16 = 15;
+
 /// A smaller step of a clock, such as a leap second, is followed at once and raises no alert.
 pub const CLOCK_TOLERANCE: Duration = Duration::from_secs(5);
 

@@ -14,6 +14,7 @@ use super::continuation::Continuation;
 use super::rollbacks::Awaited;
 use crate::command::Command;
 use crate::event::Action;
+use crate::limits::WITHIN_LEVEL;
 use crate::request::Refusal;
 use crate::state::local_branch;
 use crate::step_context::StepContext;
@@ -32,6 +33,23 @@ impl Leader {
             self.abandon(context, id, out)?;
         }
         Ok(started.map_err(Refusal::Queue))
+    }
+
+    /// Refuses an early marker for the reasons that the coordinator cannot see.
+    pub(super) fn refuse_early_marker(
+        &self,
+        context: StepContext<'_>,
+        req: &coordinator::Request,
+    ) -> Option<coordinator::RequestRefused> {
+        let coordinator::Request::EnlistEarly { id, resource, marker, .. } = req else { return None };
+        // If the queues have ended the local branch, its messages are back and can no longer be held (P128).
+        if self.coordinator.is_active(*id) && !self.manager.is_active(&local_branch(*id)) {
+            return Some(coordinator::RequestRefused::RolledBack { id: *id, reason: RollbackReason::Conflict });
+        }
+        (*marker == coordinator::EarlyMarker::Within && context.state.level() < WITHIN_LEVEL).then(|| {
+            let problem = format!("within requires feature level {WITHIN_LEVEL}; upgrade every member of the cluster");
+            coordinator::RequestRefused::NotAttached { name: resource.clone(), problem }
+        })
     }
 
     /// Proposes a coordinator command. A decision or delegation includes the local branch's work in the same command.
@@ -108,7 +126,7 @@ impl Leader {
         self.carry_manager(context, actions, out)
     }
 
-    /// Drops the blame if a resource outage may explain the rollback. A client that rolls back without having seen an
+    /// Blames an outage if one may explain the rollback. A client that rolls back without having seen an
     /// error cannot rule out an outage itself (P103).
     pub(super) fn unless_outage(
         &self,
@@ -119,7 +137,8 @@ impl Leader {
         match blame {
             Some(queue::Blame::Unknown { error }) if error.is_empty() => {
                 let error = "the consumer gave up its transaction without naming a cause".to_owned();
-                (!self.coordinator.has_outage(now, id)).then_some(queue::Blame::Unknown { error })
+                let has_outage = self.coordinator.has_outage(now, id);
+                Some(if has_outage { queue::Blame::Outage { error } } else { queue::Blame::Unknown { error } })
             }
             blame => blame,
         }

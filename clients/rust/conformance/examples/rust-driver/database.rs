@@ -88,14 +88,11 @@ impl Connection {
 
     pub async fn execute(&mut self, sql: &str) -> Answer {
         match self {
-            Connection::Postgres(loan) => {
-                let with_text = |error: tokio_postgres::Error| Failure::database(format!("{error:?}"));
-                loan.get().await?.batch_execute(sql).await.map_err(with_text)?;
-            }
-            Connection::Mysql(loan) => loan.get().await?.query_drop(sql).await.map_err(Failure::database)?,
+            Connection::Postgres(loan) => loan.get().await?.batch_execute(sql).await.map_err(Failure::of_driver)?,
+            Connection::Mysql(loan) => loan.get().await?.query_drop(sql).await.map_err(Failure::of_driver)?,
             Connection::Sqlite(loan) => {
                 let connection = loan.get().await?;
-                tokio::task::block_in_place(|| connection.execute_batch(sql)).map_err(Failure::database)?;
+                tokio::task::block_in_place(|| connection.execute_batch(sql)).map_err(Failure::of_driver)?;
             }
         }
         Ok(json!({}))

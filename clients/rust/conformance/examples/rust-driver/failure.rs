@@ -1,6 +1,8 @@
 //! Maps the client's errors to the error kinds of the driver protocol.
 
+use std::error::Error;
 use std::fmt::Display;
+use std::sync::Arc;
 
 use handfast_client::{
     AcknowledgmentClass, ConnectError, EnlistError, FinishError, MessageId, NotCommitted, ProducerError, ReceiveError,
@@ -11,8 +13,11 @@ use serde_json::Value;
 
 pub type Answer = Result<Value, Failure>;
 
-#[derive(Serialize)]
+#[derive(Clone, Serialize)]
 pub struct Failure {
+    /// The error of a database's driver, which a later command may throw again.
+    #[serde(skip)]
+    pub thrown: Option<Arc<dyn Error + Send + Sync>>,
     error: &'static str,
     pub text: String,
     retryable: bool,
@@ -24,7 +29,16 @@ pub struct Failure {
 
 impl Failure {
     pub fn new(error: &'static str, text: impl Display, retryable: bool) -> Failure {
-        Failure { error, text: text.to_string(), retryable, code: None, transaction: None, message: None, class: None }
+        Failure {
+            thrown: None,
+            error,
+            text: text.to_string(),
+            retryable,
+            code: None,
+            transaction: None,
+            message: None,
+            class: None,
+        }
     }
 
     pub fn driver(text: impl Display) -> Failure {
@@ -37,6 +51,11 @@ impl Failure {
 
     pub fn database(text: impl Display) -> Failure {
         Failure::new("database", text, false)
+    }
+
+    pub fn of_driver(error: impl Error + Send + Sync + 'static) -> Failure {
+        let failure = Failure::database(format!("{error}: {error:?}"));
+        Failure { thrown: Some(Arc::new(error)), ..failure }
     }
 
     pub fn undelivered(text: impl Display, id: MessageId, class: Option<AcknowledgmentClass>) -> Failure {

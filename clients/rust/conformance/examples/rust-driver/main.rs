@@ -39,6 +39,8 @@ struct Driver {
     objects: Mutex<HashMap<String, Object>>,
     /// Cancels each running command, by its id.
     running: Mutex<HashMap<u64, Arc<Notify>>>,
+    /// The errors of drivers, by the id of their command.
+    thrown: Mutex<HashMap<u64, Failure>>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -90,6 +92,7 @@ impl Driver {
             }
             "reset" => {
                 lock(&self.objects).clear();
+                lock(&self.thrown).clear();
                 lock(&protection::RECEIVED).clear();
             }
             _ => return self.call(command).await,
@@ -146,6 +149,10 @@ impl Driver {
                 let connection = self.connection(command)?;
                 connection.lock().await.execute_in(work.lock().await.begun().await?, command).await
             }
+            (Object::Transaction(work), "leave" | "abandon") => {
+                let earlier = lock(&self.thrown).get(&command.command).cloned();
+                work.lock().await.end_with(command, earlier).await
+            }
             (Object::Transaction(work), _) => work.lock().await.call(command).await,
             (Object::Connection(connection), "execute") => connection.lock().await.execute(&command.sql).await,
             _ => Err(command.unsupported()),
@@ -159,6 +166,9 @@ impl Driver {
             () = abort.notified() => Err(Failure::new("cancelled", "the future was dropped", false)),
         };
         lock(&self.running).remove(&command.id);
+        if let Some(failure) = answer.as_ref().err().filter(|failure| failure.thrown.is_some()) {
+            lock(&self.thrown).insert(command.id, failure.clone());
+        }
         let mut line = match answer {
             Ok(result) => json!({ "ok": result }),
             Err(failure) => json!(failure),

@@ -72,8 +72,21 @@ impl Work {
         Ok(json!({}))
     }
 
+    /// Ends the body or the transaction, with the error of an earlier command if the command names one.
+    pub async fn end_with(&mut self, command: &Command, earlier: Option<Failure>) -> Answer {
+        if command.op == "leave" {
+            return self.leave(command, earlier).await;
+        }
+        match (self.end()?, earlier.and_then(|failure| failure.thrown)) {
+            (Some(transaction), Some(error)) => transaction.abandon_for(error.as_ref()).await?,
+            (Some(transaction), None) => transaction.abandon(&command.text).await?,
+            (None, _) => {}
+        }
+        Ok(json!({}))
+    }
+
     /// A Rust program that fails between `within` and `prepare` just does not prepare.
-    async fn leave(&mut self, command: &Command) -> Answer {
+    async fn leave(&mut self, command: &Command, earlier: Option<Failure>) -> Answer {
         let mut executor = self.executor.take().ok_or_else(|| command.unsupported())?;
         let result = match command.text.as_str() {
             "" => self
@@ -82,7 +95,7 @@ impl Work {
                 .prepare(&mut executor, |it, sql| Box::pin(it.execute(sql)))
                 .await
                 .map_err(Failure::from),
-            text => Err(Failure::new("application", text, false)),
+            text => Err(earlier.unwrap_or_else(|| Failure::new("application", text, false))),
         };
         if self.ends_with_body {
             self.transaction = None;
@@ -119,7 +132,6 @@ impl Work {
             "enlist" => return Ok(json!({ "branch": self.begun().await?.enlist(&command.resource).await? })),
             "export" => return Ok(json!({ "token": self.begun().await?.export().await? })),
             "finish" => self.end()?.ok_or_else(has_ended)?.finish().await?,
-            "leave" => return self.leave(command).await,
             "commit" => return self.commit().await,
             "ask_again" => {
                 let in_doubt = self.in_doubt.as_ref().ok_or_else(|| command.unsupported())?;
@@ -150,11 +162,6 @@ impl Work {
                 };
                 if let Some(transaction) = self.end()? {
                     transaction.rollback(blame).await?;
-                }
-            }
-            "abandon" => {
-                if let Some(transaction) = self.end()? {
-                    transaction.abandon(text).await?;
                 }
             }
             _ => return Err(command.unsupported()),
