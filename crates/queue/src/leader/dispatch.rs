@@ -138,7 +138,7 @@ impl Manager {
             if before.is_some_and(|before| before <= key) {
                 return Ok(None);
             }
-            if search.awaited.is_some_and(|awaited| self.delays_before(key, awaited)) {
+            if search.awaited.is_some_and(|awaited| self.delays_before(cx, key, awaited)) {
                 search.is_awaiting = true;
                 return Ok(None);
             }
@@ -155,12 +155,12 @@ impl Manager {
         }
     }
 
-    /// Whether more than `count` messages before `key` are delayed, or still locked after a rollback.
-    fn delays_before(&self, key: MessageKey, count: usize) -> bool {
+    /// Whether more than `count` messages before `key` are delayed, still locked after a rollback, or in doubt.
+    fn delays_before(&self, cx: &StepContext<'_>, key: MessageKey, count: usize) -> bool {
         let is_before = |other: &MessageKey| *other < key;
         let delayed = self.ready.get(key.queue).into_iter().flat_map(Window::delayed).take_while(is_before);
-        let returning = self.locks.returning(key.queue).filter(|_| !is(Mutant::PassesReturning));
-        delayed.chain(returning.take_while(is_before)).nth(count).is_some()
+        let returning = self.returning_before(cx.state, key).filter(|_| !is(Mutant::PassesReturning));
+        delayed.chain(returning).nth(count).is_some()
     }
 
     /// Reads the next candidate message. Returns `None` if it is missing, locked, marked for purging, delayed or
@@ -304,6 +304,7 @@ impl Manager {
         self.locks.lock_since(key, Owner::Branch(id), cx.now);
         let branch = self.branches.get_mut(id).expect("only a live branch receives");
         branch.add_receive(key, connection);
+        branch.consumer.connection = Some(connection);
         branch.charge += RECEIVE_BYTES;
         if queue.has_journal() {
             branch.will_journal(reading.message.size());
@@ -319,6 +320,7 @@ impl Manager {
             self.hold_key(id, key, reading.message.key_hash(queue.order()));
         }
         self.passed.remove(&key);
+        self.failures.in_doubt.remove(&key);
         self.returned.take_back(key, reading.message.id);
         self.returned.mark(received(&queue.name, key, reading))
     }

@@ -1,12 +1,12 @@
 //! The failure policy (P130 to P135): what becomes of the messages of a rollback. A message returns at once, or stays
 //! locked until one record has counted its failure or delayed it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::{Timestamp, UserId, Xid, duration_text};
+use handfast_protocol::{ConnectionId, Timestamp, UserId, Xid, duration_text};
 use handfast_store::{Store, StoreError};
 
 use super::completion::RespondTo;
@@ -36,6 +36,7 @@ pub enum Outage {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Consumer {
     pub origin: Origin,
+    pub connection: Option<ConnectionId>,
     pub in_order: bool,
     /// Whether one of its receives returned several messages.
     pub has_batch: bool,
@@ -46,7 +47,14 @@ pub(super) struct Consumer {
 
 impl Consumer {
     pub fn new(user: UserId) -> Consumer {
-        Consumer { origin: (user, None), in_order: false, has_batch: false, was_refused: false, outage: Outage::Unseen }
+        Consumer {
+            origin: (user, None),
+            connection: None,
+            in_order: false,
+            has_batch: false,
+            was_refused: false,
+            outage: Outage::Unseen,
+        }
     }
 
     fn is_excused(self) -> bool {
@@ -78,6 +86,8 @@ pub(super) struct Failures {
     pub host: Option<IpAddr>,
     /// The consumers of the branches that were prepared in this epoch and hold messages.
     pub prepared: BTreeMap<Xid, Consumer>,
+    /// The messages of prepared branches whose consumer is gone (Q31). Some may have been released since.
+    pub in_doubt: BTreeSet<MessageKey>,
     /// The rollbacks that wait for [`Manager::probed`].
     unprobed: BTreeMap<Xid, Failure>,
     /// The time of each consumer's last repeated timeout, and the steps by which that was delayed (P135).

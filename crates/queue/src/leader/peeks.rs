@@ -203,7 +203,7 @@ impl Manager {
     }
 
     /// Returns the message that a receive in order would get (Q31). If that would wait for a delayed message, returns
-    /// instead when the first delay ends, which is now for a message that is still locked after a rollback.
+    /// instead when the first delay ends, which is now for a message that is still locked.
     fn first_in_order(
         &self,
         cx: &StepContext<'_>,
@@ -214,8 +214,8 @@ impl Manager {
         let awaited = self.waiting.wait_list(queue).filter(|waiter| waiter.in_order).count();
         let (mut from, mut delays) = (after, Vec::new());
         while let Some(found) = self.first_shown(cx, (queue, name), from, held)? {
-            let is_between = |key: &MessageKey| from < Some(*key) && *key < found.key;
-            delays.extend(self.locks.returning(queue).filter(is_between).map(|_| cx.now));
+            let returning = self.returning_before(cx.state, found.key).filter(|key| from < Some(*key));
+            delays.extend(returning.map(|_| cx.now));
             let until = cx.state.status(cx.store, &found.key)?.not_before;
             delays.extend((until > cx.now).then_some(until));
             if delays.len() > awaited {

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use handfast_protocol::{Outcome, RequestId, RollbackReason, UserId, Xid};
+use handfast_protocol::{ConnectionId, Outcome, RequestId, RollbackReason, UserId, Xid};
 
 use super::applied::ANY_DEAD_LETTER;
 use super::completion::RespondTo;
 use super::context::StepContext;
-use super::failures::{Consumer, Failure};
+use super::failures::{Consumer, Failure, Failures};
 use super::locks::Owner;
+use super::purge::full_range;
 use super::window::WindowEntry;
 use super::{Manager, RequestRefused, Response};
 use crate::state::State;
@@ -69,6 +70,32 @@ impl Manager {
         if let Some(consumer) = self.failures.prepared.remove(xid) {
             receives.iter().for_each(|key| self.note_consumed(key, consumer.origin));
         }
+        for key in receives {
+            if self.failures.in_doubt.remove(key) {
+                self.dirty_queues.insert(key.queue);
+            }
+        }
+    }
+
+    /// Makes receives in order wait for the messages that a lost connection has prepared. Without a connection, for those
+    /// of all prepared branches, as a new leader finds them.
+    pub(super) fn note_in_doubt(&mut self, state: &State, lost: Option<ConnectionId>) {
+        let Failures { prepared, in_doubt, .. } = &mut self.failures;
+        let xids: Vec<&Xid> = match lost {
+            Some(_) => prepared.iter().filter(|(_, it)| it.connection == lost).map(|(xid, _)| xid).collect(),
+            None => state.branches().collect(),
+        };
+        if !xids.is_empty() {
+            in_doubt.retain(|key| state.holder(key).is_some());
+            in_doubt.extend(xids.into_iter().filter_map(|xid| state.branch(xid)).flat_map(|branch| &branch.receives));
+        }
+    }
+
+    /// The queue's messages before `key` that are locked, but may return although no consumer works on them.
+    pub(super) fn returning_before(&self, state: &State, key: MessageKey) -> impl Iterator<Item = MessageKey> {
+        let in_doubt = self.failures.in_doubt.range(full_range(key.queue).0..key).copied();
+        let rolled_back = self.locks.returning(key.queue).take_while(move |other| *other < key);
+        rolled_back.chain(in_doubt.filter(|other| state.holder(other).is_some()))
     }
 
     /// Applies the failure policy to the messages that a prepared branch has returned.

@@ -72,6 +72,7 @@ impl Manager {
         if std::mem::replace(&mut self.resumed, true) {
             return;
         }
+        self.note_in_doubt(cx.state, None);
         self.check_all_journals(cx);
         self.dirty_queues.extend(cx.state.topics());
         let going: Vec<(QueueId, RemovalFate)> = cx.state.deleting().collect();

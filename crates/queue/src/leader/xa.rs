@@ -152,8 +152,12 @@ impl Manager {
     ) -> Reply {
         refuse_forced(cx, xid)?;
         if cx.state.is_prepared(xid) {
-            let may_count = |blame: &Blame| matches!(blame, Blame::Unknown { .. } | Blame::Outage { .. });
-            let blame = blame.filter(|blame| may_count(blame) && !is(Mutant::ForgivesPrepared));
+            // Only a Handfast coordinator gives a reason, and knows that rows may be stored (P129).
+            let counts = |blame: &Blame| match blame {
+                Blame::Reject { .. } => reason.is_some(),
+                blame => matches!(blame, Blame::Unknown { .. } | Blame::Outage { .. }),
+            };
+            let blame = blame.filter(|blame| counts(blame) && !is(Mutant::ForgivesPrepared));
             let continuation = PhaseTwo::new(cx.state, caller.request, xid, Outcome::RolledBack);
             let continuation = Continuation::PhaseTwo(PhaseTwo { blame, ..continuation });
             return self.propose_for(cx, xid, Command::RollbackPrepared { xid: xid.clone() }, continuation);

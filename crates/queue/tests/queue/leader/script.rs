@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use handfast_protocol::{
-    Bqual, Caller, ConnectionId, DeliveryOptions, Filter, Gtrid, MessageId, Outcome, Priority, ProducerName,
-    ProducerSequence, Properties, QueueName, RequestId, RollbackReason, Settings, Timestamp, UserId, Xid,
+    AbortCause, Bqual, Caller, ConnectionId, DeliveryOptions, Filter, Gtrid, MessageId, Outcome, Priority,
+    ProducerName, ProducerSequence, Properties, QueueName, RequestId, RollbackReason, Settings, Timestamp, UserId, Xid,
 };
 use handfast_queue::leader::{
     Action, Batch, Deliver, Event, MoveTarget, NewBody, NewMessage, NewReply, Proposal, Request, Resolved, Space,
@@ -359,6 +359,10 @@ fn parse_place_or_group(words: &[&str]) -> Request {
             let outcome = if words[2] == "commit" { Outcome::Committed } else { Outcome::RolledBack };
             let outcome = (words[2] != "forget").then_some(outcome);
             Request::Resolve { xid: xid(words[1]), outcome, force: words.contains(&"force") }
+        }
+        "abort" => {
+            let blame = option("rejected").map(|error| Blame::Reject { error: error.to_owned() });
+            Request::Abort { xid: xid(words[1]), cause: AbortCause { reason: "it said so".to_owned(), blame } }
         }
         "stalls" => Request::ListStalls { queue: None },
         "reject-stalled" => Request::RejectStalled { queue: name(1), ids: [message_id(words[2])].into() },
