@@ -90,6 +90,7 @@ ttrq ms           -
 when full         wait
 audit             none
 public            no
+max blocked ms    -
 ";
     assert!(rest.ends_with(settings), "{rest}");
 }

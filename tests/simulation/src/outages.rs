@@ -1,6 +1,6 @@
 //! Simulates the failure policy (P130 to P135, Q31): consumers meet outages, bad messages and timeouts for hours, in each
 //! kind of order. No good message becomes a dead letter (A9), order holds where it is promised (A8), and no message
-//! blocks others silently (A60).
+//! blocks others silently (A61).
 
 use std::time::Duration;
 
@@ -176,7 +176,7 @@ impl World {
         require(letters.len() <= dead.len(), "A9", || format!("{} dead letters", letters.len()))?;
         let is_done =
             self.waiting() == 0 && letters.len() == dead.len() && !dead.iter().any(|it| committed.contains(it));
-        require(is_done, "A60", || format!("{} messages are left after {committed:?}", self.waiting()))?;
+        require(is_done, "A61", || format!("{} messages are left after {committed:?}", self.waiting()))?;
         self.check_order()?;
         let invariants = self.server.node.check_invariants();
         require(invariants.is_ok(), "A17", || format!("{invariants:?}"))
@@ -230,7 +230,7 @@ pub fn bad_message(order: Order, seed: u64) -> Result<(), Violation> {
         let stalls = world.stalls();
         let names_it =
             |stall: &leader::Stall| stall.report.messages[0].0 == bad && stall.report.error.contains("refused");
-        require(stalls.iter().any(names_it), "A60", || format!("the stalls are {stalls:?}"))?;
+        require(stalls.iter().any(names_it), "A61", || format!("the stalls are {stalls:?}"))?;
         if max_blocked == "off" {
             world.call(Request::Queue(leader::Request::RejectStalled { queue: orders(), ids: [bad].into() }));
         }

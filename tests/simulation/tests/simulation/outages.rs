@@ -55,10 +55,10 @@ fn each_mutant_is_detected() {
     let expected: [(Mutant, Run, &str); 9] = [
         (Mutant::CountsInOutages, |seed| seen_outage(Order::Any, seed), "A9"),
         (Mutant::DeadLettersUnprobed, |seed| seen_outage(Order::Any, seed), "A9"),
-        (Mutant::PassesNoOutage, |seed| bad_message(Order::Any, seed), "A60"),
+        (Mutant::PassesNoOutage, |seed| bad_message(Order::Any, seed), "A61"),
         (Mutant::PassesInStrictOrder, |seed| unseen_outage(Order::Exclusive, seed), "A8"),
         (Mutant::CountsUnseenOutages, |seed| unseen_outage(Order::Any, seed), "A9"),
-        (Mutant::BlocksSilently, |seed| bad_message(Order::Keys, seed), "A60"),
+        (Mutant::BlocksSilently, |seed| bad_message(Order::Keys, seed), "A61"),
         (Mutant::RedeliversTogether, blocked_thread, "A9"),
         (Mutant::PassesReturning, retries_in_order, "A8"),
         (Mutant::SetsAsideInOrder, retries_in_order, "A8"),
