@@ -77,8 +77,8 @@ impl Manager {
         }
     }
 
-    /// Makes receives in order wait for the messages that a lost connection has prepared. Without a connection, for those
-    /// of all prepared branches, as a new leader finds them.
+    /// Makes receives in order wait for the messages that a lost connection has prepared. Without a connection, for
+    /// those of all prepared branches, as a new leader finds them.
     pub(super) fn note_in_doubt(&mut self, state: &State, lost: Option<ConnectionId>) {
         let Failures { prepared, in_doubt, .. } = &mut self.failures;
         let xids: Vec<&Xid> = match lost {
