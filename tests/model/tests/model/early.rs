@@ -15,13 +15,13 @@ fn an_early_marker_keeps_every_property_whatever_the_framework_does() {
             states += explore(Early { variant, restarts, mutant: None }, &name, Early::has_ended);
         }
     }
-    assert_eq!(states, 0, "if the model has changed, update this number");
+    assert_eq!(states, 40_934, "if the model has changed, update this number");
 }
 
 #[test]
 fn p127_successive_transactions_conclude_in_order() {
     let states = explore(Order { mutant: None }, "order", Order::has_ended);
-    assert_eq!(states, 0, "if the model has changed, update this number");
+    assert_eq!(states, 94, "if the model has changed, update this number");
 }
 
 #[test]
