@@ -8,7 +8,7 @@ pub fn action(action: &Action) -> String {
         Action::Propose { proposal: _, command } => format!("propose {}", command_text(command)),
         Action::Response { .. } => unreachable!("answers are shown with their request"),
         Action::Call { call: _, resource, request } => format!("call {}: {}", resource.name, call_text(request)),
-        Action::RollbackLocal { id, reason, blame: Some(CountedBlame::Reject { .. }) } => {
+        Action::RollbackLocal { id, reason, blame: Some(CountedBlame::Reject { .. }), .. } => {
             format!("roll back local {} and reject its messages: {reason}", id_text(*id))
         }
         Action::HoldLocal { id } => format!("hold local {}", id_text(*id)),

@@ -157,9 +157,12 @@ impl World {
 fn is_work(request: &Request) -> bool {
     match request {
         Request::BeginReceive { .. } | Request::BeginReceiveMany { .. } => true,
-        Request::Coordinator(request) => {
-            matches!(request, coordinator::Request::Begin { .. } | coordinator::Request::Enlist { .. })
-        }
+        Request::Coordinator(request) => matches!(
+            request,
+            coordinator::Request::Begin { .. }
+                | coordinator::Request::Enlist { .. }
+                | coordinator::Request::EnlistEarly { .. }
+        ),
         Request::Queue(request) => matches!(
             request,
             leader::Request::Start { .. }
