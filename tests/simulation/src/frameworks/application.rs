@@ -8,11 +8,9 @@ use handfast_coordinator::{self as coordinator, EarlyMarker, KnownOutcome, Repor
 use handfast_protocol::{ConnectionId, CountedBlame, GlobalId, RequestId};
 use handfast_state_machine::{Event, Refusal, Request, Response};
 
-use super::{Attempt, World, message, rows_of, sent_for};
+use super::{Attempt, TIMEOUT, World, message, rows_of, sent_for};
 use crate::database::OrderRow;
 use crate::names;
-
-const TIMEOUT: Duration = Duration::from_secs(3);
 
 pub struct Application {
     marker: EarlyMarker,
@@ -182,6 +180,7 @@ impl World {
                 self.note(&format!("application-{at}"), Fact::EarlyPrepared { transaction: id.to_string() });
                 Step::Closing(id)
             }
+            _ if self.random.coin() => Step::Ending(id, End::Swallow),
             _ => Step::Ending(id, End::Fail(unknown())),
         };
         self.applications[at].enter(step);

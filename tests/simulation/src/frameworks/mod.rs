@@ -30,6 +30,7 @@ const ORDERS: usize = 12;
 const STEPS: u64 = 1_200;
 /// After the last fault, one careful application has this many rounds for the remaining orders.
 const ROUNDS_MAX: u64 = 2_000;
+const TIMEOUT: Duration = Duration::from_secs(3);
 const OPERATOR: ConnectionId = ConnectionId(1);
 
 /// What a run has reached.
@@ -74,7 +75,7 @@ pub fn play(seed: u64) -> Result<Reached, Violation> {
     let (restarts, fault_one_in) = (world.random.coin(), [8, 25, 80][world.draw(3)]);
     for _ in 0..STEPS {
         if world.draw(fault_one_in) == 0 {
-            world.fault(restarts);
+            world.fault(restarts)?;
         } else {
             world.step()?;
         }
@@ -178,7 +179,7 @@ impl World {
         Ok(())
     }
 
-    fn fault(&mut self, restarts: bool) {
+    fn fault(&mut self, restarts: bool) -> Result<(), Violation> {
         let application = self.draw(self.applications.len());
         match self.draw(24) {
             0..=4 => self.commit_database(application),
@@ -186,14 +187,26 @@ impl World {
             7..=10 => self.throw(application),
             11 => self.disconnect(application),
             12 => self.die(application),
-            13..=15 => self.pass(Duration::from_secs(2)),
-            16 => self.pass(Duration::from_secs(61)),
-            17..=18 => self.fail_calls(),
-            19..=20 => self.database.lose_power(),
-            21 if restarts => self.restart(),
-            _ => {}
+            13 => self.pass(Duration::from_secs(2)),
+            14 => self.pass(Duration::from_secs(61)),
+            15..=16 => self.fail_calls(),
+            17..=18 => self.database.lose_power(),
+            19 if restarts => self.restart(),
+            _ => self.pause_applications()?,
         }
         self.collect();
+        Ok(())
+    }
+
+    /// The applications stand still until their transactions have timed out, and the server has checked the markers.
+    fn pause_applications(&mut self) -> Result<(), Violation> {
+        self.pass(TIMEOUT);
+        for _ in 0..8 {
+            self.collect();
+            (0..self.calls.len()).rev().try_for_each(|at| self.execute(at))?;
+            self.respond();
+        }
+        Ok(())
     }
 
     fn pass(&mut self, duration: Duration) {
