@@ -1,5 +1,5 @@
-//! An application, whose client keeps the rules of `within` or `join`. It receives an order or makes up its work, writes
-//! two rows, and sends a shipment.
+//! An application, whose client keeps the rules of `within` or `join`. It receives an order or makes up its work,
+//! writes two rows, and sends a shipment.
 
 use std::time::Duration;
 
@@ -222,8 +222,8 @@ impl World {
         }
     }
 
-    /// The client throws, or the application asks for the outcome too soon. In half of the cases, the server hears of it
-    /// while the database's transaction is open.
+    /// The client throws, or the application asks for the outcome too soon. In half of the cases, the server hears of
+    /// it while the database's transaction is open.
     pub(super) fn throw(&mut self, at: usize) {
         let (id, end) = match self.applications[at].step {
             Step::Enlisting(id)
