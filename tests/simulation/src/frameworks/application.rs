@@ -1,5 +1,5 @@
-//! An application, whose client keeps the rules of `within` or `join`. It receives an order or makes up its work, writes
-//! two rows, and sends a shipment.
+//! An application, whose client keeps the rules of `within` or `join`. It receives an order or makes up its work,
+//! writes two rows, and sends a shipment.
 
 use std::time::Duration;
 
@@ -8,11 +8,9 @@ use handfast_coordinator::{self as coordinator, EarlyMarker, KnownOutcome, Repor
 use handfast_protocol::{ConnectionId, CountedBlame, GlobalId, RequestId};
 use handfast_state_machine::{Event, Refusal, Request, Response};
 
-use super::{Attempt, World, message, rows_of, sent_for};
+use super::{Attempt, TIMEOUT, World, message, rows_of, sent_for};
 use crate::database::OrderRow;
 use crate::names;
-
-const TIMEOUT: Duration = Duration::from_secs(3);
 
 pub struct Application {
     marker: EarlyMarker,
@@ -187,6 +185,7 @@ impl World {
                 self.note(&format!("application-{at}"), Fact::EarlyPrepared { transaction: id.to_string() });
                 Step::Closing(id)
             }
+            _ if self.random.coin() => Step::Ending(id, End::Swallow),
             _ => Step::Ending(id, End::Fail(unknown())),
         };
         self.applications[at].enter(step);
@@ -228,8 +227,8 @@ impl World {
         }
     }
 
-    /// The client throws, or the application asks for the outcome too soon. In half of the cases, the server hears of it
-    /// while the database's transaction is open.
+    /// The client throws, or the application asks for the outcome too soon. In half of the cases, the server hears of
+    /// it while the database's transaction is open.
     pub(super) fn throw(&mut self, at: usize) {
         let (id, end) = match self.applications[at].step {
             Step::Enlisting(id)
