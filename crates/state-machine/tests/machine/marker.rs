@@ -45,12 +45,21 @@ pub fn is_check(request: &ResourceRequest) -> bool {
 
 /// Responds to the check and the fence with which a new epoch reads these outcomes (P127).
 fn recover(world: &mut World, outcomes: &[(GlobalId, Outcome)]) {
-    let (ids, outcomes): (Vec<GlobalId>, Vec<Outcome>) = outcomes.iter().copied().unzip();
-    let found =
-        |outcome: &Outcome| if *outcome == Outcome::Committed { MarkerState::Stored } else { MarkerState::Absent };
+    let found = |(_, outcome): &(_, Outcome)| match outcome {
+        Outcome::Committed => MarkerState::Stored,
+        Outcome::RolledBack => MarkerState::Absent,
+    };
     world.told(is_check, Ok(ResourceResponse::Inspected(outcomes.iter().map(found).collect())));
-    let fence = ResourceRequest::FenceAll { ids };
-    world.told(|request| *request == fence, Ok(ResourceResponse::FencedAll(outcomes)));
+    let (stored, absent): (Vec<_>, Vec<_>) =
+        outcomes.iter().copied().partition(|(_, outcome)| *outcome == Outcome::Committed);
+    if !stored.is_empty() {
+        let (ids, outcomes) = stored.into_iter().unzip();
+        let fence = ResourceRequest::FenceAll { ids };
+        world.told(|request| *request == fence, Ok(ResourceResponse::FencedAll(outcomes)));
+    }
+    for (id, outcome) in absent {
+        world.told(|request| *request == ResourceRequest::Fence { id }, Ok(ResourceResponse::Fenced(outcome)));
+    }
 }
 
 #[test]

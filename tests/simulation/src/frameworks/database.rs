@@ -138,6 +138,11 @@ impl Database {
                 ids.iter().for_each(|&id| self.apply_durably(&Change::Fence { id }));
                 ResourceResponse::FencedAll(ids.iter().map(|id| self.live.markers[id]).collect())
             }
+            ResourceRequest::Fence { id } if self.is_locked(*id) => return None,
+            &ResourceRequest::Fence { id } => {
+                self.apply_durably(&Change::Fence { id });
+                ResourceResponse::Fenced(self.live.markers[&id])
+            }
             ResourceRequest::ClearMarkers { from, through } => {
                 let ids = self.live.markers.range(*from..=*through).map(|(id, _)| *id).collect();
                 self.apply_durably(&Change::Clear { ids });
@@ -148,7 +153,7 @@ impl Database {
                 change.iter().for_each(|change| self.apply_durably(change));
                 response
             }
-            other => unreachable!("every marker is early, and there are no branches: {other:?}"),
+            other => unreachable!("there are no branches: {other:?}"),
         })
     }
 }
