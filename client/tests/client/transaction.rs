@@ -199,7 +199,7 @@ async fn a_call_that_was_cancelled_leaves_rollback_only() {
         Err(SendError::RollbackOnly(RollbackCause::Cancelled { .. }))
     ));
     let (blame, outcome) = tokio::join!(peer.expect_rollback(gtrid(1)), tx.commit());
-    assert_eq!(blame.kind(), v1::blame::Kind::None);
+    assert_eq!(blame.kind(), v1::blame::Kind::Outage);
     assert!(
         matches!(outcome, CommitOutcome::RolledBack { why: RollbackCause::Cancelled { call: "a receive" } }),
         "{outcome:?}"

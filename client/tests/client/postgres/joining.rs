@@ -51,7 +51,7 @@ async fn p3_a_database_of_before_is_not_used_where_the_resource_is_another_now()
     let (blame, end) = tokio::join!(refusing, tx.commit());
     let CommitOutcome::RolledBack { why } = end else { panic!("{end:?}") };
     assert!(why.is_retryable(), "{why:?}");
-    assert_eq!((blame, &world.peer.joined), (v1::Blame::default(), &Some(world.resource.clone())));
+    assert_eq!((blame.kind(), &world.peer.joined), (v1::blame::Kind::Outage, &Some(world.resource.clone())));
     assert_eq!((world.rows().as_str(), world.backends().as_str()), ("1", "idle"));
 
     let before = world.resource.resource_id.clone();
@@ -70,7 +70,7 @@ async fn p22_what_fails_at_a_database_of_before_is_no_messages_fault() {
     let mut world = World::marker().await;
     let now = v1::Resource { address: format!("{}?now", world.resource.address), ..world.resource.clone() };
     for (number, end) in [(1, "commit"), (2, "rollback"), (3, "drop")] {
-        for (told, kind) in [(&world.resource.clone(), Kind::Message), (&now, Kind::None)] {
+        for (told, kind) in [(&world.resource.clone(), Kind::Message), (&now, Kind::Outage)] {
             // From here on the client knows the database.
             drop(world.begin(gtrid(80)).await);
             world.peer.expect_rollback(gtrid(80)).await;
@@ -83,7 +83,8 @@ async fn p22_what_fails_at_a_database_of_before_is_no_messages_fault() {
                 "commit" => tokio::join!(peer.expect_rollback(gtrid(number)), async { drop(tx.commit().await) }).0,
                 "rollback" => {
                     let (heard, told) = tokio::join!(peer.expect_rollback(gtrid(number)), tx.rollback(blame));
-                    assert_eq!(v1::Blame::from(told.unwrap()), heard);
+                    let counted = if kind == Kind::Outage { v1::Blame::default() } else { heard.clone() };
+                    assert_eq!(v1::Blame::from(told.unwrap()), counted);
                     heard
                 }
                 _ => {

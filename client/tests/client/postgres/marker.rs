@@ -234,7 +234,7 @@ async fn p21_a_dropped_transaction_rolls_the_database_back_also_in_the_midst_of_
     drop(slow);
     let (blame, end) = tokio::join!(world.peer.expect_rollback(gtrid(2)), tx.commit());
     assert!(matches!(end, CommitOutcome::RolledBack { why: RollbackCause::Cancelled { .. } }), "{end:?}");
-    assert_eq!(blame.kind(), v1::blame::Kind::None);
+    assert_eq!(blame.kind(), v1::blame::Kind::Outage);
     assert_eq!((world.rows().as_str(), world.markers().as_str()), ("", ""));
 }
 
@@ -266,7 +266,7 @@ async fn p22_a_marker_table_that_is_gone_is_no_messages_fault() {
     other.batch_execute(&format!("alter table {SCHEMA}.handfast_outcome rename to elsewhere")).await.unwrap();
     driver.abort();
     let (blame, end) = tokio::join!(given_back(&mut world.peer, gtrid(1)), tx.commit());
-    assert_eq!(blame, v1::Blame::default());
+    assert_eq!(blame.kind(), v1::blame::Kind::Outage);
     let CommitOutcome::RolledBack { why } = end else { panic!("{end:?}") };
     assert!(matches!(&why, RollbackCause::Database { .. }) && why.is_retryable(), "{why:?}");
     assert_eq!(world.rows(), "");
@@ -340,7 +340,7 @@ async fn a_marker_statement_that_is_gone_is_sent_in_full() {
     let mut world = World::marker().await;
     let tx = world.forgetful_order(gtrid(1)).await;
     let (blame, end) = tokio::join!(given_back(&mut world.peer, gtrid(1)), tx.commit());
-    assert_eq!(blame, v1::Blame::default());
+    assert_eq!(blame.kind(), v1::blame::Kind::Outage);
     assert!(matches!(&end, CommitOutcome::RolledBack { why } if why.is_retryable()), "{end:?}");
 
     let tx = world.forgetful_order(gtrid(2)).await;

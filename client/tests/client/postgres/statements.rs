@@ -16,13 +16,13 @@ async fn p6_p22_a_failed_block_never_commits_and_the_failure_is_blamed() {
         ("insert into orders(id, item) values (1/0, 'a')", v1::blame::Kind::Message, "22012"),
         ("select * from nowhere", v1::blame::Kind::Message, "42P01"),
         ("do $$ begin raise 'no credit' using errcode = 'CR001'; end $$", v1::blame::Kind::Message, "CR001"),
-        ("do $$ begin raise serialization_failure; end $$", v1::blame::Kind::None, ""),
-        ("do $$ begin raise disk_full; end $$", v1::blame::Kind::None, ""),
-        ("do $$ begin raise lock_not_available; end $$", v1::blame::Kind::None, ""),
-        ("do $$ begin raise query_canceled; end $$", v1::blame::Kind::None, ""),
-        ("do $$ begin raise connection_failure; end $$", v1::blame::Kind::None, ""),
+        ("do $$ begin raise serialization_failure; end $$", v1::blame::Kind::Outage, ""),
+        ("do $$ begin raise disk_full; end $$", v1::blame::Kind::Outage, ""),
+        ("do $$ begin raise lock_not_available; end $$", v1::blame::Kind::Outage, ""),
+        ("do $$ begin raise query_canceled; end $$", v1::blame::Kind::Outage, ""),
+        ("do $$ begin raise connection_failure; end $$", v1::blame::Kind::Outage, ""),
         // PostgreSQL refuses to end the transaction from inside a block (P6, P13).
-        ("do $$ begin commit; end $$", v1::blame::Kind::None, ""),
+        ("do $$ begin commit; end $$", v1::blame::Kind::Outage, ""),
     ];
     for (sql, kind, code) in table {
         let mut tx = world.order(gtrid(7)).await;
@@ -40,11 +40,11 @@ async fn p6_p22_a_failed_block_never_commits_and_the_failure_is_blamed() {
             let (blame, end) = tokio::join!(script, tx.commit());
             let CommitOutcome::RolledBack { why } = end else { panic!("{sql}: {end:?}") };
             assert!(matches!(why, RollbackCause::Statement { .. }), "{sql}: {why:?}");
-            assert_eq!(why.is_retryable(), kind == v1::blame::Kind::None, "{sql}");
+            assert_eq!(why.is_retryable(), kind == v1::blame::Kind::Outage, "{sql}");
             blame
         };
         assert_eq!((blame.kind(), blame.error.contains(code)), (kind, true), "{sql}: {blame:?}");
-        assert_eq!(blame.error.is_empty(), kind == v1::blame::Kind::None, "{sql}: {blame:?}");
+        assert!(!blame.error.is_empty(), "{sql}: {blame:?}");
     }
     assert_eq!((world.rows().as_str(), world.markers().as_str()), ("", ""));
 }
@@ -111,7 +111,7 @@ async fn p6_the_marker_row_is_written_in_the_transaction_that_was_begun_alone() 
     ledger.query("select set_config('handfast.transaction', '', true)", &[]).await.unwrap();
     let (blame, end) = tokio::join!(given_back(&mut world.peer, gtrid(1)), tx.commit());
     assert!(matches!(end, CommitOutcome::RolledBack { why: RollbackCause::Database { .. } }), "{end:?}");
-    assert_eq!(blame, v1::Blame::default(), "the row is ours");
+    assert_eq!(blame.kind(), v1::blame::Kind::Outage, "the row is ours");
     assert_eq!((world.rows().as_str(), world.markers().as_str()), ("", ""));
 }
 

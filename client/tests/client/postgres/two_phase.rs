@@ -75,7 +75,7 @@ async fn p9_two_phase_without_slots_rolls_back_and_blames_nobody() {
         }
         other => panic!("{other:?}"),
     }
-    assert_eq!(blame.kind(), v1::blame::Kind::None);
+    assert_eq!(blame.kind(), v1::blame::Kind::Outage);
     assert_eq!(world.rows(), "");
 }
 
@@ -85,7 +85,7 @@ async fn two_phase_a_marker_statement_that_is_gone_is_sent_in_full() {
     let mut world = World::two_phase().await;
     let tx = world.forgetful_order(gtrid(1)).await;
     let (blame, end) = tokio::join!(world.peer.expect_rollback(gtrid(1)), tx.commit());
-    assert_eq!(blame, v1::Blame::default());
+    assert_eq!(blame.kind(), v1::blame::Kind::Outage);
     assert!(matches!(&end, CommitOutcome::RolledBack { why } if why.is_retryable()), "{end:?}");
 
     let tx = world.forgetful_order(gtrid(2)).await;

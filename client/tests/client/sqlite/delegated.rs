@@ -92,7 +92,7 @@ async fn p11_p15_a_file_that_stays_locked_does_not_decide() {
     let (end, blame) = tokio::join!(tx.commit(), world.peer.expect_rollback(gtrid(2)));
     assert!(matches!(end, CommitOutcome::RolledBack { why: RollbackCause::Enlist { .. } }), "{end:?}");
     other.execute_batch("rollback").unwrap();
-    assert_eq!((blame.kind(), world.markers().as_str()), (v1::blame::Kind::None, "01committed"));
+    assert_eq!((blame.kind(), world.markers().as_str()), (v1::blame::Kind::Outage, "01committed"));
 }
 
 /// The coordinator has answered `go` by then. The client tells it that there will be no commit.

@@ -289,7 +289,7 @@ async fn p6_p15_work_on_a_locked_file_is_not_begun_and_may_be_tried_again() {
     // The next transaction need not wait until the failed one has ended.
     let next = world.order(gtrid(2)).await;
     let (blame, end) = tokio::join!(world.peer.expect_rollback(gtrid(1)), tx.commit());
-    assert_eq!(blame.kind(), v1::blame::Kind::None, "{blame:?}");
+    assert_eq!(blame.kind(), v1::blame::Kind::Outage, "{blame:?}");
     assert!(matches!(&end, CommitOutcome::RolledBack { why } if why.is_retryable()), "{end:?}");
     let (end, ()) = tokio::join!(next.commit(), decided(&mut world.peer, gtrid(2)));
     assert!(matches!(end, CommitOutcome::Committed), "{end:?}");
