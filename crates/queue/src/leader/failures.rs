@@ -1,8 +1,8 @@
 //! The failure policy (P130 to P135): what becomes of the messages of a rollback. A message returns at once, or stays
 //! locked until one record has counted its failure or delayed it.
 
+use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 use std::time::Duration;
 
 use handfast_mutants::{Mutant, is};

@@ -1,8 +1,8 @@
 //! What the leader remembers of messages that have returned to their queues (P130), and of their consumers' commits
 //! (P133).
 
+use core::net::IpAddr;
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 
 use handfast_protocol::{MessageId, Timestamp, UserId};
 

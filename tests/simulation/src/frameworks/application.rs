@@ -94,7 +94,7 @@ impl World {
                 None => {}
             },
             Step::Writing(id, written) => self.write(at, id, written),
-            Step::Preparing(id) => self.prepared(at, id, response),
+            Step::Preparing(id) => self.prepared(at, id, response.as_ref()),
             Step::Closing(id) if marker == EarlyMarker::Joined => {
                 let has_committed = self.database.commit(at).contains(&id);
                 self.database.flush();
@@ -173,7 +173,7 @@ impl World {
         }
     }
 
-    fn prepared(&mut self, at: usize, id: GlobalId, response: Option<Result<Response, Refusal>>) {
+    fn prepared(&mut self, at: usize, id: GlobalId, response: Option<&Result<Response, Refusal>>) {
         let attempt = self.attempts.get_mut(&id).expect("it has begun");
         let step = match response {
             Some(Ok(Response::Coordinator(coordinator::Response::Go { .. }))) => {
