@@ -404,6 +404,10 @@ impl State {
         if self.order_of(key.queue).is_keyed() {
             self.reschedule_key(overlay, *key, status)?;
         }
+        // A delay that has counted nothing leaves no trace when it ends (P131).
+        if *status == Status::default() {
+            return self.clear_status(overlay, key);
+        }
         let encoded = Key::Status(*key);
         if overlay.get(encoded.family(), &encoded.encode())?.is_none() {
             self.queues.change(key.queue).statuses += 1;

@@ -294,7 +294,9 @@ impl World {
             self.collect();
             let listed = self.operate(Request::Coordinator(list));
             let is_idle = listed == Response::Coordinator(coordinator::Response::Transactions(Vec::new()));
-            if is_idle && self.server.messages(names::orders().as_str()).is_empty() {
+            // Timeouts that repeat can delay an order by more than a minute (P135, Q11).
+            let has_left = |part| self.server.messages(&format!("{}{part}", names::orders())).is_empty();
+            if is_idle && has_left("") && has_left("+later") {
                 return Ok(());
             }
             for at in (0..self.calls.len()).rev() {
