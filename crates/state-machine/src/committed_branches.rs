@@ -69,7 +69,9 @@ impl State {
     pub(crate) fn has_lost(&self, store: &dyn Store, xid: &Xid) -> Result<bool, StoreError> {
         let has = |key: &[u8]| store.get(Family::State, key).map(|value| value.is_some());
         let is_here = self.queue.is_prepared(xid) || self.queue.forced(xid).is_some();
-        if is_here || self.level() < LEVEL || has(&branch_key(xid))? || is(Mutant::ConfirmsUnknownCommits) {
+        // P73 must hold by itself, because a store below the level has no such records.
+        let is_unchecked = is(Mutant::ConfirmsUnknownCommits) || is(Mutant::AbsenceUnasked);
+        if is_here || self.level() < LEVEL || has(&branch_key(xid))? || is_unchecked {
             return Ok(false);
         }
         // An external manager may repeat a commit of any age. A coordinator sends its commits in order (P19), so after
