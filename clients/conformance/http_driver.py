@@ -62,6 +62,7 @@ class Transaction:
     server: Server
     id: str
     execute: Callable[[str], None] = lambda _: None
+    probe: str = ""
 
     def post(self, path: str, body: bytes | None = None) -> Any:
         return self.server.request("POST", f"/transactions/{self.id}/{path}", body)[0]
@@ -157,11 +158,12 @@ class Commands:
         if command.get("execute") != "nothing":
             tx.execute = lambda sql: run(db, sql)
         try:
-            opening = tx.post(f"enlist?resource={command['resource']}")["sql"]
+            enlisted = tx.post(f"enlist?resource={command['resource']}")
         except ProgramError as error:
             error.is_retryable = error.kind == "rolled-back"
             raise
-        for sql in opening:
+        tx.probe = enlisted["probe"]
+        for sql in enlisted["sql"]:
             tx.execute(sql)
 
     def leave(self, tx: Transaction, command: Json) -> None:
@@ -173,7 +175,7 @@ class Commands:
         except ProgramError as error:
             if error.code == "MARKER_ABSENT" or error.kind == "database":
                 with contextlib.suppress(ProgramError):
-                    tx.execute("SELECT 1")
+                    tx.execute(tx.probe)
                     error.blame = "reject"
                 error.kind = "rolled-back"
             raise

@@ -101,7 +101,7 @@ func (tx *Transaction) inDatabase(ctx context.Context, resource string, db *sql.
 		return err
 	}
 	// A transaction that has merely failed refuses every statement.
-	if _, refusal := t.ExecContext(ctx, "SELECT 1"); refusal != nil {
+	if _, refusal := t.ExecContext(ctx, opening.Probe); refusal != nil {
 		return err
 	}
 	return fmt.Errorf("%w: %w", errEnded, err)
@@ -113,7 +113,10 @@ func (tx *Transaction) post(ctx context.Context, route string, body []byte, resu
 }
 
 // statements is the response to enlist and to prepare.
-type statements struct{ SQL []string }
+type statements struct {
+	SQL   []string
+	Probe string
+}
 
 func (s statements) run(ctx context.Context, t *sql.Tx) error {
 	for _, statement := range s.SQL {
@@ -139,6 +142,8 @@ func blame(failure error) string {
 		case "08", "40", "53", "57": // Connections, conflicts, resources, and a shutdown.
 			return "outage"
 		}
+	case errors.Is(failure, context.DeadlineExceeded): // It is a net.Error too, but the message may be its cause.
+		return "unknown"
 	case errors.Is(failure, driver.ErrBadConn), errors.As(failure, &network),
 		errors.As(failure, &problem) && problem.Status >= http.StatusServiceUnavailable:
 		return "outage"

@@ -42,6 +42,8 @@ pub enum WithinError {
 #[derive(Debug)]
 pub(crate) struct Within {
     resource: ResourceName,
+    /// The statement that shows whether the program's connection works.
+    probe: String,
     /// The response to the prepare: the closing SQL, or the refusal of an absent marker.
     prepared: Option<Result<Vec<String>, Refused>>,
     /// The failure that this client has seen, for a rollback that names none. A rejection always counts.
@@ -116,7 +118,7 @@ impl Transaction {
             Err(error) => return Err(error),
         };
         // If the connection works without the marker, statements may have committed by themselves (P129).
-        let works = execute(database, "SELECT 1").await.is_ok();
+        let works = execute(database, self.probe_sql()).await.is_ok();
         let error_text = error.to_string();
         self.blame_within(if works {
             Blame::Reject { error: error_text }.into()
@@ -145,11 +147,18 @@ impl Transaction {
         }
         let refusal = enlisted.as_ref().err().filter(|error| !error.is_retryable());
         let blame = refusal.map(|error| v1::Blame::unknown(error.to_string()));
-        self.within = Some(Within { resource, prepared: None, blame });
-        Ok(enlisted?)
+        let probe = enlisted.as_ref().map(|enlisted| enlisted.probe.clone()).unwrap_or_default();
+        self.within = Some(Within { resource, probe, prepared: None, blame });
+        Ok(enlisted?.sql)
     }
 
-    async fn enlist_within(&mut self, resource: &ResourceName) -> Result<Vec<String>, RequestError> {
+    /// The statement to run if the marker row is gone. Used by the HTTP API.
+    #[doc(hidden)]
+    pub fn probe_sql(&self) -> &str {
+        self.within.as_ref().map_or("", |within| &within.probe)
+    }
+
+    async fn enlist_within(&mut self, resource: &ResourceName) -> Result<v1::Enlisted, RequestError> {
         let (session, dependent) = (&self.own.session, self.role.number());
         if session.connection().await?.version < WITHIN_SINCE {
             let text = "this server is too old for within; upgrade it".to_owned();
@@ -161,7 +170,7 @@ impl Transaction {
         }
         let marker = v1::enlist::Marker::Within.into();
         let ask = v1::Enlist { gtrid: self.id.to_string(), resource: resource.to_string(), dependent, marker };
-        Ok(expect_response!(session, session.send_request(Ask::Enlist(ask)).await?, Enlisted, "within")?.sql)
+        expect_response!(session, session.send_request(Ask::Enlist(ask)).await?, Enlisted, "within")
     }
 
     /// The server's part of [`Self::prepare`]. A repetition has the same result. Used by the HTTP API.

@@ -14,6 +14,8 @@ pub struct WithinSql {
     pub opening: Vec<String>,
     /// Runs after the prepare.
     pub closing: Vec<String>,
+    /// Runs if the marker row is gone. It has no effect, takes no lock, and fails in a failed transaction (P129).
+    pub probe: &'static str,
 }
 
 /// SQL that inserts the marker row. In another database, or unless `also` holds, the outcome is null and is refused.

@@ -22,7 +22,7 @@ pub struct EnlistQuery {
 }
 
 /// A resource's part of a transaction.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Default, Serialize, ToSchema)]
 pub struct Enlisted {
     /// For a participant: the name to pass in your requests to it.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -30,6 +30,9 @@ pub struct Enlisted {
     /// For a database: the statements to run in your transaction there, in order, before your first write.
     #[serde(skip_serializing_if = "Option::is_none")]
     sql: Option<Vec<String>>,
+    /// For a database: a statement without an effect, to run if the prepare finds your transaction ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    probe: Option<String>,
 }
 
 /// The last step before the database's commit.
@@ -61,29 +64,30 @@ pub async fn enlist(
     let mut in_use = gateway.transactions.take(id, caller.user()).map_err(|reason| not_open(id, reason))?;
     let registered = in_use.client().resource(name.as_str()).await?;
     if registered.is_some_and(|view| ResourceKind::is_database(view.resource.kind)) {
-        return Ok(Json(Enlisted { branch: None, sql: Some(enlist_database(in_use, name).await?) }));
+        return enlist_database(in_use, name).await.map(Json);
     }
     let branch = in_use.transaction().enlist(name.as_str()).await;
     in_use.put_back();
-    branch.map(|branch| Json(Enlisted { branch: Some(branch), sql: None })).map_err(|error| match error {
+    branch.map(|branch| Json(Enlisted { branch: Some(branch), ..Enlisted::default() })).map_err(|error| match error {
         EnlistError::Request(error) => error.into(),
         EnlistError::RollbackOnly(_) => Problem::new(StatusCode::CONFLICT, RefusalCode::RolledBack, error.to_string()),
         error => Problem::malformed(error.to_string()),
     })
 }
 
-async fn enlist_database(mut in_use: InUse<'_>, name: ResourceName) -> Result<Vec<String>, Problem> {
+async fn enlist_database(mut in_use: InUse<'_>, name: ResourceName) -> Result<Enlisted, Problem> {
     let opening = match in_use.opening(&name) {
         Some(sql) => Ok(sql),
         None => in_use.transaction().opening_sql(name.as_str()).await,
     };
+    let probe = in_use.transaction().probe_sql().to_owned();
     match &opening {
         Ok(sql) => in_use.put_back_enlisted(name, sql.clone()),
         // The program repeats its database's transaction, and would repeat its sends with it.
         Err(WithinError::RollbackOnly(_)) => in_use.end().0.rollback(Blame::None).await.map(drop)?,
         Err(_) => in_use.put_back(),
     }
-    Ok(opening?)
+    Ok(Enlisted { branch: None, sql: Some(opening?), probe: Some(probe) })
 }
 
 /// Ends the queue work of a transaction with a database, whose commit then decides. A repetition has the same response.

@@ -196,7 +196,8 @@ impl Peer {
             })
         );
         let xid = gtrid.branch(Bqual::new(resource.name.clone()).unwrap());
-        let enlisted = v1::Enlisted { xid: Some((&xid).into()), resource: Some(resource.clone()), sql: Vec::new() };
+        let enlisted =
+            v1::Enlisted { xid: Some((&xid).into()), resource: Some(resource.clone()), ..Default::default() };
         self.told = Some(resource.clone());
         self.enlists += 1;
         self.answer(id, Answer::Enlisted(enlisted)).await;

@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: 29be53e194e44cca0db928f2b764ff5321c84f4921b4e81dd1cd9ec2487baa4c
+// Digest of its definitions: a24097de37b5574a89ed12aaf20d153f36527264803f7e8b4f38dcf03e69e306
 namespace Handfast;
 
 /// <summary>The fields of the protocol's messages, and the values of its enums.</summary>
@@ -694,6 +694,7 @@ internal static class Wire
         public const MessageField Xid = (MessageField)1;
         public const MessageField Resource = (MessageField)2;
         public const TextField Sql = (TextField)3;
+        public const TextField Probe = (TextField)4;
     }
 
     internal static class Go

@@ -4,9 +4,12 @@ namespace Handfast;
 /// A database transaction that a framework begins and commits, and within which a Handfast transaction runs. The
 /// client only runs the server's statements in it. They insert the marker row first, and the server reads its fate.
 /// </summary>
-internal sealed class Enclosure(string resource)
+internal sealed class Enclosure(string resource, string probe)
 {
     public string Resource => resource;
+
+    /// <summary>The server's statement that shows whether the program's connection works.</summary>
+    public string Probe => probe;
 
     /// <summary>The commit request, which only prepares. From then on, the database decides.</summary>
     public Call? Prepare { get; set; }

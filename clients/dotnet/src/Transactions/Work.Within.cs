@@ -50,7 +50,7 @@ internal sealed partial class Work
 
     /// <summary>Hands the decision to the database's transaction.</summary>
     /// <param name="execute">Runs the closing statements.</param>
-    /// <param name="probe">Runs a query on the program's connection if the marker row is missing.</param>
+    /// <param name="probe">Runs a statement on the program's connection if the marker row is missing.</param>
     public Task PrepareAsync(Func<string, Task> execute, Func<string, Task> probe) => DoomOnErrorAsync(async () =>
     {
         List<string> closing;
@@ -91,7 +91,7 @@ internal sealed partial class Work
         }
         (await EnterAsync(stop).ConfigureAwait(false)).Require(Session.WithinSince, "a framework's transaction");
         var enlisted = await EnlistAtCoordinatorAsync(resource, Wire.EnlistMarker.Within, stop).ConfigureAwait(false);
-        enclosure = new(resource);
+        enclosure = new(resource, enlisted.Answer.Text(Wire.Enlisted.Probe));
         return enlisted;
     }
 
@@ -101,7 +101,7 @@ internal sealed partial class Work
         var ended = $"the transaction at {enclosure!.Resource} has ended before Handfast could prepare";
         try
         {
-            await probe("SELECT 1").ConfigureAwait(false);
+            await probe(enclosure.Probe).ConfigureAwait(false);
         }
         catch (Exception error)
         {

@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: 29be53e194e44cca0db928f2b764ff5321c84f4921b4e81dd1cd9ec2487baa4c
+// Digest of its definitions: a24097de37b5574a89ed12aaf20d153f36527264803f7e8b4f38dcf03e69e306
 
 export interface Hello {
   version: number;
@@ -538,6 +538,7 @@ export interface Enlisted {
   xid?: Xid;
   resource?: Resource;
   sql: string[];
+  probe: string;
 }
 
 export interface Go {
@@ -1240,6 +1241,7 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
     [1, "xid", "Xid", "optional"],
     [2, "resource", "Resource", "optional"],
     [3, "sql", "string", "repeated"],
+    [4, "probe", "string", "plain"],
   ],
   Go: [
     [1, "verifies", "boolean", "plain"],

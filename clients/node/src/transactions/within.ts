@@ -5,7 +5,7 @@ import { EndedByProgram, JoinError, RolledBack, textOf } from "../errors.js";
 import { BlameKind, type Blame } from "../generated/wire.js";
 import { blame, causesOf } from "./blame.js";
 
-/** Runs one SQL statement without parameters in the framework's open transaction. It must accept `SELECT 1` too. */
+/** Runs one SQL statement without parameters in the framework's open transaction. */
 export type Execute = (sql: string) => unknown;
 
 export class Within {
@@ -16,6 +16,8 @@ export class Within {
   /** The blame for a failure of the prepare, which the transaction's end reports. */
   blame: Blame | undefined;
   database: Database | undefined;
+  /** The server's statement that shows whether the connection works. */
+  probe = "";
 
   /** `endsAhead`: the transaction ends with `within`, while the database's transaction is still open. */
   constructor(
@@ -52,7 +54,7 @@ export class Within {
   async #withoutMarker(id: string, failure?: unknown): Promise<RolledBack> {
     const problem = `the transaction at ${this.name} has failed or ended before within could finish`;
     try {
-      await this.#run(["SELECT 1"]);
+      await this.#run([this.probe]);
     } catch (error) {
       const cause = failure ?? error;
       const isOutage = causesOf(cause).some((each) => faultOf(each)?.isOutage);

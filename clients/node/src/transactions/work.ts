@@ -395,7 +395,8 @@ export class Work {
   #enlistWithin(part: Within): Promise<string[]> {
     return this.#turns.run(async () => {
       const { session } = await this.#target(undefined);
-      const { resource, sql } = await this.#enlist(session, part.name, EnlistMarker.WITHIN);
+      const { resource, sql, probe } = await this.#enlist(session, part.name, EnlistMarker.WITHIN);
+      part.probe = probe;
       part.database = databaseOf(resource.kind);
       return sql;
     });

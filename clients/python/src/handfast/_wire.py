@@ -1,5 +1,5 @@
 # Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-# Digest of its definitions: 29be53e194e44cca0db928f2b764ff5321c84f4921b4e81dd1cd9ec2487baa4c
+# Digest of its definitions: a24097de37b5574a89ed12aaf20d153f36527264803f7e8b4f38dcf03e69e306
 """The protocol messages that this client uses."""
 
 from __future__ import annotations
@@ -725,6 +725,7 @@ class Enlisted(Answer):
     xid: Xid | None = protobuf.optional(1, Xid)
     resource: Resource | None = protobuf.optional(2, Resource)
     sql: list[str] = protobuf.repeated(3, str)
+    probe: str = protobuf.plain(4, str)
 
 
 @dataclasses.dataclass

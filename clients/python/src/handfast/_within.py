@@ -77,20 +77,20 @@ class Following(Ending):
         self._follows_marker = False
         raise RolledBack(f"rolled back: {answer.reason}", self._id)
 
-    async def close_database(self, execute: Execute, sql: list[str] | None) -> None:
+    async def close_database(self, execute: Execute, sql: list[str] | None, probe: str) -> None:
         """Runs the closing SQL from `prepare`. It fails if the open transaction is not the one with the marker row."""
         if sql is None:
-            raise await self._marker_is_gone(execute)
+            raise await self._marker_is_gone(execute, probe)
         try:
             await run_sql(self._server.io, execute, sql)
         except Exception as error:
-            raise await self._marker_is_gone(execute, error) from error
+            raise await self._marker_is_gone(execute, probe, error) from error
         self._is_prepared = True
 
-    async def _marker_is_gone(self, execute: Execute, cause: Exception | None = None) -> RolledBack:
+    async def _marker_is_gone(self, execute: Execute, probe: str, cause: Exception | None = None) -> RolledBack:
         """If the connection still works, the statements since the rollback may have committed one by one."""
         try:
-            await run_sql(self._server.io, execute, ["SELECT 1"])
+            await run_sql(self._server.io, execute, [probe])
         except Exception as error:
             is_down = any(map(is_outage, causes(error, self._outer)))
             text = "the database's transaction has failed"

@@ -89,6 +89,7 @@ class Enlisted(NamedTuple):
     resource: wire.Resource
     xid: wire.Xid
     sql: list[str]
+    probe: str
 
 
 class Work:
@@ -140,6 +141,7 @@ class Work:
         # The last resource whose early marker row was inserted before its join.
         self._marked: str | None = None
         self._is_database_open = False
+        self._probe = ""
         # The resource of `within`, the exception of its block, and the ending that its prepare has begun.
         self._within: str | None = None
         self._within_error: Exception | None = None
@@ -412,7 +414,7 @@ class Work:
             except Refused as error:
                 self._refused_join = error
                 raise
-            self._ending_kind, self._is_database_open = Following, True
+            self._ending_kind, self._is_database_open, self._probe = Following, True, enlisted.probe
         try:
             await run_sql(self._server.io, execute, enlisted.sql)
         except Exception as error:
@@ -447,7 +449,7 @@ class Work:
             assert isinstance(ending, Following)
             self._following = ending
             sql = await ending.prepare(self._last_sends)
-        await ending.close_database(execute, sql)
+        await ending.close_database(execute, sql, self._probe)
 
     async def enlist(self, name: str) -> str:
         as_text("the name of the resource", name)
@@ -804,7 +806,8 @@ async def _enlist(session: Session, ask: wire.Enlist, until: float) -> Enlisted:
         enlisted = await session.ask_either(ask, wire.Enlisted, wire.Enlisted, None, lambda: time.monotonic() < until)
     except Withdrawn:
         raise JoinError(f"{ask.resource} takes no more transactions for now", is_retryable=True) from None
-    return Enlisted(enlisted.resource or wire.Resource(ask.resource), enlisted.xid or wire.Xid(), enlisted.sql)
+    resource = enlisted.resource or wire.Resource(ask.resource)
+    return Enlisted(resource, enlisted.xid or wire.Xid(), enlisted.sql, enlisted.probe)
 
 
 def _ended_early(call: str) -> HandfastError:

@@ -15,7 +15,7 @@ pub fn within_sql(resource: &Resource, id: GlobalId) -> WithinSql {
     let tables = Tables::of(resource);
     let insert = insert_marker((&tables.outcome, &tables.resource), resource, &format!("X'{}'", id.to_gtrid()), "");
     let opening = vec!["SAVEPOINT handfast".to_owned(), "RELEASE SAVEPOINT handfast".to_owned(), insert];
-    WithinSql { opening, closing: Vec::new() }
+    WithinSql { opening, closing: Vec::new(), probe: "DO 1" }
 }
 
 pub async fn inspect(

@@ -21,7 +21,8 @@ pub fn within_sql(resource: &Resource, id: GlobalId, number: u32) -> WithinSql {
     let gtrid = format!("pg_catalog.decode('{}', 'hex')", id.to_gtrid());
     let lock = format!(" AND pg_catalog.pg_try_advisory_xact_lock_shared({})", lock_key(id));
     let insert = insert_marker((&tables.outcome, &tables.resource), resource, &gtrid, &lock);
-    WithinSql { opening: vec![guard, insert], closing: vec![format!("CLOSE handfast_{number}")] }
+    let closing = vec![format!("CLOSE handfast_{number}")];
+    WithinSql { opening: vec![guard, insert], closing, probe: "UNLISTEN handfast_probe" }
 }
 
 /// FNV-1a, without the sign bit. A later version must derive the same key for the markers of this one.

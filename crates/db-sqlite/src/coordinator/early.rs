@@ -21,7 +21,8 @@ pub fn within_sql(resource: &Resource, id: GlobalId) -> WithinSql {
          (SELECT 1 FROM {OUTCOME_TABLE} WHERE gtrid = {gtrid} AND outcome = '{COMMITTED}')"
     );
     let opening = insert_marker((OUTCOME_TABLE, RESOURCE_TABLE), resource, &gtrid, "");
-    WithinSql { opening: vec![opening], closing: vec![closing] }
+    // SQLite ignores a pragma that it does not know.
+    WithinSql { opening: vec![opening], closing: vec![closing], probe: "PRAGMA handfast_probe" }
 }
 
 /// Unless it `is_prompt`, it watches the lock for a moment. On a busy database, every absent marker would look open.

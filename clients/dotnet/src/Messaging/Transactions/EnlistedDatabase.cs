@@ -53,12 +53,12 @@ internal sealed class EnlistedDatabase(string resource, DbConnection connection,
         }
     }
 
-    /// <summary>Runs a query in the scope's session, during the prepare.</summary>
-    public async Task ProbeAsync(string query)
+    /// <summary>Runs a statement in the scope's session, during the prepare.</summary>
+    public async Task ProbeAsync(string statement)
     {
         if (new Sql(connection) is { IsOpen: true } own)
         {
-            await own.ExecuteAsync(query).ConfigureAwait(false);
+            await own.ExecuteAsync(statement).ConfigureAwait(false);
         }
         else if (spare is not null)
         {
@@ -66,7 +66,7 @@ internal sealed class EnlistedDatabase(string resource, DbConnection connection,
             try
             {
                 spare.Open();
-                await new Sql(spare).ExecuteAsync(query).ConfigureAwait(false);
+                await new Sql(spare).ExecuteAsync(statement).ConfigureAwait(false);
             }
             finally
             {
@@ -90,9 +90,11 @@ internal sealed class EnlistedDatabase(string resource, DbConnection connection,
         {
             await sql.ExecuteAsync(statement).ConfigureAwait(false);
             // No connection may be free for the closing statements, so PostgreSQL's guard is removed at once.
+            // LISTEN makes it refuse PREPARE TRANSACTION, with which Npgsql would commit two sessions unrecoverably.
             if (Regex.Match(statement, @"^DECLARE (\w+) CURSOR") is { Success: true } guard)
             {
-                await sql.ExecuteAsync($"CLOSE {guard.Groups[1]}").ConfigureAwait(false);
+                var name = guard.Groups[1];
+                await sql.ExecuteAsync($"CLOSE {name}; LISTEN {name}; UNLISTEN {name}").ConfigureAwait(false);
             }
         }
     }

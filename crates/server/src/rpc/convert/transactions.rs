@@ -119,13 +119,17 @@ pub fn encode_response(response: coordinator::Response) -> Wire {
         Response::Enlisted(enlisted) => Wire::Enlisted(v1::Enlisted {
             xid: Some((&enlisted.xid).into()),
             resource: Some((&enlisted.resource).into()),
-            sql: Vec::new(),
+            ..v1::Enlisted::default()
         }),
-        Response::Opening(within) => Wire::Enlisted(v1::Enlisted {
-            xid: Some((&within.id.branch(within.resource.name.bqual())).into()),
-            resource: Some((&within.resource).into()),
-            sql: within_sql(&within).opening,
-        }),
+        Response::Opening(within) => {
+            let sql = within_sql(&within);
+            Wire::Enlisted(v1::Enlisted {
+                xid: Some((&within.id.branch(within.resource.name.bqual())).into()),
+                resource: Some((&within.resource).into()),
+                sql: sql.opening,
+                probe: sql.probe.to_owned(),
+            })
+        }
         Response::Closing(within) => Wire::Go(v1::Go { verifies: false, sql: within_sql(&within).closing }),
         Response::DatabaseOpen { resource, rolled_back } => Wire::Outcome(encode_open(&resource, rolled_back)),
         Response::Exported(token) => Wire::Exported(v1::Exported { token: token.to_string() }),

@@ -120,18 +120,18 @@ final class Ending {
     }
 
     /** Leaves the decision to the framework's transaction. After an exception, the framework must roll back. */
-    void prepare(List<Encoder> sends, SqlExecutor executor) {
+    void prepare(List<Encoder> sends, SqlExecutor executor, String probe) {
         preparing = true;
         try {
             rejectIfEnded();
             finish();
-            List<String> closing = delegate(sends, executor);
+            List<String> closing = delegate(sends, executor, probe);
             try {
                 for (String sql : closing) {
                     executor.execute(sql);
                 }
             } catch (Exception error) {
-                throw markerIsGone(executor, error);
+                throw markerIsGone(executor, probe, error);
             }
             prepared = true;
         } finally {
@@ -140,14 +140,14 @@ final class Ending {
     }
 
     /** Returns the closing SQL. */
-    private List<String> delegate(List<Encoder> sends, SqlExecutor executor) {
+    private List<String> delegate(List<Encoder> sends, SqlExecutor executor, String probe) {
         Fields answer;
         try {
             requestCommit(sends);
             answer = session.answer(request, Session.ANSWERED_WITHIN);
         } catch (RequestException error) {
             throw RefusedException.has(error, Wire.RefusalCode.MARKER_ABSENT)
-                ? markerIsGone(executor, null) : refused(error);
+                ? markerIsGone(executor, probe, null) : refused(error);
         }
         if (answer.is(Wire.Reply.GO)) {
             return answer.texts(Wire.Go.SQL);
@@ -161,9 +161,9 @@ final class Ending {
      * If the connection still runs statements, those of the body may have committed by themselves. {@code closingError}
      * is null if the server has found the marker row absent.
      */
-    private RolledBackException markerIsGone(SqlExecutor executor, Exception closingError) {
+    private RolledBackException markerIsGone(SqlExecutor executor, String probe, Exception closingError) {
         try {
-            executor.execute("SELECT 1");
+            executor.execute(probe);
         } catch (Exception probeError) {
             Exception error = closingError == null ? probeError : closingError;
             Verdict verdict = Verdict.of(error, true, databases, 0, hidesErrors);

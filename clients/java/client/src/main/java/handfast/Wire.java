@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: 29be53e194e44cca0db928f2b764ff5321c84f4921b4e81dd1cd9ec2487baa4c
+// Digest of its definitions: a24097de37b5574a89ed12aaf20d153f36527264803f7e8b4f38dcf03e69e306
 package handfast;
 
 /** The fields of the protocol's messages, and the values of its enums. */
@@ -546,6 +546,7 @@ final class Wire {
         Field.Message XID = new Field.Message(1);
         Field.Message RESOURCE = new Field.Message(2);
         Field.Text SQL = new Field.Text(3);
+        Field.Text PROBE = new Field.Text(4);
     }
 
     interface Go {

@@ -63,6 +63,8 @@ final class Work {
     private HandfastException refusedResource;
     /** Runs SQL in the database's transaction. It is null unless {@code within} has enlisted. */
     private volatile SqlExecutor executor;
+    /** The server's statement that shows whether the connection of {@link #executor} works. */
+    private volatile String probe;
     /** The end, which begins with the prepare of {@code within}. */
     private Ending steps;
     /** The exception of the latest call, here or on a joined connection. It has probably ended the work. */
@@ -259,6 +261,7 @@ final class Work {
             begin(null);
             return mustSucceed("within", () -> {
                 Fields answer = enlistAtCoordinator(resource, Wire.EnlistMarker.WITHIN);
+                probe = answer.text(Wire.Enlisted.PROBE);
                 executor = given;
                 try {
                     for (String sql : answer.texts(Wire.Enlisted.SQL)) {
@@ -290,7 +293,7 @@ final class Work {
         try {
             enter();
             mustSucceed("the prepare", () -> {
-                steps().prepare(lastSends, executor);
+                steps().prepare(lastSends, executor, probe);
                 return null;
             });
         } finally {
