@@ -75,9 +75,7 @@ fn happen(world: &mut World, meanwhile: Meanwhile, client: &Running, postgres: &
             until("SQLite is busy", || problem().is_some_and(|problem| problem.ends_with("did not answer in time")));
         }
         Meanwhile::ClientTimesOut => until("nothing is in doubt", || world.is_quiet()),
-        Meanwhile::TimeRunsOut => sleep(Duration::from_secs(SHORT_SECONDS + 1)),
-        // The order expires after three.
-        Meanwhile::OrderExpires => sleep(Duration::from_secs(4)),
+        Meanwhile::TimeRunsOut | Meanwhile::OrderExpires => sleep(Duration::from_secs(SHORT_SECONDS + 1)),
         Meanwhile::SweepsPass => sleep(SWEEPS),
         Meanwhile::RowsCleared => {
             happen(world, Meanwhile::CoordinatorCrashes, client, postgres);

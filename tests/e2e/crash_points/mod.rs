@@ -54,7 +54,7 @@ fn every_crash_has_the_expected_outcome() {
                     let since = Instant::now();
                     match std::panic::catch_unwind(AssertUnwindSafe(|| try_row(number, row, &shared))) {
                         Ok(found) => println!("{row}: {found:?}, {:.1} s", since.elapsed().as_secs_f64()),
-                        Err(_) => wrong.lock().unwrap().push(row.to_string()),
+                        Err(panic) => wrong.lock().unwrap().push((row.to_string(), panic.downcast::<String>().ok())),
                     }
                 }
             });

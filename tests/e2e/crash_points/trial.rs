@@ -10,9 +10,10 @@ use crate::crash_points::row::{Damage, Meanwhile, Outcome, Process, Row, Scenari
 use crate::crash_points::world::{Found, World};
 use crate::harness::{Running, until};
 
-/// Timeouts for a transaction that is to end in time, and for one that is not.
+/// Timeouts for a transaction that is to end in time, and for one that is not. The latter must reach its crash point
+/// first, also on a busy host, and so must an order that is to expire.
 const LONG_SECONDS: u64 = 30;
-pub const SHORT_SECONDS: u64 = 2;
+pub const SHORT_SECONDS: u64 = 10;
 
 /// Plays one row and returns how its transaction ended. Panics if that is not as the row says.
 pub fn try_row(number: usize, row: &Row, shared: &PostgresServer) -> Outcome {
@@ -30,6 +31,9 @@ pub fn try_row(number: usize, row: &Row, shared: &PostgresServer) -> Outcome {
     }
     until("all is there again", || world.is_quiet());
 
+    if row.meanwhile == Some(Meanwhile::OrderExpires) {
+        world.send_order(&["--ttbr", &format!("{SHORT_SECONDS}s")]);
+    }
     if let Scenario::Inside(_) = row.scenario {
         wait_for_standby(&postgres, true);
     }

@@ -35,7 +35,7 @@ pub struct Found {
 }
 
 impl World {
-    /// Starts the servers, makes the queues and the table, and sends one order.
+    /// Starts the servers, makes the queues and the table, and sends one order, unless that is to expire.
     pub fn start(number: usize, row: &Row, postgres: &PostgresServer) -> World {
         let is_standalone = matches!(row.mode, CommitMode::StandaloneMarker | CommitMode::StandaloneTwoPhase);
         let disk = row.loses_power().then(|| LoopDisk::with_bytes(FileSystem::Ext4, DISK_BYTES).unwrap());
@@ -56,10 +56,15 @@ impl World {
             }
         }
         world.add_database(postgres, row.scenario);
-        let expiry: &[&str] = if row.meanwhile == Some(Meanwhile::OrderExpires) { &["--ttbr", "3s"] } else { &[] };
-        world.north().run(&[&["send", "orders", "one"], expiry].concat()).ok();
+        if row.meanwhile != Some(Meanwhile::OrderExpires) {
+            world.send_order(&[]);
+        }
         until("all are attached", || world.is_attached());
         world
+    }
+
+    pub fn send_order(&self, options: &[&str]) {
+        self.north().run(&[&["send", "orders", "one"], options].concat()).ok();
     }
 
     fn add_database(&self, postgres: &PostgresServer, scenario: Scenario) {
