@@ -184,6 +184,7 @@ impl Coordinator {
         if reason != RollbackReason::Requested {
             self.reasons.remember(id, reason.clone());
         }
+        let is_rejected = transaction.early.is_some() && matches!(blame, Some(CountedBlame::Reject { .. }));
         self.begin_abort(cx, id, &transaction, reason, blame);
         for resolver in &transaction.resolvers {
             self.respond(cx, resolver.request, Ok(Response::Done));
@@ -192,6 +193,8 @@ impl Coordinator {
             match branch.phase {
                 // The client may have prepared the branch or be preparing it, or a service may hold its work.
                 BranchPhase::Enlisted | BranchPhase::Prepared => self.enqueue(cx, name, ResourceCall::Undo { id }),
+                // A queue manager that has refused may hold the messages (P136).
+                BranchPhase::Refused if is_rejected => self.enqueue(cx, name, ResourceCall::Undo { id }),
                 // The pending vote determines whether there is anything to roll back.
                 BranchPhase::Preparing => {}
                 BranchPhase::ReadOnly

@@ -43,9 +43,15 @@ impl State {
         (is_reserved && !is(Mutant::EndsForAnybody)).then_some(xid)
     }
 
-    /// Implements `xa_recover` for one coordinator: returns its prepared and forced branches in xid order (D9). A
-    /// Handfast gtrid starts with the coordinator's id, so these branches are contiguous.
-    pub(crate) fn recover(&self, coordinator: CoordinatorId, after: Option<Xid>, limit: usize) -> Vec<Xid> {
+    /// Implements `xa_recover` for one coordinator: returns its prepared, forced and `held` branches in xid order (D9,
+    /// P136). A Handfast gtrid starts with the coordinator's id, so these branches are contiguous.
+    pub(crate) fn recover(
+        &self,
+        coordinator: CoordinatorId,
+        mut held: Vec<Xid>,
+        after: Option<Xid>,
+        limit: usize,
+    ) -> Vec<Xid> {
         let gtrid = Gtrid::new(Bytes::copy_from_slice(coordinator.0.as_bytes())).expect("16 bytes are below the limit");
         let bqual = Bqual::new(Bytes::new()).expect("no bytes are below the limit");
         let first = Xid { format_id: Xid::FORMAT_HANDFAST, gtrid, bqual };
@@ -54,7 +60,12 @@ impl State {
             xid.format_id == Xid::FORMAT_HANDFAST && xid.gtrid.as_bytes().starts_with(coordinator.0.as_bytes())
         };
         let found = self.queue.recoverable_after(Some(&after)).take_while(of_it);
-        found.filter(|xid| GlobalId::try_from(*xid).is_ok()).take(limit.min(FOREIGN_PAGE_MAX)).cloned().collect()
+        let limit = limit.min(FOREIGN_PAGE_MAX);
+        held.retain(|xid| *xid > after);
+        held.extend(found.filter(|xid| GlobalId::try_from(*xid).is_ok()).take(limit).cloned());
+        held.sort();
+        held.truncate(limit);
+        held
     }
 
     /// Whether the transaction has a prepared or forced branch here.

@@ -8,28 +8,28 @@ use std::time::Duration;
 
 use handfast_coordinator as coordinator;
 use handfast_forwarder::Forwarder;
-use handfast_protocol::{Caller, ConnectionId, Gauge, GlobalId, Outcome, RemoteName, RequestId, Timestamp, UserId};
-use handfast_queue as queue;
+use handfast_protocol::{
+    AbortCause, Caller, ConnectionId, Gauge, GlobalId, Outcome, RequestId, Timestamp, UserId, Xid,
+};
 use handfast_queue::QueueId;
-use handfast_queue::leader::{self, Manager, Resolved, Space};
+use handfast_queue::leader::{self, Manager, Space};
 use handfast_queue::state::Promoted;
 use handfast_store::StoreError;
 use uuid::Uuid;
 
 use crate::attachment::{Approach, Attached};
-use crate::command::{Applied, Command};
+use crate::command::Command;
 use crate::committed_branches;
 use crate::event::{Action, Recovery};
 use crate::foreign::Via;
 use crate::identity::before_first_id;
 use crate::local;
 use crate::readable_bodies::ReadableBodies;
-use crate::remotes::LinkAction;
 use crate::request::{Refusal, Request, Response};
 use crate::sizes::Sizes;
 use crate::step_context::StepContext;
 use audit::Auditor;
-use continuation::{AuditContinuation, Continuation, RemoteContinuation};
+use continuation::Continuation;
 use entries::Entries;
 use machines::Envelopes;
 use outages::Probes;
@@ -38,6 +38,7 @@ use sources::Sources;
 pub(crate) use topics::suspended_subscriptions;
 
 mod admission;
+mod applied;
 mod audit;
 mod authorization;
 mod clock_repair;
@@ -45,6 +46,7 @@ mod combined;
 mod continuation;
 mod directory;
 mod entries;
+mod epoch_end;
 mod express;
 mod fetches;
 mod hops;
@@ -227,7 +229,10 @@ impl Leader {
                 Ok(())
             }
             Request::Recover { coordinator, after, limit } => {
-                let response = Ok(Response::Recovered(context.state.recover(coordinator, after, limit)));
+                let is_its = |xid: &Xid| GlobalId::try_from(xid).is_ok_and(|id| id.coordinator == coordinator);
+                let found =
+                    context.state.recover(coordinator, self.manager.renew_holds(context.now, is_its), after, limit);
+                let response = Ok(Response::Recovered(found));
                 out.push(Action::Response { request: caller.request, response });
                 Ok(())
             }
@@ -297,6 +302,13 @@ impl Leader {
             out.push(Action::Response { request: caller.request, response });
             return Leader::note(context, coordinator::Note::LostBranch { xid: xid.clone() }, out);
         }
+        // A client's rollback leaves a held branch as it is, and its coordinator's ends it (P136).
+        let req = match req {
+            leader::Request::Rollback { xid, .. } if via == Via::ResourceManager && self.manager.keeps_locks(&xid) => {
+                leader::Request::Abort { xid, cause: AbortCause { reason: String::new(), blame: None } }
+            }
+            req => req,
+        };
         self.submit_to_queues(context, caller, req, out)
     }
 
@@ -411,92 +423,6 @@ impl Leader {
         self.distribute(context, out)?;
         self.drive_directory(context, out)?;
         self.drive(context, out)
-    }
-
-    /// Returns the commands of an entry that this leader proposed.
-    pub fn commands(&mut self, number: u64) -> Option<Vec<Command>> {
-        self.entries.commands(number)
-    }
-
-    /// Delivers the results of an entry that this leader proposed.
-    pub fn applied(
-        &mut self,
-        context: StepContext<'_>,
-        number: u64,
-        results: Vec<Applied>,
-        out: &mut Vec<Action>,
-    ) -> Result<(), StoreError> {
-        let continuations = self.entries.applied(number);
-        assert_eq!(results.len(), continuations.len(), "every command of an entry has one result");
-        for (continuation, result) in continuations.into_iter().zip(results) {
-            self.resume(context, continuation, result, out)?;
-        }
-        Ok(())
-    }
-
-    fn resume(
-        &mut self,
-        context: StepContext<'_>,
-        continuation: Continuation,
-        applied: Applied,
-        out: &mut Vec<Action>,
-    ) -> Result<(), StoreError> {
-        match (continuation, applied) {
-            (Continuation::Queue(proposal), Applied::Queue(result)) => {
-                self.step_manager(context, leader::Event::Applied { proposal, result }, out)?;
-                out.extend(self.rollbacks.finished(Awaited::Count(proposal)));
-                Ok(())
-            }
-            (Continuation::Coordinator { proposal, rolled_back }, Applied::Coordinator { result, freed }) => {
-                let has_failed = matches!(result, Ok(coordinator::Done::Decided(Outcome::RolledBack)));
-                let awaited = self.wake(context, &freed, rolled_back.filter(|_| has_failed), out)?;
-                let (event, mut actions) = (coordinator::Event::Applied { proposal, result }, Vec::new());
-                self.coordinator.step(&context.state.coordinator, context.store, context.now, event, &mut actions)?;
-                self.carry_coordinator(context, actions, awaited, out)
-            }
-            (Continuation::Idle { proposal, xid }, Applied::Coordinator { result, .. }) => {
-                let how = if result.is_ok() { Resolved::Committed(Vec::new()) } else { Resolved::RolledBack };
-                self.resolve_local(context, &xid, how, out)?;
-                self.step_coordinator(context, coordinator::Event::Applied { proposal, result }, out)
-            }
-            (Continuation::Together { proposal, xid, hold }, Applied::Together { queue, coordinator: result }) => {
-                let how = match queue {
-                    Ok(queue::Done::Prepared) => Resolved::Prepared,
-                    // Held sends keep their position and stay locked (P10), so no receiver is woken yet.
-                    Ok(queue::Done::Committed(_)) if hold => Resolved::Committed(Vec::new()),
-                    Ok(queue::Done::Committed(places)) => Resolved::Committed(places),
-                    Ok(other) => unreachable!("a branch ends committed or prepared, not {other:?}"),
-                    Err(_) => Resolved::RolledBack,
-                };
-                self.resolve_local(context, &xid, how, out)?;
-                self.step_coordinator(context, coordinator::Event::Applied { proposal, result }, out)
-            }
-            (Continuation::Attach { request }, Applied::Attach(attached)) => {
-                out.push(Action::Response { request, response: Ok(Response::Attached(attached)) });
-                Ok(())
-            }
-            (Continuation::AttachMachine, Applied::Attach(_)) => Ok(()),
-            (Continuation::Access { request }, Applied::Access(result)) => {
-                self.access_applied(context, request, result, out)
-            }
-            (Continuation::Remote(followed), Applied::Queue(result)) => {
-                self.remote_applied(context, followed, result, out);
-                Ok(())
-            }
-            (Continuation::Audit(continuation), Applied::Audit(audited)) => {
-                self.audit_applied(continuation, audited, out);
-                Ok(())
-            }
-            (Continuation::RepairClock { request }, Applied::RepairClock { .. }) => {
-                self.manager.set_date_offset(context.state.calendar.offset());
-                out.push(Action::Response { request, response: Ok(Response::Recorded) });
-                Ok(())
-            }
-            (Continuation::Directory(ticket), Applied::Directory { has_effect }) => {
-                self.directory_applied(context, *ticket, has_effect, out)
-            }
-            (continuation, applied) => unreachable!("{continuation:?} waits for another result than {applied:?}"),
-        }
     }
 
     fn step_manager(
@@ -666,53 +592,5 @@ impl Leader {
     fn seal(&mut self, now: Timestamp, out: &mut Vec<Action>) {
         self.lingering_queues.clear();
         out.push(Action::Propose(self.entries.seal(self.epoch, now)));
-    }
-
-    /// Ends the epoch: closes all links and responds to every open request, usually that its result is unknown.
-    pub fn settle(mut self, out: &mut Vec<Action>) {
-        let leave = |(remote, link): (&RemoteName, u64)| Action::Remote {
-            remote: remote.clone(),
-            link,
-            order: LinkAction::Leave,
-        };
-        out.extend(self.forwarder.links().filter(|(_, link)| !self.sources.is_fetched(*link)).map(leave));
-        out.extend(
-            self.sources.fetches().map(|request| Action::Response { request, response: Err(Refusal::NotLeader) }),
-        );
-        let tests = self.envelopes.tests.values().map(|test| test.request);
-        out.extend(tests.map(|request| Action::Response { request, response: Err(Refusal::NotLeader) }));
-        out.extend(self.rollbacks.into_responses());
-        directory::settle(*self.directory, out);
-        let mut actions = Vec::new();
-        self.manager.settle(&mut actions);
-        let mut responses = Vec::new();
-        self.coordinator.settle(&mut responses);
-        for continuation in self.entries.into_continuations() {
-            // An attach is idempotent, so the client can retry it at the next leader.
-            match continuation {
-                Continuation::Attach { request } => {
-                    out.push(Action::Response { request, response: Err(Refusal::NotLeader) });
-                }
-                Continuation::Access { request: Some(request) }
-                | Continuation::RepairClock { request }
-                | Continuation::Audit(AuditContinuation::Respond(request, _))
-                | Continuation::Remote(RemoteContinuation::Changed { request: Some(request), .. }) => {
-                    out.push(Action::Response { request, response: Err(Refusal::Unknown) });
-                }
-                _ => {}
-            }
-        }
-        for action in actions {
-            if let leader::Action::Response { request, response } = action {
-                let response = response.map(Response::Queue).map_err(Refusal::Queue);
-                out.push(Action::Response { request, response });
-            }
-        }
-        for action in responses {
-            if let coordinator::Action::Response { request, response } = action {
-                let response = response.map(Response::Coordinator).map_err(Refusal::from);
-                out.push(Action::Response { request, response });
-            }
-        }
     }
 }

@@ -14,7 +14,7 @@ use super::limits::{
 use super::reply_marks::ReplyMarks;
 use super::waiting::WaitId;
 use crate::limits::INLINE_BODY_BYTES_MAX;
-use crate::{Body, BodyId, Load, Loads, MessageKey, OutgoingMessage, QueueId, StageId, Work};
+use crate::{Blame, Body, BodyId, Load, Loads, MessageKey, OutgoingMessage, QueueId, StageId, Work};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct BranchId(pub u64);
@@ -32,7 +32,7 @@ pub(super) enum Phase {
     Idle,
     Ended,
     Deciding,
-    /// Rolled back, but its messages stay locked until the local coordinator releases them (P128).
+    /// Rolled back, but its messages stay locked until its coordinator releases them (P128, P136).
     Held,
 }
 
@@ -53,6 +53,8 @@ pub(super) struct LiveBranch {
     pub consumer: Consumer,
     /// Whether a rollback only leads to [`Phase::Held`].
     pub holds_messages: bool,
+    /// The blame of the rollback that has led there.
+    pub held_blame: Option<Blame>,
     /// For each queue, the connection through which the branch last received.
     pub readers: BTreeMap<QueueId, ConnectionId>,
     /// The out-of-line bodies that the branch's sends reference. They are deleted on rollback.
@@ -117,6 +119,7 @@ impl LiveBranch {
             keys: BTreeMap::new(),
             consumer: Consumer::new(user),
             holds_messages: false,
+            held_blame: None,
             readers: BTreeMap::new(),
             bodies: Vec::new(),
             waits: BTreeSet::new(),

@@ -59,6 +59,7 @@ impl Manager {
             branch.locked().for_each(|key| self.note_consumed(&key, branch.consumer.origin));
         } else if !branch.receives.is_empty() {
             self.failures.prepared.insert(branch.xid.clone(), branch.consumer);
+            self.failures.in_doubt.extend(branch.locked().filter(|key| self.locks.is_returning(key)));
         }
         self.staged.release(branch.staged_charge);
         branch.locked().for_each(|key| self.unlock_removed(&key));
@@ -83,12 +84,7 @@ impl Manager {
         for wait in branch.waits.clone() {
             self.end_wait(cx, wait, Err(refused.clone()));
         }
-        let branch = self.branches.get_mut(id).expect("it was there above");
-        if branch.holds_messages {
-            branch.phase = Phase::Held;
-            branch.locked().for_each(|key| self.locks.note_returning(key));
-            let xid = branch.xid.clone();
-            self.branches.remember(xid, reason);
+        if self.start_hold(cx.now, id, &reason, blame.as_ref()) {
             if let RespondTo::Caller(request) = to {
                 cx.respond(request, Ok(Response::Done));
             }
@@ -110,6 +106,9 @@ impl Manager {
     /// finished and only the coordinator was late (P103).
     pub(super) fn time_out_branch(&mut self, cx: &mut StepContext<'_>, id: BranchId) {
         let phase = self.branches.get(id).map(|branch| branch.phase);
+        if phase == Some(Phase::Held) {
+            return self.end_hold(cx, id, None, RespondTo::Nobody);
+        }
         assert!(phase.is_some_and(Phase::is_undecided), "the timer of a branch is cancelled when it ends");
         let blame = (phase == Some(Phase::Active)).then(Blame::timed_out);
         self.roll_back(cx, id, RollbackReason::TimedOut, blame, RespondTo::Nobody);

@@ -128,20 +128,6 @@ impl Manager {
         self.finish_step(&mut StepContext { state, store, now, out })
     }
 
-    /// While this is set, a rollback of the branch ends its work, but keeps its messages locked (P128). After it is
-    /// cleared, [`Manager::rollback`] returns them.
-    pub fn hold_messages(&mut self, xid: &Xid, holds: bool) {
-        let id = self.branches.find(xid).map(|(id, _)| id);
-        if let Some(branch) = id.and_then(|id| self.branches.get_mut(id)) {
-            branch.holds_messages = holds;
-        }
-    }
-
-    /// Whether the branch has rolled back, and still locks its messages.
-    pub fn keeps_locks(&self, xid: &Xid) -> bool {
-        self.branches.find(xid).is_some_and(|(_, branch)| branch.phase == Phase::Held)
-    }
-
     /// Rolls back an active or frozen branch. Does nothing if the branch no longer exists.
     #[allow(clippy::too_many_arguments, reason = "the step's four, and the rollback's three")]
     pub fn rollback(

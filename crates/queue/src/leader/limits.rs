@@ -237,6 +237,10 @@ pub const BACK_BATCH: usize = 64;
 pub const BRANCH_TIMEOUT_DEFAULT: Duration = Duration::from_secs(60);
 pub const BRANCH_TIMEOUT_MAX: Duration = Duration::from_hours(24);
 
+/// How long a rolled-back branch of another Handfast coordinator keeps its messages without a scan from there (P136).
+/// That coordinator scans every 2 s.
+pub const HELD_UNSCANNED_FOR: Duration = Duration::from_secs(10);
+
 /// The connections that may be associated with one branch at a time. A transaction manager needs one for each session
 /// that takes part in a transaction.
 pub const ASSOCIATIONS_MAX: usize = 64;

@@ -32,7 +32,7 @@ pub(super) struct Locks {
     held: BTreeMap<MessageKey, Lock>,
     /// Contains only queues with locks.
     by_queue: BTreeMap<QueueId, usize>,
-    /// The messages of rollbacks that are not complete. They usually return to their positions.
+    /// The messages of rollbacks that are not complete, and of lost consumers. They may return to their positions.
     returning: BTreeSet<MessageKey>,
 }
 
@@ -55,6 +55,10 @@ impl Locks {
 
     pub fn note_returning(&mut self, key: MessageKey) {
         self.returning.insert(key);
+    }
+
+    pub fn is_returning(&self, key: &MessageKey) -> bool {
+        self.returning.contains(key)
     }
 
     pub fn release(&mut self, key: &MessageKey) -> Lock {

@@ -44,6 +44,7 @@ mod express;
 mod failures;
 mod foreign;
 mod gauges;
+mod held;
 mod in_flight;
 mod invariants;
 mod journals;

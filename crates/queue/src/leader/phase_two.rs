@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use handfast_protocol::{ConnectionId, Outcome, RequestId, RollbackReason, UserId, Xid};
 
 use super::applied::ANY_DEAD_LETTER;
+use super::branch::{LiveBranch, Phase};
 use super::completion::RespondTo;
 use super::context::StepContext;
 use super::failures::{Consumer, Failure, Failures};
@@ -77,9 +78,18 @@ impl Manager {
         }
     }
 
-    /// Makes receives in order wait for the messages that a lost connection has prepared. Without a connection, for
-    /// those of all prepared branches, as a new leader finds them.
+    /// Makes receives in order wait for the messages that a lost connection has prepared, or has left to be prepared.
+    /// Without a connection, for those of all prepared branches, as a new leader finds them.
     pub(super) fn note_in_doubt(&mut self, state: &State, lost: Option<ConnectionId>) {
+        // The application of an XA manager may close its connection, and go on in the transaction with another.
+        let is_finished = |branch: &LiveBranch| match branch.phase {
+            Phase::Ended | Phase::Deciding => true,
+            Phase::Idle => branch.xid.format_id == Xid::FORMAT_HANDFAST,
+            Phase::Active | Phase::Held => false,
+        };
+        let is_left = |branch: &&LiveBranch| branch.consumer.connection == lost && is_finished(branch);
+        let left = self.branches.iter().map(|(_, branch)| branch).filter(is_left);
+        left.flat_map(LiveBranch::locked).for_each(|key| self.locks.note_returning(key));
         let Failures { prepared, in_doubt, .. } = &mut self.failures;
         let xids: Vec<&Xid> = match lost {
             Some(_) => prepared.iter().filter(|(_, it)| it.connection == lost).map(|(xid, _)| xid).collect(),

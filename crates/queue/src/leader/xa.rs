@@ -182,6 +182,10 @@ impl Manager {
     /// batch, so every failure but a rejection counts in `abandoned` there (Q30).
     pub(super) fn abort(&mut self, cx: &mut StepContext<'_>, caller: &Caller, xid: &Xid, cause: AbortCause) -> Reply {
         let AbortCause { reason, blame } = cause;
+        if let Some((id, _)) = self.branches.find(xid).filter(|(_, branch)| branch.phase == Phase::Held) {
+            self.end_hold(cx, id, blame, RespondTo::Caller(caller.request));
+            return Ok(None);
+        }
         let blame = if cx.state.is_prepared(xid) { blame.map(Blame::of_batch) } else { blame };
         self.rollback_requested(cx, caller, xid, Some(RollbackReason::Coordinator { reason }), blame)
     }

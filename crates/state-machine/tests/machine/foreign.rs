@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use handfast_coordinator::Identity;
 use handfast_protocol::{
-    Bqual, CoordinatorId, GlobalId, Gtrid, Incarnation, Outcome, PrepareVote, ResourceKind, Rights, Timestamp, UserId,
-    Xid,
+    AbortCause, Bqual, ConnectionId, CoordinatorId, CountedBlame, GlobalId, Gtrid, Incarnation, Outcome, PrepareVote,
+    ResourceKind, Rights, Timestamp, UserId, Xid,
 };
 use handfast_queue::leader;
 use handfast_state_machine::{
-    Approach, Attached, Attachment, ForeignBranch, ForeignState, Refusal, Request, Response, local_branch,
+    Approach, Attached, Attachment, Event, ForeignBranch, ForeignState, Refusal, Request, Response, local_branch,
 };
 use uuid::Uuid;
 
@@ -290,4 +290,81 @@ fn p104_branches_in_every_state_are_listed_in_pages() {
     assert_eq!(states(true, None, 2), [forced, unprepared(false)]);
     assert_eq!(states(true, Some(&xids[1]), 9), [prepared, unprepared(true)]);
     assert_eq!(states(false, None, 9), [forced, prepared]);
+}
+
+/// A branch that has received the only order, and whose consumer has vanished.
+fn abandoned_branch() -> (World, Xid) {
+    let (mut world, xid, connection) = (World::new(), branch(3, 1), ConnectionId(77));
+    world.create("orders");
+    world.send(None, "orders", "order");
+    let start = leader::Request::Start { xid: xid.clone(), timeout: Duration::from_secs(60) };
+    for request in [start, receive(Some(&xid), false)] {
+        world.ask_on(connection, Request::Queue(request));
+    }
+    world.step(Event::Disconnected { connection });
+    world.settle();
+    (world, xid)
+}
+
+fn receive(xid: Option<&Xid>, in_order: bool) -> leader::Request {
+    leader::Request::Receive { xid: xid.cloned(), queue: queue("orders"), wait: Duration::ZERO, in_order }
+}
+
+fn pass(world: &mut World, seconds: u64) {
+    world.now = world.now.after(Duration::from_secs(seconds));
+    world.step(Event::Tick);
+    world.settle();
+}
+
+#[test]
+fn p136_the_messages_of_a_lost_consumer_wait_for_its_coordinator() {
+    let (mut world, xid) = abandoned_branch();
+    world.queues(leader::Request::Rollback { xid: xid.clone(), blame: None }).unwrap();
+    for _ in 0..3 {
+        pass(&mut world, 9);
+        assert_eq!(world.receive(None, "orders"), None);
+        assert_eq!(recover(&mut world, 3, None, 10), std::slice::from_ref(&xid));
+    }
+    let blame = Some(CountedBlame::Reject { error: "rows are stored".to_owned() });
+    let abort = leader::Request::Abort { xid, cause: AbortCause { reason: String::new(), blame } };
+    world.get(Request::Participant(abort)).unwrap();
+    assert_eq!((world.count("orders"), world.count("dead-letter")), (0, 1));
+    world.check();
+}
+
+#[test]
+fn p136_held_messages_return_after_a_sweep_or_without_a_scan() {
+    for is_swept in [true, false] {
+        let (mut world, xid) = abandoned_branch();
+        if is_swept {
+            world.get(Request::Participant(leader::Request::Rollback { xid, blame: None })).unwrap();
+        } else {
+            pass(&mut world, 9);
+            assert_eq!(recover(&mut world, 4, None, 10), []);
+            pass(&mut world, 2);
+        }
+        assert_eq!(world.receive(None, "orders").as_deref(), Some("order"));
+        world.check();
+    }
+}
+
+#[test]
+fn q31_no_receive_in_order_passes_a_message_whose_consumer_is_lost_during_its_prepare() {
+    let (mut world, xid, connection) = (World::new(), branch(3, 1), ConnectionId(77));
+    world.create("orders");
+    world.send(None, "orders", "first");
+    world.send(None, "orders", "second");
+    let start = leader::Request::Start { xid: xid.clone(), timeout: Duration::from_secs(60) };
+    for request in [start, receive(Some(&xid), true), leader::Request::End { xid: xid.clone() }] {
+        world.ask_on(connection, Request::Queue(request));
+    }
+    world.send_request(Request::Participant(leader::Request::Prepare { xid: xid.clone() }));
+    world.step(Event::Disconnected { connection });
+    // Before and after the prepare is applied.
+    for _ in 0..2 {
+        assert_eq!(world.queues(receive(None, true)), Ok(leader::Response::NoMessage));
+    }
+    world.get(Request::Participant(leader::Request::Commit { xid, one_phase: false })).unwrap();
+    assert!(matches!(world.queues(receive(None, true)), Ok(leader::Response::Received(_))));
+    world.check();
 }

@@ -7,7 +7,7 @@ use std::fs;
 use handfast_simulation::plan::Mutant;
 
 /// The rule, the fault that it prevents, and the mutants that cause this fault, or tests as `FILE::FUNCTION`.
-const RULES: [(&str, &str, &[&str]); 141] = [
+const RULES: [(&str, &str, &[&str]); 142] = [
     ("P1", "a delayed message about an old transaction ends a new transaction", &["reuses-transaction-ids"]),
     (
         "P2",
@@ -92,6 +92,13 @@ const RULES: [(&str, &str, &[&str]); 141] = [
     ("P128", "a timeout returns the message, and the application commits afterwards", &["returns-while-open"]),
     ("P128", "the rows are written at each delivery", &["returns-stored"]),
     ("P128", "the message returns, and a slow client inserts the marker and commits", &["returns-before-insert"]),
+    (
+        "P136",
+        "the program commits and dies, and the message returns at the other server",
+        &[
+            "crates/state-machine/tests/machine/foreign.rs::p136_the_messages_of_a_lost_consumer_wait_for_its_coordinator",
+        ],
+    ),
     (
         "P111",
         "after a failover to an asynchronous standby, orders have neither a row nor a message, and nobody is told",

@@ -1,0 +1,86 @@
+//! Branches that have rolled back, but keep their messages locked until their coordinator has checked whether the
+//! application has stored its rows all the same (P128, P136).
+
+use handfast_protocol::{RollbackReason, Timestamp, Xid};
+
+use super::Manager;
+use super::branch::{BranchId, LiveBranch, Phase};
+use super::completion::RespondTo;
+use super::context::StepContext;
+use super::limits::HELD_UNSCANNED_FOR;
+use super::timers::Timer;
+use crate::Blame;
+
+impl Manager {
+    /// While this is set, a rollback of the local coordinator's branch ends its work, but keeps its messages locked.
+    /// After it is cleared, [`Manager::rollback`] returns them.
+    pub fn hold_messages(&mut self, xid: &Xid, holds: bool) {
+        let id = self.branches.find(xid).map(|(id, _)| id);
+        if let Some(branch) = id.and_then(|id| self.branches.get_mut(id)) {
+            branch.holds_messages = holds;
+        }
+    }
+
+    /// Whether the branch has rolled back, and still locks its messages.
+    pub fn keeps_locks(&self, xid: &Xid) -> bool {
+        self.branches.find(xid).is_some_and(|(_, branch)| branch.phase == Phase::Held)
+    }
+
+    /// Renews the holds of the branches whose coordinator scans now, and returns their xids.
+    pub fn renew_holds(&mut self, now: Timestamp, is_scanned: impl Fn(&Xid) -> bool) -> Vec<Xid> {
+        let is_held = |branch: &LiveBranch| branch.phase == Phase::Held && branch.is_of_other_handfast();
+        let held = self.branches.iter().filter(|(_, branch)| is_held(branch) && is_scanned(&branch.xid));
+        let (ids, xids): (Vec<BranchId>, _) = held.map(|(id, branch)| (*id, branch.xid.clone())).unzip();
+        ids.into_iter().for_each(|id| self.limit_hold(now, id));
+        xids
+    }
+
+    /// Keeps the messages of a rollback locked if its coordinator may still reject them. Returns whether it does.
+    pub(super) fn start_hold(
+        &mut self,
+        now: Timestamp,
+        id: BranchId,
+        reason: &RollbackReason,
+        blame: Option<&Blame>,
+    ) -> bool {
+        let branch = self.branches.get_mut(id).expect("only a live branch is rolled back");
+        let awaits_coordinator = branch.is_of_other_handfast()
+            && branch.phase.is_undecided()
+            && !branch.receives.is_empty()
+            && matches!(reason, RollbackReason::TimedOut | RollbackReason::Disconnected);
+        if !branch.holds_messages && !awaits_coordinator {
+            return false;
+        }
+        (branch.phase, branch.held_blame) = (Phase::Held, blame.cloned());
+        branch.locked().for_each(|key| self.locks.note_returning(key));
+        let xid = branch.xid.clone();
+        self.branches.remember(xid, reason.clone());
+        if awaits_coordinator {
+            self.limit_hold(now, id);
+        }
+        true
+    }
+
+    fn limit_hold(&mut self, now: Timestamp, id: BranchId) {
+        let branch = self.branches.get_mut(id).expect("the caller found it");
+        self.timers.cancel(branch.deadline, Timer::Branch(id));
+        branch.deadline = now.after(HELD_UNSCANNED_FOR);
+        self.timers.set(branch.deadline, Timer::Branch(id));
+    }
+
+    /// Completes the rollback of another coordinator's branch. Of that coordinator's blame, only a rejection counts.
+    pub(super) fn end_hold(&mut self, cx: &mut StepContext<'_>, id: BranchId, blame: Option<Blame>, to: RespondTo) {
+        let branch = self.branches.get_mut(id).expect("the caller found it");
+        let blame = blame.filter(|blame| matches!(blame, Blame::Reject { .. })).or(branch.held_blame.take());
+        let xid = branch.xid.clone();
+        let reason = self.branches.reason(&xid).cloned().unwrap_or(RollbackReason::Disconnected);
+        self.roll_back(cx, id, reason, blame, to);
+    }
+}
+
+impl LiveBranch {
+    /// The local coordinator's branches have no deadline here.
+    fn is_of_other_handfast(&self) -> bool {
+        self.xid.format_id == Xid::FORMAT_HANDFAST && self.deadline != Timestamp::MAX
+    }
+}
