@@ -78,6 +78,9 @@ pub const BACKOFF: [Duration; 6] = [
     Duration::from_secs(5),
 ];
 
+/// How long an application may keep its database's transaction open, after its prepare or its rollback, without a warning.
+pub const OPEN_NOTED_AFTER: Duration = Duration::from_secs(50);
+
 /// The interval at which a persistent error is logged again.
 pub const NOTE_REPEAT_INTERVAL: Duration = Duration::from_secs(600);
 

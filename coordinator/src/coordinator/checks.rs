@@ -212,6 +212,7 @@ impl Coordinator {
             (MarkerState::Open, _) => {
                 let name = transaction.last.clone().expect("it has a marker");
                 let requests = transaction.resolvers.drain(..).map(|resolver| resolver.request).collect();
+                self.note_open(cx, id, &name);
                 self.respond_all(cx, requests, &Err(RequestRefused::DatabaseOpen { id, name }));
             }
             (MarkerState::Stored, Phase::Holding) => self.release(cx, id, Outcome::Committed),

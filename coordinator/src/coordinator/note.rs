@@ -7,7 +7,7 @@ use handfast_protocol::{GlobalId, Heuristic, Outcome, ResourceName, Timestamp, X
 
 use super::{Action, Context, Coordinator};
 use crate::CallFailed;
-use crate::limits::NOTE_REPEAT_INTERVAL;
+use crate::limits::{NOTE_REPEAT_INTERVAL, OPEN_NOTED_AFTER};
 use crate::state::State;
 
 /// A message for the server's log.
@@ -17,6 +17,8 @@ pub enum Note {
     Doubt { resource: ResourceName, count: u64 },
     /// A warning: transactions are waiting for a resource whose calls fail.
     Waiting { resource: ResourceName, count: u64, failure: CallFailed },
+    /// A warning: the application has not ended its transaction at the resource, so messages stay locked (P127, P128).
+    LeftOpen { id: GlobalId, resource: ResourceName },
     /// Requires action: the transaction's outcome at the resource differs from the decision.
     Damage { id: GlobalId, outcome: Option<Outcome>, resource: ResourceName, heuristic: Heuristic },
     /// An operator decided without the resource (P16), so the outcome at that resource is unknown.
@@ -36,6 +38,7 @@ pub enum Note {
 pub(super) struct NoteTimes {
     doubt: Option<Timestamp>,
     failure: Option<Timestamp>,
+    left_open: Option<Timestamp>,
 }
 
 impl fmt::Display for Note {
@@ -48,6 +51,11 @@ impl fmt::Display for Note {
                 f,
                 "transactions in doubt at {resource}: {count}. {failure}. The server retries automatically; see: \
          handfast transaction list --in-doubt"
+            ),
+            Note::LeftOpen { id, resource } => write!(
+                f,
+                "the application has left transaction {id} open at {resource}, so its messages stay locked; see: \
+                 handfast transaction show {id}"
             ),
             Note::Damage { id, outcome, resource, heuristic } => {
                 let outcome = outcome.map_or_else(String::new, |outcome| format!(" is {outcome}, but"));
@@ -106,6 +114,17 @@ impl Coordinator {
         {
             let count = waiting_for(cx.state, name);
             cx.out.push(Action::Note(Note::Doubt { resource: name.clone(), count }));
+        }
+    }
+
+    /// Notes that a check has found the marker open, if checks have done so for long.
+    pub(super) fn note_open(&mut self, cx: &mut Context<'_>, id: GlobalId, name: &ResourceName) {
+        let fence = &mut self.transactions.get_mut(&id).expect("the caller found it").fence;
+        if cx.now.since(*fence.open_since.get_or_insert(cx.now)) >= OPEN_NOTED_AFTER
+            && let Some(attachment) = self.attachments.get_mut(name)
+            && is_due(&mut attachment.noted.left_open, cx.now)
+        {
+            cx.out.push(Action::Note(Note::LeftOpen { id, resource: name.clone() }));
         }
     }
 

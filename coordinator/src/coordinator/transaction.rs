@@ -111,6 +111,8 @@ pub(super) struct Fence {
     pub is_watched: bool,
     /// Whether the last check has found the marker open.
     pub is_open: bool,
+    /// When a check first found it so.
+    pub open_since: Option<Timestamp>,
     /// Whether a fence has rolled back, and only the client's blame is missing.
     pub is_rolled_back: bool,
     pub attempts: u32,

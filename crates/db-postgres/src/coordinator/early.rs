@@ -16,7 +16,7 @@ pub fn within_sql(resource: &Resource, id: GlobalId, number: u32) -> WithinSql {
     let tables = Tables::of(resource);
     let guard = format!(
         "DECLARE handfast_{number} CURSOR WITH HOLD FOR \
-         SELECT pg_catalog.current_setting('commit before Handfast has prepared')"
+         SELECT pg_catalog.current_setting('commit before Handfast has prepared, commit only after within')"
     );
     let gtrid = format!("pg_catalog.decode('{}', 'hex')", id.to_gtrid());
     let lock = format!(" AND pg_catalog.pg_try_advisory_xact_lock_shared({})", lock_key(id));
