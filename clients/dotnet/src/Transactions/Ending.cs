@@ -38,7 +38,6 @@ internal sealed class Ending(
 
     /// <summary>The commit request. Once it is made, the coordinator alone decides the other queue managers.</summary>
     private Call? request = enclosure?.Prepare;
-    private bool isAhead;
 
     /// <summary>The program's exception that has led to the rollback.</summary>
     private Exception? cause;
@@ -48,21 +47,17 @@ internal sealed class Ending(
 
     public bool HasCommitted => outcome.State == OutcomeState.Committed;
 
+    /// <summary>Whether these steps wait for no outcome, because the database's transaction is still open.</summary>
+    public bool IsAhead { get; set; }
+
     private Session Session => taken!;
 
     private bool HasEarlyMarker => enclosure is not null || databases.Exists(each => each.HasEarlyMarker);
 
-    /// <summary>Makes these steps wait for no outcome, because the database's transaction is still open.</summary>
-    public Ending Ahead()
-    {
-        isAhead = true;
-        return this;
-    }
-
     /// <summary>Returns the closing statements of the enclosure. After an error, the end must still follow.</summary>
     public async Task<List<string>> PrepareAsync(List<Proto> sends)
     {
-        Ahead();
+        IsAhead = true;
         await RejectIfGivenAwayAsync().ConfigureAwait(false);
         await FinishBranchesAsync().ConfigureAwait(false);
         enclosure!.Prepare = await RequestCommitAsync(sends).ConfigureAwait(false);
@@ -155,7 +150,7 @@ internal sealed class Ending(
     {
         databases.ForEach(database => database.Release());
         remotes.ForEach(remote => remote.Release());
-        if (outcome.State == OutcomeState.Undecided && !isAhead)
+        if (outcome.State == OutcomeState.Undecided && !IsAhead)
         {
             Session.Dispose();
         }
@@ -410,9 +405,9 @@ internal sealed class Ending(
         }
         var until = Clock.Now + Session.Patience;
         var rollback = new Proto().Text(Wire.Rollback.Gtrid, id).Message(Wire.Rollback.Blame, verdict.Encode(Session))
-            .Flag(Wire.Rollback.Ahead, isAhead && HasEarlyMarker);
+            .Flag(Wire.Rollback.Ahead, IsAhead && HasEarlyMarker);
         var answer = await Session.AskOrCloseAsync(Ask.Rollback, rollback).ConfigureAwait(false);
-        if (isAhead || !HasEarlyMarker)
+        if (IsAhead || !HasEarlyMarker)
         {
             return;
         }

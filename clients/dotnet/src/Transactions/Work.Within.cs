@@ -30,11 +30,18 @@ internal sealed partial class Work
         }
         catch (Exception error)
         {
-            await EndAsync(isFailure: true, steps => steps.Ahead().RollBackAsync(() => Judge(error)))
-                .ConfigureAwait(false);
+            await EndAsync(isFailure: true, steps =>
+            {
+                steps.IsAhead = true;
+                return steps.RollBackAsync(() => Judge(error));
+            }).ConfigureAwait(false);
             throw;
         }
-        await EndAsync(isFailure: false, steps => Task.FromResult(steps.Ahead())).ConfigureAwait(false);
+        await EndAsync(isFailure: false, steps =>
+        {
+            steps.IsAhead = true;
+            return Task.CompletedTask;
+        }).ConfigureAwait(false);
         return result;
     }
 

@@ -308,7 +308,9 @@ internal sealed partial class Work(
             {
                 databases.ForEach(database => database.Release());
             }
-            await NewEnding().Ahead().TellAsync(new(Blame.Unknown, reason)).ConfigureAwait(false);
+            var steps = NewEnding();
+            steps.IsAhead = true;
+            await steps.TellAsync(new(Blame.Unknown, reason)).ConfigureAwait(false);
         }
         return true;
     });

@@ -54,18 +54,96 @@ internal static class EnlistTests
     }
 
     [Test]
-    public static void ADriverThatThrowsAtItsRollbackNeitherHoldsNorReordersTheMessage()
+    public static void ADriverThatThrowsAtTheEndNeitherHoldsNorReordersTheMessage()
     {
         var (orders, ledger) = (NewQueue("a", "b"), TestDatabase.Sqlite());
-        for (var round = 0; round < 2; round++)
+        foreach (var completes in (bool[])[false, true, false])
         {
-            var scope = new TransactionScope();
-            Assert.Equal("a", orders.Receive(Automatic).Body);
-            using var connection = new EnlistingConnection(ledger) { FailsToRollBack = true };
-            Ambient.Enlist(ledger.Name, connection);
-            Assert.Throws<IOException>(scope.Dispose);
+            // An asynchronous loop may run each scope on another thread.
+            Assert.Equal("a", Wait(OnThread(() =>
+            {
+                var scope = new TransactionScope();
+                var body = orders.Receive(Automatic).Body;
+                using var lost = new EnlistingConnection(ledger) { IsLikeMySqlConnector = true, IsLostAtEnd = true };
+                Ambient.Enlist(ledger.Name, lost);
+                if (completes)
+                {
+                    scope.Complete();
+                }
+                Assert.Throws<IOException>(scope.Dispose);
+                return body;
+            })));
         }
-        Eventually(() => orders.Texts() == "a b");
+        // The message also returns if no further read follows.
+        Eventually(() => Wait(HandfastSettings.Client.GetQueueAsync(orders.Name())) is { Locked: 0, InDoubt: 0 });
+        Assert.Equal("a b", orders.Texts());
+    }
+
+    [Test]
+    public static void AHiddenRollbackDeadLettersWhileTheSessionIsInUse()
+    {
+        foreach (var isByReader in (bool[])[false, true])
+        {
+            var (orders, ledger, scope) = (NewQueue("a"), TestDatabase.Sqlite(), new TransactionScope());
+            orders.Receive(Automatic);
+            using var enlisted = new EnlistingConnection(ledger) { IsLikeMySqlConnector = true };
+            using var other = new EnlistingConnection(ledger) { IsLikeMySqlConnector = true };
+            Ambient.Enlist(ledger.Name, enlisted);
+            var open = isByReader ? enlisted : other;
+            open.Open();
+            open.Execute("rollback");
+            open.Execute("insert into booking values ('once')");
+            using var query = open.CreateCommand();
+            query.CommandText = "select 1";
+            using var reader = isByReader ? query.ExecuteReader() : null;
+            scope.Complete();
+            Assert.Throws<TransactionAbortedException>(scope.Dispose);
+            Assert.Equal(("", "once"), (orders.Texts(), Rows(ledger)));
+        }
+    }
+
+    [Test]
+    public static void ThePrepareWaitsForADependentTransactionThatBlocksTheCommit()
+    {
+        var (orders, shipments, ledger) = (NewQueue("a"), NewQueue(), TestDatabase.Sqlite());
+        using var transaction = new CommittableTransaction();
+        using var dependent = transaction.DependentClone(DependentCloneOption.BlockCommitUntilComplete);
+        using (var scope = new TransactionScope(transaction))
+        {
+            orders.Receive(Automatic);
+            Enlist(ledger);
+            scope.Complete();
+        }
+        var commit = transaction.BeginCommit(null, null);
+        using (var scope = new TransactionScope(dependent))
+        {
+            Execute(ledger, "insert into booking values ('late')");
+            shipments.Send("late", Automatic);
+            scope.Complete();
+        }
+        dependent.Complete();
+        transaction.EndCommit(commit);
+        Assert.Equal(("", "late", "late"), (orders.Texts(), shipments.Texts(), Rows(ledger)));
+    }
+
+    [Test(Nightly = "it needs PostgreSQL")]
+    public static void TwoSessionsAtOnceRollBackWholeAndCount()
+    {
+        foreach (var enlisted in TestDatabase.Postgres is null ? [] : (int[])[0, 1])
+        {
+            var (orders, ledger, scope) = (NewQueue("a"), TestDatabase.Postgres!, new TransactionScope());
+            orders.Receive(Automatic);
+            List<DbConnection> both = [new EnlistingConnection(ledger), new EnlistingConnection(ledger)];
+            both.ForEach(each => each.Open());
+            Ambient.Enlist(ledger.Name, both[enlisted]);
+            both.ForEach(each => each.Execute("insert into booking values ('never')"));
+            both.ForEach(each => each.Dispose());
+            scope.Complete();
+            Assert.Throws<TransactionAbortedException>(scope.Dispose);
+            Assert.Equal(("a", 1, ""), (orders.Texts(), orders.Stored().Abandoned, Rows(ledger)));
+            using var plain = ledger.Open();
+            Assert.Equal("0", Blocking.Run(() => new Sql(plain).ValueAsync("select count(*) from pg_prepared_xacts")));
+        }
     }
 
     [Test(Nightly = "it needs PostgreSQL")]

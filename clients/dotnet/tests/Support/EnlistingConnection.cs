@@ -8,18 +8,23 @@ using IsolationLevel = System.Data.IsolationLevel;
 namespace Handfast.Tests;
 
 /// <summary>
-/// Gives a test driver three habits of Npgsql. A connection that is opened in a scope enlists. Its session stays with
-/// the scope when it is closed, for the next one. A command refuses a transaction that has ended.
+/// Gives a test driver the habits of Npgsql. A connection that is opened in a scope enlists. Its session stays with
+/// the scope when it is closed, for the next one. Two sessions commit in two phases. A command refuses a transaction
+/// that has ended, and a connection with an open reader.
 /// </summary>
 internal sealed class EnlistingConnection(TestDatabase database) : DbConnection, ICloneable
 {
-    private static readonly ConcurrentDictionary<Transaction, DbConnection> Sessions = new();
+    private static readonly ConcurrentDictionary<Transaction, List<Branch>> Branches = new();
 
     private DbConnection? session;
-    private bool isEnlisted;
+    private Branch? branch;
+    private DbDataReader? reader;
 
-    /// <summary>Whether the rollback of its session throws, as MySqlConnector's can.</summary>
-    public bool FailsToRollBack { get; init; }
+    /// <summary>Whether it refuses a second session, and commits after the scope's decision.</summary>
+    public bool IsLikeMySqlConnector { get; init; }
+
+    /// <summary>Whether its session is lost at the end of the scope. MySqlConnector then throws.</summary>
+    public bool IsLostAtEnd { get; init; }
 
     public override ConnectionState State => session?.State ?? ConnectionState.Closed;
 
@@ -32,18 +37,19 @@ internal sealed class EnlistingConnection(TestDatabase database) : DbConnection,
 
     public override string ServerVersion => "";
 
-    public object Clone() => new EnlistingConnection(database);
+    public object Clone() => new EnlistingConnection(database) { IsLikeMySqlConnector = IsLikeMySqlConnector };
 
     public override void Open()
     {
-        isEnlisted = Transaction.Current is not null;
-        session = Transaction.Current is { } scope ? Sessions.GetOrAdd(scope, Enlist) : database.Open();
+        branch = Transaction.Current is { } scope ? Take(scope) : null;
+        session = branch?.Session ?? database.Open();
     }
 
     public override void Close()
     {
-        (isEnlisted ? null : session)?.Dispose();
-        session = null;
+        (branch is null ? session : null)?.Dispose();
+        branch?.IsIdle = true;
+        (session, branch) = (null, null);
     }
 
     public override void ChangeDatabase(string databaseName) => throw new NotSupportedException();
@@ -51,7 +57,7 @@ internal sealed class EnlistingConnection(TestDatabase database) : DbConnection,
     protected override DbTransaction BeginDbTransaction(IsolationLevel isolationLevel) =>
         new Work(this, session!.BeginTransaction(isolationLevel));
 
-    protected override DbCommand CreateDbCommand() => new Command(session!.CreateCommand());
+    protected override DbCommand CreateDbCommand() => new Command(this, session!.CreateCommand());
 
     protected override void Dispose(bool disposing)
     {
@@ -59,25 +65,75 @@ internal sealed class EnlistingConnection(TestDatabase database) : DbConnection,
         base.Dispose(disposing);
     }
 
-    private DbConnection Enlist(Transaction scope)
+    private Branch Take(Transaction scope)
     {
+        var branches = Branches.GetOrAdd(scope, _ => []);
+        if (branches.Find(each => each.IsIdle) is { } idle)
+        {
+            idle.IsIdle = false;
+            return idle;
+        }
+        if (IsLikeMySqlConnector && branches.Count > 0)
+        {
+            throw new NotSupportedException("one connection is open in this transaction already");
+        }
         using var suppressed = new TransactionScope(TransactionScopeOption.Suppress);
         var opened = database.Open();
-        scope.EnlistVolatile(new Branch(opened, FailsToRollBack), EnlistmentOptions.None);
+        branches.Add(IsLikeMySqlConnector ? new Branch(opened, IsLostAtEnd) : new PreparingBranch(opened));
+        _ = branches[^1] is ISinglePhaseNotification single
+            ? scope.EnlistVolatile(single, EnlistmentOptions.None)
+            : scope.EnlistVolatile(branches[^1], EnlistmentOptions.None);
         opened.Execute(database.Url.StartsWith("sqlite:", StringComparison.Ordinal) ? "begin immediate" : "begin");
-        return opened;
+        return branches[^1];
     }
 
-    /// <summary>Commits only in one phase, because nothing would recover a prepared transaction.</summary>
-    private sealed class Branch(DbConnection session, bool failsToRollBack) : ISinglePhaseNotification
+    /// <summary>MySqlConnector's enlistment without XA. Its prepare does nothing.</summary>
+    private class Branch(DbConnection session, bool isLostAtEnd) : IEnlistmentNotification
+    {
+        public DbConnection Session => session;
+
+        public bool IsIdle { get; set; }
+
+        /// <summary>The name of the prepared transaction, if there is one.</summary>
+        protected string? Prepared { get; set; }
+
+        public virtual void Prepare(PreparingEnlistment preparingEnlistment) => preparingEnlistment.Prepared();
+
+        public void Commit(Enlistment enlistment) =>
+            End(enlistment, Prepared is null ? "commit" : $"commit prepared '{Prepared}'");
+
+        public void Rollback(Enlistment enlistment) =>
+            End(enlistment, Prepared is null ? null : $"rollback prepared '{Prepared}'");
+
+        public void InDoubt(Enlistment enlistment) => throw new NotSupportedException();
+
+        private void End(Enlistment enlistment, string? sql)
+        {
+            using (session)
+            {
+                if (sql is not null && !isLostAtEnd)
+                {
+                    session.Execute(sql);
+                }
+            }
+            enlistment.Done();
+            if (isLostAtEnd)
+            {
+                throw new IOException("the connection is broken");
+            }
+        }
+    }
+
+    /// <summary>Npgsql's enlistment. Only PostgreSQL knows its prepare.</summary>
+    private sealed class PreparingBranch(DbConnection session) : Branch(session, false), ISinglePhaseNotification
     {
         public void SinglePhaseCommit(SinglePhaseEnlistment singlePhaseEnlistment)
         {
             try
             {
-                using (session)
+                using (Session)
                 {
-                    session.Execute("commit");
+                    Session.Execute("commit");
                 }
             }
             catch (Exception error)
@@ -88,17 +144,22 @@ internal sealed class EnlistingConnection(TestDatabase database) : DbConnection,
             singlePhaseEnlistment.Committed();
         }
 
-        public void Prepare(PreparingEnlistment preparingEnlistment) => preparingEnlistment.ForceRollback();
-
-        public void Rollback(Enlistment enlistment)
+        public override void Prepare(PreparingEnlistment preparingEnlistment)
         {
-            session.Dispose();
-            (failsToRollBack ? throw new IOException("the connection is broken") : enlistment).Done();
+            var name = Guid.NewGuid().ToString();
+            try
+            {
+                Session.Execute($"prepare transaction '{name}'");
+            }
+            catch (DbException error)
+            {
+                Session.Dispose();
+                preparingEnlistment.ForceRollback(error);
+                return;
+            }
+            Prepared = name;
+            preparingEnlistment.Prepared();
         }
-
-        public void Commit(Enlistment enlistment) => throw new NotSupportedException();
-
-        public void InDoubt(Enlistment enlistment) => throw new NotSupportedException();
     }
 
     private sealed class Work(DbConnection owner, DbTransaction inner) : DbTransaction
@@ -120,7 +181,7 @@ internal sealed class EnlistingConnection(TestDatabase database) : DbConnection,
         }
     }
 
-    private sealed class Command(DbCommand inner) : DbCommand
+    private sealed class Command(EnlistingConnection owner, DbCommand inner) : DbCommand
     {
         [AllowNull]
         public override string CommandText { get => inner.CommandText; set => inner.CommandText = value; }
@@ -147,13 +208,16 @@ internal sealed class EnlistingConnection(TestDatabase database) : DbConnection,
 
         public override void Prepare() => inner.Prepare();
 
-        public override int ExecuteNonQuery() => inner.ExecuteNonQuery();
+        public override int ExecuteNonQuery() => owner.reader is { IsClosed: false }
+            ? throw new InvalidOperationException("the connection is in use")
+            : inner.ExecuteNonQuery();
 
         public override object? ExecuteScalar() => inner.ExecuteScalar();
 
         protected override DbParameter CreateDbParameter() => inner.CreateParameter();
 
-        protected override DbDataReader ExecuteDbDataReader(CommandBehavior behavior) => inner.ExecuteReader(behavior);
+        protected override DbDataReader ExecuteDbDataReader(CommandBehavior behavior) =>
+            owner.reader = inner.ExecuteReader(behavior);
 
         protected override void Dispose(bool disposing)
         {

@@ -103,6 +103,7 @@ internal sealed class Reader : IDisposable
         }
         try
         {
+            SharedTransaction.SettleLastReceiver(queue);
             exclusivity?.Acquire();
             var result = read();
             (state, hasExisted) = (State.Working, true);
@@ -191,6 +192,7 @@ internal sealed class Reader : IDisposable
             {
                 return null;
             }
+            work.NoteReceive(queue);
             var message = Load(received, work);
             if (given is null)
             {

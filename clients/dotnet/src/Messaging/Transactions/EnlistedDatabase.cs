@@ -54,29 +54,59 @@ internal sealed class EnlistedDatabase(string resource, DbConnection connection,
     }
 
     /// <summary>Runs a statement in the scope's session, during the prepare.</summary>
+    /// <remarks>It throws only if that session has failed. One that is in use may have stored rows.</remarks>
     public async Task ProbeAsync(string statement)
     {
-        if (new Sql(connection) is { IsOpen: true } own)
+        if (new Sql(connection).IsOpen)
         {
-            await own.ExecuteAsync(statement).ConfigureAwait(false);
+            await ExecuteUnlessBusyAsync(connection, statement).ConfigureAwait(false);
         }
-        else if (spare is not null)
+        else if (spare is { } copy)
         {
             using var scope = new TransactionScope(transaction);
             try
             {
-                spare.Open();
-                await new Sql(spare).ExecuteAsync(statement).ConfigureAwait(false);
+                if (TryOpen(copy))
+                {
+                    await ExecuteUnlessBusyAsync(copy, statement).ConfigureAwait(false);
+                }
             }
             finally
             {
-                spare.Close();
+                copy.Close();
                 scope.Complete();
             }
         }
     }
 
-    public void Dispose() => spare?.Dispose();
+    public void Dispose() => Interlocked.Exchange(ref spare, null)?.Dispose();
+
+    /// <summary>A driver hands out an idle session untested, so a failure tells nothing about that session.</summary>
+    private static bool TryOpen(DbConnection spare)
+    {
+        try
+        {
+            spare.Open();
+            return true;
+        }
+        catch (Exception)
+        {
+            return false;
+        }
+    }
+
+    private static async Task ExecuteUnlessBusyAsync(DbConnection open, string statement)
+    {
+        try
+        {
+            await new Sql(open).ExecuteAsync(statement).ConfigureAwait(false);
+        }
+        catch (Exception error)
+            when (error is InvalidOperationException || DatabaseError.In(error) is { IsOutOfTurn: true })
+        {
+            // The program has left a reader open.
+        }
+    }
 
     private async Task RunAsync(Sql sql, Enlisted enlisted)
     {

@@ -9,9 +9,10 @@ namespace Handfast.Messaging;
 
 /// <summary>Handfast's part in a <see cref="TransactionScope"/>.</summary>
 /// <remarks>
-/// It enlists as volatile, for a <see cref="Prepare"/> that precedes those of the drivers. With an
-/// <see cref="EnlistedDatabase"/>, it hands the decision to that database there. Otherwise it enlists again. .NET then
-/// calls <see cref="SinglePhaseCommit"/> if it is alone, and <see cref="Prepare"/> if anything else has enlisted. No
+/// It enlists as volatile, for a <see cref="Prepare"/> that precedes those of the drivers. Dependent transactions may
+/// still work then, so it enlists for a second wave, which follows them. With an <see cref="EnlistedDatabase"/>, it
+/// hands the decision to that database there. Otherwise it enlists a third time. .NET then calls
+/// <see cref="SinglePhaseCommit"/> if it is alone, and <see cref="Prepare"/> if anything else has enlisted. No
 /// coordinator would recover that other resource after a crash, so such a scope is rolled back.
 /// </remarks>
 [SuppressMessage("Design", "CA1001", Justification = "The end of the transaction disposes of the database.")]
@@ -31,14 +32,22 @@ internal sealed class ScopeEnlistment : ISinglePhaseNotification
     private static ScopeEnlistment? last;
 
     private readonly object gate = new();
-    private readonly object rollingBack = new();
+    private readonly object ending = new();
     private readonly ConcurrentBag<DbConnection> connections = [];
     private readonly Dictionary<(string Resource, DbConnection Connection), DbTransaction> joined = [];
     private readonly Transaction transaction;
     private readonly string id;
     private bool isEnlisted;
-    private bool mayEnlistAgain = HasEarlyPrepare;
     private EnlistedDatabase? database;
+
+    /// <summary>The calls of <see cref="Prepare"/> that are still to come before those of the drivers.</summary>
+    private int earlyWaves = HasEarlyPrepare ? 2 : 0;
+
+    /// <summary>Whether this enlistment has been told the outcome.</summary>
+    private volatile bool isNotified;
+
+    /// <summary>Whether the program has rolled back inside the scope. Another thread may finish that.</summary>
+    private volatile bool isAbortedInside;
 
     /// <summary>Whether <see cref="ScopeDisposals"/> reports the end of the outermost scope.</summary>
     private volatile bool isWatched;
@@ -48,9 +57,10 @@ internal sealed class ScopeEnlistment : ISinglePhaseNotification
     /// <summary>What is left of a rollback until that end.</summary>
     private Action? deferred;
 
-    private ScopeEnlistment(Transaction transaction, string id) => (this.transaction, this.id) = (transaction, id);
+    private ScopeEnlistment(Transaction transaction, string id) =>
+        (this.transaction, this.id, Work) = (transaction, id, new(HandfastSettings.Client, Settle));
 
-    public SharedTransaction Work { get; } = new(HandfastSettings.Client);
+    public SharedTransaction Work { get; }
 
     /// <summary>The scope's level in SQL. A repeatable read of PostgreSQL and InnoDB reads a snapshot.</summary>
     private string? Isolation => transaction.IsolationLevel switch
@@ -74,7 +84,7 @@ internal sealed class ScopeEnlistment : ISinglePhaseNotification
         scope.EnlistOnce();
         if (last != scope)
         {
-            // No receive may pass the messages that the scope before returns.
+            // This scope may join the connections of the one before.
             last?.RollBackIfAborted();
             last = scope;
         }
@@ -159,13 +169,17 @@ internal sealed class ScopeEnlistment : ISinglePhaseNotification
     {
         try
         {
-            if (database is not null)
+            var wavesLeft = --earlyWaves;
+            if (wavesLeft > 0)
+            {
+                transaction.EnlistVolatile(this, EnlistmentOptions.EnlistDuringPrepareRequired);
+            }
+            else if (database is not null)
             {
                 Work.Run(own => own.Work.PrepareAsync(_ => Task.CompletedTask, database.ProbeAsync));
             }
-            else if (mayEnlistAgain)
+            else if (wavesLeft == 0)
             {
-                mayEnlistAgain = false;
                 transaction.EnlistVolatile(this, EnlistmentOptions.None);
             }
             else
@@ -193,6 +207,7 @@ internal sealed class ScopeEnlistment : ISinglePhaseNotification
 
     public void Rollback(Enlistment enlistment)
     {
+        isAbortedInside = ScopeDisposals.IsInside(id);
         if (database is null)
         {
             RollBack();
@@ -213,9 +228,28 @@ internal sealed class ScopeEnlistment : ISinglePhaseNotification
     /// <summary>.NET reports no completion if a driver throws, as MySqlConnector does without a connection.</summary>
     private void ExpectCompletion()
     {
+        isNotified = true;
         if (database is not null)
         {
             _ = Task.Delay(CompletedWithin).ContinueWith(_ => OnCompletion(), TaskScheduler.Default);
+        }
+    }
+
+    /// <summary>Finishes another scope whose outcome is fixed, or waits for the thread that does so.</summary>
+    private void Settle()
+    {
+        if (transaction.TransactionInformation.Status == TransactionStatus.Active || ScopeDisposals.IsInside(id))
+        {
+            return;
+        }
+        SpinWait.SpinUntil(() => isNotified || Work.HasEnded, CompletedWithin);
+        if (database is null)
+        {
+            RollBackIfAborted();
+        }
+        else
+        {
+            OnCompletion();
         }
     }
 
@@ -228,16 +262,19 @@ internal sealed class ScopeEnlistment : ISinglePhaseNotification
             RollBack();
             return;
         }
-        try
+        lock (ending)
         {
-            if (Forget())
+            try
             {
-                Work.Commit();
+                if (Forget())
+                {
+                    Work.Commit();
+                }
             }
-        }
-        catch (MessageQueueException error)
-        {
-            Trace.TraceError("Handfast: {0}", error.Message);
+            catch (MessageQueueException error)
+            {
+                Trace.TraceError("Handfast: {0}", error.Message);
+            }
         }
     }
 
@@ -247,10 +284,10 @@ internal sealed class ScopeEnlistment : ISinglePhaseNotification
     /// </summary>
     private void RollBack()
     {
-        var (cause, isInside) = (CauseOfRollback(), ScopeDisposals.IsInside(id));
+        var (cause, isInside) = (CauseOfRollback(), isAbortedInside || ScopeDisposals.IsInside(id));
         // The timer's thread has no scope.
         var isTimeout = cause is TimeoutException && !isInside;
-        lock (rollingBack)
+        lock (ending)
         {
             if (!Open.TryRemove(id, out _))
             {
@@ -306,7 +343,7 @@ internal sealed class ScopeEnlistment : ISinglePhaseNotification
     private void OnDisposal()
     {
         RollBackIfAborted();
-        lock (rollingBack)
+        lock (ending)
         {
             isDisposed = true;
             deferred?.Invoke();

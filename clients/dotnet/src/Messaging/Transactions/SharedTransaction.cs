@@ -1,14 +1,21 @@
+using System.Collections.Concurrent;
 using System.Diagnostics;
 
 namespace Handfast.Messaging;
 
 /// <summary>The client's transaction behind a <see cref="MessageQueueTransaction"/>, a scope or one receive.</summary>
 /// <remarks>Its first call chooses its session, because an exclusive reader receives only over its own.</remarks>
-internal sealed class SharedTransaction(HandfastClient client)
+/// <param name="client">The client.</param>
+/// <param name="settle">Finishes the transaction if its scope has ended. It is null without a scope.</param>
+internal sealed class SharedTransaction(HandfastClient client, Action? settle = null)
 {
     private static readonly TimeSpan Timeout = TimeSpan.FromHours(24);
 
+    /// <summary>By queue, the <c>settle</c> of the scope that has received last, until its messages are free.</summary>
+    private static readonly ConcurrentDictionary<string, Action> LastReceivers = new(StringComparer.OrdinalIgnoreCase);
+
     private readonly object gate = new();
+    private readonly ConcurrentDictionary<string, Action> receivedFrom = new();
     private HandfastTransaction? transaction;
     private Exclusivity? session;
     private volatile bool hasEnded;
@@ -26,6 +33,23 @@ internal sealed class SharedTransaction(HandfastClient client)
         Arguments.Defined(transactionType, nameof(transactionType)) == MessageQueueTransactionType.Automatic
             ? ScopeEnlistment.Current()?.Work
             : null;
+
+    /// <summary>Keeps a lone reader from passing the messages that its last scope has yet to return.</summary>
+    public static void SettleLastReceiver(string queue)
+    {
+        if (LastReceivers.TryGetValue(queue, out var settleLast))
+        {
+            settleLast();
+        }
+    }
+
+    public void NoteReceive(string queue)
+    {
+        if (settle is not null)
+        {
+            LastReceivers[queue] = receivedFrom[queue] = settle;
+        }
+    }
 
     public T Run<T>(Func<HandfastTransaction, Task<T>> call)
     {
@@ -143,6 +167,11 @@ internal sealed class SharedTransaction(HandfastClient client)
         }
         finally
         {
+            foreach (var entry in receivedFrom)
+            {
+                // A later receiver's entry stays.
+                ((ICollection<KeyValuePair<string, Action>>)LastReceivers).Remove(entry);
+            }
             Interlocked.Exchange(ref session, null)?.End(isSessionFree: true);
         }
     }
