@@ -89,6 +89,26 @@ def test_the_messages_of_another_server_follow_the_framework(
     )
 
 
+@pytest.mark.needs("within")
+def test_a_commit_before_the_death_of_a_program_dead_letters_at_another_server(
+    driver: Driver, world: World, queues: Queues
+) -> None:
+    dead = queues()
+    orders = queues(dead_letter=dead)
+    orders.put("order")
+    world.ledger.empty()
+    with Driver(driver.command) as program:
+        db, tx = Framework(program, world.ledger), program.connect(world.coordinator.url).begin()
+        order = tx.receive_text(orders, server="north")
+        db.run("begin")
+        db.enter(tx)
+        db.insert(order)
+        db.run("commit")
+        program.kill()
+    eventually(lambda: dead.texts() == ["order"])
+    assert (orders.texts(), world.ledger.bodies()) == ([], ["order"])
+
+
 @pytest.mark.needs("shared-connections")
 def test_a_commit_of_the_application_dead_letters_at_another_server(
     driver: Driver, world: World, queues: Queues

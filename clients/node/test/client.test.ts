@@ -366,17 +366,67 @@ test("a joined connection of pg takes callbacks, which must have been called bef
   await assertStored([], 1);
 });
 
-test("a statement that still occupies its connection at the rollback is no outage", async (t) => {
+test("a statement that still occupies its connection is an outage only if it has timed out", async (t) => {
   const hasty = new pg.Pool({ connectionString: databases.postgres, query_timeout: 1_000 });
   t.after(() => hasty.end());
   const slow = async (tx: Transaction) => (await tx.join("postgres", hasty)).query("select pg_sleep(600)");
   await assert.rejects(withOrder(slow), /Query read timeout/);
+  await assertStored([[0, 0]], 0);
   const leaveCursor = async (tx: Transaction): Promise<void> => {
     await (await tx.join("postgres", pool)).query(new Cursor("select generate_series(1, 9)")).read(1);
     throw new Error("a bug");
   };
   await assert.rejects(withOrder(leaveCursor), /a bug/);
-  await assertStored([[0, 2]], 0);
+  await assertStored([[0, 1]], 0);
+});
+
+test("a timeout of a pool or a statement counts nothing, also at the commit", async (t) => {
+  const full = new pg.Pool({ connectionString: databases.postgres, max: 1 });
+  const holder = await full.connect();
+  full.options.connectionTimeoutMillis = 10;
+  t.after(() => { holder.release(); return full.end(); });
+  await assert.rejects(withOrder(() => full.query("select 1")), /timeout exceeded/);
+  await holder.query("begin; lock table booking, handfast_outcome");
+  for (const sql of [INSERT, "select 1"]) {
+    const blocked = withOrder(async (tx) => {
+      await (await tx.join("postgres", pool)).query(`set local statement_timeout = 200; ${sql}`);
+    });
+    await assert.rejects(blocked, /statement timeout/);
+  }
+  await holder.query("rollback");
+  const slow = "set statement max_statement_time = 0.01 for select 1 from seq_1_to_9 where sleep(9)";
+  await assert.rejects(withOrder(() => mariadb.query(slow)), { errno: 1969 });
+  await assertStored([[0, 0]], 0);
+});
+
+test("within counts nothing for a connection that is lost in its body, and advises no savepoint", async () => {
+  for (const name of ["postgres", "mariadb"] as const) {
+    const db = await open(databases[name]);
+    const run = (sql: string) => execute(db, sql);
+    const kill = name === "postgres" ? "select pg_terminate_backend(pg_backend_pid())" : "kill connection_id()";
+    const lose = () => Promise.all([once(db as pg.Client, "error"), assert.rejects(run(kill))]);
+    await run("begin");
+    const lost = withOrder((tx) => tx.within(name, run, lose));
+    await assert.rejects(lost, { name: "RolledBack", message: /(not queryable|closed state)\)$/, retryable: true });
+  }
+  await assertStored([[0, 0]], 0);
+});
+
+test("within names a missing privilege, and another within on its connection to MariaDB", async (t) => {
+  const [client, db] = [await pool.connect(), await mariadb.getConnection()];
+  t.after(() => { client.release(); db.release(); });
+  await client.query("begin; set local role pg_monitor");
+  await assert.rejects(hf.within("postgres", (sql) => client.query(sql), () => 0), /; grant/);
+  await client.query("rollback");
+  await db.query("begin");
+  // Both savepoints are set before either is released.
+  let [sets, go] = [0, (): void => undefined];
+  const both = new Promise<void>((resolve) => { go = resolve; });
+  const run = (sql: string) => db.query(sql).then(() => { if (++sets === 2) { go(); } return both; });
+  const calls = [1, 2].map(() => hf.within("mariadb", run, () => 0));
+  await assert.rejects(Promise.all(calls), /await each within/);
+  await Promise.allSettled(calls);
+  await db.query("rollback");
 });
 
 test("a refused connection before the join counts nothing, and a second join counts", async () => {

@@ -91,6 +91,15 @@ function testFailuresOfTheBody(db: Framework): void {
     await assertStored({ counts: [[1, 1]] });
   });
 
+  test("a statement timeout counts nothing", async () => {
+    const slow = async (open: Open): Promise<void> => {
+      await open.execute("set local statement_timeout = 100");
+      await open.execute("do $$ begin perform pg_sleep(60); end $$");
+    };
+    await assert.rejects(handle(slow));
+    await assertStored({ counts: [[0, 0]] });
+  });
+
   test("a swallowed error of the database is an ordinary failure", async () => {
     await assert.rejects(handle((open) => assert.rejects(async () => open.insert("bad"))));
     await assertStored({ counts: [[0, 1]] });

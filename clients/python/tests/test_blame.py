@@ -64,17 +64,46 @@ def test_a_statement_with_too_many_parameters_is_no_outage(hf: handfast.Handfast
     assert counts(hf, queue) == (0, 1)
 
 
-def test_a_timeout_while_connecting_is_left_to_the_server(
-    server: Handfast, hf: handfast.Handfast, queue: str, dead_letters: str
+def test_a_timeout_while_connecting_is_left_to_an_older_server(
+    server: Handfast, queue: str, dead_letters: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     server.run("queue", "set", queue, "--max-abandoned", "1")
-    with socket.create_server(("127.0.0.1", 0)) as silent:
+    monkeypatch.setattr("handfast._session.VERSION", 13)
+    with handfast.Handfast(server.url) as hf, socket.create_server(("127.0.0.1", 0)) as silent:
         address = f"host=127.0.0.1 port={silent.getsockname()[1]}"
         fail(hf, queue, lambda _: asyncio.run(asyncio.wait_for(psycopg.AsyncConnection.connect(address), 0.5)))
-    # Every registered database is up, so the server counts it.
-    dead = hf.receive(dead_letters, wait=30).dead_letter
+        # Every registered database is up, so the server counts it.
+        dead = hf.receive(dead_letters, wait=30).dead_letter
     assert dead
     assert "without naming a cause" in dead.error
+
+
+@pytest.mark.parametrize("version", [13, 14])
+def test_a_timeout_behind_a_lock_counts_only_at_an_older_server(
+    server: Handfast, queue: str, databases: Databases, monkeypatch: pytest.MonkeyPatch, version: int
+) -> None:
+    shop = databases("postgres")
+    monkeypatch.setattr("handfast._session.VERSION", version)
+
+    def work(tx: handfast.Transaction, sql: str) -> None:
+        tx.join(shop.name, db)
+        db.execute(f"set local statement_timeout = 200; {sql}")
+
+    async def wait_for_pool() -> None:
+        async with asyncpg.create_pool(shop.url(), min_size=1, max_size=1) as pool, pool.acquire():
+            await pool.acquire(timeout=0.01)
+
+    works: list[Callable[[handfast.Transaction], object]] = [
+        lambda tx: work(tx, "select from booking"),
+        lambda tx: work(tx, "select 1"),  # The marker row waits.
+        lambda _: asyncio.run(wait_for_pool()),
+        raising(pymysql.OperationalError(1969, "max_statement_time exceeded")),
+    ]
+    with handfast.Handfast(server.url) as hf, closing(shop.connect()) as db, closing(shop.connect()) as holder:
+        holder.execute("lock table booking, handfast_outcome")
+        for each in works:
+            error = fail(hf, queue, each)
+            assert counts(hf, queue) == (0, int(version == 13)), error
 
 
 def test_a_timeout_inside_the_block_counts(server: Handfast, hf: handfast.Handfast, queue: str) -> None:
@@ -94,7 +123,7 @@ def test_errors_of_unknown_cause_count_as_abandoned(hf: handfast.Handfast, queue
         raising(ValueError("a lone surrogate: \ud800")),
         raising(ConnectionRefusedError("a service of the program")),
         raising(psycopg.ProgrammingError("cannot adapt type 'dict'")),
-        raising(psycopg.errors.QueryCanceled()),
+        raising(psycopg.errors.FeatureNotSupported()),
         lambda tx: tx.send("no-such-queue", "reply"),
     ]
     for work in works:

@@ -123,6 +123,12 @@ def test_a_commit_of_the_program_dead_letters_the_message_of_another_server(
         assert (ledger.bodies(), hf.receive(dead_letters, wait=30).text) == (["order"], "order")
 
 
+def test_a_missing_privilege_is_named(hf: handfast.Handfast, shop: Database, db: Any) -> None:
+    db.execute("set local role pg_monitor")
+    with pytest.raises(handfast.JoinError, match="; grant"):
+        hf.within(shop.name, db.execute).__enter__()
+
+
 def test_wrong_arguments_and_an_older_server_are_named(
     server: Handfast, hf: handfast.Handfast, shop: Database, db: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -192,21 +192,24 @@ def test_a_report_that_is_lost_after_the_commit_repeats_and_reorders_no_message(
     assert [ask for ask in asks if ask in (wire.Commit, wire.AskOutcome)][:2] == [wire.Commit, wire.AskOutcome]
 
 
+@pytest.mark.parametrize("close_returns", [False, True])
 def test_a_pool_gets_back_the_connections_that_the_worker_replaces(
-    server: Handfast, hf: handfast.Handfast, databases: Databases
+    server: Handfast, hf: handfast.Handfast, databases: Databases, close_returns: bool
 ) -> None:
     shop, worker = databases("postgres"), Worker(server.url)
     orders = new_queue(hf, dead_letter=new_queue(hf), max_attempts=1)
     hf.send_many(orders, ["bad", "bad", "good"])
-    with psycopg_pool.ConnectionPool(shop.url(), min_size=1, timeout=5, open=True) as pool:
+    sessions = set()
+    with psycopg_pool.ConnectionPool(shop.url(), min_size=1, timeout=5, open=True, close_returns=close_returns) as pool:
 
         @worker.handler(orders, join={shop.name: pool.getconn}, isolation="serializable")
         def book(tx: Transaction, order: Received, db: psycopg.Connection[Any]) -> None:
+            sessions.add(db.info.backend_pid)
             db.execute(shop.insert, [order.text])
             db.execute("insert into booking values (current_setting('transaction_isolation'))")
 
         worker.run(until_empty=True)
-    assert shop.bodies() == ["good", "serializable"]
+    assert (shop.bodies(), len(sessions)) == (["good", "serializable"], 3)
 
 
 def test_a_worker_outlasts_a_restart_of_the_server(own_server: Handfast, caplog: pytest.LogCaptureFixture) -> None:

@@ -25,17 +25,46 @@ const MYSQL_LOGIN = [1044, 1049, 1130, 1698, 1862, 3118, 4151];
 /** better-sqlite3 gives the names of result codes. Their numbers are the positions in this list. */
 const SQLITE_CODES = `OK ERROR INTERNAL PERM ABORT BUSY LOCKED NOMEM READONLY INTERRUPT IOERR CORRUPT NOTFOUND FULL
   CANTOPEN PROTOCOL EMPTY SCHEMA TOOBIG CONSTRAINT MISMATCH MISUSE NOLFS AUTH FORMAT RANGE NOTADB`.split(/\s+/);
-/** Node's codes for a peer that cannot be reached, and mysql2's for a lost connection. */
-const NETWORK = `ECONNREFUSED ECONNRESET EPIPE ETIMEDOUT EHOSTUNREACH ENETUNREACH ENOTFOUND EAI_AGAIN
-  PROTOCOL_CONNECTION_LOST`.split(/\s+/);
+/** Lost connections and timeouts, each by the code or the name of its error. */
+const APPARENT_OUTAGES = Object.values({
+  node: "ECONNREFUSED ECONNRESET EPIPE ETIMEDOUT EHOSTUNREACH ENETUNREACH ENOTFOUND EAI_AGAIN",
+  postgres: "57014 25P04",
+  mysql: MYSQL.blame.cut.join(" "),
+  mysql2: "PROTOCOL_CONNECTION_LOST PROTOCOL_SEQUENCE_TIMEOUT POOL_CONNLIMIT POOL_ENQUEUELIMIT",
+  postgresJs: "CONNECTION_CLOSED CONNECT_TIMEOUT QUERY_TIMEOUT QUEUE_TIMEOUT",
+  knex: "KnexTimeoutError",
+  prisma: "P1001 P1002 P1008 P1017 P2024 P2028 P2034 P2037 DatabaseNotReachable ConnectionClosed SocketTimeout",
+  sequelize: "SequelizeConnectionError SequelizeConnectionAcquireTimeoutError",
+  typeorm: "QueryRunnerAlreadyReleasedError QueryRunnerProviderAlreadyReleasedError",
+}).flatMap((words) => words.split(" "));
+/** The same for the errors of pg, its pool and mysql2 that have only a text. Knex puts the statement before it. */
+const APPARENT_OUTAGE_TEXTS = [
+  "connection error and is not queryable",
+  "Connection terminated unexpectedly",
+  "Connection terminated due to connection timeout",
+  "timeout exceeded when trying to connect",
+  "Query read timeout",
+  "connection is in closed state",
+];
+const NO_PRIVILEGE = ["42501", "1142", "1143"];
 
 /** Returns the database of a kind of resource, if this client knows it. */
 export function databaseOf(kind: string): Database | undefined {
   return /^(postgres|mysql|sqlite)-(?:marker|two-phase)$/.exec(kind)?.[1] as Database | undefined;
 }
 
-export function isOfNetwork(error: unknown): boolean {
-  return NETWORK.includes(String((error as { code?: unknown } | null | undefined)?.code));
+/** Whether the error is one that an outage or a lock causes, but that one message can also cause every time. */
+export function isApparentOutage(error: unknown): boolean {
+  // Prisma's adapters have the name in `kind`.
+  const { code, name, kind, message } = (error ?? {}) as Record<string, unknown>;
+  return (
+    [faultOf(error)?.code, code, name, kind].some((word) => APPARENT_OUTAGES.includes(word as string)) ||
+    (typeof message === "string" && APPARENT_OUTAGE_TEXTS.some((text) => message.endsWith(text)))
+  );
+}
+
+export function lacksPrivilege(error: unknown): boolean {
+  return NO_PRIVILEGE.includes(faultOf(error)?.code ?? "");
 }
 
 /** Returns undefined unless a database has reported the error. */

@@ -5,7 +5,7 @@
 import { inspect } from "node:util";
 import { OUTAGE_SINCE, type Session } from "../connection/session.js";
 import type { Branch } from "../databases/branch.js";
-import { faultOf, isOfNetwork, type Database } from "../databases/faults.js";
+import { faultOf, isApparentOutage, type Database } from "../databases/faults.js";
 import { BadEncryption, BadSignature, HandfastError, JoinError, Refused, RepeatedJoin } from "../errors.js";
 import { RequestError, RolledBack, textOf, Unknown } from "../errors.js";
 import { BlameKind, type Blame } from "../generated/wire.js";
@@ -75,8 +75,10 @@ export function blameFor(error: unknown, circumstances: Circumstances): Blame {
   const lost = branches.filter((branch) => branch.isLost);
   // MariaDB drops the connection at a statement that is too large. Escaping can double the size of a value.
   const isTooLarge = lost.some((branch) => 2 * receivedBytes > branch.statementBytesMax);
-  const mayRecur = isTooLarge || [...causes, ...lost.map((branch) => branch.lostBy)].some(isSessionLimit);
-  const isDown = lost.length > 0 || causes.some(isOutage) || (limitsOutages && causes.some(isOfNetwork));
+  const isApparent = (cause: unknown): boolean => limitsOutages && isApparentOutage(cause);
+  const limits = [...causes, ...lost.map((branch) => branch.lostBy)].filter(isSessionLimit);
+  const mayRecur = isTooLarge || !limits.every(isApparent);
+  const isDown = lost.length > 0 || causes.some(isOutage) || causes.some(isApparent);
   return blame(isDown && !mayRecur ? BlameKind.OUTAGE : BlameKind.UNKNOWN, describe(error, hidesText));
 }
 

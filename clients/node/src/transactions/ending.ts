@@ -12,8 +12,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { ignore, now } from "../concurrency.js";
 import type { Server } from "../connection/server.js";
-import { PATIENCE, type Session } from "../connection/session.js";
+import { OUTAGE_SINCE, PATIENCE, type Session } from "../connection/session.js";
 import { Failure, type Branch } from "../databases/branch.js";
+import { isApparentOutage } from "../databases/faults.js";
 import { EndedByProgram, Heuristic, ignoreRequestError, isRefused, RequestError, RolledBack } from "../errors.js";
 import { HandfastError, Unknown, unlessDone, type Outcome } from "../errors.js";
 import { BlameKind, Heuristic as HeuristicKind, RefusalCode, TransactionOutcomeKind } from "../generated/wire.js";
@@ -284,14 +285,15 @@ export class Ending {
 
   /** Rolls back after a database has failed. */
   async #fail(branch: Branch, failure: unknown): Promise<never> {
-    const { id, hasBatch, hidesText } = this.parts;
+    const { session, id, hasBatch, hidesText } = this.parts;
     if (!(failure instanceof Failure)) {
       throw failure;
     }
     await this.#rollBackDatabases();
     await this.#rejectIfEnded(failure.cause);
+    const isApparent = session.welcome.version >= OUTAGE_SINCE && isApparentOutage(failure.cause);
     // An error does not count against the messages if the database is unhealthy (P22).
-    const kind = failure.kind === BlameKind.MESSAGE && branch.isLost ? BlameKind.OUTAGE : failure.kind;
+    const kind = isApparent || (failure.kind === BlameKind.MESSAGE && branch.isLost) ? BlameKind.OUTAGE : failure.kind;
     const reason = `${branch.name} could not commit: ${failure.message}`;
     await this.#tellRollback(blame(kind, hidesText ? `${branch.name} could not commit: ${HIDDEN}` : reason), reason);
     const retryable = failure.retryable && (kind !== BlameKind.MESSAGE || hasBatch);

@@ -1,12 +1,18 @@
 // The part of a transaction in a database transaction that the application's framework begins and ends. The server
 // supplies the SQL, which inserts the marker row before the work, and later reads what has become of that row.
-import { faultOf, type Database } from "../databases/faults.js";
+import { faultOf, isApparentOutage, lacksPrivilege, type Database } from "../databases/faults.js";
 import { EndedByProgram, JoinError, RolledBack, textOf } from "../errors.js";
 import { BlameKind, type Blame } from "../generated/wire.js";
 import { blame, causesOf } from "./blame.js";
 
 /** Runs one SQL statement without parameters in the framework's open transaction. */
 export type Execute = (sql: string) => unknown;
+
+const MYSQL_NO_SAVEPOINT = "1305";
+
+function showsOutage(error: unknown): boolean {
+  return faultOf(error)?.isOutage === true || isApparentOutage(error);
+}
 
 export class Within {
   /** From "preparing" on, the transaction takes no more work. */
@@ -32,11 +38,11 @@ export class Within {
       await this.#run(statements);
     } catch (cause) {
       // The application may look for the driver's own error, in order to retry after a conflict.
-      if (causesOf(cause).some((each) => faultOf(each)?.isOutage)) {
+      const causes = causesOf(cause);
+      if (causes.some(showsOutage)) {
         throw cause;
       }
-      const remedy = `give within a function that runs SQL in an open transaction at ${this.name}, not on a pool`;
-      throw new JoinError(`${this.name} cannot join: ${textOf(cause)}; ${remedy}`, { cause });
+      throw new JoinError(`${this.name} cannot join: ${textOf(cause)}; ${this.#remedyFor(causes)}`, { cause });
     }
   }
 
@@ -50,6 +56,16 @@ export class Within {
     });
   }
 
+  #remedyFor(causes: unknown[]): string {
+    if (causes.some(lacksPrivilege)) {
+      return "grant the connection's role INSERT on handfast_outcome and SELECT on handfast_resource";
+    }
+    const remedy = `give within a function that runs SQL in an open transaction at ${this.name}, not on a pool`;
+    // The opening SQL of another `within` on the connection releases the savepoint too.
+    const mayOverlap = causes.some((cause) => faultOf(cause)?.code === MYSQL_NO_SAVEPOINT);
+    return mayOverlap ? `await each within before the next on its connection, and ${remedy}` : remedy;
+  }
+
   /** If the connection still runs statements, those after the loss of the marker row may have committed alone. */
   async #withoutMarker(id: string, failure?: unknown): Promise<RolledBack> {
     const problem = `the transaction at ${this.name} has failed or ended before within could finish`;
@@ -57,10 +73,11 @@ export class Within {
       await this.#run([this.probe]);
     } catch (error) {
       const cause = failure ?? error;
-      const isOutage = causesOf(cause).some((each) => faultOf(each)?.isOutage);
-      this.blame = blame(isOutage ? BlameKind.OUTAGE : BlameKind.UNKNOWN, problem);
-      const text = `rolled back: ${problem} (${textOf(cause)}); to go on after an error, use a savepoint`;
-      return new RolledBack(text, id, { cause, retryable: isOutage });
+      const outage = causesOf(cause).find(showsOutage);
+      this.blame = blame(outage ? BlameKind.OUTAGE : BlameKind.UNKNOWN, problem);
+      const remedy = outage ? "" : "; to go on after an error, use a savepoint";
+      const text = `rolled back: ${problem} (${textOf(outage ?? cause)})${remedy}`;
+      return new RolledBack(text, id, { cause, retryable: outage !== undefined });
     }
     const effect = "Later statements may have committed, nothing was sent, and received messages are dead-lettered";
     const remedy = "let errors of the database leave the body, and check that the function of within runs its SQL";

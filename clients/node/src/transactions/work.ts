@@ -574,11 +574,11 @@ export class Work {
         session.require(EARLY_MARKER_SINCE, "within");
       }
       const asked = session.wait({ enlist }, "enlisted", [this.#interrupt.signal]);
-      const { resource, xid, sql } = await within(asked, this.#waitsEnd() - now(), late);
+      const { resource, xid, sql, probe } = await within(asked, this.#waitsEnd() - now(), late);
       if (!resource || !xid) {
         throw new Unreadable(`${this.server.url} has not described the resource ${name}`);
       }
-      return { resource, xid, sql };
+      return { resource, xid, sql, probe };
     } catch (error) {
       if (!(error instanceof Refused) || error.mayHaveHappened) {
         throw this.#failed(`joining ${name}`, error);

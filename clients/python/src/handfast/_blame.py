@@ -48,6 +48,11 @@ POSTGRES_MISUSE = ("25000", "25001", "25P01", "25P02", "2D")
 POSTGRES_SESSION_LIMITS = ("25P03", "25P04")
 MYSQL_SESSION_LIMITS = (1153, 4031)
 
+# A statement or a transaction has exceeded its time limit, which also happens behind a lock.
+POSTGRES_TIMEOUTS = ("57014", "25P04")
+
+POSTGRES_NO_PRIVILEGE, MYSQL_NO_PRIVILEGE = "42501", (1142, 1143)
+
 # Refusals of a login that the recipe lists otherwise or not at all, and the numbers of the client library's errors.
 MYSQL_LOGIN = (1044, 1049, 1130, 1698, 1862, 3118, 4151)
 MYSQL_CLIENT = (*range(2000, 2014), 2026, 2055)
@@ -105,12 +110,14 @@ def blame_for(
     *,
     hides_text: bool,
     is_within: bool,
+    limits_outages: bool,
 ) -> wire.Blame:
     """The blame for the exception that ended a transaction, whose `branches` have been rolled back.
 
     `outer`: the exception that was being handled when the transaction began. Python links it to every later one.
     `hides_text`: a received message was encrypted, so the exception's text must not reach the server (S24).
     `is_within`: one of the transaction's databases has no branch, because the application owns its transaction.
+    `limits_outages`: the server counts an outage that only one message meets. An older one would redeliver it for ever.
     """
     if not isinstance(error, Exception) or isinstance(error, concurrent.futures.CancelledError):
         return wire.Blame()
@@ -126,7 +133,8 @@ def blame_for(
     # MariaDB drops the connection at a statement that is too large. Escaping can double the size of a value.
     is_too_large = any(2 * received_bytes > branch.statement_bytes_max for branch in lost)
     text = _without_text(error) if hides_text else "".join(traceback.format_exception_only(type(error), error))
-    if is_down and not is_too_large and not any(map(_is_session_limit, found)):
+    has_timed_out = limits_outages and any(map(is_timeout, found))
+    if has_timed_out or (is_down and not is_too_large and not any(map(_is_session_limit, found))):
         return blame(text.strip(), wire.Blame.OUTAGE)
     if not branches and any(map(_is_driver_cut_short, found)):
         # Without a reason, the server does not count the failure while a database is down.
@@ -210,6 +218,16 @@ def _is_postgres_outage(error: BaseException) -> bool:
         return True
     others = (*POSTGRES_MISUSE, *postgres.codes("blame", "unlisted"))
     return code.startswith(postgres.codes("blame", "world")) and not code.startswith(others)
+
+
+def is_timeout(error: BaseException) -> bool:
+    """Whether a wait for a database has timed out. A lock causes that, but so can one message every time."""
+    is_cut = sqlstate(error) in POSTGRES_TIMEOUTS or mysql_number(error) in recipe("mysql").numbers("blame", "cut")
+    return is_cut or _is_driver_cut_short(error)
+
+
+def lacks_privilege(error: BaseException) -> bool:
+    return sqlstate(error) == POSTGRES_NO_PRIVILEGE or mysql_number(error) in MYSQL_NO_PRIVILEGE
 
 
 def _is_driver_cut_short(error: BaseException) -> bool:

@@ -65,8 +65,11 @@ _users: weakref.WeakValueDictionary[int, Branch] = weakref.WeakValueDictionary()
 class Failure(Exception):
     """The work cannot be committed, and nothing of it was. `kind`: the blame for the received messages (P22)."""
 
-    def __init__(self, error: str, kind: int = Blame.OUTAGE, *, is_retryable: bool = True) -> None:
+    def __init__(
+        self, error: str, kind: int = Blame.OUTAGE, *, is_retryable: bool = True, is_timeout: bool = False
+    ) -> None:
         super().__init__(error)
+        self.is_timeout = is_timeout
         self.kind = kind
         self.is_retryable = is_retryable
 

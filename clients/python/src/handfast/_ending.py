@@ -318,6 +318,8 @@ class Ending:
         text = f"{branch.name} could not commit: {failure}"
         # An error does not count against the messages if the database is unhealthy (P22).
         kind = wire.Blame.OUTAGE if failure.kind == wire.Blame.MESSAGE and branch.is_lost else failure.kind
+        if failure.is_timeout and self._session and self._session.version >= WITHIN_SINCE:
+            kind = wire.Blame.OUTAGE
         told = f"{branch.name} could not commit: {HIDDEN}" if self._hides_errors else text
         await self._tell_rollback(blame(told, kind), text)
         is_retryable = failure.is_retryable and (kind != wire.Blame.MESSAGE or self._has_batch)

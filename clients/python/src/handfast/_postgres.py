@@ -20,7 +20,15 @@ from collections.abc import Sequence
 from typing import NamedTuple
 from urllib.parse import unquote
 
-from ._blame import POSTGRES_DRIVERS, POSTGRES_MISUSE, POSTGRES_SESSION_LIMITS, is_of, refuses_all, sqlstate
+from ._blame import (
+    POSTGRES_DRIVERS,
+    POSTGRES_MISUSE,
+    POSTGRES_SESSION_LIMITS,
+    POSTGRES_TIMEOUTS,
+    is_of,
+    refuses_all,
+    sqlstate,
+)
 from ._branch import ENDED, Branch, Decision, Failure, Joining
 from ._recipe import recipe
 from ._wire import Blame
@@ -90,7 +98,8 @@ class Error(NamedTuple):
             text = f"the program caught an error that had aborted the transaction ({self.text}); {remedy}"
             return Failure(text, Blame.UNKNOWN, is_retryable=False)
         may_recur = self.code.startswith((*POSTGRES_SESSION_LIMITS, *RECIPE.codes("blame", "cut", "unlisted")))
-        return Failure(self.text, Blame.UNKNOWN if may_recur or self.may_recur else Blame.OUTAGE)
+        kind = Blame.UNKNOWN if may_recur or self.may_recur else Blame.OUTAGE
+        return Failure(self.text, kind, is_timeout=self.code in POSTGRES_TIMEOUTS)
 
 
 class PostgresBranch(Branch):

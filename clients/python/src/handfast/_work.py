@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Callable, NamedTuple, Union
 
 from . import _wire as wire
 from ._arguments import as_batch_size, as_place, as_seconds, as_text, as_wanted_key
-from ._blame import blame, blame_for, causes, is_outage
+from ._blame import blame, blame_for, causes, is_outage, is_timeout, lacks_privilege
 from ._bodies import PART_BYTES_MAX, ids, stage, whole_body
 from ._branch import EARLY_KINDS, Branch, Joining, as_level, branch_on, join
 from ._ending import COMMITTED, EARLY_COMMIT_SINCE, Ending, tell_rollback
@@ -418,8 +418,11 @@ class Work:
         try:
             await run_sql(self._server.io, execute, enlisted.sql)
         except Exception as error:
-            is_down = any(map(is_outage, causes(error, self._outer)))
+            found = causes(error, self._outer)
+            is_down = any(is_outage(cause) or is_timeout(cause) for cause in found)
             remedy = "" if is_down else "; execute must run it in an open transaction at the registered database"
+            if any(map(lacks_privilege, found)):
+                remedy = "; grant the connection's role INSERT on handfast_outcome and SELECT on handfast_resource"
             raise JoinError(f"within could not run its SQL at {name}: {error}{remedy}", is_retryable=is_down) from error
         if self._is_ending:
             # The server may have found no marker and returned the messages, so their rows must not be written.
@@ -592,6 +595,7 @@ class Work:
             hides_text=self._has_ciphertext,
             # An error of the opening SQL is none of the message's.
             is_within=self._within is not None and not isinstance(error, JoinError),
+            limits_outages=self._session is not None and self._session.version >= WITHIN_SINCE,
         )
 
     def adjust_batches(self, outcome: Outcome, *, has_failed: bool) -> None:
@@ -685,7 +689,7 @@ class Work:
             return session, transaction
         if remote not in self._remotes:
             try:
-                resource, xid, _ = await self._enlist(session, remote, self._waits_end())
+                resource, xid, *_ = await self._enlist(session, remote, self._waits_end())
             except BaseException as error:
                 self._fail_unless_refused(f"joining {remote}", error)
                 raise

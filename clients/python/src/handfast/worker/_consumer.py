@@ -212,9 +212,12 @@ class Consumer(ABC):
         for name in [name for name, connection in self._connections.items() if is_meant(connection)]:
             connection = self._connections.pop(name)
             try:
-                await self._result(connection.close())
-                # The pools of psycopg replace a connection only once they have it back.
                 pool = getattr(connection, "_pool", None) or getattr(self.handler.join[name], "__self__", None)
+                if getattr(pool, "close_returns", False):
+                    connection.pgconn.finish()  # `close` would return it to the pool, in whatever state it is.
+                else:
+                    await self._result(connection.close())
+                # The pools of psycopg replace a connection only once they have it back.
                 if put_back := getattr(pool, "putconn", None):
                     await self._result(put_back(connection))
             except Exception as error:
