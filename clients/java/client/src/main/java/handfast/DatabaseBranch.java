@@ -213,6 +213,11 @@ abstract class DatabaseBranch {
         lost |= isClosed();
     }
 
+    /** Called after the application has rolled back to a savepoint. */
+    void noteSavepointRollback() throws SQLException {
+        // The transaction goes on as before.
+    }
+
     final String name() {
         return enlisted.name();
     }
@@ -237,6 +242,11 @@ abstract class DatabaseBranch {
     /** Returns whether the application has closed the connection, or has returned it to its pool, before the end. */
     final boolean isGivenAway() {
         return givenAway || !ended && !lost && isClosed();
+    }
+
+    /** Returns whether the application holds a wrapper of the connection, which it could return to a pool. */
+    final boolean mayReturnToPool() {
+        return !borrowed && connection != physical;
     }
 
     final Connection physical() {

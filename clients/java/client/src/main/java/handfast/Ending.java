@@ -319,7 +319,8 @@ final class Ending {
         String text = database.name() + " could not commit: " + failure.getMessage();
         // An error does not count against the messages if the database is unhealthy (P22).
         Blame blame = failure.blame() == Blame.MESSAGE && database.isLost() ? Blame.NONE : failure.blame();
-        tell(new Verdict(blame, hidesErrors ? database.name() + " could not commit: " + Verdict.HIDDEN : text));
+        tell(new Verdict(blame, hidesErrors ? database.name() + " could not commit: " + Verdict.HIDDEN : text,
+            Verdict.isTimeout(failure)));
         boolean retryable = failure.isRetryable() && (blame != Blame.MESSAGE || hasBatch);
         return new RolledBackException("rolled back: " + text, id, retryable, failure.getCause());
     }

@@ -60,6 +60,9 @@ final class JoinedConnection implements InvocationHandler {
             throw new SQLException(branch.name() + " has joined a Handfast transaction; call " + name
                 + "() on that, or use within if a framework ends the database's transaction", INVALID_TERMINATION);
         }
+        if ("getAutoCommit".equals(name)) {
+            return false;
+        }
         if ("getTransactionIsolation".equals(name) && branch.isolation != null) {
             return branch.isolation.jdbcLevel();
         }
@@ -77,6 +80,9 @@ final class JoinedConnection implements InvocationHandler {
             return proxy;
         }
         Object result = forward(method, arguments);
+        if ("rollback".equals(name)) {
+            branch.noteSavepointRollback();
+        }
         if (name.startsWith("execute")) {
             failures.accept(null);
         }

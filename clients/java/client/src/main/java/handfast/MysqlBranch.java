@@ -13,7 +13,7 @@ import java.util.WeakHashMap;
 /**
  * A MariaDB or MySQL branch, with the driver of either. Its end checks that the open transaction is the one that was
  * begun (P48), and that the server flushes each commit (P49). At MariaDB it is an XA transaction even if it commits
- * in one phase, so that the database refuses the application's COMMIT and ROLLBACK.
+ * in one phase, so that the database refuses the application's COMMIT and ROLLBACK, unless a pool may have to end it.
  *
  * <p>The recipe's read-only session is not used: MySQL's driver refuses to write in it, and a pool would not undo it.
  */
@@ -77,6 +77,9 @@ final class MysqlBranch extends DatabaseBranch {
         }
         check();
         connection.setAutoCommit(false);
+        if (isXa && mayReturnToPool()) {
+            makePoolEvict();
+        }
         if (isolation != null) {
             execute(isolation.statement(RECIPE));
         }
@@ -88,6 +91,27 @@ final class MysqlBranch extends DatabaseBranch {
         if (hasEarlyMarker()) {
             execute(SET_SPARE);
             insertMarker();
+        }
+    }
+
+    /**
+     * A pool cannot roll back an XA transaction. HikariCP then lends the connection again, and the next borrower's rows
+     * would be discarded with the branch. It evicts the connection only after an error of the class 08, which MySQL's
+     * driver gives to a rollback while its own auto-commit is on. The recipe turns the server's auto-commit off.
+     */
+    private void makePoolEvict() throws SQLException {
+        if (!physical().getMetaData().getDriverName().startsWith("MySQL")) {
+            throw refuse("may be from a pool, which could lend it again inside the XA transaction; "
+                + "pass the DataSource to join");
+        }
+        physical().setAutoCommit(true);
+    }
+
+    /** HikariCP 5 would skip its rollback, unless a statement follows. */
+    @Override
+    void noteSavepointRollback() throws SQLException {
+        if (mayReturnToPool()) {
+            execute("DO 0");
         }
     }
 
@@ -126,7 +150,7 @@ final class MysqlBranch extends DatabaseBranch {
         }
         packetBytes = Long.parseLong(found.get(4));
         restore = "SET SESSION wait_timeout = " + Long.parseLong(found.get(5));
-        isXa = !isLast() || found.get(6).contains("MariaDB") && !isGalera();
+        isXa = !isLast() || found.get(6).contains("MariaDB") && !mayReturnToPool() && !isGalera();
     }
 
     private boolean isGalera() throws SQLException {
@@ -258,6 +282,10 @@ final class MysqlBranch extends DatabaseBranch {
         if (restore != null) {
             execute(restore);
         }
+        if (isXa && mayReturnToPool()) {
+            // With useLocalSessionState, the driver would not turn on what it takes to be on.
+            connection.setAutoCommit(false);
+        }
         super.restore(wasAutoCommit);
     }
 
@@ -277,6 +305,10 @@ final class MysqlBranch extends DatabaseBranch {
 
     static boolean isOutage(SQLException error) {
         return isOwn(error) && (is(error, OUTAGES) || LOGIN.contains(error.getErrorCode()));
+    }
+
+    static boolean isTimeout(SQLException error) {
+        return isOwn(error) && is(error, RECIPE.blame("cut"));
     }
 
     static boolean isSessionLimit(SQLException error) {

@@ -36,6 +36,8 @@ final class PostgresBranch extends DatabaseBranch {
     private static final List<String> MISUSE = List.of("25000", "25001", "25P01", "25P02", "2D");
     /** The database has ended the session, because the program was too slow. */
     private static final List<String> SESSION_LIMITS = List.of("25P03", "25P04");
+    /** The errors of statement_timeout and transaction_timeout. */
+    private static final List<String> TIMEOUTS = List.of("57014", "25P04");
     /** The marker's outcome is null if the open transaction is not the one that was begun. */
     private static final String NOT_NULL = "23502";
     /** The error of {@link #IS_BEGUN} in another transaction. */
@@ -206,6 +208,10 @@ final class PostgresBranch extends DatabaseBranch {
 
     static boolean isOutage(SQLException error) {
         return isOwn(error) && (refusesAll(error) || is(error, WORLD) && !is(error, MISUSE) && !is(error, UNLISTED));
+    }
+
+    static boolean isTimeout(SQLException error) {
+        return isOwn(error) && is(error, TIMEOUTS);
     }
 
     static boolean isSessionLimit(SQLException error) {

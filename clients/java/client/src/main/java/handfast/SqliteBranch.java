@@ -227,6 +227,10 @@ final class SqliteBranch extends DatabaseBranch {
         return isOwn(error) && RECIPE.blame("world").contains(Integer.toString(error.getErrorCode()));
     }
 
+    static boolean isTimeout(SQLException error) {
+        return isOwn(error) && RECIPE.blame("cut").contains(Integer.toString(error.getErrorCode()));
+    }
+
     private static boolean isOwn(SQLException error) {
         return error.getClass().getName().startsWith("org.sqlite.");
     }

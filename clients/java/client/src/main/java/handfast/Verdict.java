@@ -6,6 +6,7 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.CharBuffer;
 import java.sql.SQLException;
+import java.sql.SQLTimeoutException;
 import java.util.ArrayList;
 import java.util.Collection;
 import java.util.List;
@@ -17,8 +18,10 @@ import java.util.Objects;
  * @param blame how it counts
  * @param reason the text that a dead letter shows. With {@link Blame#NONE} it is the error from which the client has
  *     inferred an outage, and empty for a rollback that the program has asked for
+ * @param isTimeout a statement was cancelled, as behind a lock. One message can cause that every time, so
+ *     {@link Blame#UNKNOWN} becomes an outage only for a server that limits the returns after outages
  */
-record Verdict(Blame blame, String reason) {
+record Verdict(Blame blame, String reason, boolean isTimeout) {
     static final Verdict NONE = new Verdict(Blame.NONE, "");
     static final String HIDDEN = "the text is hidden, because it may quote an encrypted message";
 
@@ -27,6 +30,10 @@ record Verdict(Blame blame, String reason) {
     Verdict {
         Objects.requireNonNull(blame, "blame");
         reason = reason == null ? "" : shortened(reason);
+    }
+
+    Verdict(Blame blame, String reason) {
+        this(blame, reason, false);
     }
 
     /** Counts nothing, unless the messages fail again and again while others succeed. */
@@ -66,7 +73,7 @@ record Verdict(Blame blame, String reason) {
                 outage == null ? "the connection to " + lost.get(0).name() + " was lost" : text(outage, hidesText));
         }
         if (error != null) {
-            return new Verdict(Blame.UNKNOWN, text(error, hidesText));
+            return new Verdict(Blame.UNKNOWN, text(error, hidesText), isTimeout(error));
         }
         // The application may have failed to connect. Without a reason, nothing counts while a database is down.
         return new Verdict(Blame.UNKNOWN, databases.isEmpty() ? "" : "the transaction was closed without a commit");
@@ -114,6 +121,12 @@ record Verdict(Blame blame, String reason) {
             && (failure.getCause() instanceof IOException || DatabaseBranch.state(failure).startsWith("57P")));
     }
 
+    static boolean isTimeout(Throwable error) {
+        return causes(error).stream().anyMatch(each -> each instanceof SQLTimeoutException
+            || each instanceof SQLException failure && (PostgresBranch.isTimeout(failure)
+                || MysqlBranch.isTimeout(failure) || SqliteBranch.isTimeout(failure)));
+    }
+
     private static boolean refusesValues(SQLException error) {
         return PostgresBranch.refusesValues(error) || MysqlBranch.refusesValues(error)
             || SqliteBranch.refusesValues(error);
@@ -134,7 +147,10 @@ record Verdict(Blame blame, String reason) {
     }
 
     Encoder encode(Session to) {
-        return (blame == Blame.NONE && to.version() < Session.WITHIN_SINCE ? NONE : this).encode();
+        if (to.version() < Session.WITHIN_SINCE) {
+            return (blame == Blame.NONE ? NONE : this).encode();
+        }
+        return (blame == Blame.UNKNOWN && isTimeout ? outage(reason) : this).encode();
     }
 
     Encoder encode() {

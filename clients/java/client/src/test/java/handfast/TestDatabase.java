@@ -16,7 +16,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.stream.Stream;
 
-/** A private PostgreSQL or MySQL server with the table {@code booking (body)}. Its user has no password. */
+/** A private PostgreSQL, MariaDB or MySQL server with the table {@code booking (body)}. Its user has no password. */
 public final class TestDatabase implements AutoCloseable {
     private final Path directory = Files.createTempDirectory("handfast-java-");
     private final int port = Child.freePort();
@@ -46,16 +46,25 @@ public final class TestDatabase implements AutoCloseable {
 
     /** Runs the programs in the directory {@code HANDFAST_MYSQL}. */
     public static TestDatabase mysql() throws Exception {
-        TestDatabase database = new TestDatabase(false);
         String mysqld = System.getenv("HANDFAST_MYSQL") + "/mysqld";
+        return mysql(mysqld, "--initialize-insecure", mysqld);
+    }
+
+    public static TestDatabase mariadb() throws Exception {
+        return mysql("mariadb-install-db", "--skip-test-db",
+            Child.run(List.of("sh", "-c", "command -v mariadbd || echo /usr/sbin/mariadbd")).strip());
+    }
+
+    private static TestDatabase mysql(String installer, String option, String mysqld) throws Exception {
+        TestDatabase database = new TestDatabase(false);
         Path path = database.directory;
         // A starting server deletes the temporary tables in its tmpdir, including those of other servers.
         String tmpdir = "--tmpdir=" + path;
         String data = "--datadir=" + path + "/data";
-        Child.run(database.command(mysqld, "--no-defaults", "--initialize-insecure", data, tmpdir));
+        Child.run(database.command(installer, "--no-defaults", option, data, tmpdir));
         Files.writeString(path.resolve("init.sql"),
             "CREATE DATABASE IF NOT EXISTS shop;\nCREATE USER IF NOT EXISTS app@'%';\nGRANT ALL ON *.* TO app@'%';\n");
-        return database.serve("ready for connections", mysqld, "--no-defaults", "--mysqlx=0",
+        return database.serve("ready for connections", mysqld, "--no-defaults", "--loose-mysqlx=0",
             data, tmpdir, "--socket=" + path + "/socket", "--init-file=" + path + "/init.sql",
             "--bind-address=127.0.0.1", "--skip-name-resolve", "--port=" + database.port);
     }

@@ -122,6 +122,38 @@ class TransactionTest {
     }
 
     @Test
+    void aHiddenRollbackInWithinDeadLettersAlsoIfTheExecutorRefusesQueries() throws Exception {
+        try (Connection db = ledger.connect(); Statement sql = db.createStatement(); Transaction tx = hf.begin()) {
+            tx.receive(queue, WAIT);
+            db.setAutoCommit(false);
+            RolledBackException error = assertThrows(RolledBackException.class,
+                () -> tx.within("ledger", sql::executeUpdate, () -> db.rollback()));
+            db.rollback();
+            tx.rollback(error);
+        }
+        assertEquals(List.of(), server.texts(queue));
+        assertEquals("Rejected", hf.receive("dead-letter", WAIT).deadLetter().reason());
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {false, true})
+    void aStatementThatTimesOutCountsNothing(boolean atTheCommit) throws Exception {
+        try (Connection migration = ledger.connect(); Transaction tx = hf.begin()) {
+            tx.receive(queue, WAIT);
+            Connection db = tx.join("ledger", pool("postgres"));
+            migration.setAutoCommit(false);
+            migration.createStatement().execute("lock table " + (atTheCommit ? "handfast_outcome" : "booking"));
+            db.createStatement().execute("set statement_timeout = 200");
+            if (atTheCommit) {
+                assertThrows(RolledBackException.class, tx::commit);
+            } else {
+                tx.rollback(assertThrows(SQLException.class, () -> book(db, "order")));
+            }
+        }
+        assertEquals(List.of(List.of(0, 0)), counts());
+    }
+
+    @Test
     void aPoolDoesNotGetBackAConnectionWhoseSettingsItWouldRollBack() throws Exception {
         try (Connection physical = ledger.connect(); Transaction tx = hf.begin()) {
             physical.setAutoCommit(false);

@@ -10,6 +10,7 @@ import jakarta.jms.QueueConnectionFactory;
 import jakarta.jms.TopicConnection;
 import jakarta.jms.TopicConnectionFactory;
 import java.io.Serializable;
+import java.util.Arrays;
 import java.util.List;
 import javax.naming.Reference;
 import javax.naming.Referenceable;
@@ -102,6 +103,7 @@ public class HandfastConnectionFactory
         }
         Handfast client = Errors.checked(() -> Handfast.connect(url, chosen));
         C connection = constructor.create(client, domain, new TrustedPackages(getTrustedPackages()));
+        connection.setOrigin(Arrays.asList(this, url, chosen));
         try {
             Errors.runChecked(client::checkConnection);
             if (clientId != null && !clientId.isEmpty()) {

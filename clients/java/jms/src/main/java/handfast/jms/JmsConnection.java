@@ -40,6 +40,8 @@ class JmsConnection implements QueueConnection, TopicConnection {
     private volatile ExceptionListener exceptionListener;
     private volatile String clientId;
     private volatile boolean closed;
+    /** Equal for the connections of one factory to one server with one key. */
+    private volatile Object origin;
     private Claim clientIdClaim;
     private Watch watch;
     private boolean used;
@@ -58,6 +60,14 @@ class JmsConnection implements QueueConnection, TopicConnection {
 
     final Handfast client() {
         return client;
+    }
+
+    final void setOrigin(Object value) {
+        origin = value;
+    }
+
+    final boolean hasOriginOf(JmsConnection other) {
+        return origin.equals(other.origin);
     }
 
     final TrustedPackages trusted() {

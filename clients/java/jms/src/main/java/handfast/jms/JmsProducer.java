@@ -74,8 +74,8 @@ final class JmsProducer implements QueueSender, TopicPublisher {
         JmsConnection connection = session.connection();
         String queue = Destinations.givenName(to);
         boolean copied = connection.destinations().checkForSending(to);
-        Work work = session.work();
         JmsMessage own = ForeignMessages.adopt(message);
+        Work work = SessionTransaction.workOfSend(session, own.getJMSReplyTo());
         connection.destinations().prepareForReplies(own.getJMSReplyTo());
 
         // Copies get ids of their own, and a transaction may keep the message until its commit.

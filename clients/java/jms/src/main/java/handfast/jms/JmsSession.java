@@ -113,12 +113,14 @@ class JmsSession implements QueueSession, TopicSession {
     @Override
     public void commit() throws JMSException {
         beforeEnd("commit");
+        SessionTransaction.noteEnd(this, true);
         work.commit();
     }
 
     @Override
     public void rollback() throws JMSException {
         beforeEnd("roll back");
+        SessionTransaction.noteEnd(this, false);
         work.rollback("the JMS session was rolled back");
     }
 
@@ -152,6 +154,7 @@ class JmsSession implements QueueSession, TopicSession {
         synchronized (closeLock) {
             if (!closed) {
                 closed = true;
+                SessionTransaction.noteEnd(this, false);
                 work.close();
                 consumers.forEach(JmsConsumer::close);
                 asyncSends.close();

@@ -10,6 +10,7 @@ import handfast.Stop;
 import handfast.Transaction;
 import handfast.WaitInterruptedException;
 import jakarta.jms.JMSException;
+import jakarta.jms.TransactionInProgressException;
 import jakarta.jms.TransactionRolledBackException;
 import java.time.Duration;
 import java.util.concurrent.atomic.AtomicInteger;
@@ -30,9 +31,10 @@ final class LocalWork extends Work {
     private volatile Stop waiting;
     private Transaction transaction;
     private boolean hasWork;
-    private boolean hasReceived;
+    private volatile boolean hasReceived;
     /** The transaction follows a database's, and so must not end before that has. */
     private boolean isWithin;
+    private volatile boolean awaitsPrepare;
     /** Why work has been lost since the last commit or rollback. Later work must then not commit without it. */
     private RuntimeException lost;
 
@@ -82,6 +84,11 @@ final class LocalWork extends Work {
     }
 
     @Override
+    boolean bindsSends() {
+        return transacted && hasReceived;
+    }
+
+    @Override
     boolean defersSends() {
         return transacted;
     }
@@ -117,6 +124,7 @@ final class LocalWork extends Work {
             }
             hasWork = true;
             isWithin = true;
+            awaitsPrepare = true;
             transaction().enlistWithin(resource, executor);
             return transaction;
         } finally {
@@ -124,8 +132,27 @@ final class LocalWork extends Work {
         }
     }
 
+    void prepareWithin(Transaction enlisted) {
+        urgently(() -> {
+            if (lost != null) {
+                throw lost;
+            }
+            enlisted.prepareWithin();
+            awaitsPrepare = false;
+        });
+    }
+
+    /** Makes the prepare and the commit fail. */
+    void doom(RuntimeException cause) {
+        urgently(() -> lost = cause);
+    }
+
     @Override
     void commit() throws JMSException {
+        if (awaitsPrepare) {
+            throw new TransactionInProgressException("this session commits with the database's transaction, after the "
+                + "listener has returned; remove the call of commit");
+        }
         lockUrgently();
         try {
             RuntimeException cause = lost;
@@ -192,9 +219,10 @@ final class LocalWork extends Work {
         hasWork = false;
         hasReceived = false;
         isWithin = false;
+        awaitsPrepare = false;
     }
 
-    void urgently(Runnable call) {
+    private void urgently(Runnable call) {
         lockUrgently();
         try {
             call.run();

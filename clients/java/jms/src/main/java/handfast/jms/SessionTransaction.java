@@ -2,9 +2,13 @@ package handfast.jms;
 
 import handfast.SqlExecutor;
 import handfast.Transaction;
+import jakarta.jms.Destination;
 import jakarta.jms.JMSException;
 import jakarta.jms.Message;
+import jakarta.jms.TemporaryQueue;
+import java.util.HashSet;
 import java.util.Objects;
+import java.util.Set;
 
 /**
  * Ties the transaction of a transacted session to that of a database, as {@link Transaction#within} does. It is meant
@@ -12,10 +16,17 @@ import java.util.Objects;
  * commit, and learns the outcome. The methods throw the unchecked exceptions of {@link Transaction}.
  */
 public final class SessionTransaction {
-    private final LocalWork work;
-    private Transaction enlisted;
+    private static final ThreadLocal<SessionTransaction> BOUND = new ThreadLocal<>();
 
-    private SessionTransaction(LocalWork work) {
+    private final JmsSession session;
+    private final LocalWork work;
+    /** The other transacted sessions that have sent in this transaction since their last commit. */
+    private final Set<JmsSession> uncommitted = new HashSet<>();
+    private Transaction enlisted;
+    private boolean sendsAtOnce;
+
+    private SessionTransaction(JmsSession session, LocalWork work) {
+        this.session = session;
         this.work = work;
     }
 
@@ -27,10 +38,56 @@ public final class SessionTransaction {
     public static SessionTransaction of(Message received) throws JMSException {
         if (received instanceof JmsMessage own && own.session() != null
                 && own.session().work() instanceof LocalWork work && work.sendsInTransaction()) {
-            return new SessionTransaction(work);
+            return new SessionTransaction(own.session(), work);
         }
         throw new JMSException("the message is not from a transacted session of a HandfastConnectionFactory; "
                 + "use that factory, without XA");
+    }
+
+    /**
+     * Makes this thread's sends join the transaction until {@link #unbindThread}, from every session of the same
+     * connection factory and key, however they are wrapped. Another session keeps a send if its own transaction has
+     * received or is an XA branch, or if the reply is to come to a temporary queue, where the sender will wait for it.
+     */
+    public void bindThread() {
+        BOUND.set(this);
+    }
+
+    /** Follows the end of the database's transaction. The sends that would have joined are durable when they return. */
+    public void sendAtOnce() {
+        sendsAtOnce = true;
+        uncommitted.clear();
+    }
+
+    /** Ends the effects of {@link #bindThread} and {@link #sendAtOnce} on this thread, if there are any. */
+    public static void unbindThread() {
+        BOUND.remove();
+    }
+
+    /** Returns what takes a send that the current thread makes in this session. */
+    static Work workOfSend(JmsSession sender, Destination replyTo) {
+        SessionTransaction bound = BOUND.get();
+        Work own = sender.work();
+        if (bound == null || !sender.connection().hasOriginOf(bound.session.connection())
+                || sender != bound.session && (own.bindsSends() || replyTo instanceof TemporaryQueue)) {
+            return own;
+        }
+        if (bound.sendsAtOnce) {
+            return new Work(sender.connection().client());
+        }
+        if (sender != bound.session && own.sendsInTransaction()) {
+            bound.uncommitted.add(sender);
+        }
+        return bound.work;
+    }
+
+    /** Sends that have joined cannot be undone alone, so the rollback of their session dooms the transaction. */
+    static void noteEnd(JmsSession sender, boolean commits) {
+        SessionTransaction bound = BOUND.get();
+        if (bound != null && bound.uncommitted.remove(sender) && !commits) {
+            bound.work.doom(new IllegalStateException("a session has rolled back sends that had joined the listener's "
+                + "transaction; for a transaction of its own, create it with a second HandfastConnectionFactory"));
+        }
     }
 
     /** See {@link Transaction#enlistWithin}. */
@@ -43,7 +100,7 @@ public final class SessionTransaction {
         if (enlisted == null) {
             throw new IllegalStateException("there is nothing to prepare; enlistWithin must succeed first");
         }
-        work.urgently(enlisted::prepareWithin);
+        work.prepareWithin(enlisted);
     }
 
     /** Rolls back the session, with the blame that {@link Transaction#rollback(Throwable)} finds in the exception. */

@@ -44,6 +44,11 @@ class Work {
         return false;
     }
 
+    /** Returns whether sends commit with a received message, or with the work of other resources. */
+    boolean bindsSends() {
+        return sendsInTransaction();
+    }
+
     /** Returns whether {@link #send} may keep a message until the commit, and then returns null for its id. */
     boolean defersSends() {
         return false;

@@ -17,15 +17,14 @@ import org.springframework.transaction.annotation.AnnotationTransactionAttribute
 /**
  * Creates listener containers whose receives and sends commit together with a database, without JTA. Each call of a
  * listener runs in a transaction of the given manager, which {@code @Transactional} methods join. So do
- * {@code @SendTo}, and a {@code JmsTemplate} with the same connection factory.
+ * {@code @SendTo}, and a {@code JmsTemplate} with the same connection factory, however that is wrapped.
  *
- * <p>The transaction has the isolation level and the timeout of the listener method's {@code @Transactional}. Every
- * exception of the listener rolls it back.
+ * <p>The transaction has the isolation level, the timeout and the {@code readOnly} of the listener method's
+ * {@code @Transactional}. Every exception of the listener rolls it back.
  */
 public class HandfastListenerContainerFactory extends DefaultJmsListenerContainerFactory {
     private static final Set<Integer> JOINING = Set.of(TransactionDefinition.PROPAGATION_REQUIRED,
-        TransactionDefinition.PROPAGATION_SUPPORTS, TransactionDefinition.PROPAGATION_MANDATORY,
-        TransactionDefinition.PROPAGATION_NESTED);
+        TransactionDefinition.PROPAGATION_SUPPORTS, TransactionDefinition.PROPAGATION_MANDATORY);
 
     private final String resource;
     private final PlatformTransactionManager manager;
@@ -63,7 +62,7 @@ public class HandfastListenerContainerFactory extends DefaultJmsListenerContaine
                 .getTransactionAttribute(method, AopUtils.getTargetClass(listener.getBean()));
             if (declared != null) {
                 if (!JOINING.contains(declared.getPropagationBehavior())) {
-                    throw new IllegalStateException(method + " would commit apart from its message; "
+                    throw new IllegalStateException(method + " must join the transaction of its message; "
                         + "remove the propagation from its @Transactional");
                 }
                 container.adopt(declared);

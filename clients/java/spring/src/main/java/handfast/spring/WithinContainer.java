@@ -5,12 +5,14 @@ import handfast.HandfastException;
 import handfast.jms.SessionTransaction;
 import jakarta.jms.JMSException;
 import jakarta.jms.Message;
+import jakarta.jms.MessageConsumer;
 import jakarta.jms.Session;
 import java.time.Duration;
 import java.util.concurrent.locks.LockSupport;
 import javax.sql.DataSource;
 import org.springframework.core.Ordered;
 import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jms.JmsException;
 import org.springframework.jms.listener.DefaultMessageListenerContainer;
 import org.springframework.jms.listener.adapter.ListenerExecutionFailedException;
 import org.springframework.jms.support.JmsUtils;
@@ -34,6 +36,7 @@ final class WithinContainer extends DefaultMessageListenerContainer {
     private final DataSource dataSource;
     private final JdbcTemplate jdbc;
     private final DefaultTransactionDefinition definition = new DefaultTransactionDefinition();
+    private final ThreadLocal<Boolean> isDelivering = ThreadLocal.withInitial(() -> false);
 
     WithinContainer(String resource, PlatformTransactionManager manager, DataSource dataSource) {
         this.resource = resource;
@@ -46,6 +49,7 @@ final class WithinContainer extends DefaultMessageListenerContainer {
     void adopt(TransactionDefinition declared) {
         definition.setIsolationLevel(declared.getIsolationLevel());
         definition.setTimeout(declared.getTimeout());
+        definition.setReadOnly(declared.isReadOnly());
     }
 
     @Override
@@ -57,9 +61,26 @@ final class WithinContainer extends DefaultMessageListenerContainer {
         }
     }
 
+    /** Spring would commit a session that it has wrapped for an ObservationRegistry as soon as the listener returns. */
+    @Override
+    protected boolean isSessionLocallyTransacted(Session session) {
+        return !isDelivering.get() && super.isSessionLocallyTransacted(session);
+    }
+
+    /** The thread stays bound for the error handler, whose sends would otherwise wait for the next commit. */
+    @Override
+    protected boolean receiveAndExecute(Object invoker, Session session, MessageConsumer consumer) throws JMSException {
+        try {
+            return super.receiveAndExecute(invoker, session, consumer);
+        } finally {
+            SessionTransaction.unbindThread();
+        }
+    }
+
     @Override
     protected void invokeListener(Session session, Message message) throws JMSException {
         Delivery delivery = new Delivery(session, message);
+        isDelivering.set(true);
         try {
             delivery.run();
         } catch (JMSException | RuntimeException | Error error) {
@@ -67,6 +88,8 @@ final class WithinContainer extends DefaultMessageListenerContainer {
                 throw error;
             }
             logger.warn("The transaction has committed despite an error", error);
+        } finally {
+            isDelivering.remove();
         }
     }
 
@@ -85,9 +108,13 @@ final class WithinContainer extends DefaultMessageListenerContainer {
         }
 
         void run() throws JMSException {
+            transaction.bindThread();
             TransactionStatus status = manager.getTransaction(definition);
             try {
-                transaction.enlistWithin(resource, this::execute);
+                // A read-only transaction can take no marker row, and has nothing that the messages must follow.
+                if (!definition.isReadOnly()) {
+                    transaction.enlistWithin(resource, this::execute);
+                }
                 TransactionSynchronizationManager.registerSynchronization(new CommitSession());
                 hasReachedListener = true;
                 WithinContainer.super.invokeListener(session, message);
@@ -118,6 +145,7 @@ final class WithinContainer extends DefaultMessageListenerContainer {
 
         /** Follows the end of the database's transaction. Returns false if that has committed after all. */
         boolean rollBack(Throwable error) {
+            transaction.sendAtOnce();
             // A dead letter is to show the listener's own exception.
             boolean isWrapped = error instanceof ListenerExecutionFailedException && error.getCause() != null;
             try {
@@ -127,7 +155,8 @@ final class WithinContainer extends DefaultMessageListenerContainer {
             } catch (HandfastException failure) {
                 error.addSuppressed(failure);
             }
-            if (!hasReachedListener || error instanceof HandfastException own && own.isRetryable()) {
+            Throwable cause = error instanceof JmsException converted ? converted.getRootCause() : error;
+            if (!hasReachedListener || cause instanceof HandfastException own && own.isRetryable()) {
                 LockSupport.parkNanos(PAUSE.toNanos());
             }
             return true;
@@ -144,7 +173,16 @@ final class WithinContainer extends DefaultMessageListenerContainer {
             @Override
             public void beforeCommit(boolean readOnly) {
                 // JpaTransactionManager calls this also for a transaction that it is going to roll back.
-                if (!status.isRollbackOnly()) {
+                if (status.isRollbackOnly()) {
+                    return;
+                }
+                if (readOnly) {
+                    try {
+                        session.commit();
+                    } catch (JMSException error) {
+                        throw JmsUtils.convertJmsAccessException(error);
+                    }
+                } else {
                     // Hibernate would flush only after this callback, when its entity listeners can no longer send.
                     status.flush();
                     transaction.prepareWithin();
@@ -152,7 +190,7 @@ final class WithinContainer extends DefaultMessageListenerContainer {
             }
         }
 
-        /** Ends the session's transaction first, so that other callbacks after the commit can send in the next one. */
+        /** Ends the session's transaction first, so that the sends of other callbacks follow its messages. */
         private final class CommitSession implements TransactionSynchronization {
             @Override
             public int getOrder() {
@@ -167,6 +205,12 @@ final class WithinContainer extends DefaultMessageListenerContainer {
                     // The database has committed, so the other callbacks still have to run.
                     failedCommit = error;
                 }
+                transaction.sendAtOnce();
+            }
+
+            @Override
+            public void afterCompletion(int status) {
+                transaction.sendAtOnce();
             }
         }
     }

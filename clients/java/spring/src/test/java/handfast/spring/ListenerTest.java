@@ -10,7 +10,10 @@ import handfast.Message;
 import handfast.Received;
 import handfast.TestDatabase;
 import handfast.TestServer;
+import handfast.jms.HandfastConnectionFactory;
+import io.micrometer.observation.ObservationRegistry;
 import jakarta.jms.ConnectionFactory;
+import jakarta.jms.JMSContext;
 import jakarta.jms.JMSException;
 import jakarta.jms.MessageListener;
 import jakarta.jms.Session;
@@ -21,6 +24,7 @@ import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.atomic.AtomicInteger;
 import javax.sql.DataSource;
@@ -40,8 +44,10 @@ import org.springframework.jdbc.datasource.DriverManagerDataSource;
 import org.springframework.jms.annotation.JmsListener;
 import org.springframework.jms.config.MethodJmsListenerEndpoint;
 import org.springframework.jms.config.SimpleJmsListenerEndpoint;
+import org.springframework.jms.connection.CachingConnectionFactory;
 import org.springframework.jms.core.JmsTemplate;
 import org.springframework.jms.listener.DefaultMessageListenerContainer;
+import org.springframework.jms.listener.SessionAwareMessageListener;
 import org.springframework.messaging.handler.annotation.SendTo;
 import org.springframework.messaging.handler.annotation.support.DefaultMessageHandlerMethodFactory;
 import org.springframework.transaction.PlatformTransactionManager;
@@ -110,6 +116,23 @@ class ListenerTest {
         public void apart(String order) {
             entities.persist(new Shop.Booking(order));
         }
+
+        @Transactional(propagation = Propagation.NESTED)
+        public void nested(String order) {
+            entities.persist(new Shop.Booking(order));
+        }
+
+        @JmsListener(destination = "questions")
+        @SendTo("shipments")
+        @Transactional(readOnly = true)
+        public String answer(String question) {
+            entities.persist(new Shop.Booking(question));
+            ship(entities.createNativeQuery("show transaction_read_only").getSingleResult().toString());
+            if (DELIVERIES.incrementAndGet() == 1) {
+                throw new IllegalStateException("not yet");
+            }
+            return question;
+        }
     }
 
     @BeforeAll
@@ -118,7 +141,7 @@ class ListenerTest {
         database = TestDatabase.postgres();
         database.column("alter table booking add unique (body) deferrable initially deferred");
         server.addResource("shop", "--database", database.url());
-        for (String queue : List.of("orders", "careless", "shipments")) {
+        for (String queue : List.of("orders", "careless", "questions", "shipments")) {
             server.client().createQueue(queue, Map.of("max-attempts", "2", "max-abandoned", "2", "retry", "0s"));
         }
         context = new AnnotationConfigApplicationContext();
@@ -237,6 +260,142 @@ class ListenerTest {
     }
 
     @Test
+    void aSendAfterTheCommitOutlastsACallbackThatThrows() throws Exception {
+        deliver((entities, session) ->
+            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+                @Override
+                public void afterCommit() {
+                    ship("after");
+                    throw new IllegalStateException("a later step");
+                }
+
+                @Override
+                public void afterCompletion(int status) {
+                    ship("last");
+                }
+            }));
+        Child.eventually("the last callback has sent", () -> hf.queue("shipments").messages() == 3);
+        assertEquals(new Stored(ORDER, List.of("order", "after", "last"), NOTHING), storedAfter("careless"));
+    }
+
+    @Test
+    void sendsAfterARollbackStay() throws Exception {
+        HandfastListenerContainerFactory factory = factory(jdbc.getDataSource());
+        factory.setErrorHandler(error -> ship("handler"));
+        Stored stored = deliver(factory, (message, session) -> {
+            if (DELIVERIES.incrementAndGet() < 3) {
+                TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+                    @Override
+                    public void afterCompletion(int status) {
+                        ship("callback");
+                    }
+                });
+                ship("never");
+                jdbc.execute("do $$ begin raise 'conflict' using errcode = '40001'; end $$");
+            }
+        });
+        assertEquals(List.of("callback", "handler", "callback", "handler"), stored.shipments());
+    }
+
+    private Stored deliver(HandfastListenerContainerFactory factory,
+            SessionAwareMessageListener<jakarta.jms.Message> listener) throws Exception {
+        SimpleJmsListenerEndpoint endpoint = new SimpleJmsListenerEndpoint();
+        endpoint.setDestination(server.queue("order"));
+        endpoint.setMessageListener(message -> { });
+        DefaultMessageListenerContainer container = factory.createListenerContainer(endpoint);
+        container.setMessageListener(listener);
+        container.setReceiveTimeout(50);
+        container.afterPropertiesSet();
+        container.start();
+        try {
+            return storedAfter(endpoint.getDestination());
+        } finally {
+            container.shutdown();
+        }
+    }
+
+    @Test
+    void anObservedListenerCommitsAndItsSendsAreObserved() throws Exception {
+        List<String> observed = new CopyOnWriteArrayList<>();
+        ObservationRegistry registry = ObservationRegistry.create();
+        registry.observationConfig().observationHandler(each -> true)
+            .observationPredicate((name, each) -> observed.add(name));
+        HandfastListenerContainerFactory factory = factory(jdbc.getDataSource());
+        factory.setObservationRegistry(registry);
+        assertEquals(DONE, deliver(factory, (message, session) -> {
+            jdbc.update("insert into booking values ('order')");
+            session.createProducer(session.createQueue("shipments")).send(session.createTextMessage("order"));
+        }));
+        assertTrue(observed.containsAll(List.of("jms.message.process", "jms.message.publish")), observed.toString());
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {false, true})
+    void sendsThroughAWrapperOfTheFactoryJoin(boolean transacted) throws Exception {
+        CachingConnectionFactory wrapper = new CachingConnectionFactory(context.getBean(ConnectionFactory.class));
+        JmsTemplate template = new JmsTemplate(wrapper);
+        template.setSessionTransacted(transacted);
+        Stored stored = deliver((entities, session) -> {
+            template.convertAndSend("shipments", "wrapped");
+            if (DELIVERIES.get() == 1) {
+                throw new IOException("not yet");
+            }
+        });
+        wrapper.destroy();
+        assertEquals(new Stored(ORDER, List.of("wrapped", "order"), NOTHING), stored);
+    }
+
+    @Test
+    void aSessionThatRollsBackItsSendsRollsBackTheListener() throws Exception {
+        assertEquals(DEAD, deliver((entities, session) -> {
+            ConnectionFactory jms = context.getBean(ConnectionFactory.class);
+            try (JMSContext other = jms.createContext(Session.SESSION_TRANSACTED)) {
+                other.createProducer().send(other.createQueue("shipments"), "never");
+                other.rollback();
+            }
+        }));
+        assertDeadLetter("MaxAbandoned", "a second HandfastConnectionFactory");
+    }
+
+    @Test
+    void requestsOtherFactoriesAndSessionsThatHaveReceivedSendApart() throws Exception {
+        String source = server.queue("moved");
+        ConnectionFactory jms = context.getBean(ConnectionFactory.class);
+        Stored stored = deliverWithFirst((entities, session) -> {
+            JmsTemplate template = new JmsTemplate(jms);
+            template.setReceiveTimeout(1);
+            template.sendAndReceive("shipments", own -> own.createTextMessage("request"));
+            new JmsTemplate(new HandfastConnectionFactory(server.url())).convertAndSend("shipments", "second");
+            try (JMSContext other = jms.createContext(Session.SESSION_TRANSACTED)) {
+                String text = other.createConsumer(other.createQueue(source)).receiveBody(String.class);
+                other.createProducer().send(other.createQueue("shipments"), text);
+                other.commit();
+            }
+            throw new IOException("not yet");
+        });
+        assertEquals(List.of("request", "second", "moved", "order"), stored.shipments());
+    }
+
+    @Test
+    void aNewTransactionCommitsItsRowsApartAndLeavesItsSendsToTheListener() throws Exception {
+        TransactionTemplate inner = new TransactionTemplate(manager);
+        inner.setPropagationBehavior(Propagation.REQUIRES_NEW.value());
+        assertEquals(new Stored(List.of("inner", "order"), ORDER, NOTHING), deliverWithFirst((entities, session) -> {
+            inner.executeWithoutResult(status -> {
+                jdbc.update("insert into booking values ('inner')");
+                ship("never");
+            });
+            throw new IOException("not yet");
+        }));
+    }
+
+    @Test
+    void aReadOnlyListenerStoresNoRowsAndRepliesOnce() throws Exception {
+        hf.send("questions", Message.text("order"));
+        assertEquals(new Stored(NOTHING, List.of("on", "order"), NOTHING), storedAfter("questions"));
+    }
+
+    @Test
     void theListenersIsolationLevelApplies() throws Exception {
         Stored stored =
             deliver((entities, session) -> ship(jdbc.queryForObject("show transaction_isolation", String.class)));
@@ -277,8 +436,11 @@ class ListenerTest {
     }
 
     @Test
-    void aCommitOfTheSessionInTheListenerFailsAndTheMessageComesAgain() throws Exception {
+    void aCommitOfTheSessionInTheListenerIsRefusedWithTheRemedy() throws Exception {
         assertEquals(DONE, deliverWithFirst((entities, session) -> assertThrows(JMSException.class, session::commit)));
+        empty();
+        assertEquals(DEAD, deliver((entities, session) -> session.commit()));
+        assertDeadLetter("MaxAbandoned", "remove the call");
     }
 
     @ParameterizedTest
@@ -338,9 +500,11 @@ class ListenerTest {
         endpoint.setDestination("orders");
         endpoint.setMessageHandlerMethodFactory(methods);
         endpoint.setBean(context.getBean(Careless.class));
-        endpoint.setMethod(Careless.class.getMethod("apart", String.class));
-        assertTrue(assertThrows(IllegalStateException.class, () -> factory.createListenerContainer(endpoint))
-            .getMessage().contains("propagation"));
+        for (String method : List.of("apart", "nested")) {
+            endpoint.setMethod(Careless.class.getMethod(method, String.class));
+            assertTrue(assertThrows(IllegalStateException.class, () -> factory.createListenerContainer(endpoint))
+                .getMessage().contains("propagation"));
+        }
 
         endpoint.setMethod(Careless.class.getMethod("book", String.class, Session.class));
         factory.setSessionTransacted(false);
