@@ -62,7 +62,7 @@ msmq_guide() (
 )
 
 # The cases that start MariaDB or further servers are the most expensive ones, and run only at night.
-cases='not (mariadb or failover.py or servers.py)'
+cases='not (mariadb or failover.py or servers.py or settings.py or registered_keys.py or replies.py)'
 [ -z "${HANDFAST_NIGHTLY:-}" ] || cases=
 start_conformance --driver "$tests driver" -k "$cases"
 $tests test
