@@ -57,6 +57,13 @@ internal static class DatabaseTests
     }
 
     [Test]
+    public static void AStatementTimeoutMayBeALockConflict()
+    {
+        Assert.Equal(true, Verdict.Of(new MySqlException(1969), [], 0, hidesText: false).IsTimeout);
+        Assert.Equal(false, Verdict.Of(new MySqlException(1146), [], 0, hidesText: false).IsTimeout);
+    }
+
+    [Test]
     public static async Task AnOpenReaderOfNpgsqlCountsAgainstTheMessage()
     {
         using var connection = new NpgsqlConnection(ConnectionState.Open | ConnectionState.Fetching);

@@ -32,6 +32,10 @@ internal sealed record DatabaseError(DbException Cause, Dialect Dialect, string?
     /// <summary>Whether the database has ended the session for a slow program or a large statement.</summary>
     public bool IsSessionLimit => Is(Dialect.Postgres, ["25P03", "25P04"]) || Is(Dialect.Mysql, ["1153", "4031"]);
 
+    /// <summary>Whether a time limit has ended the work. A lock causes that, but so can one message every time.</summary>
+    public bool IsTimeout => Is(Dialect.Postgres, ["57014", "25P04"]) || Is(Dialect.Mysql, ["1317", "1969", "3024"])
+        || Cause.InnerException is TimeoutException;
+
     /// <summary>
     /// Whether Npgsql has refused a command because a reader is open. This tells nothing about the database.
     /// </summary>

@@ -14,6 +14,9 @@ internal sealed record Verdict(Blame Blame, string Reason)
 
     private const int ReasonBytesMax = 2 << 10;
 
+    /// <summary>Whether it is an outage for a server that counts the outages of a single message (P133).</summary>
+    public bool IsTimeout { get; init; }
+
     public static string Shortened(string reason)
     {
         var bytes = Bytes.Of(reason);
@@ -54,7 +57,7 @@ internal sealed record Verdict(Blame Blame, string Reason)
         }
         if (error is not null)
         {
-            return new(Blame.Unknown, Describe(error));
+            return new(Blame.Unknown, Describe(error)) { IsTimeout = failures.Exists(failure => failure.IsTimeout) };
         }
         // The application may have failed to connect. Without a reason, nothing counts while a database is down.
         var hasDatabase = isEnclosed || databases.Count > 0;
@@ -92,9 +95,14 @@ internal sealed record Verdict(Blame Blame, string Reason)
     public Verdict ForBatch() =>
         Blame is Blame.Message or Blame.Reject ? new(Blame.Unknown, $"its batch failed: {Reason}") : this;
 
-    public Proto Encode(Session to) => Blame == Blame.None || (Blame == Outage && to.Version < Session.WithinSince)
-        ? new Proto().Number(Wire.Blame.Kind, Wire.BlameKind.None)
-        : new Proto().Number(Wire.Blame.Kind, (int)Blame).Text(Wire.Blame.Error, Shortened(Reason));
+    public Proto Encode(Session to)
+    {
+        var knowsOutages = to.Version >= Session.WithinSince;
+        var blame = IsTimeout && knowsOutages ? Outage : Blame;
+        return blame == Blame.None || (blame == Outage && !knowsOutages)
+            ? new Proto().Number(Wire.Blame.Kind, Wire.BlameKind.None)
+            : new Proto().Number(Wire.Blame.Kind, (int)blame).Text(Wire.Blame.Error, Shortened(Reason));
+    }
 
     /// <summary>Returns the error's type and code. The errors of verifying and decrypting quote only headers.</summary>
     private static string WithoutText(Exception error) => error switch
