@@ -45,9 +45,12 @@ python -m pytest -p no:cacheprovider "$@"
 [ $# -gt 0 ] || ../conformance/run \
     --driver "'$(dirname -- "$HANDFAST_PROGRAM")/examples/rust-driver'" \
     --driver 'python conformance' \
-    --driver 'python conformance --asyncio' \
     --driver 'python ../conformance/http_driver.py' \
     --sabotaged 'python conformance/sabotaged.py'
+# Both Python clients share their core, so the cases that start MariaDB or further servers are repeated only at night.
+cases='not (mariadb or failover.py or servers.py or settings.py or registered_keys.py)'
+[ -z "${HANDFAST_NIGHTLY:-}" ] || cases=
+[ $# -gt 0 ] || ../conformance/run --driver 'python conformance --asyncio' -k "$cases"
 status=0
 wait "$types" || status=$?
 cat "$scratch/mypy.log"
