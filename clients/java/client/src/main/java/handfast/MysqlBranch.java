@@ -1,5 +1,8 @@
 package handfast;
 
+import java.lang.reflect.AccessibleObject;
+import java.lang.reflect.Field;
+import java.lang.reflect.Method;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.Arrays;
@@ -100,11 +103,24 @@ final class MysqlBranch extends DatabaseBranch {
      * driver gives to a rollback while its own auto-commit is on. The recipe turns the server's auto-commit off.
      */
     private void makePoolEvict() throws SQLException {
-        if (!physical().getMetaData().getDriverName().startsWith("MySQL")) {
-            throw refuse("may be from a pool, which could lend it again inside the XA transaction; "
-                + "pass the DataSource to join");
+        if (physical().getMetaData().getDriverName().startsWith("MySQL")) {
+            physical().setAutoCommit(true);
+        } else if (connection.getClass().getName().startsWith("com.zaxxer.hikari.")) {
+            markEvicted();
         }
-        physical().setAutoCommit(true);
+    }
+
+    /** MariaDB's driver has no such error, and HikariCP no public way from a connection to its pool. */
+    private void markEvicted() {
+        try {
+            Field field = connection.getClass().getSuperclass().getDeclaredField("poolEntry");
+            Method mark = field.getType().getDeclaredMethod("markEvicted");
+            AccessibleObject.setAccessible(new AccessibleObject[] {field, mark}, true);
+            mark.invoke(field.get(connection));
+        } catch (ReflectiveOperationException | RuntimeException error) {
+            throw refuse("is from a pool that could lend it again inside the XA transaction (" + error
+                + "); pass the DataSource to join");
+        }
     }
 
     /** HikariCP 5 would skip its rollback, unless a statement follows. */

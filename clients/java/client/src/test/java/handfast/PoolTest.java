@@ -49,12 +49,7 @@ class PoolTest {
             server.addResource("shop", "--database", database.url(), "--two-phase");
             assertOtherBorrowersKeepTheirRows(database, database.jdbcUrl());
             assertOtherBorrowersKeepTheirRows(database, database.jdbcUrl() + "&useLocalSessionState=true");
-            try (HikariDataSource pool = pool(withMariadbDriver(database)); Connection lent = pool.getConnection();
-                    Transaction tx = server.client().begin()) {
-                assertTrue(assertThrows(JoinException.class, () -> tx.join("shop", lent)).getMessage()
-                    .contains("pass the DataSource"));
-                assertTrue(lent.getAutoCommit());
-            }
+            assertOtherBorrowersKeepTheirRows(database, withMariadbDriver(database));
         }
     }
 

@@ -7,6 +7,7 @@ import jakarta.jms.JMSException;
 import jakarta.jms.Message;
 import jakarta.jms.MessageConsumer;
 import jakarta.jms.Session;
+import java.sql.Connection;
 import java.time.Duration;
 import java.util.concurrent.locks.LockSupport;
 import javax.sql.DataSource;
@@ -111,10 +112,14 @@ final class WithinContainer extends DefaultMessageListenerContainer {
             transaction.bindThread();
             TransactionStatus status = manager.getTransaction(definition);
             try {
-                // A read-only transaction can take no marker row, and has nothing that the messages must follow.
-                if (!definition.isReadOnly()) {
-                    transaction.enlistWithin(resource, this::execute);
+                if (definition.isReadOnly()) {
+                    // The marker row is a write. An ORM still flushes nothing.
+                    jdbc.execute((Connection connection) -> {
+                        connection.setReadOnly(false);
+                        return null;
+                    });
                 }
+                transaction.enlistWithin(resource, this::execute);
                 TransactionSynchronizationManager.registerSynchronization(new CommitSession());
                 hasReachedListener = true;
                 WithinContainer.super.invokeListener(session, message);
@@ -176,17 +181,11 @@ final class WithinContainer extends DefaultMessageListenerContainer {
                 if (status.isRollbackOnly()) {
                     return;
                 }
-                if (readOnly) {
-                    try {
-                        session.commit();
-                    } catch (JMSException error) {
-                        throw JmsUtils.convertJmsAccessException(error);
-                    }
-                } else {
+                if (!readOnly) {
                     // Hibernate would flush only after this callback, when its entity listeners can no longer send.
                     status.flush();
-                    transaction.prepareWithin();
                 }
+                transaction.prepareWithin();
             }
         }
 

@@ -127,7 +127,8 @@ class ListenerTest {
         @Transactional(readOnly = true)
         public String answer(String question) {
             entities.persist(new Shop.Booking(question));
-            ship(entities.createNativeQuery("show transaction_read_only").getSingleResult().toString());
+            // MariaDB's driver would allow this write in a read-only transaction too.
+            new JdbcTemplate(context.getBean(DataSource.class)).update("insert into booking (body) values ('by hand')");
             if (DELIVERIES.incrementAndGet() == 1) {
                 throw new IllegalStateException("not yet");
             }
@@ -390,9 +391,9 @@ class ListenerTest {
     }
 
     @Test
-    void aReadOnlyListenerStoresNoRowsAndRepliesOnce() throws Exception {
+    void aReadOnlyListenerFlushesNoEntityAndStaysAtomic() throws Exception {
         hf.send("questions", Message.text("order"));
-        assertEquals(new Stored(NOTHING, List.of("on", "order"), NOTHING), storedAfter("questions"));
+        assertEquals(new Stored(List.of("by hand"), List.of("order"), NOTHING), storedAfter("questions"));
     }
 
     @Test
