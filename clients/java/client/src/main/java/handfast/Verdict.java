@@ -18,8 +18,8 @@ import java.util.Objects;
  * @param blame how it counts
  * @param reason the text that a dead letter shows. With {@link Blame#NONE} it is the error from which the client has
  *     inferred an outage, and empty for a rollback that the program has asked for
- * @param isTimeout a statement was cancelled, as behind a lock. One message can cause that every time, so
- *     {@link Blame#UNKNOWN} becomes an outage only for a server that limits the returns after outages
+ * @param isTimeout a statement was cancelled, as behind a lock, or has lost an optimistic lock. One message can cause
+ *     that every time, so {@link Blame#UNKNOWN} becomes an outage only for a server that limits those returns
  */
 record Verdict(Blame blame, String reason, boolean isTimeout) {
     static final Verdict NONE = new Verdict(Blame.NONE, "");
@@ -123,6 +123,7 @@ record Verdict(Blame blame, String reason, boolean isTimeout) {
 
     static boolean isTimeout(Throwable error) {
         return causes(error).stream().anyMatch(each -> each instanceof SQLTimeoutException
+            || each.getClass().getSimpleName().contains("OptimisticLock")
             || each instanceof SQLException failure && (PostgresBranch.isTimeout(failure)
                 || MysqlBranch.isTimeout(failure) || SqliteBranch.isTimeout(failure)));
     }

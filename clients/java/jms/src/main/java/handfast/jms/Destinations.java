@@ -82,6 +82,10 @@ final class Destinations {
         return "true".equals(info.settings().get("topic"));
     }
 
+    boolean owns(String name) {
+        return temporary.containsKey(name);
+    }
+
     static boolean isTemporary(String name) {
         return name.startsWith("tmp.") && TEMPORARY.matcher(name).matches();
     }

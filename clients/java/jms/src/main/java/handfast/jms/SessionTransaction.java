@@ -20,14 +20,20 @@ public final class SessionTransaction {
 
     private final JmsSession session;
     private final LocalWork work;
+    /** Where the sender of the received message awaits a reply, or null. */
+    private final Destination requester;
     /** The other transacted sessions that have sent in this transaction since their last commit. */
     private final Set<JmsSession> uncommitted = new HashSet<>();
     private Transaction enlisted;
+    /** Takes the sends between the prepare and the end of the database's transaction. */
+    private Work late;
+    private boolean isPrepared;
     private boolean sendsAtOnce;
 
-    private SessionTransaction(JmsSession session, LocalWork work) {
+    private SessionTransaction(JmsSession session, LocalWork work, Destination requester) {
         this.session = session;
         this.work = work;
+        this.requester = requester;
     }
 
     /**
@@ -38,7 +44,7 @@ public final class SessionTransaction {
     public static SessionTransaction of(Message received) throws JMSException {
         if (received instanceof JmsMessage own && own.session() != null
                 && own.session().work() instanceof LocalWork work && work.sendsInTransaction()) {
-            return new SessionTransaction(own.session(), work);
+            return new SessionTransaction(own.session(), work, own.getJMSReplyTo());
         }
         throw new JMSException("the message is not from a transacted session of a HandfastConnectionFactory; "
                 + "use that factory, without XA");
@@ -47,7 +53,7 @@ public final class SessionTransaction {
     /**
      * Makes this thread's sends join the transaction until {@link #unbindThread}, from every session of the same
      * connection factory and key, however they are wrapped. Another session keeps a send if its own transaction has
-     * received or is an XA branch, or if the reply is to come to a temporary queue, where the sender will wait for it.
+     * received or is an XA branch, or if it will wait for the reply at a temporary queue of its own connection.
      */
     public void bindThread() {
         BOUND.set(this);
@@ -65,20 +71,29 @@ public final class SessionTransaction {
     }
 
     /** Returns what takes a send that the current thread makes in this session. */
-    static Work workOfSend(JmsSession sender, Destination replyTo) {
+    static Work workOfSend(JmsSession sender, Destination replyTo) throws JMSException {
         SessionTransaction bound = BOUND.get();
         Work own = sender.work();
         if (bound == null || !sender.connection().hasOriginOf(bound.session.connection())
-                || sender != bound.session && (own.bindsSends() || replyTo instanceof TemporaryQueue)) {
+                || sender != bound.session && (own.bindsSends() || bound.awaitsReply(sender, replyTo))) {
             return own;
         }
         if (bound.sendsAtOnce) {
             return new Work(sender.connection().client());
         }
+        if (bound.isPrepared) {
+            return bound.late;
+        }
         if (sender != bound.session && own.sendsInTransaction()) {
             bound.uncommitted.add(sender);
         }
         return bound.work;
+    }
+
+    /** A request that is only passed on has its first sender's queue. */
+    private boolean awaitsReply(JmsSession sender, Destination replyTo) throws JMSException {
+        return replyTo instanceof TemporaryQueue queue && !queue.equals(requester)
+            && sender.connection().destinations().owns(queue.getQueueName());
     }
 
     /** Sends that have joined cannot be undone alone, so the rollback of their session dooms the transaction. */
@@ -93,6 +108,7 @@ public final class SessionTransaction {
     /** See {@link Transaction#enlistWithin}. */
     public void enlistWithin(String resource, SqlExecutor executor) {
         enlisted = work.enlistWithin(resource, executor);
+        late = new LateSends(session.connection().client(), resource, executor);
     }
 
     /** See {@link Transaction#prepareWithin}. */
@@ -101,6 +117,7 @@ public final class SessionTransaction {
             throw new IllegalStateException("there is nothing to prepare; enlistWithin must succeed first");
         }
         work.prepareWithin(enlisted);
+        isPrepared = true;
     }
 
     /** Rolls back the session, with the blame that {@link Transaction#rollback(Throwable)} finds in the exception. */

@@ -50,7 +50,9 @@ final class WithinContainer extends DefaultMessageListenerContainer {
     void adopt(TransactionDefinition declared) {
         definition.setIsolationLevel(declared.getIsolationLevel());
         definition.setTimeout(declared.getTimeout());
-        definition.setReadOnly(declared.isReadOnly());
+        // With SUPPORTS, a method that the listener calls would begin a transaction of its own, and may write.
+        definition.setReadOnly(
+            declared.isReadOnly() && declared.getPropagationBehavior() != TransactionDefinition.PROPAGATION_SUPPORTS);
     }
 
     @Override

@@ -122,6 +122,14 @@ class ListenerTest {
             entities.persist(new Shop.Booking(order));
         }
 
+        @JmsListener(destination = "supported")
+        @Transactional(propagation = Propagation.SUPPORTS, readOnly = true)
+        public void callService(String order) {
+            new TransactionTemplate(context.getBean(PlatformTransactionManager.class))
+                .executeWithoutResult(status -> entities.persist(new Shop.Booking(order)));
+            ship(order);
+        }
+
         @JmsListener(destination = "questions")
         @SendTo("shipments")
         @Transactional(readOnly = true)
@@ -142,7 +150,7 @@ class ListenerTest {
         database = TestDatabase.postgres();
         database.column("alter table booking add unique (body) deferrable initially deferred");
         server.addResource("shop", "--database", database.url());
-        for (String queue : List.of("orders", "careless", "questions", "shipments")) {
+        for (String queue : List.of("orders", "careless", "questions", "supported", "shipments")) {
             server.client().createQueue(queue, Map.of("max-attempts", "2", "max-abandoned", "2", "retry", "0s"));
         }
         context = new AnnotationConfigApplicationContext();
@@ -277,6 +285,58 @@ class ListenerTest {
             }));
         Child.eventually("the last callback has sent", () -> hf.queue("shipments").messages() == 3);
         assertEquals(new Stored(ORDER, List.of("order", "after", "last"), NOTHING), storedAfter("careless"));
+    }
+
+    @Test
+    void aSendAfterThePrepareCommitsWithTheDatabase() throws Exception {
+        Stored stored = deliver((entities, session) ->
+            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+                @Override
+                public void beforeCompletion() {
+                    ship("late");
+                    if (DELIVERIES.get() == 1) {
+                        jdbc.execute("select pg_terminate_backend(pg_backend_pid())");
+                    }
+                }
+            }));
+        assertEquals(ORDER, stored.rows());
+        Child.eventually("the late send has arrived", () -> hf.queue("shipments").messages() == 2);
+        assertEquals(new Stored(ORDER, List.of("order", "late"), NOTHING), storedAfter("careless"));
+    }
+
+    @Test
+    void aRequestThatIsPassedOnJoins() throws Exception {
+        ConnectionFactory jms = context.getBean(ConnectionFactory.class);
+        CachingConnectionFactory wrapper = new CachingConnectionFactory(jms);
+        try (JMSContext requester = jms.createContext()) {
+            jakarta.jms.Queue replies = requester.createTemporaryQueue();
+            Stored stored = deliver((entities, session) -> {
+                new JmsTemplate(wrapper).convertAndSend("shipments", "request", request -> {
+                    request.setJMSReplyTo(replies);
+                    return request;
+                });
+                if (DELIVERIES.get() == 1) {
+                    throw new IOException("not yet");
+                }
+            });
+            assertEquals(new Stored(ORDER, List.of("request", "order"), NOTHING), stored);
+        }
+        wrapper.destroy();
+    }
+
+    @Test
+    void aLostOptimisticLockIsAConflict() throws Exception {
+        assertEquals(DONE, deliver((entities, session) -> {
+            if (DELIVERIES.get() < 3) {
+                throw new jakarta.persistence.OptimisticLockException();
+            }
+        }));
+    }
+
+    @Test
+    void aServiceCanWriteForAReadOnlyListenerThatOnlySupportsTransactions() throws Exception {
+        hf.send("supported", Message.text("order"));
+        assertEquals(DONE, storedAfter("supported"));
     }
 
     @Test

@@ -1,0 +1,39 @@
+package handfast.jms;
+
+import handfast.Handfast;
+import handfast.Message;
+import handfast.SqlExecutor;
+import jakarta.jms.JMSException;
+
+/**
+ * The sends after a listener's prepare, as from Spring's {@code beforeCompletion}. Each has a marker row of its own in
+ * the database's transaction, and so commits with it.
+ */
+final class LateSends extends Work {
+    private final Handfast handfast;
+    private final String resource;
+    private final SqlExecutor executor;
+
+    LateSends(Handfast client, String resource, SqlExecutor executor) {
+        super(client);
+        handfast = client;
+        this.resource = resource;
+        this.executor = executor;
+    }
+
+    @Override
+    boolean sendsInTransaction() {
+        return true;
+    }
+
+    @Override
+    boolean defersSends() {
+        return true;
+    }
+
+    @Override
+    String send(String queue, Message message, boolean timed) throws JMSException {
+        Errors.runChecked(() -> handfast.within(resource, executor, tx -> tx.send(queue, message)));
+        return null;
+    }
+}
