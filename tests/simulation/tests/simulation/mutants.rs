@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
-use handfast_simulation::plan::{Mutant, Plan, Scenario};
+use handfast_simulation::plan::{Mutant, Plan, RandomFaults, Scenario};
 use handfast_simulation::swarm;
 use handfast_simulation::trial::{Failed, try_plan};
 
@@ -15,6 +15,9 @@ const SEEDS: u64 = 10_000;
 /// A plan that detects each mutant. If one no longer does, the seeds are searched, which is slow in `.ci/run` because it
 /// compiles the mutants without optimisation. `UPDATE=1` stores the plans that the search finds.
 const KNOWN: &str = include_str!("mutant_plans.txt");
+
+/// A search begins with these seeds of the stored plan's scenario, which is far more likely to succeed than a random one.
+const SEEDS_OF_KNOWN: u64 = 200;
 
 /// The threads share the search for each mutant, because a few mutants take a hundred times as many seeds as most.
 const THREADS: usize = 2;
@@ -213,17 +216,25 @@ fn detect(mutant: Mutant) -> Option<Plan> {
     let mut lines = EXPECTED.iter().chain(&IN_CLUSTERS);
     let line @ (name, expected) = lines.find(|(name, _)| *name == mutant.name()).expect("each mistake has its line");
     let plan_of = if IN_CLUSTERS.contains(line) { swarm::cluster } else { swarm::plan };
-    let try_seed = |seed| try_plan(&Plan::new(Scenario { mutant, ..plan_of(seed).scenario }));
     let (kind, words) = expected.split_once(": ").unwrap_or((expected, ""));
     let is_it = |failed: &Failed| failed.kinds.contains(kind) && failed.why.iter().any(|why| why.contains(words));
     let known = KNOWN.lines().map(|line| Plan::of_text(line).expect("it is a plan"));
-    let mut known = known.filter(|plan| plan.scenario.mutant == mutant);
-    if let Some(plan) = known.find(|plan| try_plan(plan).is_err_and(|failed| is_it(&failed))) {
-        return Some(plan);
+    let known: Vec<Plan> = known.filter(|plan| plan.scenario.mutant == mutant).collect();
+    if let Some(plan) = known.iter().find(|plan| try_plan(plan).is_err_and(|failed| is_it(&failed))) {
+        return Some(plan.clone());
     }
+    println!("{name:32} is no longer detected by its plan");
+    let try_seed = |seed| {
+        let scenario = match known.first().filter(|_| seed < SEEDS_OF_KNOWN) {
+            Some(plan) => Scenario { random_faults: Some(RandomFaults::of_seed(seed)), ..plan.scenario.clone() },
+            None => Scenario { mutant, ..plan_of(seed.saturating_sub(SEEDS_OF_KNOWN)).scenario },
+        };
+        try_plan(&Plan::new(scenario))
+    };
     let is_seen = AtomicBool::new(false);
     let look = |first| {
-        let mut seeds = (first..SEEDS).step_by(THREADS).take_while(|_| !is_seen.load(Ordering::Relaxed));
+        let mut seeds =
+            (first..SEEDS_OF_KNOWN + SEEDS).step_by(THREADS).take_while(|_| !is_seen.load(Ordering::Relaxed));
         let failed = seeds.find_map(|seed| try_seed(seed).err().filter(is_it));
         is_seen.fetch_or(failed.is_some(), Ordering::Relaxed);
         failed
