@@ -412,7 +412,7 @@ test("within counts nothing for a connection that is lost in its body, and advis
   await assertStored([[0, 0]], 0);
 });
 
-test("within names a missing privilege, and another within on its connection to MariaDB", async (t) => {
+test("within names a missing privilege, and can overlap with another on its connection to MariaDB", async (t) => {
   const [client, db] = [await pool.connect(), await mariadb.getConnection()];
   t.after(() => { client.release(); db.release(); });
   await client.query("begin; set local role pg_monitor");
@@ -424,8 +424,7 @@ test("within names a missing privilege, and another within on its connection to 
   const both = new Promise<void>((resolve) => { go = resolve; });
   const run = (sql: string) => db.query(sql).then(() => { if (++sets === 2) { go(); } return both; });
   const calls = [1, 2].map(() => hf.within("mariadb", run, () => 0));
-  await assert.rejects(Promise.all(calls), /await each within/);
-  await Promise.allSettled(calls);
+  assert.deepEqual(await Promise.all(calls), [0, 0]);
   await db.query("rollback");
 });
 

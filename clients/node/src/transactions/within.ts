@@ -8,7 +8,8 @@ import { blame, causesOf } from "./blame.js";
 /** Runs one SQL statement without parameters in the framework's open transaction. */
 export type Execute = (sql: string) => unknown;
 
-const MYSQL_NO_SAVEPOINT = "1305";
+/** Counts the savepoints that the opening SQL has released at MariaDB and MySQL, on any connection. */
+let releases = 0;
 
 function showsOutage(error: unknown): boolean {
   return faultOf(error)?.isOutage === true || isApparentOutage(error);
@@ -35,7 +36,10 @@ export class Within {
   /** Runs the opening SQL. No message is the cause of its failure. */
   async open(statements: string[]): Promise<void> {
     try {
-      await this.#run(statements);
+      const before = releases;
+      for (const sql of statements) {
+        await (sql.startsWith("RELEASE ") ? this.#release(sql, before) : this.#run([sql]));
+      }
     } catch (cause) {
       // The application may look for the driver's own error, in order to retry after a conflict.
       const causes = causesOf(cause);
@@ -56,14 +60,26 @@ export class Within {
     });
   }
 
+  /**
+   * The release fails outside of a transaction. But an ORM runs its hooks concurrently, and another `within` may have
+   * released the savepoint of the same name. If that is not the cause, the prepare finds the marker row stored.
+   */
+  async #release(sql: string, releasesBefore: number): Promise<void> {
+    try {
+      await this.#run([sql]);
+      releases++;
+    } catch (error) {
+      if (releases === releasesBefore) {
+        throw error;
+      }
+    }
+  }
+
   #remedyFor(causes: unknown[]): string {
     if (causes.some(lacksPrivilege)) {
       return "grant the connection's role INSERT on handfast_outcome and SELECT on handfast_resource";
     }
-    const remedy = `give within a function that runs SQL in an open transaction at ${this.name}, not on a pool`;
-    // The opening SQL of another `within` on the connection releases the savepoint too.
-    const mayOverlap = causes.some((cause) => faultOf(cause)?.code === MYSQL_NO_SAVEPOINT);
-    return mayOverlap ? `await each within before the next on its connection, and ${remedy}` : remedy;
+    return `give within a function that runs SQL in an open transaction at ${this.name}, not on a pool`;
   }
 
   /** If the connection still runs statements, those after the loss of the marker row may have committed alone. */

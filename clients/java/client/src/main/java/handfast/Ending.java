@@ -265,7 +265,8 @@ final class Ending {
     private void checkNoRowsStored() {
         if (response != null && response.flag(Wire.TransactionOutcome.ROWS_STORED)) {
             throw new RolledBackException("the database has committed before Handfast had prepared. Its rows stay, "
-                + DEAD_LETTERED + "; commit only after within has returned", id, false, null);
+                + DEAD_LETTERED + "; leave a join's commit to Handfast, and commit only after within has returned",
+                id, false, null);
         }
     }
 

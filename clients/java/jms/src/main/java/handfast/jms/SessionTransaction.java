@@ -9,6 +9,7 @@ import jakarta.jms.TemporaryQueue;
 import java.util.HashSet;
 import java.util.Objects;
 import java.util.Set;
+import java.util.function.BooleanSupplier;
 
 /**
  * Ties the transaction of a transacted session to that of a database, as {@link Transaction#within} does. It is meant
@@ -27,7 +28,8 @@ public final class SessionTransaction {
     private Transaction enlisted;
     /** Takes the sends between the prepare and the end of the database's transaction. */
     private Work late;
-    private boolean isPrepared;
+    /** Set by the prepare. */
+    private BooleanSupplier isDatabaseOpen;
     private boolean sendsAtOnce;
 
     private SessionTransaction(JmsSession session, LocalWork work, Destination requester) {
@@ -81,8 +83,8 @@ public final class SessionTransaction {
         if (bound.sendsAtOnce) {
             return new Work(sender.connection().client());
         }
-        if (bound.isPrepared) {
-            return bound.late;
+        if (bound.isDatabaseOpen != null) {
+            return bound.isDatabaseOpen.getAsBoolean() ? bound.late : new Work(sender.connection().client());
         }
         if (sender != bound.session && own.sendsInTransaction()) {
             bound.uncommitted.add(sender);
@@ -111,13 +113,17 @@ public final class SessionTransaction {
         late = new LateSends(session.connection().client(), resource, executor);
     }
 
-    /** See {@link Transaction#prepareWithin}. */
-    public void prepareWithin() {
+    /**
+     * See {@link Transaction#prepareWithin}.
+     *
+     * @param isOpen tells whether the database's transaction has yet to end, so that a later send can commit with it
+     */
+    public void prepareWithin(BooleanSupplier isOpen) {
         if (enlisted == null) {
             throw new IllegalStateException("there is nothing to prepare; enlistWithin must succeed first");
         }
         work.prepareWithin(enlisted);
-        isPrepared = true;
+        isDatabaseOpen = isOpen;
     }
 
     /** Rolls back the session, with the blame that {@link Transaction#rollback(Throwable)} finds in the exception. */

@@ -7,10 +7,12 @@ import jakarta.jms.JMSException;
 import jakarta.jms.Message;
 import jakarta.jms.MessageConsumer;
 import jakarta.jms.Session;
+import java.lang.reflect.Method;
 import java.sql.Connection;
 import java.time.Duration;
 import java.util.concurrent.locks.LockSupport;
 import javax.sql.DataSource;
+import org.springframework.beans.BeanWrapperImpl;
 import org.springframework.core.Ordered;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jms.JmsException;
@@ -21,8 +23,10 @@ import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.TransactionStatus;
 import org.springframework.transaction.support.DefaultTransactionDefinition;
+import org.springframework.transaction.support.ResourceTransactionManager;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.util.ReflectionUtils;
 
 /**
  * A container that calls its listener in a Spring transaction, with the session's transaction {@code within} it. The
@@ -94,6 +98,16 @@ final class WithinContainer extends DefaultMessageListenerContainer {
         } finally {
             isDelivering.remove();
         }
+    }
+
+    /** Hibernate runs its own callbacks inside of the manager's commit, before and after that of the database. */
+    private boolean isDatabaseOpen() {
+        Object holder = manager instanceof ResourceTransactionManager own
+            ? TransactionSynchronizationManager.getResource(own.getResourceFactory()) : null;
+        // JPA is no dependency of this module.
+        Method getter = holder == null ? null : ReflectionUtils.findMethod(holder.getClass(), "getEntityManager");
+        return getter == null || Boolean.TRUE.equals(
+            new BeanWrapperImpl(ReflectionUtils.invokeMethod(getter, holder)).getPropertyValue("transaction.active"));
     }
 
     /** The transactions of one message. */
@@ -187,7 +201,7 @@ final class WithinContainer extends DefaultMessageListenerContainer {
                     // Hibernate would flush only after this callback, when its entity listeners can no longer send.
                     status.flush();
                 }
-                transaction.prepareWithin();
+                transaction.prepareWithin(WithinContainer.this::isDatabaseOpen);
             }
         }
 

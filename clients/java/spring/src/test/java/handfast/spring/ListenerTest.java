@@ -305,6 +305,26 @@ class ListenerTest {
     }
 
     @Test
+    void theCallbacksOfHibernateSendOnce() throws Exception {
+        deliver((entities, session) -> ((org.hibernate.Session) entities.getDelegate()).getTransaction()
+            .registerSynchronization(new jakarta.transaction.Synchronization() {
+                @Override
+                public void beforeCompletion() {
+                    ship("before");
+                }
+
+                @Override
+                public void afterCompletion(int status) {
+                    ship("after");
+                }
+            }));
+        Child.eventually("the callbacks have sent", () -> hf.queue("shipments").messages() == 3);
+        Stored stored = storedAfter("careless");
+        assertEquals(ORDER, stored.rows());
+        assertEquals(List.of("after", "before", "order"), stored.shipments().stream().sorted().toList());
+    }
+
+    @Test
     void aRequestThatIsPassedOnJoins() throws Exception {
         ConnectionFactory jms = context.getBean(ConnectionFactory.class);
         CachingConnectionFactory wrapper = new CachingConnectionFactory(jms);
