@@ -1,14 +1,15 @@
 // Measures the job of `handfast bench pair` with this client: each transaction receives a message, inserts a row,
 // updates one of 10,000 balances, and sends a message. The arguments are the registered database's name and URL, and
-// optionally the number of tasks and of seconds. The server is that of HANDFAST_SERVER.
+// optionally the number of tasks, of seconds, and `join` or `within`. The server is that of HANDFAST_SERVER.
 import assert from "node:assert/strict";
 import { randomInt, randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import pg from "pg";
-import { connect } from "../src/index.js";
+import { connect, type Transaction } from "../src/index.js";
 
-const [resource, connectionString, tasks = "16", seconds = "10"] = process.argv.slice(2);
-assert(resource && connectionString, "usage: node build/test/benchmark.js RESOURCE URL [TASKS [SECONDS]]");
+const [resource, connectionString, tasks = "16", seconds = "10", way = "join"] = process.argv.slice(2);
+const USAGE = "usage: node build/test/benchmark.js RESOURCE URL [TASKS [SECONDS [join | within]]]";
+assert(resource && connectionString && ["join", "within"].includes(way), USAGE);
 const [ACCOUNTS, BACKLOG, BODY_BYTES] = [10_000, 1_000, 100];
 /** V8 compiles during the first thousands of transactions, which takes up to a third of the process's CPU time. */
 const WARM_UP = 15_000;
@@ -21,15 +22,31 @@ const queue = `bench-${randomUUID()}`;
 let [begun, committed, isOver] = [0, 0, false];
 
 /** The messages return to their own queue, so the backlog lasts for any time. */
+async function book(tx: Transaction, db: Pick<pg.PoolClient, "query">, body: Uint8Array): Promise<void> {
+  const account = randomInt(ACCOUNTS);
+  await db.query(INSERT, [++begun, account, 1]);
+  await db.query(UPDATE, [1, account]);
+  await tx.sendWithCommit(queue, body);
+}
+
+async function bookWithin(tx: Transaction, body: Uint8Array): Promise<void> {
+  const db = await pool.connect();
+  try {
+    await db.query("begin");
+    await tx.within(String(resource), (sql) => db.query(sql), () => book(tx, db, body));
+    await db.query("commit");
+  } finally {
+    db.release();
+  }
+}
+
 async function work(): Promise<void> {
   while (!isOver) {
     await hf.transaction(async (tx) => {
       const order = await tx.receive(queue);
       assert(order);
-      const [db, account] = [await tx.join(String(resource), pool), randomInt(ACCOUNTS)];
-      await db.query(INSERT, [++begun, account, 1]);
-      await db.query(UPDATE, [1, account]);
-      await tx.sendWithCommit(queue, order.body);
+      const { body } = order;
+      await (way === "within" ? bookWithin(tx, body) : book(tx, await tx.join(String(resource), pool), body));
     });
     committed++;
   }

@@ -1,7 +1,8 @@
 """Measures the job of `handfast bench pair` with the asyncio client, to compare it with other clients.
 
 Each transaction receives a message, inserts a row, updates one of 10,000 balances, and sends a message. The arguments
-are the registered database's name and URL, and the numbers of tasks and seconds. The server is `HANDFAST_SERVER`.
+are the registered database's name and URL, the numbers of tasks and seconds, and optionally `within`. The server is
+`HANDFAST_SERVER`.
 """
 
 from __future__ import annotations
@@ -26,20 +27,28 @@ INSERT = "insert into python_bench_orders values (%s, %s, %s)"
 UPDATE = "update python_bench_balances set balance = balance + %s where account = %s"
 
 
-async def measure(resource: str, url: str, tasks: int, seconds: float) -> float:
+async def measure(resource: str, url: str, tasks: int, seconds: float, *, is_within: bool) -> float:
     """The messages return to their own queue, so the backlog lasts for any time."""
     hf, queue, ids = handfast.AsyncHandfast(), f"bench-{uuid.uuid4()}", itertools.count()
+
+    async def book(tx: handfast.AsyncTransaction, db: psycopg.AsyncConnection, body: bytes) -> None:
+        account = random.randrange(ACCOUNTS)
+        await db.execute(INSERT, [next(ids), account, 1])
+        await db.execute(UPDATE, [1, account])
+        await tx.send_with_commit(queue, body)
 
     async def work(begin: float) -> int:
         counted = 0
         async with await psycopg.AsyncConnection.connect(url) as db:
             while time.monotonic() < begin + seconds:
                 async with hf.transaction() as tx:
-                    order, account = await tx.receive(queue), random.randrange(ACCOUNTS)
-                    await tx.join(resource, db)
-                    await db.execute(INSERT, [next(ids), account, 1])
-                    await db.execute(UPDATE, [1, account])
-                    await tx.send_with_commit(queue, order.body)
+                    order = await tx.receive(queue)
+                    if is_within:
+                        async with db.transaction(), tx.within(resource, db.execute):
+                            await book(tx, db, order.body)
+                    else:
+                        await tx.join(resource, db)
+                        await book(tx, db, order.body)
                 counted += begin <= time.monotonic() < begin + seconds
         return counted
 
@@ -56,4 +65,6 @@ async def measure(resource: str, url: str, tasks: int, seconds: float) -> float:
 
 
 if __name__ == "__main__":
-    print(f"{asyncio.run(measure(sys.argv[1], sys.argv[2], int(sys.argv[3]), float(sys.argv[4]))):.0f}/s")
+    resource, url, tasks, seconds, *way = sys.argv[1:]
+    assert way in ([], ["within"]), way
+    print(f"{asyncio.run(measure(resource, url, int(tasks), float(seconds), is_within=bool(way))):.0f}/s")
