@@ -4,6 +4,8 @@ import handfast.Handfast;
 import handfast.Message;
 import handfast.SqlExecutor;
 import jakarta.jms.JMSException;
+import java.util.LinkedHashSet;
+import java.util.Set;
 
 /**
  * The sends after a listener's prepare, as from Spring's {@code beforeCompletion}. Each has a marker row of its own in
@@ -13,6 +15,8 @@ final class LateSends extends Work {
     private final Handfast handfast;
     private final String resource;
     private final SqlExecutor executor;
+    /** The transactions whose messages the server may not have committed yet. */
+    private final Set<String> undecided = new LinkedHashSet<>();
 
     LateSends(Handfast client, String resource, SqlExecutor executor) {
         super(client);
@@ -33,7 +37,16 @@ final class LateSends extends Work {
 
     @Override
     String send(String queue, Message message, boolean timed) throws JMSException {
-        Errors.runChecked(() -> handfast.within(resource, executor, tx -> tx.send(queue, message)));
+        undecided.add(Errors.checked(() -> handfast.within(resource, executor, tx -> {
+            tx.send(queue, message);
+            return tx.id();
+        })));
         return null;
+    }
+
+    /** Follows the end of the database's transaction, so that no later send overtakes those that commit with it. */
+    void awaitOutcomes() throws JMSException {
+        Errors.runChecked(() -> undecided.forEach(handfast::outcome));
+        undecided.clear();
     }
 }

@@ -27,7 +27,7 @@ public final class SessionTransaction {
     private final Set<JmsSession> uncommitted = new HashSet<>();
     private Transaction enlisted;
     /** Takes the sends between the prepare and the end of the database's transaction. */
-    private Work late;
+    private LateSends late;
     /** Set by the prepare. */
     private BooleanSupplier isDatabaseOpen;
     private boolean sendsAtOnce;
@@ -81,15 +81,27 @@ public final class SessionTransaction {
             return own;
         }
         if (bound.sendsAtOnce) {
-            return new Work(sender.connection().client());
+            return bound.apart(sender);
         }
         if (bound.isDatabaseOpen != null) {
-            return bound.isDatabaseOpen.getAsBoolean() ? bound.late : new Work(sender.connection().client());
+            if (bound.isDatabaseOpen.getAsBoolean()) {
+                return bound.late;
+            }
+            // The session commits only after this callback.
+            Errors.runChecked(() -> sender.connection().client().outcome(bound.enlisted.id()));
+            return bound.apart(sender);
         }
         if (sender != bound.session && own.sendsInTransaction()) {
             bound.uncommitted.add(sender);
         }
         return bound.work;
+    }
+
+    private Work apart(JmsSession sender) throws JMSException {
+        if (late != null) {
+            late.awaitOutcomes();
+        }
+        return new Work(sender.connection().client());
     }
 
     /** A request that is only passed on has its first sender's queue. */

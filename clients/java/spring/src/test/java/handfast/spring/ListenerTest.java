@@ -319,9 +319,7 @@ class ListenerTest {
                 }
             }));
         Child.eventually("the callbacks have sent", () -> hf.queue("shipments").messages() == 3);
-        Stored stored = storedAfter("careless");
-        assertEquals(ORDER, stored.rows());
-        assertEquals(List.of("after", "before", "order"), stored.shipments().stream().sorted().toList());
+        assertEquals(new Stored(ORDER, List.of("order", "before", "after"), NOTHING), storedAfter("careless"));
     }
 
     @Test
