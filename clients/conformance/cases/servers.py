@@ -38,6 +38,15 @@ def world(server: Handfast, tmp_path_factory: pytest.TempPathFactory) -> Iterato
         yield World(coordinator, south, proxy, ledger)
 
 
+def one_order(world: World, queues: Queues) -> tuple[Queue, Queue]:
+    """Empties the ledger, and returns a queue of `north` with one order, and its dead-letter queue."""
+    dead = queues()
+    orders = queues(dead_letter=dead)
+    orders.put("order")
+    world.ledger.empty()
+    return orders, dead
+
+
 @pytest.mark.needs("sqlite")
 def test_two_servers_and_a_database_commit_or_count_together(driver: Driver, world: World, queues: Queues) -> None:
     orders, by_hand, shipments = queues(), queues(), Queue(world.south)
@@ -63,10 +72,7 @@ def test_two_servers_and_a_database_commit_or_count_together(driver: Driver, wor
 def test_the_messages_of_another_server_follow_the_framework(
     driver: Driver, world: World, queues: Queues, event: str
 ) -> None:
-    dead, shipments = queues(), Queue(world.south)
-    orders = queues(dead_letter=dead)
-    orders.put("order")
-    world.ledger.empty()
+    (orders, dead), shipments = one_order(world, queues), Queue(world.south)
     db, tx = Framework(driver, world.ledger), driver.connect(world.coordinator.url).begin()
     order = tx.receive_text(orders, server="north")
     db.run("begin")
@@ -93,10 +99,7 @@ def test_the_messages_of_another_server_follow_the_framework(
 def test_a_commit_before_the_death_of_a_program_dead_letters_at_another_server(
     driver: Driver, world: World, queues: Queues
 ) -> None:
-    dead = queues()
-    orders = queues(dead_letter=dead)
-    orders.put("order")
-    world.ledger.empty()
+    orders, dead = one_order(world, queues)
     with Driver(driver.command) as program:
         db, tx = Framework(program, world.ledger), program.connect(world.coordinator.url).begin()
         order = tx.receive_text(orders, server="north")
@@ -113,10 +116,7 @@ def test_a_commit_before_the_death_of_a_program_dead_letters_at_another_server(
 def test_a_commit_of_the_application_dead_letters_at_another_server(
     driver: Driver, world: World, queues: Queues
 ) -> None:
-    dead = queues()
-    orders = queues(dead_letter=dead)
-    orders.put("order")
-    world.ledger.empty()
+    orders, dead = one_order(world, queues)
     db, tx = Connection(driver, world.ledger), driver.connect(world.coordinator.url).begin()
     db.book(tx, tx.receive_text(orders, server="north"))
     is_refused = db.handle.start("end_connection", by="commit").error()

@@ -33,7 +33,7 @@ internal sealed record DatabaseError(DbException Cause, Dialect Dialect, string?
     public bool IsSessionLimit => Is(Dialect.Postgres, ["25P03", "25P04"]) || Is(Dialect.Mysql, ["1153", "4031"]);
 
     /// <summary>Whether a time limit has ended the work. A lock causes that, but so can one message every time.</summary>
-    public bool IsTimeout => Is(Dialect.Postgres, ["57014", "25P04"]) || Is(Dialect.Mysql, ["1317", "1969", "3024"])
+    public bool IsTimeout => Is(Dialect.Postgres, ["57014", "25P04"]) || MysqlBranch.IsTimeout(this)
         || Cause.InnerException is TimeoutException;
 
     /// <summary>

@@ -19,6 +19,7 @@ internal sealed class MysqlBranch(Enlisted enlisted, DbConnection connection) : 
     private static readonly string[] Outages =
         [.. Recipe.List("blame.connection", "blame.world"), "1044", "1049", "1130", "1698", "1862", "3118", "4151"];
 
+    private static readonly string[] Cut = Recipe.List("blame.cut");
     private static readonly string[] Data = Recipe.List("blame.message");
     private static readonly string[] NotTheMessages = Recipe.List("blame.cut", "blame.connection", "blame.world");
 
@@ -27,6 +28,8 @@ internal sealed class MysqlBranch(Enlisted enlisted, DbConnection connection) : 
 
     /// <summary>Whether the branch is an XA transaction, which the program can neither commit nor roll back.</summary>
     private bool isXa;
+
+    public static bool IsTimeout(DatabaseError error) => error.Is(Dialect.Mysql, Cut);
 
     public static bool IsOfData(DatabaseError error) => error.Is(Dialect.Mysql, Data);
 
