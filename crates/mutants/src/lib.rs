@@ -138,6 +138,10 @@ mutants! {
     ReturnsStored = "returns-stored",
     /// The messages of a rollback return without a fence, although the client may still insert the marker (P128).
     ReturnsBeforeInsert = "returns-before-insert",
+    /// Another coordinator's branch returns its messages at a timeout or a disconnect, without that coordinator (P136).
+    ReturnsWithoutCoordinator = "returns-without-coordinator",
+    /// A coordinator's scan does not renew the holds of its branches (P136).
+    ReturnsDespiteScans = "returns-despite-scans",
     /// The sweep also ends branches of transactions that are still in progress (P8, P20).
     SweepsLive = "sweeps-live",
     /// The sweep stops scanning a resource once it has found nothing there (P8).

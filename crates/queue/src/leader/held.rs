@@ -1,6 +1,7 @@
 //! Branches that have rolled back, but keep their messages locked until their coordinator has checked whether the
 //! application has stored its rows all the same (P128, P136).
 
+use handfast_mutants::{Mutant, is};
 use handfast_protocol::{RollbackReason, Timestamp, Xid};
 
 use super::Manager;
@@ -31,7 +32,7 @@ impl Manager {
         let is_held = |branch: &LiveBranch| branch.phase == Phase::Held && branch.is_of_other_handfast();
         let held = self.branches.iter().filter(|(_, branch)| is_held(branch) && is_scanned(&branch.xid));
         let (ids, xids): (Vec<BranchId>, _) = held.map(|(id, branch)| (*id, branch.xid.clone())).unzip();
-        ids.into_iter().for_each(|id| self.limit_hold(now, id));
+        ids.into_iter().filter(|_| !is(Mutant::ReturnsDespiteScans)).for_each(|id| self.limit_hold(now, id));
         xids
     }
 
@@ -47,7 +48,8 @@ impl Manager {
         let awaits_coordinator = branch.is_of_other_handfast()
             && branch.phase.is_undecided()
             && !branch.receives.is_empty()
-            && matches!(reason, RollbackReason::TimedOut | RollbackReason::Disconnected);
+            && matches!(reason, RollbackReason::TimedOut | RollbackReason::Disconnected)
+            && !is(Mutant::ReturnsWithoutCoordinator);
         if !branch.holds_messages && !awaits_coordinator {
             return false;
         }

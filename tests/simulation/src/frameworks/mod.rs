@@ -4,6 +4,7 @@
 
 mod application;
 mod database;
+pub mod other_server;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -311,39 +312,44 @@ impl World {
         Err(Violation { property: "A16", fact: "a transaction or an order is left after the last fault".to_owned() })
     }
 
-    fn judge(mut self) -> Result<Reached, Violation> {
-        let checked = self.server.node.check_invariants();
-        checked.map_err(|broken| Violation { property: "invariant", fact: broken.to_string() })?;
-        let queue = names::shipments().to_string();
-        let messages: Vec<Message> = self.server.messages(&queue).iter().map(labelled).collect();
+    fn judge(self) -> Result<Reached, Violation> {
+        let messages: Vec<Message> = self.server.messages(names::shipments().as_str()).iter().map(labelled).collect();
         for (id, attempt) in &self.attempts {
             let has_sent = messages.iter().any(|message| message.by == Some(id.to_string()));
             if attempt.told.as_ref().is_some_and(|told| (*told == KnownOutcome::Committed) != has_sent) {
                 return Err(Violation { property: "A3", fact: format!("{id} was reported as {:?}", attempt.told) });
             }
         }
-        let dead_letter = |stored: &StoredMessage| DeadLetter {
-            message: labelled(stored),
-            queue: names::orders().to_string(),
-            reason: format!("{:?}", stored.dead_letter.as_ref().expect("it is a dead letter").reason),
-            dead_lettered_at: 0,
-            expires_at: None,
-        };
-        let dead = self.server.messages(QueueName::dead_letter().as_str());
-        let dead_letters: Vec<DeadLetter> = dead.iter().map(dead_letter).collect();
-        (self.reached.sent, self.reached.dead_letters) = (messages.len(), dead_letters.len());
         let rows = self.database.rows().map(|row| Row { key: row.order.clone(), by: row.id.to_string(), tokens: 0 });
-        let rows = Finding::Rows { resource: names::LEDGER.to_owned(), rows: rows.collect() };
-        for finding in [Finding::Queue { queue, messages, held: 0 }, Finding::DeadLetters { dead_letters }, rows] {
-            self.history.push(self.now.0 * 1_000, "server", EventKind::Audit(finding));
-        }
-        // The checker's other properties need the clients' operations, and take rows for proof of a commit.
-        let report = check_history(&self.history);
-        for property in ["A60", "A9"] {
-            if let Some(violation) = report.violations().find(|violation| violation.id == property) {
-                return Err(Violation { property, fact: violation.what });
-            }
-        }
-        Ok(self.reached)
+        let audited = audit(&self.server, self.now, self.history, rows.collect())?;
+        Ok(Reached { sent: audited.sent, dead_letters: audited.dead_letters, ..self.reached })
     }
+}
+
+/// Adds the final state to the history, and checks that.
+fn audit(server: &Member, now: Timestamp, mut history: History, rows: Vec<Row>) -> Result<Reached, Violation> {
+    server.node.check_invariants().map_err(|broken| Violation { property: "invariant", fact: broken.to_string() })?;
+    let queue = names::shipments().to_string();
+    let messages: Vec<Message> = server.messages(&queue).iter().map(labelled).collect();
+    let dead_letter = |stored: &StoredMessage| DeadLetter {
+        message: labelled(stored),
+        queue: names::orders().to_string(),
+        reason: format!("{:?}", stored.dead_letter.as_ref().expect("it is a dead letter").reason),
+        dead_lettered_at: 0,
+        expires_at: None,
+    };
+    let dead_letters: Vec<_> = server.messages(QueueName::dead_letter().as_str()).iter().map(dead_letter).collect();
+    let reached = Reached { sent: messages.len(), dead_letters: dead_letters.len(), ..Reached::default() };
+    let rows = Finding::Rows { resource: names::LEDGER.to_owned(), rows };
+    for finding in [Finding::Queue { queue, messages, held: 0 }, Finding::DeadLetters { dead_letters }, rows] {
+        history.push(now.0 * 1_000, "server", EventKind::Audit(finding));
+    }
+    // The checker's other properties need the clients' operations, and take rows for proof of a commit.
+    let report = check_history(&history);
+    for property in ["A60", "A9"] {
+        if let Some(violation) = report.violations().find(|violation| violation.id == property) {
+            return Err(Violation { property, fact: violation.what });
+        }
+    }
+    Ok(reached)
 }

@@ -2,7 +2,7 @@
 //!
 //! `cargo test -p handfast-simulation --features mutants --test simulation frameworks::`
 
-use handfast_simulation::frameworks::{Reached, play};
+use handfast_simulation::frameworks::{Reached, other_server, play};
 use handfast_simulation::probes::Probe;
 use handfast_simulation::swarm;
 
@@ -15,6 +15,14 @@ fn a_careless_framework_repeats_no_row_and_loses_no_message() {
     let sums = [sum(|run| run.sent), sum(|run| run.dead_letters), sum(|run| run.fenced_out), sum(|run| run.told_open)];
     println!("{sums:?}");
     assert!(!sums.contains(&0), "a rare state was never reached: {sums:?}");
+}
+
+#[test]
+fn another_server_returns_no_message_whose_rows_are_stored() {
+    let seeds = crate::seeds("HANDFAST_FRAMEWORKS_SEEDS", 50, 5_000);
+    let runs: Vec<Reached> =
+        seeds.map(|seed| other_server::play(seed).unwrap_or_else(|fault| panic!("seed {seed}: {fault:?}"))).collect();
+    assert!(runs.iter().any(|run| run.sent > 0 && run.dead_letters > 0));
 }
 
 #[test]
@@ -46,5 +54,11 @@ fn each_mutant_is_detected() {
         choose(None);
         println!("{mutant:?}: seed {seen:?}");
         assert!(seen.is_some(), "{mutant:?}");
+    }
+    for mutant in [Mutant::ReturnsWithoutCoordinator, Mutant::ReturnsDespiteScans] {
+        choose(Some(mutant));
+        let is_seen = (0..50).any(|seed| other_server::play(seed).is_err_and(|fault| fault.fact.contains("times")));
+        choose(None);
+        assert!(is_seen, "{mutant:?}");
     }
 }

@@ -130,6 +130,8 @@ const OF_OTHERS: &[&str] = &[
     "returns-while-open",
     "returns-stored",
     "returns-before-insert",
+    "returns-without-coordinator",
+    "returns-despite-scans",
     "forgives-prepared",
     "forgives-lost-association",
     "overtakes-command",

@@ -95,9 +95,7 @@ const RULES: [(&str, &str, &[&str]); 142] = [
     (
         "P136",
         "the program commits and dies, and the message returns at the other server",
-        &[
-            "crates/state-machine/tests/machine/foreign.rs::p136_the_messages_of_a_lost_consumer_wait_for_its_coordinator",
-        ],
+        &["returns-without-coordinator", "returns-despite-scans"],
     ),
     (
         "P111",
