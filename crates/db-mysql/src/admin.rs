@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use handfast_db::{AdminConnection, AdminError, Secrets};
+use handfast_db::{AdminConnection, AdminError, QueryResult, Secrets};
 use handfast_protocol::{Resource, ResourceName};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row, Value};
@@ -51,10 +51,11 @@ impl AdminConnection for MysqlAdmin {
         run(&mut self.0, sql).await.result.map_err(|error| mysql(&error))
     }
 
-    async fn rows(&mut self, sql: &str) -> Result<Vec<Vec<Option<String>>>, AdminError> {
+    async fn query(&mut self, sql: &str) -> Result<QueryResult, AdminError> {
         let rows: Vec<Row> = self.0.query(sql).await.map_err(|error| mysql(&error))?;
+        let columns = rows.iter().take(1).flat_map(Row::columns_ref).map(|column| column.name_str().into_owned());
         let texts = |row: &Row| (0..row.len()).map(|at| row.as_ref(at).and_then(text)).collect();
-        Ok(rows.iter().map(texts).collect())
+        Ok(QueryResult { columns: columns.collect(), rows: rows.iter().map(texts).collect() })
     }
 
     /// Lists only Handfast's branches. There are none at MariaDB, or for a user who may not list them.
@@ -86,7 +87,7 @@ impl AdminConnection for MysqlAdmin {
 fn text(value: &Value) -> Option<String> {
     match value {
         Value::NULL => None,
-        Value::Bytes(bytes) => Some(String::from_utf8_lossy(bytes).into_owned()),
+        Value::Bytes(bytes) => Some(QueryResult::text(bytes)),
         other => Some(other.as_sql(true)),
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use handfast_db::{AdminConnection, AdminError, Secrets};
+use handfast_db::{AdminConnection, AdminError, QueryResult, Secrets};
 use handfast_protocol::ResourceName;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep};
@@ -55,14 +55,17 @@ impl AdminConnection for PostgresAdmin {
         self.client.batch_execute(sql).await.map_err(failed)
     }
 
-    async fn rows(&mut self, sql: &str) -> Result<Vec<Vec<Option<String>>>, AdminError> {
-        let mut rows = Vec::new();
+    async fn query(&mut self, sql: &str) -> Result<QueryResult, AdminError> {
+        let mut result = QueryResult::default();
         for response in self.client.simple_query(sql).await.map_err(failed)? {
             if let SimpleQueryMessage::Row(row) = response {
-                rows.push((0..row.len()).map(|index| row.get(index).map(str::to_owned)).collect());
+                if result.rows.is_empty() {
+                    result.columns = row.columns().iter().map(|column| column.name().to_owned()).collect();
+                }
+                result.rows.push((0..row.len()).map(|index| row.get(index).map(str::to_owned)).collect());
             }
         }
-        Ok(rows)
+        Ok(result)
     }
 
     async fn prepared(&mut self) -> Result<Vec<String>, AdminError> {

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use handfast_db::{AdminConnection, AdminError};
+use handfast_db::{AdminConnection, AdminError, QueryResult};
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, Error, ErrorCode};
 
@@ -26,12 +26,12 @@ impl AdminConnection for SqliteAdmin {
         self.0.execute_batch(sql).map_err(failed)
     }
 
-    async fn rows(&mut self, sql: &str) -> Result<Vec<Vec<Option<String>>>, AdminError> {
+    async fn query(&mut self, sql: &str) -> Result<QueryResult, AdminError> {
         let mut statement = self.0.prepare(sql).map_err(failed)?;
-        let width = statement.column_count();
-        let row = |row: &rusqlite::Row<'_>| (0..width).map(|index| row.get_ref(index).map(text)).collect();
-        let rows = statement.query_map([], row).map_err(failed)?;
-        rows.collect::<Result<_, _>>().map_err(failed)
+        let columns: Vec<String> = statement.column_names().into_iter().map(str::to_owned).collect();
+        let row = |row: &rusqlite::Row<'_>| (0..columns.len()).map(|index| row.get_ref(index).map(text)).collect();
+        let rows = statement.query_map([], row).map_err(failed)?.collect::<Result<_, _>>().map_err(failed)?;
+        Ok(QueryResult { columns, rows })
     }
 
     /// SQLite prepares nothing.
@@ -56,7 +56,7 @@ fn text(value: ValueRef<'_>) -> Option<String> {
         ValueRef::Null => None,
         ValueRef::Integer(number) => Some(number.to_string()),
         ValueRef::Real(number) => Some(number.to_string()),
-        ValueRef::Text(text) | ValueRef::Blob(text) => Some(String::from_utf8_lossy(text).into_owned()),
+        ValueRef::Text(text) | ValueRef::Blob(text) => Some(QueryResult::text(text)),
     }
 }
 

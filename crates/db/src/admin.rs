@@ -12,14 +12,33 @@ pub trait AdminConnection: Send {
     /// Runs statements, with semicolons between them.
     async fn run(&mut self, sql: &str) -> Result<(), AdminError>;
 
-    /// Every row, each value as text; `None` for NULL.
-    async fn rows(&mut self, sql: &str) -> Result<Vec<Vec<Option<String>>>, AdminError>;
+    async fn query(&mut self, sql: &str) -> Result<QueryResult, AdminError>;
+
+    /// The rows of [`AdminConnection::query`].
+    async fn rows(&mut self, sql: &str) -> Result<Vec<Vec<Option<String>>>, AdminError> {
+        Ok(self.query(sql).await?.rows)
+    }
 
     /// Returns the names of the prepared branches, which may include those of other applications.
     async fn prepared(&mut self) -> Result<Vec<String>, AdminError>;
 
     /// Waits up to `within` for transactions that can still write to or lock `table`, and describes those that remain.
     async fn writers(&mut self, table: &str, within: Duration) -> Result<Vec<String>, AdminError>;
+}
+
+#[derive(Debug, Default)]
+pub struct QueryResult {
+    /// The names of the columns. They may be missing if there is no row.
+    pub columns: Vec<String>,
+    /// Every row, each value as text; `None` for NULL.
+    pub rows: Vec<Vec<Option<String>>>,
+}
+
+impl QueryResult {
+    /// The text of a value. Bytes that are not UTF-8 are escaped, so that different values stay different.
+    pub fn text(bytes: &[u8]) -> String {
+        str::from_utf8(bytes).map_or_else(|_| bytes.escape_ascii().to_string(), str::to_owned)
+    }
 }
 
 /// The error of the database or of its driver.

@@ -67,7 +67,7 @@ mod value;
 mod watermark;
 
 pub use addresses::{is_local, is_local_host, open_first, open_first_of, share};
-pub use admin::{AdminConnection, AdminError, Columns};
+pub use admin::{AdminConnection, AdminError, Columns, QueryResult};
 pub use attachment::{AttachVerdict, AttachmentRecord, attachment_record, incarnation_text, lock_id};
 pub use branch::{
     Bound, ConnectionPool, DatabaseBranch, Decision, Finished, JoinError, Joining, LastResource, Stopped, Time,
