@@ -9,14 +9,22 @@ use std::time::Duration;
 use rustix::process::{Signal, getpid, kill_process};
 
 use crate::CrashPoint;
+use crate::control::Controlled;
 
-/// The environment variable that arms a crash point: `POINT[/KIND][#TIMES][=stop]`.
+/// The environment variable that arms a crash point: `POINT[/KIND][#TIMES][=stop]`, or `@FILE` for a
+/// [`Control`](crate::Control).
 pub const VARIABLE: &str = "HANDFAST_CRASH_AT";
 
 /// The time within which some thread of the process handles a signal. A sleeping thread wakes immediately.
 const SIGNAL_DELAY_MAX: Duration = Duration::from_millis(200);
 
-static ARMED: OnceLock<Armed> = OnceLock::new();
+static SELECTION: OnceLock<Selection> = OnceLock::new();
+
+#[derive(Debug)]
+pub(crate) enum Selection {
+    Fixed(Armed),
+    Controlled(Controlled),
+}
 
 #[derive(Debug)]
 pub(crate) struct Armed {
@@ -46,14 +54,27 @@ pub enum EnableError {
 /// Reads [`VARIABLE`]. Call this at the start of `main`; later calls have no effect.
 pub fn enable() -> Result<(), EnableError> {
     let Some(value) = std::env::var_os(VARIABLE) else { return Ok(()) };
-    let armed: Armed = value.to_string_lossy().parse()?;
+    let value = value.to_string_lossy();
+    let selection = match value.strip_prefix('@') {
+        Some(file) => Selection::Controlled(Controlled::new(file.as_ref())),
+        None => Selection::Fixed(value.parse()?),
+    };
     // `set` fails only on a repeated call.
-    ARMED.set(armed).ok();
+    SELECTION.set(selection).ok();
     Ok(())
 }
 
-pub(crate) fn armed() -> Option<&'static Armed> {
-    ARMED.get()
+pub(crate) fn selection() -> Option<&'static Selection> {
+    SELECTION.get()
+}
+
+impl Selection {
+    pub fn reach(&self, point: CrashPoint, kinds: Option<&[&str]>) {
+        match self {
+            Selection::Fixed(armed) => armed.reach(point, kinds),
+            Selection::Controlled(controlled) => controlled.reach(point, kinds),
+        }
+    }
 }
 
 impl Armed {

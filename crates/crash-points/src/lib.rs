@@ -9,23 +9,26 @@
 //! HANDFAST_CRASH_AT=log-written             abort after the first log write
 //! HANDFAST_CRASH_AT=log-written/decide      abort after the log write of a commit decision
 //! HANDFAST_CRASH_AT=asking/commit#2=stop    suspend (SIGSTOP) before the second commit request to a resource
+//! HANDFAST_CRASH_AT=@FILE                   take one such value after another from FILE
 //! ```
 
 mod armed;
+mod control;
 mod point;
 
 pub use armed::{EnableError, VARIABLE, enable};
+pub use control::Control;
 pub use point::CrashPoint;
 
 /// Whether a crash point is armed. If not, callers can skip work that only crash points need.
 pub fn is_armed() -> bool {
-    armed::armed().is_some()
+    armed::selection().is_some()
 }
 
 /// Signals that the process has reached `point`.
 pub fn reach(point: CrashPoint) {
-    if let Some(armed) = armed::armed() {
-        armed.reach(point, None);
+    if let Some(selection) = armed::selection() {
+        selection.reach(point, None);
     }
 }
 
@@ -37,7 +40,7 @@ pub fn reach_about<Kinds>(point: CrashPoint, kinds: impl FnOnce() -> Kinds)
 where
     Kinds: IntoIterator<Item = &'static str>,
 {
-    if let Some(armed) = armed::armed() {
-        armed.reach(point, Some(&kinds().into_iter().collect::<Vec<_>>()));
+    if let Some(selection) = armed::selection() {
+        selection.reach(point, Some(&kinds().into_iter().collect::<Vec<_>>()));
     }
 }
