@@ -92,6 +92,29 @@ pub(crate) struct Resource {
     pub foreign_keys: bool,
 }
 
+impl Definitions {
+    pub fn remotes(&self) -> impl Iterator<Item = &RemoteName> {
+        self.remotes.keys()
+    }
+
+    /// The kind of a resource, and whether it enforces foreign keys.
+    pub fn resource(&self, name: &str) -> Option<(ResourceKind, bool)> {
+        let resource = self.resources.get(&ResourceName::new(name).ok()?)?;
+        Some((resource.kind, resource.foreign_keys))
+    }
+
+    /// The queues and subscriptions, and the remotes at other URLs. Without users and resources, a server needs no keys
+    /// and reaches no database of the original.
+    #[must_use]
+    pub fn for_test(&self, url_of: impl Fn(&str) -> String) -> Definitions {
+        let remote = |name: &RemoteName| (name.clone(), Remote { url: url_of(name.as_str()), user: None });
+        let mut queues = self.queues.clone();
+        queues.values_mut().for_each(|queue| queue.access = Access::default());
+        let (remotes, subscriptions) = (self.remotes().map(remote).collect(), self.subscriptions.clone());
+        Definitions { remotes, queues, subscriptions, ..Definitions::default() }
+    }
+}
+
 /// The settings that a queue has unless the file says otherwise.
 pub(crate) fn defaults_of(name: &QueueName) -> SettingsInForce {
     match *name == QueueName::dead_letter() {

@@ -70,6 +70,11 @@ impl Plan {
             Definitions::parse(&bytes)
         })
         .await?;
+        Plan::of(client, file).await
+    }
+
+    /// Compares a file that is parsed already with the server.
+    pub async fn of(client: &Handfast, file: Definitions) -> Result<Plan, DefinitionsError> {
         let server = server::read_for(client, &file).await?;
         off_thread(move || {
             let comparison = Comparison { file: &file, server: &server };
