@@ -1,5 +1,6 @@
 #!/bin/sh
-# Lints the Go example, and tests it against a private server and PostgreSQL. .ci/http.sh calls this script.
+# Lints the Go example, and tests it against a private server and PostgreSQL. With HANDFAST_NIGHTLY, it also runs the
+# plan of its crash test. .ci/http.sh calls this script.
 set -eu
 . "$(dirname -- "$0")/clients.sh"
 
@@ -19,3 +20,4 @@ with private_servers.postgres() as url, private_servers.Handfast(pathlib.Path(sy
     server.add("shop", "--database", url)
     os.environ.update(HANDFAST_SERVER=server.url, DATABASE_URL=f"{url}?sslmode=disable")
     sys.exit(subprocess.call(sys.argv[2:]))' "$scratch" go test -count=1 -vet=off .
+[ -z "${HANDFAST_NIGHTLY:-}" ] || "$HANDFAST_PROGRAM" crash-test --plan crash-test.toml --dir "$scratch/report"

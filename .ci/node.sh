@@ -48,6 +48,9 @@ guide() (
     install_addon
     block node ts 1 >shop.ts
     shop "$(block node sh 3 && block node sh 4)"
+    block crash-testing toml 3 >crash-test.toml
+    seq --format 'order %g' 60 >orders.txt
+    "$HANDFAST_PROGRAM" crash-test --plan crash-test.toml
 )
 
 rm -rf build dist

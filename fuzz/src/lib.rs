@@ -21,6 +21,7 @@ pub mod mail;
 pub mod msmq_name;
 pub mod names;
 pub mod participant;
+pub mod plan;
 pub mod raft;
 pub mod schedule;
 pub mod signature;
@@ -57,6 +58,7 @@ pub const TARGETS: &[Target] = &[
     Target { name: "import", check: import::check, mutations: 20_000 },
     Target { name: "trigger", check: trigger::check, mutations: 20_000 },
     Target { name: "definitions", check: definitions::check, mutations: 3_000 },
+    Target { name: "plan", check: plan::check, mutations: 2_000 },
     Target { name: "schedule", check: schedule::check, mutations: 500 },
     Target { name: "participant", check: participant::check, mutations: 5_000 },
 ];

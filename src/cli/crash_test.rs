@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 pub use handfast_crash_test::CrashTestError;
 use handfast_crash_test::worker_recorder::WorkerRecorder;
-use handfast_crash_test::{ClusterSettings, Fault, Run, Settings, Work, draw_seed};
+use handfast_crash_test::{ClusterSettings, Fault, Run, Settings, Work, draw_seed, plan};
 use handfast_protocol::limits::RECEIVE_MESSAGES_MAX;
 use handfast_trigger::runner::{Observer, WORKERS_MAX};
 
@@ -15,11 +15,16 @@ use super::database::{DatabaseArgs, kind};
 use super::output::print_report;
 use super::progress::Progress;
 use super::serve::election_timeout;
-use super::{CommandError, Ended, Options};
+use super::{CommandError, Ended, Options, crash_test_plan};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Starts a separate server and a trigger, and kills them repeatedly with SIGKILL while they process messages: together, \
+With --plan, it tests an application that knows nothing of the test. It runs the plan's input on temporary servers and \
+databases, first without faults and then with kills, and compares the results. The exit code is 0 if they are equal, \
+1 if they differ or the application stalls, 2 for a bad plan, and 4 if the test is inconclusive. See \
+docs/guides/crash-testing.md for the plan's format.
+
+Otherwise, it starts a separate server and a trigger, and kills them repeatedly with SIGKILL while they process messages: together, \
 separately, and during server recovery. The recorded history is then checked for messages that were lost, duplicated, \
 partially processed, reordered, charged with a failure or dead-lettered without cause, or left in doubt or locked.
 
@@ -38,6 +43,7 @@ database, because their changes are not undone. The test also creates a table na
 drops it if all checks pass.
 
 Examples:
+  handfast crash-test --plan crash-test.toml
   handfast crash-test
   handfast crash-test --kills 500 --seed 7
   handfast crash-test --trigger orders.toml --csv orders.csv --postgres postgres://test@db/ledger
@@ -48,13 +54,20 @@ Examples:
   handfast crash-test --postgres postgres://test@db/ledger --two-phase \\
       --crash-database 'docker restart -t 0 ledger'")]
 pub struct Args {
+    /// TOML file that names an application's programs, databases, input and results
+    #[arg(long, value_name = "FILE")]
+    #[arg(conflicts_with_all = [
+        "trigger", "csv", "program", "database_args", "two_phase", "crash_database", "workers", "batch", "keys",
+        "members", "fault", "election_timeout", "reject_one_in", "journal", "acknowledge", "remote",
+    ])]
+    plan: Option<PathBuf>,
     /// Trigger file to test instead of the built-in order workload
     #[arg(long, value_name = "FILE", requires = "csv")]
     trigger: Option<PathBuf>,
     /// CSV file whose rows are sent to the trigger's queue
     #[arg(long, value_name = "FILE", requires = "trigger")]
     csv: Option<PathBuf>,
-    /// Application to run instead of the trigger, such as 'python worker.py'; see docs/guides/crash-testing.md for its
+    /// Worker that records its history, to run instead of the trigger; see docs/guides/crash-testing.md for its
     /// requirements
     #[arg(long, value_name = "COMMAND", conflicts_with = "trigger")]
     program: Option<String>,
@@ -128,6 +141,12 @@ impl Args {
         if run_directory.exists() {
             return Err(CrashTestError::NotEmpty { path: run_directory }.into());
         }
+        let program = std::env::current_exe().map_err(CommandError::Process)?;
+        if let Some(plan) = &self.plan {
+            let runs = std::path::absolute(run_directory).map_err(CommandError::Process)?;
+            let test = plan::Options { kills: self.kills, seed, binary: program, directory: runs };
+            return crash_test_plan::run(plan, &test, &directory, self.keep, options).await;
+        }
         let database = self.database.named()?;
         if let Some(named) = &database {
             kind(named, self.two_phase)?;
@@ -136,7 +155,6 @@ impl Args {
             (Some(trigger), Some(csv)) => Work::Own { trigger, csv },
             _ => Work::BuiltIn,
         };
-        let program = std::env::current_exe().map_err(CommandError::Process)?;
         let settings = Settings {
             work,
             worker: self.program,

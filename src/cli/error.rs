@@ -50,6 +50,8 @@ pub enum CommandError {
     Bench(Box<BenchError>),
     #[error(transparent)]
     CrashTest(Box<CrashTestError>),
+    #[error(transparent)]
+    BadPlan(#[from] handfast_crash_test::plan::BadPlan),
     #[error("{0:#}")]
     Demo(DemoError),
     #[error(
@@ -139,6 +141,7 @@ impl CommandError {
         matches!(
             self,
             CommandError::Variable { .. }
+                | CommandError::BadPlan(_)
                 | CommandError::NoDatabase
                 | CommandError::NothingToSet { .. }
                 | CommandError::Form(_)
@@ -150,7 +153,10 @@ impl CommandError {
     /// Whether newlines are part of the message's layout, as in the log of a temporary database. In other errors they
     /// come from data and must be escaped.
     pub(super) fn has_several_lines(&self) -> bool {
-        matches!(self, CommandError::Bench(_) | CommandError::CrashTest(_) | CommandError::Demo(_))
+        matches!(
+            self,
+            CommandError::Bench(_) | CommandError::BadPlan(_) | CommandError::CrashTest(_) | CommandError::Demo(_)
+        )
     }
 
     /// Whether the reader of standard output has closed it.

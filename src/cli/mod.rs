@@ -18,6 +18,7 @@ mod console;
 pub mod coordinator;
 mod crash_points;
 mod crash_test;
+mod crash_test_plan;
 mod database;
 mod dead_letter;
 mod definitions;
@@ -87,7 +88,8 @@ Examples:
   handfast send orders --csv --producer orders-2026 < orders.csv
   handfast receive orders --wait 5s
 
-Exit codes: 0 success, 1 failure, 2 usage error, 3 no message (receive, request, find, peek --wait).";
+Exit codes: 0 success, 1 failure, 2 usage error, 3 no message (receive, request, find, peek --wait), 4 inconclusive \
+(crash-test --plan).";
 
 /// A transactional message queue and two-phase-commit coordinator
 #[derive(Debug, Parser)]
@@ -170,7 +172,7 @@ enum Command {
     ManPages(man_pages::Args),
     /// List the points at which a test can crash a Handfast process
     CrashPoints(crash_points::Args),
-    /// Repeatedly kill a test server and trigger, and check that no message is lost or duplicated
+    /// Repeatedly kill an application or a trigger, and check that nothing is lost or duplicated
     CrashTest(crash_test::Args),
     /// Move 1,000 orders into a database while killing processes, and audit the result
     Demo(demo::Args),
@@ -227,6 +229,8 @@ pub enum Ended {
     Unsound,
     /// There was no message to receive, or another wait has ended without its result.
     NoMessage,
+    /// A test has neither passed nor failed.
+    Inconclusive,
 }
 
 impl Ended {
@@ -235,6 +239,7 @@ impl Ended {
             Ended::Done => 0,
             Ended::Unsound => 1,
             Ended::NoMessage => 3,
+            Ended::Inconclusive => 4,
         }
     }
 }

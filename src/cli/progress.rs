@@ -40,6 +40,11 @@ impl Progress {
         self.bar.is_hidden()
     }
 
+    /// Hides the bar while `print` writes to the terminal.
+    pub fn suspend(&self, print: impl FnOnce()) {
+        self.bar.suspend(print);
+    }
+
     /// Sets the position, and the text beside the bar.
     pub fn set(&self, position: u64, what: String) {
         self.bar.set_position(position);

@@ -17,7 +17,6 @@ from typing import Any
 from urllib.parse import unquote, urlsplit
 
 import handfast
-from handfast._io import run
 
 # The crash test's own settings, which every such program gets.
 TEST = json.loads(os.environ["HANDFAST_CRASH_TEST"])
@@ -80,15 +79,14 @@ def told(message: handfast.Received | handfast.Message) -> dict[str, object]:
 def turn(hf: handfast.Handfast, db: Any, sign: str, witness: Witness) -> None:
     """One message, from its receive to its outcome."""
     with hf.transaction() as tx:
-        # The history names the transaction before it receives. Other programs let the receive begin it.
-        run(tx._work.begin())
-        witness.tell("ok", "begin", tx.id)
-        witness.tell("invoke", "receive", tx.id, queue="orders", message=None)
+        # The receive begins the transaction, so there is no ID yet.
+        witness.tell("invoke", "receive", None, queue="orders", message=None)
         try:
             order = tx.receive("orders", wait=5 if TEST["until_empty"] else 1)
         except handfast.NoMessage:
-            witness.tell("ok", "receive", tx.id, queue="orders", message=None)
+            witness.tell("ok", "receive", None, queue="orders", message=None)
             raise
+        witness.tell("ok", "begin", tx.id)
         witness.tell("ok", "receive", tx.id, queue="orders", message=told(order))
         try:
             tx.join("ledger", db)

@@ -33,7 +33,7 @@ pub async fn watch(handfast: &Handfast, database: &Database) -> String {
         let new = page.iter().filter(is_receive).count() as u64;
         receives += new;
         if new > 0
-            && let Ok(orders) = database.orders_written().await
+            && let Ok(orders) = database.orders_written().await.map(|rows| rows.len() as u64)
             && orders < receives
         {
             return format!("{receives} receives were acknowledged when only {orders} orders had committed");

@@ -86,9 +86,9 @@ impl Database {
         Ok(rows.into_iter().map(row).collect())
     }
 
-    /// The number of rows in the table of orders.
-    pub async fn orders_written(&self) -> Result<u64, CrashTestError> {
-        Ok(self.connect_admin().await?.rows(&format!("select id from {}", self.orders)).await?.len() as u64)
+    /// The id and the amount of each row in the table of orders.
+    pub async fn orders_written(&self) -> Result<Vec<Vec<Option<String>>>, CrashTestError> {
+        Ok(self.connect_admin().await?.rows(&format!("select id, amount from {}", self.orders)).await?)
     }
 
     /// The names of all prepared transactions in it.

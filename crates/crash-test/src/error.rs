@@ -34,6 +34,10 @@ pub enum CrashTestError {
     /// A process ended, and the test had not killed it.
     #[error("{name} exited with {status}: {last_words}")]
     Ended { name: String, status: ExitStatus, last_words: String },
+    #[error("the program has processed orders without recording a history; test an unchanged application with --plan")]
+    NoHistory,
+    #[error("the program has gone on after its kill; start it directly, not through a container or a service manager")]
+    Survivor,
     #[error("the server does not start: {last_words}")]
     Start { last_words: String },
     #[error("no progress for {waited:?}; the trigger's last output: {last_words}")]

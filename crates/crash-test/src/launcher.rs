@@ -6,7 +6,9 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
+use std::sync::LazyLock;
 
+use handfast_crash_points::Control;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::net::TcpSocket;
@@ -14,7 +16,11 @@ use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
 use crate::error::CrashTestError;
-use crate::limits::STALL_TIMEOUT;
+use crate::limits::{POLL_INTERVAL, STALL_TIMEOUT};
+use crate::process::{Guard, ProcessTree};
+
+/// Ends the processes of all launchers if the test is killed.
+static GUARD: LazyLock<std::io::Result<Guard>> = LazyLock::new(Guard::start);
 
 /// Returns an unused port below the ephemeral range, so that no outgoing connection takes it while the server is down.
 pub(crate) fn free_port() -> u16 {
@@ -57,17 +63,23 @@ pub struct Launcher {
     serve_args: Vec<String>,
     /// The server of the other commands.
     url: String,
+    crash_points: Option<Control>,
 }
 
 impl Launcher {
     pub fn new(path: &Path, directory: &Path) -> Launcher {
         let listen = format!("127.0.0.1:{}", free_port());
         let url = format!("http://{listen}");
-        Launcher { path: path.to_owned(), directory: directory.to_owned(), listen, serve_args: Vec::new(), url }
+        let (path, directory) = (path.to_owned(), directory.to_owned());
+        Launcher { path, directory, listen, serve_args: Vec::new(), url, crash_points: None }
     }
 
     pub(crate) fn serving(self, listen: SocketAddr, serve_args: Vec<String>) -> Launcher {
         Launcher { listen: listen.to_string(), serve_args, url: format!("http://{listen}"), ..self }
+    }
+
+    pub(crate) fn with_crash_points(self, control: &Control) -> Launcher {
+        Launcher { crash_points: Some(control.clone()), ..self }
     }
 
     pub(crate) fn client_of(self, url: String) -> Launcher {
@@ -81,6 +93,7 @@ impl Launcher {
     /// Starts the server. It keeps its port over restarts. [`Launcher::ready`] waits until it serves.
     pub fn serve(&self) -> Result<Child, CrashTestError> {
         let mut command = self.command("serve", &["serve", "--data", "data", "--listen", &self.listen])?;
+        command.envs(self.crash_points.iter().map(|control| (handfast_crash_points::VARIABLE, control.value())));
         self.spawn(command.args(&self.serve_args).stdout(Stdio::piped()))
     }
 
@@ -105,11 +118,17 @@ impl Launcher {
         self.spawn(&mut command)
     }
 
+    /// Like [`Launcher::start`], for a command that takes the place of a user's worker.
+    pub(crate) fn start_tree(&self, name: &str, args: &[&str]) -> Result<ProcessTree, CrashTestError> {
+        ProcessTree::spawn(self.command(name, args)?.as_std_mut()).map_err(self.cannot_run())
+    }
+
     /// Starts the user's worker command in the current directory, with `config` in `HANDFAST_CRASH_TEST`.
-    pub fn start_worker(&self, name: &str, worker: &str, config: &str) -> Result<Child, CrashTestError> {
+    pub(crate) fn start_worker(&self, name: &str, worker: &str, config: &str) -> Result<ProcessTree, CrashTestError> {
         let here = std::env::current_dir().map_err(CrashTestError::Process)?;
         let mut command = self.command_of(Path::new("sh"), name, &["-c", &format!("exec {worker}")])?;
-        self.spawn(command.current_dir(here).env("HANDFAST_CRASH_TEST", config))
+        command.current_dir(here).env("HANDFAST_CRASH_TEST", config);
+        ProcessTree::spawn(command.as_std_mut()).map_err(self.cannot_run())
     }
 
     /// Runs a command that has to succeed.
@@ -125,8 +144,32 @@ impl Launcher {
         let Ok(status) = timeout(STALL_TIMEOUT, process.wait()).await else {
             return Err(CrashTestError::Stuck { waited: STALL_TIMEOUT, last_words: self.tail(name) });
         };
-        let status = status.map_err(CrashTestError::Process)?;
-        if status.signal() == Some(Signal::TERM.as_raw()) { Ok(()) } else { self.expect(name, status) }
+        self.expect_terminated(name, status.map_err(CrashTestError::Process)?)
+    }
+
+    /// Like [`Launcher::finish`], for all processes of a command.
+    pub(crate) async fn finish_tree(&self, name: &str, tree: &mut ProcessTree) -> Result<(), CrashTestError> {
+        tree.signal(Signal::TERM);
+        let ended = async {
+            while !tree.members().is_empty() {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+        };
+        if timeout(STALL_TIMEOUT, ended).await.is_err() {
+            return Err(CrashTestError::Stuck { waited: STALL_TIMEOUT, last_words: self.tail(name) });
+        }
+        let status = tree.first_status().map_err(CrashTestError::Process)?;
+        status.map_or(Ok(()), |status| self.expect_terminated(name, status))
+    }
+
+    /// A shell or a JVM reports SIGTERM as an exit code.
+    fn expect_terminated(&self, name: &str, status: ExitStatus) -> Result<(), CrashTestError> {
+        let term = Signal::TERM.as_raw();
+        if status.signal() == Some(term) || status.code() == Some(128 + term) {
+            Ok(())
+        } else {
+            self.expect(name, status)
+        }
     }
 
     pub fn expect(&self, name: &str, status: ExitStatus) -> Result<(), CrashTestError> {
@@ -163,11 +206,15 @@ impl Launcher {
             command.env_remove(name);
         }
         command.env("HANDFAST_SERVER", self.url()).kill_on_drop(true);
+        GUARD.iter().for_each(|guard| guard.protect(command.as_std_mut()));
         Ok(command)
     }
 
     fn spawn(&self, command: &mut Command) -> Result<Child, CrashTestError> {
-        let failed = |cause| CrashTestError::Program { program: self.path.display().to_string(), cause };
-        command.spawn().map_err(failed)
+        command.spawn().map_err(self.cannot_run())
+    }
+
+    fn cannot_run(&self) -> impl FnOnce(std::io::Error) -> CrashTestError {
+        |cause| CrashTestError::Program { program: self.path.display().to_string(), cause }
     }
 }

@@ -7,6 +7,7 @@
 //! - [`Run`]: one run. `supervisor` starts and kills the processes, `sender` sends the messages, and [`audit`] reads
 //!   the final state. With [`ClusterSettings`], `cluster` injects faults at the leader and `pace` releases the messages.
 //! - [`Report`]: the result as text, JSON or HTML.
+//! - [`plan`]: a test of an application that records nothing, which compares its results with and without kills.
 //! - [`demo`]: a simpler run that compares the final state with the input file.
 //!
 //! To check the history of your own processes, use [`worker_recorder`], [`HistoryRecorder`], [`Database`], [`audit`]
@@ -31,6 +32,8 @@ mod launcher;
 pub mod limits;
 mod messages;
 mod pace;
+pub mod plan;
+mod process;
 mod recorder;
 mod remote;
 mod report;

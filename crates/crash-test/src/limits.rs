@@ -62,6 +62,9 @@ pub const SETTLE_WITHIN: Duration = Duration::from_secs(60);
 /// Within this time a database must notice that a worker was killed, and release its locks (A16).
 pub const LOCKS_GO_WITHIN: Duration = Duration::from_secs(5);
 
+/// Within this time SIGKILL must end a process. It fails for one of another user.
+pub const KILLED_WITHIN: Duration = Duration::from_secs(30);
+
 /// The interval at which progress is polled.
 pub const POLL_INTERVAL: Duration = Duration::from_millis(10);
 

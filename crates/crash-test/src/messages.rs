@@ -7,6 +7,7 @@ use std::io::BufReader;
 use std::path::Path;
 
 use bytes::Bytes;
+use handfast_checker::history::Row;
 use handfast_client::Message;
 use handfast_import::CsvRows;
 
@@ -82,7 +83,7 @@ impl Orders {
                 number % (count / POISONS) == count / (2 * POISONS) || is_often && random.u32(..POISON_ONE_IN) == 0;
             let mut body = format!("{{\"id\":{number}");
             if !is_poison {
-                body += &format!(",\"amount\":{}.{:02}", number * 37 % 1_000, number % 100);
+                body += &format!(",\"amount\":{}", amount_of(number));
             } else if is_often && random.bool() {
                 // The database rejects a null. A missing amount fails before the database gets any statement.
                 body += ",\"amount\":null";
@@ -101,6 +102,35 @@ impl Orders {
         };
         (1..).map(order)
     }
+}
+
+fn amount_of(number: u64) -> String {
+    format!("{}.{:02}", number * 37 % 1_000, number % 100)
+}
+
+/// Describes how the ids and amounts in the table of orders differ from those of the generated orders that have a row in
+/// the tracking table. Each order writes both rows in one transaction.
+pub fn wrong_rows(tracked: &[Row], written: &[Vec<Option<String>>]) -> Option<String> {
+    // Databases pad an amount with zeros, or drop them.
+    let describe = |id: &str, amount: &str| {
+        let amount = if amount.contains('.') { amount.trim_end_matches('0').trim_end_matches('.') } else { amount };
+        format!("order {id} with the amount {amount}")
+    };
+    let mut surplus: BTreeMap<String, i64> = BTreeMap::new();
+    for id in tracked.iter().map(|row| row.key.trim_start_matches("order-")) {
+        *surplus.entry(describe(id, &id.parse().map(amount_of).unwrap_or_default())).or_default() -= 1;
+    }
+    for row in written {
+        let [id, amount] = [0, 1].map(|at| row[at].as_deref().unwrap_or("NULL"));
+        *surplus.entry(describe(id, amount)).or_default() += 1;
+    }
+    let summary = |sign: i64, what: &str| {
+        let wrong = surplus.iter().filter(|(_, count)| count.signum() == sign);
+        let (example, rows) = (wrong.clone().next()?.0, wrong.map(|(_, count)| count.abs()).sum::<i64>());
+        Some(format!("{what}: {rows}, such as {example}"))
+    };
+    let parts: Vec<String> = summary(-1, "missing rows").into_iter().chain(summary(1, "rows too many")).collect();
+    (!parts.is_empty()).then(|| format!("the table of orders is wrong; {}", parts.join("; ")))
 }
 
 /// The rows of the user's file. The user's trigger decides which of them become dead letters.
@@ -122,6 +152,19 @@ pub fn of_csv(path: &Path) -> Result<Vec<Outgoing>, CrashTestError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_contents_of_the_rows_are_compared() {
+        let tracked = ["order-1", "order-10"].map(|key| Row { key: key.to_owned(), ..Row::default() });
+        let wrong =
+            |rows: [[&str; 2]; 2]| wrong_rows(&tracked, &rows.map(|row| row.map(|text| Some(text.to_owned())).into()));
+        assert_eq!(wrong([["10", "370.1"], ["1", "37.0100"]]), None);
+        assert_eq!(
+            wrong([["1", "37.01"], ["10", "0"]]).unwrap(),
+            "the table of orders is wrong; missing rows: 1, such as order 10 with the amount 370.1; \
+             rows too many: 1, such as order 10 with the amount 0"
+        );
+    }
 
     #[test]
     fn generated_orders_have_unique_keys_and_some_are_poison() {

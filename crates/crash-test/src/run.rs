@@ -413,10 +413,9 @@ impl Run {
         }
         let mut recorder = supervisor.take_recorder();
         if self.settings.work == Work::BuiltIn {
-            // Each order leaves its own row and a row of the test in one transaction, so the counts are equal.
-            let (orders, rows) = (self.database.orders_written().await?, self.database.rows().await?.len() as u64);
-            if orders != rows {
-                let what = format!("{orders} orders were written, but the tracking table has {rows} rows");
+            if let Some(what) =
+                messages::wrong_rows(&self.database.rows().await?, &self.database.orders_written().await?)
+            {
                 recorder.record(DATABASE, EventKind::Audit(Finding::Broken { what }));
             }
         }

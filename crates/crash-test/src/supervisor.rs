@@ -16,6 +16,7 @@ use crate::cluster::{Cluster, FaultCounts};
 use crate::error::CrashTestError;
 use crate::launcher::Launcher;
 use crate::limits::{POLL_INTERVAL, STALL_TIMEOUT};
+use crate::process::ProcessTree;
 use crate::recorder::HistoryRecorder;
 use crate::remote::{REMOTE, Remote};
 
@@ -99,7 +100,9 @@ pub struct Supervisor {
     pub recorder: HistoryRecorder,
     servers: Servers,
     trigger_process: TriggerProcess,
-    trigger: Child,
+    trigger: ProcessTree,
+    /// The length of each generation's history when it was killed.
+    lengths_at_kills: Vec<u64>,
     remote: Option<Remote>,
     /// The number of times that the trigger was started.
     generation: u32,
@@ -125,6 +128,7 @@ impl Supervisor {
             servers,
             trigger_process,
             trigger,
+            lengths_at_kills: Vec::new(),
             remote,
             generation: 1,
             crash_database,
@@ -172,9 +176,9 @@ impl Supervisor {
             Servers::Single(server) => Some(("serve", program, server)),
             Servers::Cluster(cluster) => cluster.check().map(|()| None)?,
         };
-        for (name, program, child) in server.into_iter().chain([("trigger", program, &mut self.trigger)]).chain(remote)
-        {
-            if let Some(status) = child.try_wait().map_err(CrashTestError::Process)? {
+        let servers = server.into_iter().chain(remote).map(|(name, program, child)| (name, program, child.try_wait()));
+        for (name, program, status) in servers.chain([("trigger", program, self.trigger.exit_status())]) {
+            if let Some(status) = status.map_err(CrashTestError::Process)? {
                 let last_words = program.tail(name);
                 return Err(CrashTestError::Ended { name: name.to_owned(), status, last_words });
             }
@@ -193,19 +197,36 @@ impl Supervisor {
 
     /// Waits up to `within` until the trigger has recorded more steps than an idle one does.
     pub async fn trigger_works(&self, within: Duration) {
-        let history = self.trigger_process.history_file(self.generation);
-        let length = || std::fs::metadata(&history).map_or(0, |metadata| metadata.len());
+        let length = || self.history_length(self.generation);
         let (began, before) = (Instant::now(), length());
         while length() < before + TAIL_BYTES && began.elapsed() < within {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
     }
 
+    fn history_length(&self, generation: u32) -> u64 {
+        std::fs::metadata(self.trigger_process.history_file(generation)).map_or(0, |metadata| metadata.len())
+    }
+
+    /// Whether the worker of `--program` has yet to record its first step.
+    pub fn is_worker_starting(&self) -> bool {
+        self.trigger_process.worker.is_some() && self.history_length(self.generation) == 0
+    }
+
+    /// Whether a process has recorded steps after its kill, so that the kill has missed it.
+    pub fn has_survivor(&self) -> bool {
+        (1..).zip(&self.lengths_at_kills).any(|(generation, length)| self.history_length(generation) > *length)
+    }
+
     /// Waits until the worker of `--program` has recorded its first step. A JVM starts more slowly than the kills come.
-    pub async fn await_worker(&mut self) -> Result<(), CrashTestError> {
-        let (history, began) = (self.trigger_process.history_file(self.generation), Instant::now());
-        while self.trigger_process.worker.is_some() && !std::fs::metadata(&history).is_ok_and(|file| file.len() > 0) {
+    /// `is_drained` tells whether all orders so far are processed.
+    pub async fn await_worker(&mut self, is_drained: impl AsyncFn() -> bool) -> Result<(), CrashTestError> {
+        let began = Instant::now();
+        while self.is_worker_starting() {
             self.check()?;
+            if is_drained().await && self.is_worker_starting() {
+                return Err(if self.has_survivor() { CrashTestError::Survivor } else { CrashTestError::NoHistory });
+            }
             if began.elapsed() > STALL_TIMEOUT {
                 return Err(CrashTestError::Stuck { waited: STALL_TIMEOUT, last_words: self.program.tail("trigger") });
             }
@@ -217,7 +238,7 @@ impl Supervisor {
     /// Waits until the trigger has committed one more transaction.
     pub async fn await_commit(&mut self) -> Result<(), CrashTestError> {
         let history = self.trigger_process.history_file(self.generation);
-        let (began, from) = (Instant::now(), std::fs::metadata(&history).map_or(0, |metadata| metadata.len()));
+        let (began, from) = (Instant::now(), self.history_length(self.generation));
         while !read_from(&history, |_| from).is_ok_and(|lines| has_commit(&lines)) {
             self.check()?;
             if began.elapsed() > STALL_TIMEOUT {
@@ -273,7 +294,8 @@ impl Supervisor {
     }
 
     async fn kill_trigger(&mut self) -> Result<(), CrashTestError> {
-        self.trigger.kill().await.map_err(CrashTestError::Process)?;
+        self.trigger.kill().map_err(CrashTestError::Process)?;
+        self.lengths_at_kills.push(self.history_length(self.generation));
         self.kills.trigger += 1;
         let name = trigger_name(self.generation);
         self.recorder.record(&name, EventKind::Info(Fact::Crashed { how: "killed".to_owned() }));
@@ -301,13 +323,13 @@ impl Supervisor {
 
     /// Restarts the trigger with `--until-empty`.
     pub async fn finish(&mut self) -> Result<(), CrashTestError> {
-        self.program.finish("trigger", &mut self.trigger).await?;
+        self.program.finish_tree("trigger", &mut self.trigger).await?;
         self.restart_trigger(true)
     }
 
     /// Whether the trigger has drained its queue and exited.
     pub fn is_finished(&mut self) -> Result<bool, CrashTestError> {
-        match self.trigger.try_wait().map_err(CrashTestError::Process)? {
+        match self.trigger.exit_status().map_err(CrashTestError::Process)? {
             Some(status) => self.program.expect("trigger", status).map(|()| true),
             None => Ok(false),
         }
@@ -372,7 +394,7 @@ fn start_trigger(
     process: &TriggerProcess,
     generation: u32,
     until_empty: bool,
-) -> Result<Child, CrashTestError> {
+) -> Result<ProcessTree, CrashTestError> {
     let history_file = process.history_file(generation);
     if let Some(Worker { command, database, orders }) = &process.worker {
         let TriggerProcess { workers, table, .. } = process;
@@ -389,5 +411,5 @@ fn start_trigger(
     let one_in = process.reject_one_in.map(|count| count.to_string());
     args.extend(one_in.iter().flat_map(|count| ["--witness-rejects", count]));
     args.extend(until_empty.then_some("--until-empty"));
-    program.start("trigger", &args, None)
+    program.start_tree("trigger", &args)
 }

@@ -132,6 +132,11 @@ fn schedule() {
 }
 
 #[test]
+fn plan() {
+    replay("plan");
+}
+
+#[test]
 fn participant() {
     replay("participant");
 }

@@ -6,6 +6,7 @@
 mod batches_and_keys;
 mod cluster;
 mod database_crasher;
+mod plan;
 
 use std::os::unix::fs::{MetadataExt, chown};
 use std::os::unix::process::CommandExt;

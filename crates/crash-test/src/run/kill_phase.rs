@@ -38,6 +38,9 @@ impl<P: Fn(Progress)> KillPhase<'_, P> {
                 return Err(cause.unwrap_or(error));
             }
             self.finish(sending).await?;
+            if self.supervisor.has_survivor() {
+                return Err(CrashTestError::Survivor);
+            }
             let within = if run.settings.cluster.is_some() { CLUSTER_SETTLES_WITHIN } else { SETTLE_WITHIN };
             run.repeated(async || audit::settle(handfast, &run.database, &run.prepared_before, within).await).await?;
             run.repeated(async || self.deliver().await).await?;
@@ -55,7 +58,17 @@ impl<P: Fn(Progress)> KillPhase<'_, P> {
             Pace::start(self.handfast.clone(), queue, orders.per_kill(), allow.clone(), self.sent.clone())
         });
         for turn in 1.. {
-            self.supervisor.await_worker().await?;
+            let share = (messages * turn / (kills + 1)).min(messages);
+            if self.supervisor.is_worker_starting() {
+                // A worker may have nothing to record until it gets an order.
+                allow.send_modify(|allowed| *allowed = share.max(*allowed));
+                let (queue, sent) = (self.run.trigger.queue.as_str(), &self.sent);
+                let is_drained = async || {
+                    let is_sent = pace.is_none() && *sent.borrow() >= share;
+                    is_sent && self.handfast.queue(queue).await.is_ok_and(|view| view.messages == 0)
+                };
+                self.supervisor.await_worker(is_drained).await?;
+            }
             if pace.is_some() {
                 // This commit ends the gap of the previous fault.
                 self.supervisor.await_commit().await?;
@@ -69,7 +82,7 @@ impl<P: Fn(Progress)> KillPhase<'_, P> {
             }
             match &pace {
                 Some(pace) => pace.burst(),
-                None => drop(allow.send_replace((messages * turn / (kills + 1)).min(messages))),
+                None => drop(allow.send_replace(share)),
             }
             // Batches and keys finish a share within milliseconds, so the kill is timed from the start of that work.
             let is_quick = self.run.batch() > 1 || self.run.settings.keys.is_some();
@@ -84,6 +97,9 @@ impl<P: Fn(Progress)> KillPhase<'_, P> {
             }
             self.supervisor.check()?;
             let victim = self.victim(&mut random);
+            // A test of a worker that has never killed it would show nothing.
+            let is_first = turn == 1 && self.run.settings.worker.is_some() && victim != Victim::Both;
+            let victim = if is_first { Victim::Trigger } else { victim };
             let again: Vec<Duration> = std::iter::repeat_with(|| (random.u32(..AGAIN_ONE_IN), random.f64()))
                 .take_while(|(one_in, _)| *one_in == 0)
                 .map(|(_, part)| AGAIN_WITHIN.mul_f64(part))

@@ -14,6 +14,18 @@ pub fn seeds() -> Vec<Seed> {
     vec![
         seed("filter", "matching", "region=emea\nlabel^=oil.\npriority>=0\n\noil.brent\nshop=a=b\nregion=emea"),
         seed("filter", "differing", "label=gas\npriority>=5\nempty=\n\ngas\nempty=not"),
+        seed(
+            "plan",
+            "one-server",
+            "setup = ['a']\nsettle-time = '1s'\nprograms.a.command = 'b'\ndatabases.c.engine = 'sqlite'\n\
+             [[inputs]]\nqueue = 'd'\nfile = 'e.csv'\n[[results]]\nquery = 'f'\nignore = ['g']\n",
+        ),
+        seed(
+            "plan",
+            "coordinator",
+            "coordinator = true\n[servers.a]\nport = 1\n[servers.b]\n[programs.c]\ncommand = 'd'\nparticipant = '/'\n\
+             [[inputs]]\nserver = 'a'\nqueue = 'e'\nfile = 'f'\n[[results]]\nserver = 'b'\nqueue = 'e'\n",
+        ),
         seed("definitions", "users", "groups = ['till']\n[users.shop]\ngroups = ['till']\ncertificates = ['CN=a']\n"),
         seed("definitions", "queue", "[queues.a]\nquota = '1GiB'\nlabel = 'x'\npermissions.shop = ['PeekMessage']\n"),
         seed("definitions", "topic", "[[subscriptions]]\ntopic = 'a'\nqueue = 'b'\nfilters = [['c=d'], []]\n"),

@@ -1,0 +1,149 @@
+//! Sends the messages of a round, waits for the moment of its fault, and kills and restarts the victims.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::time::{Duration, Instant, SystemTime};
+
+use handfast_db::AdminConnection;
+use handfast_protocol::Timestamp;
+use rustix::process::Signal;
+use tokio::time::sleep;
+
+use super::Problem;
+use super::faults::{Fault, Moment, Victim};
+use super::limits::{DATABASE_DOWN_FOR, QUEUES_INTERVAL, STEP, STEP_PAUSE, STEPPED_FOR};
+use super::servers::Server;
+use super::system::System;
+use crate::process::table::is_stopped;
+
+#[derive(Debug)]
+pub struct Killed {
+    pub processes: Vec<String>,
+    /// The programs among them that had connected or were listening.
+    pub working: Vec<String>,
+    pub moment: String,
+}
+
+impl System<'_> {
+    /// Returns `None` if the round ends before the moment has come. `usual` is the time that a round takes.
+    pub async fn inject(
+        &mut self,
+        Fault { victim, moment }: &Fault,
+        round: &Range<usize>,
+        usual: Duration,
+    ) -> Result<Option<Killed>, Problem> {
+        let moment = match moment {
+            Moment::Point { server, name } if self.stop_at(*server, name, round).await? => match self.servers.len() {
+                1 => format!("at the crash point {name}"),
+                _ => format!("at the crash point {name} of {}", self.servers[*server].name),
+            },
+            Moment::DatabaseCommit if self.stop_at(0, "applied/delegate", round).await? => {
+                let has_committed = self.step_to_commit().await?;
+                if has_committed { "right after a commit of the database" } else { "during a commit" }.to_owned()
+            }
+            Moment::Random(share) => {
+                self.send(round).await?;
+                self.await_progress().await?;
+                sleep(usual.mul_f64(share / 2.0)).await;
+                "at a random time".to_owned()
+            }
+            Moment::Point { .. } | Moment::DatabaseCommit => return Ok(None),
+        };
+        Ok(Some(self.kill(*victim, moment).await?))
+    }
+
+    /// Works on the round until the server is suspended at this point, and returns whether it is.
+    async fn stop_at(&mut self, server: usize, point: &str, round: &Range<usize>) -> Result<bool, Problem> {
+        let (crash_points, id) = (self.servers[server].crash_points.clone(), self.servers[server].process_id()?);
+        crash_points.arm(&format!("{point}=stop"))?;
+        let stopped = async {
+            while !is_stopped(id) {
+                sleep(Duration::from_millis(1)).await;
+            }
+        };
+        tokio::select! {
+            () = stopped => return Ok(true),
+            result = async { self.send(round).await?; self.drain().await } => result?,
+        }
+        crash_points.arm("")?;
+        // The server may have reached the point just now.
+        sleep(QUEUES_INTERVAL).await;
+        Ok(is_stopped(id))
+    }
+
+    /// Lets the programs run in short steps until a database has one more marker row, and leaves them suspended. The
+    /// program that has committed has then had no time for its next statement.
+    async fn step_to_commit(&mut self) -> anyhow::Result<bool> {
+        let signal = |signal| self.programs.iter().for_each(|program| program.processes.signal_group(signal));
+        let mut connections = Vec::new();
+        for (database, _) in self.databases.iter().zip(&self.plan.file.databases).filter(|(_, plan)| !plan.two_phase) {
+            connections.push(database.connect().await?);
+        }
+        signal(Signal::STOP);
+        let (before, began) = (marker_rows(&mut connections).await, Instant::now());
+        self.servers[0].resume()?;
+        while began.elapsed() < STEPPED_FOR {
+            signal(Signal::CONT);
+            std::thread::sleep(STEP);
+            signal(Signal::STOP);
+            sleep(STEP_PAUSE).await;
+            if !marker_rows(&mut connections).await.is_subset(&before) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    async fn kill(&mut self, victim: Victim, moment: String) -> anyhow::Result<Killed> {
+        let hits = |one: Victim| victim == one || victim == Victim::Everything;
+        let hits_program = |at| hits(Victim::Program(at)) || victim == Victim::AllPrograms;
+        let programs: Vec<usize> = (0..self.programs.len()).filter(|at| hits_program(*at)).collect();
+        let servers: Vec<usize> = (0..self.servers.len()).filter(|at| hits(Victim::Server(*at))).collect();
+        let is_hit = |at: &usize| hits(Victim::Database(*at)) && self.databases[*at].has_server();
+        let databases: Vec<usize> = (0..self.databases.len()).filter(is_hit).collect();
+        let mut killed = Killed { processes: Vec::new(), working: Vec::new(), moment };
+
+        // A suspended program is as good as dead, and a server can still tell whether it is connected.
+        programs.iter().for_each(|at| self.programs[*at].processes.signal_group(Signal::STOP));
+        programs.iter().for_each(|at| _ = self.programs[*at].processes.signal(Signal::STOP));
+        self.has_faults = true;
+        for &at in &servers {
+            self.servers[at].kill().await?;
+            killed.processes.push(self.servers[at].name.clone());
+        }
+        for &at in &databases {
+            self.databases[at].kill();
+            killed.processes.push(self.databases[at].name.clone());
+        }
+        self.servers.iter().try_for_each(Server::resume)?;
+        self.observe().await;
+        for &at in &programs {
+            let program = &mut self.programs[at];
+            program.processes.kill()?;
+            killed.processes.push(program.name.clone());
+            killed.working.extend(program.seen.is_up().then(|| program.name.clone()));
+        }
+        // Programs that survive may exit because of the outage.
+        self.orphaned_at = Some(Timestamp(u64::try_from(SystemTime::UNIX_EPOCH.elapsed()?.as_millis())?));
+
+        for &at in &databases {
+            sleep(DATABASE_DOWN_FOR).await;
+            self.databases[at].restart()?;
+        }
+        for &at in &servers {
+            self.servers[at].restart().await?;
+        }
+        programs.iter().try_for_each(|at| self.programs[*at].restart(false))?;
+        Ok(killed)
+    }
+}
+
+/// The keys of the marker rows of commits. A database that does not answer has none.
+async fn marker_rows(connections: &mut [Box<dyn AdminConnection>]) -> BTreeSet<String> {
+    let mut keys = BTreeSet::new();
+    for connection in connections {
+        let rows = connection.rows("SELECT gtrid FROM handfast_outcome WHERE outcome = 'committed'").await;
+        keys.extend(rows.into_iter().flatten().flatten().flatten());
+    }
+    keys
+}

@@ -1,0 +1,265 @@
+//! Drives a test with a plan: two runs without faults, and then as many with faults as the kills need.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use anyhow::anyhow;
+
+use super::Problem;
+use super::compare::{Table, differences, digests, unstable};
+use super::faults::{Fault, Targets, rounds};
+use super::files::{BadPlan, Plan};
+use super::limits::ROUND_SETTLE_TIME;
+use super::programs::output_of;
+use super::report::{Kill, Output, Report, ResultSize, Verdict};
+use super::results::Results;
+use super::system::System;
+
+#[derive(Debug)]
+pub struct Options {
+    pub kills: u32,
+    pub seed: u64,
+    /// The binary `handfast`.
+    pub binary: PathBuf,
+    /// The absolute path of a new directory for the runs.
+    pub directory: PathBuf,
+}
+
+#[derive(Debug)]
+pub enum Progress<'a> {
+    /// A run begins, with this number.
+    Run {
+        number: u32,
+        has_faults: bool,
+    },
+    /// So many messages of the run are processed.
+    Processed {
+        messages: usize,
+        of: usize,
+    },
+    Killed(&'a Kill),
+}
+
+struct Test<'p> {
+    plan: &'p Plan,
+    options: &'p Options,
+    progress: &'p dyn Fn(Progress<'_>),
+    rounds: Vec<Range<usize>>,
+    report: Report,
+    /// The programs that were killed while they worked.
+    really_killed: BTreeSet<String>,
+}
+
+/// What a run without faults has given.
+struct Reference {
+    tables: Vec<Table>,
+    /// The digests of the results after each round, where the runs agree.
+    after_rounds: Vec<Option<Vec<u64>>>,
+    /// The time that a round usually takes.
+    round_time: Duration,
+    targets: Targets,
+}
+
+/// Runs the test. It fails for a mistake in the plan that shows only now, and reports everything else.
+pub async fn run(plan: &Plan, options: &Options, progress: &dyn Fn(Progress<'_>)) -> Result<Report, BadPlan> {
+    let (began, messages) = (Instant::now(), plan.messages.len());
+    let (rounds, report) = (rounds(messages, options.kills as usize), Report::new(options.seed, messages));
+    let mut test = Test { plan, options, progress, rounds, report, really_killed: BTreeSet::new() };
+    let result = test.all_runs().await;
+    let (logs, mut report) = (test.directory().join("programs"), test.report);
+    let is_after_kill = report.kills.last().is_some_and(|kill| kill.run == report.runs);
+    match result {
+        Ok(verdict) => report.verdict = verdict,
+        Err(Problem::Stalled(what)) if is_after_kill => {
+            (report.verdict, report.problem) = (Verdict::Failed, Some(format!("the application has stalled: {what}")));
+            report.nearest_kill = report.kills.last().map(|kill| kill.number);
+        }
+        Err(Problem::Stalled(what)) => {
+            let remedy = "Programs have to empty every queue that is no result. If they take longer, set stall-timeout";
+            report.problem = Some(format!("without any kill, {what}. {remedy}"));
+        }
+        Err(Problem::Unstable(results)) => report.unstable = results,
+        Err(Problem::Other(error)) => match error.downcast::<BadPlan>() {
+            Ok(bad) if report.runs == 1 => return Err(bad),
+            Ok(bad) => report.problem = Some(bad.to_string()),
+            Err(error) => report.problem = Some(format!("{error:#}")),
+        },
+    }
+    if report.problem.is_some() {
+        let output = |name: &String| Output { program: name.clone(), text: output_of(&logs, name) };
+        report.output = plan.file.programs.iter().map(|program| output(&program.name)).collect();
+    }
+    report.seconds = began.elapsed().as_secs_f64();
+    Ok(report)
+}
+
+impl<'p> Test<'p> {
+    fn directory(&self) -> PathBuf {
+        self.options.directory.join(self.report.runs.to_string())
+    }
+
+    async fn all_runs(&mut self) -> Result<Verdict, Problem> {
+        let mut reference = self.run_without_faults().await?;
+        let size = |table: &Table| ResultSize { result: table.name.clone(), rows: table.rows.len() };
+        self.report.results = reference.tables.iter().map(size).collect();
+        let again = self.run_without_faults().await?;
+        check_stable(&reference.tables, &again.tables)?;
+        for (first, second) in reference.after_rounds.iter_mut().zip(again.after_rounds) {
+            first.take_if(|first| Some(&*first) != second.as_ref());
+        }
+        let mut faults = again.targets.faults(self.options.seed);
+        while self.report.kills.len() < self.options.kills as usize {
+            let found = self.run_with_faults(&reference, &mut faults).await?;
+            let differences = differences(&reference.tables, &found.tables);
+            let last_kill =
+                self.report.kills.last().filter(|kill| kill.run == self.report.runs).map(|kill| kill.number);
+            if differences.is_empty() {
+                continue;
+            }
+            if last_kill.is_none() {
+                check_stable(&reference.tables, &found.tables)?;
+            }
+            // Two runs may agree by chance, such as on the minute of a timestamp or on the order of concurrent work.
+            if differences.iter().any(|each| !each.columns.is_empty() || each.out_of_order.is_some()) {
+                check_stable(&reference.tables, &self.run_without_faults().await?.tables)?;
+            }
+            (self.report.differences, self.report.nearest_kill) = (differences, last_kill);
+            self.report.dead_letter_causes = found.dead_letter_causes.into_iter().collect();
+            return Ok(Verdict::Failed);
+        }
+        match self.plan.file.programs.iter().find(|program| !self.really_killed.contains(&program.name)) {
+            Some(program) => Err(anyhow!(
+                "{} was never killed while it was connected or listening. Raise --kills, and let its command start it \
+                 directly, not through a container or a service manager",
+                program.name
+            ))?,
+            None => Ok(Verdict::Passed),
+        }
+    }
+
+    async fn start(&mut self, has_faults: bool) -> Result<System<'p>, Problem> {
+        self.report.runs += 1;
+        (self.progress)(Progress::Run { number: self.report.runs, has_faults });
+        System::start(self.plan, &self.options.binary, &self.directory()).await
+    }
+
+    fn note_processed(&self, round: &Range<usize>) {
+        (self.progress)(Progress::Processed { messages: round.end, of: self.plan.messages.len() });
+    }
+
+    /// Waits for the final results, and keeps them for the user, because the databases are removed.
+    async fn finish(&mut self, system: &mut System<'_>) -> Result<Results, Problem> {
+        let results = system.settle(self.plan.file.settle_time, None).await?;
+        std::fs::write(self.directory().join("results.json"), serde_json::to_vec_pretty(&results.tables)?)?;
+        self.report.restarts += system.restarts;
+        Ok(results)
+    }
+
+    async fn run_without_faults(&mut self) -> Result<Reference, Problem> {
+        let mut system = self.start(false).await?;
+        // The programs may have yet to create their tables.
+        let before = system.read_results().await.unwrap_or_default();
+        let (mut after_rounds, mut times) = (Vec::new(), Vec::new());
+        for (at, round) in self.rounds.iter().enumerate() {
+            // By the second round, programs that create their tables have done so.
+            if self.report.runs == 2 && at == 1.min(self.rounds.len() - 1) {
+                for database in &system.databases {
+                    database.skip_sequence_values().await?;
+                }
+            }
+            let began = Instant::now();
+            system.send(round).await?;
+            system.drain().await?;
+            times.push(began.elapsed());
+            after_rounds.push(Some(digests(&system.settle(ROUND_SETTLE_TIME, None).await?.tables)));
+            self.note_processed(round);
+        }
+        let results = self.finish(&mut system).await?;
+        if self.report.runs == 1 {
+            self.check_meaningful(&before, &results)?;
+        }
+        times.sort();
+        let targets = Targets {
+            programs: system.programs.len(),
+            databases: (0..system.databases.len()).filter(|at| system.databases[*at].has_server()).collect(),
+            passed: system.servers.iter().map(|server| server.crash_points.passed()).collect(),
+        };
+        Ok(Reference { tables: results.tables, after_rounds, round_time: times[(times.len() - 1) / 2], targets })
+    }
+
+    /// Refuses results in which no fault could show.
+    fn check_meaningful(&mut self, before: &Results, results: &Results) -> anyhow::Result<()> {
+        let sources = self.plan.file.results.iter().zip(&results.tables).enumerate();
+        for (at, (source, table)) in sources {
+            let is_unused = |name: &&String| !results.ignored.contains(&(at, (*name).clone()));
+            if table.rows.is_empty() && !source.may_be_empty {
+                self.report.dead_letter_causes = results.dead_letter_causes.iter().cloned().collect();
+                let remedy = "If that is right, set may-be-empty";
+                return Err(anyhow!("the result \"{}\" is empty without any kill. {remedy}", table.name));
+            }
+            if let (Some(name), Some(row)) = (source.ignore.iter().find(is_unused), table.rows.first()) {
+                let columns = row.0.iter().map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(", ");
+                Err(self.plan.bad(source.line, format_args!("ignore names {name}, but the columns are: {columns}")))?;
+            }
+        }
+        let is_blank = |table: &Table| table.rows.iter().all(|row| row.0.is_empty());
+        if results.tables == before.tables || results.tables.iter().all(is_blank) {
+            return Err(anyhow!("the input does not change the results; add one that shows the work of each message"));
+        }
+        Ok(())
+    }
+
+    /// Makes a kill in each round, until the results differ from those of the same round without faults.
+    async fn run_with_faults(
+        &mut self,
+        reference: &Reference,
+        faults: &mut impl Iterator<Item = Fault>,
+    ) -> Result<Results, Problem> {
+        let (mut system, mut differs) = (self.start(true).await?, false);
+        for (round, expected) in self.rounds.clone().iter().zip(&reference.after_rounds) {
+            let is_killing = !differs && self.report.kills.len() < self.options.kills as usize;
+            if let Some(fault) = is_killing.then(|| faults.next()).flatten()
+                && let Some(killed) = system.inject(&fault, round, reference.round_time).await?
+            {
+                self.really_killed.extend(killed.working);
+                let kill = Kill {
+                    number: self.report.kills.len() + 1,
+                    run: self.report.runs,
+                    processes: killed.processes,
+                    moment: killed.moment,
+                    input: self.describe(round),
+                };
+                (self.progress)(Progress::Killed(&kill));
+                self.report.kills.push(kill);
+            }
+            system.send(round).await?;
+            match expected.as_deref().filter(|_| is_killing) {
+                Some(expected) => {
+                    let results = system.settle(self.plan.file.settle_time, Some(expected)).await?;
+                    differs = digests(&results.tables) != expected;
+                }
+                None => system.drain().await?,
+            }
+            self.note_processed(round);
+        }
+        self.finish(&mut system).await
+    }
+
+    /// Names the lines of the input that a round sends.
+    fn describe(&self, round: &Range<usize>) -> String {
+        let inputs = self.plan.messages[round.clone()].chunk_by(|a, b| a.input == b.input).map(|messages| {
+            let file = self.plan.file.inputs[messages[0].input].file.value.display();
+            match (messages[0].record.line, messages[messages.len() - 1].record.line) {
+                (first, last) if first == last => format!("line {first} of {file}"),
+                (first, last) => format!("lines {first} to {last} of {file}"),
+            }
+        });
+        inputs.collect::<Vec<_>>().join(" and ")
+    }
+}
+
+fn check_stable(a: &[Table], b: &[Table]) -> Result<(), Problem> {
+    if a == b { Ok(()) } else { Err(Problem::Unstable(unstable(a, b))) }
+}

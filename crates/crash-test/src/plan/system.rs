@@ -1,0 +1,332 @@
+//! The servers, databases and programs of one run: sets them up, sends the input, and waits until it is processed.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::path::Path;
+use std::time::Instant;
+
+use anyhow::{Context, anyhow, bail};
+use handfast_client::{ConnectionView, Message, NewResource, QueueSettings, SendOptions};
+use handfast_protocol::{ResourceKind, Timestamp, duration_text};
+use tokio::time::sleep;
+
+use super::Problem;
+use super::databases::Database;
+use super::file::{Source, variable_part};
+use super::files::{InputMessage, Plan};
+use super::limits::{
+    ORPHANS_CLOSED_AFTER, PROCESSES_INTERVAL, QUEUES_INTERVAL, RESTART_PAUSE, SEND_BYTES_MAX, SEND_MESSAGES_MAX,
+    SETUP_TIMEOUT,
+};
+use super::programs::{Program, Shell};
+use super::servers::{Backlog, Server, local_process};
+use crate::launcher::free_port;
+
+pub struct System<'p> {
+    pub plan: &'p Plan,
+    pub shell: Shell,
+    // The fields are dropped in this order, so that the programs end first.
+    pub programs: Vec<Program>,
+    pub servers: Vec<Server>,
+    pub databases: Vec<Database>,
+    /// Until the first kill, no program may exit.
+    pub has_faults: bool,
+    /// How often a program has exited since, and was started again.
+    pub restarts: u32,
+    /// When programs were last killed, until their HTTP transactions are closed.
+    pub orphaned_at: Option<Timestamp>,
+    /// The number of the plan's messages that are sent.
+    sent: usize,
+}
+
+impl<'p> System<'p> {
+    /// Sets everything up in `directory`. `binary` is that of `handfast`.
+    pub async fn start(plan: &'p Plan, binary: &Path, directory: &Path) -> Result<System<'p>, Problem> {
+        let [own, logs, servers] = ["files", "programs", "servers"].map(|name| directory.join(name));
+        [&own, &logs, &servers].into_iter().try_for_each(std::fs::create_dir_all)?;
+        let path = std::env::var("PATH").unwrap_or_default();
+        let path = format!("{}:{path}", binary.parent().unwrap_or(binary).display());
+        let variables = [("PATH", path), ("TEST_DIR", own.display().to_string()), ("PYTHONUNBUFFERED", "1".to_owned())];
+        let variables = variables.map(|(name, value)| (name.to_owned(), value)).into();
+        let mut system = System {
+            plan,
+            shell: Shell { directory: plan.directory.clone(), variables, logs },
+            programs: Vec::new(),
+            servers: Vec::new(),
+            databases: Vec::new(),
+            has_faults: false,
+            restarts: 0,
+            orphaned_at: None,
+            sent: 0,
+        };
+        let mut taken: BTreeSet<u16> =
+            plan.file.servers.iter().flat_map(|each| &each.port).map(|port| port.value).collect();
+        let mut draw_port =
+            || std::iter::repeat_with(free_port).find(|port| taken.insert(*port)).expect("it never ends");
+        system.start_databases(&own).await?;
+        for server in &plan.file.servers {
+            let port = server.port.as_ref().map_or_else(&mut draw_port, |port| port.value);
+            system.servers.push(Server::start(server, binary, port, &servers).await?);
+            system.publish(&server.name, port);
+        }
+        system.shell.variables.push(("HANDFAST_SERVER".to_owned(), system.servers[0].url()));
+        let ports: Vec<u16> = plan.file.programs.iter().map(|_| draw_port()).collect();
+        plan.file.programs.iter().zip(&ports).for_each(|(program, port)| system.publish(&program.name, *port));
+        system.set_up().await?;
+        system.start_programs(&ports).await?;
+        Ok(system)
+    }
+
+    fn publish(&mut self, name: &str, port: u16) {
+        let name = variable_part(name);
+        self.shell.variables.push((format!("TEST_{name}_PORT"), port.to_string()));
+        self.shell.variables.push((format!("TEST_{name}_URL"), format!("http://127.0.0.1:{port}")));
+    }
+
+    async fn start_databases(&mut self, directory: &Path) -> anyhow::Result<()> {
+        for (plan, schema) in self.plan.file.databases.iter().zip(&self.plan.schemas) {
+            let database = Database::start(plan, directory).await;
+            let database = database.with_context(|| format!("cannot start the database {}", plan.name))?;
+            if let Some((path, sql)) = plan.schema.as_ref().zip(schema.as_ref()) {
+                database.run(sql).await.map_err(|error| self.plan.bad_file(path, format_args!("{error:#}")))?;
+            }
+            self.shell.variables.extend(database.variables(self.databases.is_empty()));
+            self.databases.push(database);
+        }
+        Ok(())
+    }
+
+    /// Applies the definitions, runs the setup commands, and adds the queues and resources that the plan implies.
+    async fn set_up(&self) -> anyhow::Result<()> {
+        let (plan, servers) = (self.plan, &self.servers);
+        let url_of =
+            |name: &str| servers.iter().find(|server| server.name == name).map(Server::url).unwrap_or_default();
+        for ((server, file), definitions) in servers.iter().zip(&plan.file.servers).zip(&plan.definitions) {
+            let Some(path) = &file.definitions else { continue };
+            let apply = async {
+                let changes = handfast_definitions::Plan::of(&server.client, definitions.for_test(url_of)).await?;
+                changes.apply(&server.client).await
+            };
+            apply.await.map_err(|error| plan.bad_file(path, error))?;
+        }
+        for command in &plan.file.setup {
+            self.shell.run(&command.value, SETUP_TIMEOUT).await.map_err(|error| plan.bad(command.line, error))?;
+        }
+        self.check_isolation().await?;
+        let results = plan.file.results.iter().filter_map(|result| match &result.source {
+            Source::Queue { server, queue } => Some((*server, queue)),
+            Source::Query { .. } | Source::Command(_) => None,
+        });
+        for (server, queue) in plan.file.inputs.iter().map(|input| (input.server, &input.queue)).chain(results) {
+            let client = &servers[server].client;
+            if client.queue(queue.as_str()).await.is_err() {
+                client.create_queue(queue.as_str(), QueueSettings::default()).await?;
+            }
+        }
+        for (database, file) in self.databases.iter().zip(&plan.file.databases) {
+            let foreign_keys = plan.definitions.iter().any(|each| each.resource(&file.name).is_some_and(|(_, on)| on));
+            let resource = NewResource::new(&file.name, file.kind(), &database.location.address);
+            let added = servers[0].client.add_resource_with(resource.foreign_keys(foreign_keys)).await;
+            added.with_context(|| format!("cannot register the database {}", file.name))?;
+        }
+        for server in servers.iter().skip(1).filter(|_| plan.file.servers[0].is_coordinator) {
+            servers[0].client.add_resource(&server.name, ResourceKind::Service, &server.url()).await?;
+        }
+        Ok(())
+    }
+
+    /// Refuses what the setup commands have connected the servers to.
+    async fn check_isolation(&self) -> anyhow::Result<()> {
+        let line = self.plan.file.setup.first().map_or(1, |command| command.line);
+        for (server, file) in self.servers.iter().zip(&self.plan.file.servers) {
+            if let Some(view) = server.client.resources().await?.first() {
+                let name = &view.resource.name;
+                bail!(self.plan.bad(line, format_args!("setup has registered {name}; use [databases.{name}] instead")));
+            }
+            let remotes = if file.is_coordinator { Vec::new() } else { server.client.remotes().await? };
+            if let Some(view) = remotes.iter().find(|view| self.servers.iter().all(|each| each.url() != view.address)) {
+                bail!(
+                    self.plan.bad(line, format_args!("setup has added {}, which is no server of the plan", view.name))
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Starts the participants first, because the others could not enlist them yet.
+    async fn start_programs(&mut self, ports: &[u16]) -> Result<(), Problem> {
+        let mut programs: Vec<_> = self.plan.file.programs.iter().zip(ports).collect();
+        programs.sort_by_key(|(program, _)| program.participant.is_none());
+        for (plan, &port) in programs {
+            self.programs.push(Program::start(&self.shell, &plan.name, &plan.command, port)?);
+            let (Some(path), at) = (&plan.participant, self.programs.len() - 1) else { continue };
+            while !self.programs[at].seen.listening.contains(&port) {
+                if self.programs[at].seen.is_overdue(self.plan.file.connect_timeout) {
+                    return Err(anyhow!("the participant {} does not listen on $PORT", plan.name).into());
+                }
+                sleep(PROCESSES_INTERVAL).await;
+                self.supervise().await?;
+            }
+            let url = format!("http://127.0.0.1:{port}{}", path.trim_end_matches('/'));
+            let added = self.servers[0].client.add_resource(&plan.name, ResourceKind::Participant, &url).await;
+            added.with_context(|| format!("cannot register the participant {}", plan.name))?;
+        }
+        Ok(())
+    }
+
+    /// Sends the plan's messages up to the end of `round`. If this is cancelled, the next call sends none twice.
+    pub async fn send(&mut self, round: &Range<usize>) -> anyhow::Result<()> {
+        while self.sent < round.end {
+            let batch = next_batch(&self.plan.messages[self.sent..round.end]);
+            let (input, records) = (&self.plan.file.inputs[batch[0].input], batch.iter().map(|each| &each.record));
+            let messages = records.clone().map(|record| Message {
+                body: record.body.clone(),
+                properties: record.properties.as_deref().cloned().unwrap_or_default(),
+            });
+            let options = SendOptions::new()
+                .each_key(records.clone().map(|record| record.order_key.clone()).collect())
+                .each_at(&records.clone().map(|record| record.deliver_at).collect::<Vec<_>>())
+                .each_delivery(records.map(|record| record.delivery.clone()).collect());
+            let client = &self.servers[input.server].client;
+            let producer = client.producer(&format!("crash-test-{}", batch[0].input)).await?;
+            let sent = producer.send_as_with(batch[0].sequence, 0, input.queue.as_str(), messages.collect(), options);
+            sent.await.map_err(|error| self.plan.bad_file(&input.file, error))?;
+            self.sent += batch.len();
+        }
+        Ok(())
+    }
+
+    /// Waits until only the queues of the result have messages, and no transaction is in doubt.
+    pub async fn drain(&mut self) -> Result<(), Problem> {
+        self.wait(|waiting, _| waiting.is_empty()).await
+    }
+
+    /// Waits until a message is processed, or none waits.
+    pub async fn await_progress(&mut self) -> Result<(), Problem> {
+        self.wait(|waiting, has_moved| waiting.is_empty() || has_moved).await
+    }
+
+    /// `is_done` gets what is waiting, and whether anything has happened.
+    async fn wait(&mut self, is_done: impl Fn(&[String], bool) -> bool) -> Result<(), Problem> {
+        let (mut seen, mut moved_at) = (Vec::new(), Instant::now());
+        loop {
+            self.supervise().await?;
+            let mut backlogs = Vec::new();
+            for server in &self.servers {
+                backlogs.push(server.backlog().await);
+            }
+            let (waiting, has_moved) = (self.waiting(&backlogs), !seen.is_empty() && backlogs != seen);
+            if is_done(&waiting, has_moved) {
+                return Ok(());
+            }
+            if has_moved || self.is_starting() {
+                moved_at = Instant::now();
+            }
+            seen = backlogs;
+            if moved_at.elapsed() > ORPHANS_CLOSED_AFTER {
+                self.close_orphans().await;
+                self.check_connected()?;
+            }
+            if moved_at.elapsed() > self.plan.file.stall_timeout {
+                let time = duration_text(self.plan.file.stall_timeout);
+                return Err(Problem::Stalled(format!("nothing has happened for {time}, and {}", waiting.join(", "))));
+            }
+            sleep(QUEUES_INTERVAL).await;
+        }
+    }
+
+    /// Describes everything that is not finished.
+    fn waiting(&self, backlogs: &[Option<Backlog>]) -> Vec<String> {
+        let (file, mut waiting) = (&self.plan.file, Vec::new());
+        for (at, (server, backlog)) in self.servers.iter().zip(backlogs).enumerate() {
+            let Some(Backlog { queues, in_doubt }) = backlog else {
+                waiting.push(format!("{} does not answer", server.name));
+                continue;
+            };
+            for queue in queues.iter().filter(|queue| queue.messages > 0 && !file.keeps(at, &queue.name)) {
+                waiting.push(format!("{} still has {}", file.queue_name(at, &queue.name), queue.messages));
+            }
+            waiting.extend(in_doubt.first().map(|id| format!("transaction {id} is in doubt")));
+        }
+        waiting
+    }
+
+    /// Whether a program may yet begin its work.
+    pub fn is_starting(&self) -> bool {
+        let timeout = self.plan.file.connect_timeout;
+        // A program that exits again and again is not on its way up.
+        let is_new = |program: &&Program| !program.has_exited;
+        self.programs.iter().filter(is_new).any(|program| !program.seen.is_up() && !program.seen.is_overdue(timeout))
+    }
+
+    /// A program that listens may connect when another one calls it. But one has to begin.
+    fn check_connected(&self) -> anyhow::Result<()> {
+        let has_none = self.programs.iter().all(|program| !program.seen.has_connected);
+        let is_overdue = |program: &&Program| program.seen.is_overdue(self.plan.file.connect_timeout);
+        let mut missing = self.programs.iter().filter(|program| has_none || !program.seen.is_up());
+        match missing.clone().next() {
+            Some(program) if !self.has_faults && missing.all(|program| is_overdue(&program)) => bail!(
+                "{} has not connected to {}. Let it read HANDFAST_SERVER, or set port in the plan to the one that it \
+                 uses. If it only starts late, set connect-timeout",
+                program.name,
+                self.servers[0].url()
+            ),
+            _ => Ok(()),
+        }
+    }
+
+    /// Notices processes that have ended or connected. After a fault, it restarts programs as a service manager would.
+    pub async fn supervise(&mut self) -> anyhow::Result<()> {
+        self.servers.iter_mut().try_for_each(Server::check)?;
+        for program in &mut self.programs {
+            match program.processes.exit_status()? {
+                Some(status) if !self.has_faults => {
+                    bail!("{} has ended with {status} before any kill, but has to keep waiting for work", program.name)
+                }
+                Some(_) => {
+                    sleep(RESTART_PAUSE).await;
+                    program.restart(true)?;
+                    self.restarts += 1;
+                }
+                None => {}
+            }
+        }
+        if self.programs.iter().any(|program| program.seen.needs_observing()) {
+            self.observe().await;
+        }
+        Ok(())
+    }
+
+    pub async fn observe(&mut self) {
+        let mut local_clients = BTreeSet::new();
+        for server in &self.servers {
+            local_clients.extend(server.connections().await.iter().filter_map(local_process));
+        }
+        let ports = self.servers.iter().map(|server| server.port).collect();
+        self.programs.iter_mut().for_each(|program| program.observe(&ports, &local_clients));
+    }
+
+    /// Does at once what the timeout does to the HTTP transactions of killed programs.
+    async fn close_orphans(&mut self) {
+        let Some(killed_at) = self.orphaned_at.take() else { return };
+        let is_orphan = |view: &&ConnectionView| {
+            view.protocol == "http" && view.held_messages > 0 && view.connected_at <= killed_at
+        };
+        for server in &self.servers {
+            for orphan in server.connections().await.iter().filter(is_orphan) {
+                // It may have ended meanwhile.
+                server.client.close_connection(&orphan.id).await.ok();
+            }
+        }
+    }
+}
+
+/// The first messages that fit into one send.
+fn next_batch(messages: &[InputMessage]) -> &[InputMessage] {
+    let mut bytes = 0;
+    let fits = |message: &&InputMessage| {
+        bytes += message.record.body.len();
+        message.input == messages[0].input && bytes <= SEND_BYTES_MAX
+    };
+    &messages[..messages.iter().take(SEND_MESSAGES_MAX).take_while(fits).count().max(1)]
+}

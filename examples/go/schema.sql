@@ -1,0 +1,1 @@
+create table booking (body text);
