@@ -12,6 +12,7 @@ import time
 from collections.abc import Generator, Iterator
 from typing import Any, Callable
 
+import psycopg
 import pytest
 from conftest import Database, Databases, Kind, counts, left
 from private_servers import IS_NIGHTLY, Handfast
@@ -47,6 +48,9 @@ class Interrupter:
                 self._requests_left = 0
                 assert number > 1
                 return
+
+    def at_next_request(self) -> None:
+        self._requests_left = 1
 
     def task(self, work: Any) -> asyncio.Future[Any]:
         """Starts a task, which the next interrupt cancels."""
@@ -149,6 +153,96 @@ def test_an_interrupted_transaction_tells_its_outcome_and_counts_nothing(
         with uninterrupted(), contextlib.suppress(Exception):  # An interrupt may have closed it.
             db.close()
             time.sleep(0.02)
+
+
+def book_within(
+    interrupter: Interrupter, queue: str, shop: Database, last_step: Callable[[], list[str]], *, is_asyncio: bool
+) -> handfast.Outcome | None:
+    """Books an order as a framework does, and catches an interrupt. `last_step` gives the block's last statements."""
+
+    async def work(tx: handfast.AsyncTransaction, db: Any) -> None:
+        async with tx:
+            order = await tx.receive(queue)
+            async with db.transaction(), tx.within(shop.name, db.execute):
+                await db.execute(shop.insert, [order.text])
+                await tx.send(queue, "shipment")
+                for statement in last_step():
+                    with contextlib.suppress(psycopg.DataError):
+                        await db.execute(statement)
+
+    async def main() -> handfast.Outcome | None:
+        db = await psycopg.AsyncConnection.connect(shop.url(), autocommit=True)
+        async with db, handfast.AsyncHandfast(interrupter.url) as far:
+            tx = far.transaction()
+            with contextlib.suppress(asyncio.CancelledError):
+                await interrupter.task(work(tx, db))
+            return tx.outcome
+
+    if is_asyncio:
+        return asyncio.run(main())
+    db = psycopg.connect(shop.url(), autocommit=True)
+    with db, handfast.Handfast(interrupter.url) as far, interruptible(), far.transaction() as tx:
+        order = tx.receive(queue)
+        with db.transaction(), tx.within(shop.name, db.execute):
+            db.execute(shop.insert, [order.text])
+            tx.send(queue, "shipment")
+            for statement in last_step():
+                with contextlib.suppress(psycopg.DataError):
+                    db.execute(statement)
+    return tx.outcome
+
+
+@pytest.mark.parametrize("is_asyncio", [False, True])
+def test_an_interrupted_within_tells_its_outcome_and_counts_nothing(
+    server: Handfast, hf: handfast.Handfast, queue: str, databases: Databases, proxies: Proxies, is_asyncio: bool
+) -> None:
+    shop, interrupter = databases("postgres"), Interrupter(proxies(server.port))
+    for body in interrupter.rounds():
+        hf.send(queue, body)
+        outcome = book_within(interrupter, queue, shop, list, is_asyncio=is_asyncio)
+        check_all_or_nothing(hf, queue, shop, outcome, body)
+
+
+@pytest.mark.usefixtures("no_retry_delay")
+@pytest.mark.parametrize("is_asyncio", [False, True])
+@pytest.mark.parametrize("has_row", [False, True])
+def test_an_interrupted_prepare_dead_letters_only_if_rows_could_repeat(
+    server: Handfast,
+    hf: handfast.Handfast,
+    queue: str,
+    dead_letters: str,
+    databases: Databases,
+    proxies: Proxies,
+    has_row: bool,
+    is_asyncio: bool,
+) -> None:
+    def slip() -> list[str]:
+        interrupter.at_next_request()
+        return ["rollback", "insert into booking values ('alone')"] if has_row else ["select 1 / 0"]
+
+    shop, interrupter = databases("postgres"), Interrupter(proxies(server.port))
+    hf.send(queue, "order")
+    book_within(interrupter, queue, shop, slip, is_asyncio=is_asyncio)
+    assert hf.receive(dead_letters if has_row else queue, wait=30).text == "order"
+    assert shop.bodies() == (["alone"] if has_row else [])
+
+
+def test_a_second_interrupt_of_a_prepare_returns_the_message(
+    server: Handfast, hf: handfast.Handfast, queue: str, databases: Databases, proxies: Proxies
+) -> None:
+    def interrupt_twice() -> None:
+        for _ in range(2):
+            interrupt()
+            time.sleep(0.05)
+
+    def last_step() -> list[str]:
+        interrupter.at_next_request()
+        return []
+
+    shop, interrupter = databases("postgres"), Interrupter(proxies(server.port))
+    interrupt, interrupter.interrupt = interrupter.interrupt, interrupt_twice
+    hf.send(queue, "order")
+    check_all_or_nothing(hf, queue, shop, book_within(interrupter, queue, shop, last_step, is_asyncio=False), "order")
 
 
 def test_a_cancelled_receive_or_send_has_no_effect_or_returns(

@@ -87,6 +87,25 @@ def test_a_timeout_around_the_block_counts(server: Handfast, hf: handfast.Handfa
     assert counts(hf, queue) == (0, 1)
 
 
+@pytest.mark.parametrize("error", [TimeoutError, asyncio.TimeoutError, KeyboardInterrupt])
+def test_closing_sql_that_is_cut_short_returns_the_message(
+    hf: handfast.Handfast, queue: str, shop: Database, db: Any, error: type[BaseException]
+) -> None:
+    def execute(sql: str) -> None:
+        db.execute(sql)
+        if errors:
+            raise errors.pop()
+
+    errors: list[type[BaseException]] = []
+    hf.send(queue, "order")
+    with pytest.raises((handfast.RolledBack, KeyboardInterrupt)), hf.transaction() as tx:
+        order = tx.receive(queue)
+        with db.transaction(), tx.within(shop.name, execute):
+            db.execute(shop.insert, [order.text])
+            errors.append(error)
+    assert (shop.bodies(), hf.receive(queue, wait=30).attempts) == ([], 0)
+
+
 def test_the_block_does_not_start_after_a_rollback_during_the_opening_sql(
     hf: handfast.Handfast, shop: Database, db: Any
 ) -> None:

@@ -6,6 +6,8 @@ commit. From then on the server follows the marker row, so both a report and a r
 
 from __future__ import annotations
 
+import asyncio
+import concurrent.futures
 import inspect
 from collections.abc import Sequence
 from typing import Callable, NamedTuple
@@ -13,12 +15,15 @@ from typing import Callable, NamedTuple
 from . import _wire as wire
 from ._blame import HIDDEN, blame, blame_for_request, causes, is_outage
 from ._ending import ANSWERED_WITHIN, DatabaseOpen, Ending, known
-from ._io import Blocking, Io
+from ._io import Blocking, Io, clean_up
 from .errors import COMMIT_UNDER_WAY, NotCommitted, Outcome, Refused, RequestError, RolledBack
 
 Execute = Callable[[str], object]
 
 PREPARED = Outcome("undecided", "prepared; the database's transaction decides")
+
+# These differ before Python 3.11.
+TIMEOUTS = (TimeoutError, asyncio.TimeoutError, concurrent.futures.TimeoutError)
 
 
 async def run_sql(io: Io, execute: Execute, statements: Sequence[str]) -> None:
@@ -45,6 +50,8 @@ class Following(Ending):
 
     _is_preparing = _is_prepared = False
     _postponed: Postponed | None = None
+    # An interrupt of the prepare, which is raised after the probe.
+    _interrupt: BaseException | None = None
 
     async def prepare(self, sends: list[wire.NewMessage]) -> list[str] | None:
         """Returns the closing SQL, or `None` if the server has found no open marker row."""
@@ -68,6 +75,11 @@ class Following(Ending):
                 return None
             self._postponed = Postponed(blame_for_request(error))
             raise RolledBack(f"rolled back: {error}", self._id, is_retryable=error.is_retryable) from error
+        except BaseException as interrupt:
+            if not await self._settle_prepare(interrupt):
+                raise
+            self._follows_marker, self._interrupt = False, interrupt
+            return None
         if isinstance(answer, wire.Go):
             return answer.sql
         if answer.rows_stored:
@@ -77,13 +89,34 @@ class Following(Ending):
         self._follows_marker = False
         raise RolledBack(f"rolled back: {answer.reason}", self._id)
 
+    async def _settle_prepare(self, interrupt: BaseException) -> bool:
+        """Waits for the response to an interrupted prepare, and returns whether the marker row was absent.
+
+        The interrupt makes the framework roll back. If that preceded the server's check, it would look like a rollback
+        inside the block, after which a rollback without blame rejects the messages (P129).
+        """
+        assert self._session
+        assert self._request
+        self._postponed = Postponed(blame("the prepare was given up before it was answered", wire.Blame.OUTAGE))
+        await clean_up(self._server.io, interrupt, self._session.settle())
+        answer = self._session.late_answer(self._request)
+        if answer is not None:
+            self._postponed = None
+        return isinstance(answer, wire.Refusal) and answer.code == wire.Refusal.MARKER_ABSENT
+
     async def close_database(self, execute: Execute, sql: list[str] | None, probe: str) -> None:
         """Runs the closing SQL from `prepare`. It fails if the open transaction is not the one with the marker row."""
         if sql is None:
-            raise await self._marker_is_gone(execute, probe)
+            # This blame stays if the probe is interrupted, because rows may be stored.
+            self._reject_at_end()
+            gone = await self._marker_is_gone(execute, probe)
+            raise self._interrupt or gone
         try:
             await run_sql(self._server.io, execute, sql)
         except Exception as error:
+            # A timeout says nothing about the marker row, which the server has just found open.
+            if any(isinstance(cause, TIMEOUTS) for cause in causes(error, self._outer)):
+                raise self._fail_at_end(error) from error
             raise await self._marker_is_gone(execute, probe, error) from error
         self._is_prepared = True
 
@@ -92,11 +125,17 @@ class Following(Ending):
         try:
             await run_sql(self._server.io, execute, [probe])
         except Exception as error:
-            is_down = any(map(is_outage, causes(error, self._outer)))
-            text = "the database's transaction has failed"
-            said = f"{text}: {HIDDEN if self._hides_errors else cause or error}"
-            self._postponed = Postponed(blame(said, wire.Blame.OUTAGE if is_down else wire.Blame.UNKNOWN))
-            return RolledBack(f"rolled back: {text}: {cause or error}", self._id, is_retryable=is_down)
+            return self._fail_at_end(error, cause)
+        return self._reject_at_end()
+
+    def _fail_at_end(self, error: Exception, cause: Exception | None = None) -> RolledBack:
+        is_down = any(map(is_outage, causes(error, self._outer)))
+        text, detail = "the database's transaction has failed", str(cause or error) or type(cause or error).__name__
+        said = f"{text}: {HIDDEN if self._hides_errors else detail}"
+        self._postponed = Postponed(blame(said, wire.Blame.OUTAGE if is_down else wire.Blame.UNKNOWN))
+        return RolledBack(f"rolled back: {text}: {detail}", self._id, is_retryable=is_down)
+
+    def _reject_at_end(self) -> RolledBack:
         ended = self._ended_by_program("rolled back inside within, or did not run its SQL")
         self._postponed = Postponed(blame(ended, wire.Blame.REJECT), is_for_all=True)
         return ended
