@@ -60,6 +60,29 @@ internal static class TransactionTests
     }
 
     [Test]
+    public static async Task ClosingSqlThatIsCancelledOrTimesOutReturnsTheMessage()
+    {
+        var (queue, database) = (Server.NewQueue("order"), TestDatabase.Sqlite());
+        await using var connection = database.Open();
+        (Exception, int)[] cases = [(new TaskCanceledException(), 0), (new TimeoutException(), 1)];
+        foreach (var (cut, abandoned) in cases)
+        {
+            var errors = new Queue<Exception>();
+            var error = await Assert.ThrowsAsync<RolledBackException>(() => Client.RunAsync(async tx =>
+            {
+                await tx.ReceiveAsync(queue);
+                await using var work = await connection.BeginTransactionAsync();
+                await tx.WithinAsync(
+                    database.Name,
+                    sql => errors.TryDequeue(out var due) ? Task.FromException(due) : Task.Run(() => work.Execute(sql)),
+                    () => Task.Run(() => errors.Enqueue(cut)));
+            }));
+            Assert.True(error.InnerException == cut);
+            Assert.Equal([(0, abandoned)], await CountsAsync(queue));
+        }
+    }
+
+    [Test]
     public static async Task DisposalCountsAsAbandonedAndACancelledCommitDoesNot()
     {
         var queue = Server.NewQueue("order");

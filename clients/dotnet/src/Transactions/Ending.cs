@@ -61,8 +61,18 @@ internal sealed class Ending(
         await RejectIfGivenAwayAsync().ConfigureAwait(false);
         await FinishBranchesAsync().ConfigureAwait(false);
         enclosure!.Prepare = await RequestCommitAsync(sends).ConfigureAwait(false);
-        var answer = await Session.AnswerAsync(enclosure.Prepare, Session.AnsweredWithin).ConfigureAwait(false);
-        return answer.Is(Wire.Reply.Go) ? answer.Texts(Wire.Go.Sql) : throw NotCommitted(Outcome.Of(answer), null);
+        try
+        {
+            var answer = await Session.AnswerAsync(enclosure.Prepare, Session.AnsweredWithin).ConfigureAwait(false);
+            return answer.Is(Wire.Reply.Go) ? answer.Texts(Wire.Go.Sql) : throw NotCommitted(Outcome.Of(answer), null);
+        }
+        catch (RefusedException error) when (error.Code == RefusalCode.MarkerAbsent)
+        {
+            // A thread that has rolled the database back may end the transaction before the probe gives its verdict.
+            // The server would take a rollback without blame as a rejection (P129).
+            enclosure.Verdict = new(Verdict.Outage, "the transaction was rolled back during its prepare");
+            throw;
+        }
     }
 
     public async Task CommitAsync(List<Proto> sends)

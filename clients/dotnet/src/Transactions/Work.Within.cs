@@ -78,6 +78,14 @@ internal sealed partial class Work
             await Enclosure.RunAsync(execute, closing).ConfigureAwait(false);
         }
         catch (Exception error)
+            when (Verdict.Causes(error).Any(each => each is OperationCanceledException or TimeoutException))
+        {
+            // This says nothing about the marker row, which the server has just found open.
+            enclosure!.Verdict = Verdict.Of(error, [], 0, hasCiphertext);
+            var text = $"a statement at {enclosure.Resource} was cancelled or has timed out: {error.Message}";
+            throw new RolledBackException(text, Id, Verdict.IsOutage(error), error);
+        }
+        catch (Exception error)
         {
             throw await MarkerAbsentAsync(probe, error).ConfigureAwait(false);
         }

@@ -54,6 +54,28 @@ internal static class EnlistTests
     }
 
     [Test]
+    public static void ARollbackByAnotherThreadDuringThePrepareReturnsTheMessage()
+    {
+        foreach (var cause in (Exception[])[new TimeoutException(), new OperationCanceledException()])
+        {
+            var (orders, ledger, scope) = (NewQueue("a"), TestDatabase.Sqlite(), new TransactionScope());
+            orders.Receive(Automatic);
+            using var connection = new EnlistingConnection(ledger);
+            connection.Open();
+            Ambient.Enlist(ledger.Name, connection);
+            connection.Execute("insert into booking values ('never')");
+            using var transaction = Transaction.Current!.Clone();
+            scope.Complete();
+            TestServer.Shared.Signal("STOP");
+            var timer = Task.Delay(100).ContinueWith(_ => transaction.Rollback(cause), TaskScheduler.Default);
+            var resumed = Task.Delay(300).ContinueWith(_ => TestServer.Shared.Signal("CONT"), TaskScheduler.Default);
+            Assert.Throws<TransactionAbortedException>(scope.Dispose);
+            Task.WaitAll(timer, resumed);
+            Assert.Equal(("a", ""), (orders.Texts(), Rows(ledger)));
+        }
+    }
+
+    [Test]
     public static void ADriverThatThrowsAtTheEndNeitherHoldsNorReordersTheMessage()
     {
         var (orders, ledger) = (NewQueue("a", "b"), TestDatabase.Sqlite());

@@ -47,6 +47,9 @@ internal sealed class TestServer : IDisposable
     public string RunSelf(params string[] arguments) =>
         Output(Start(Environment.ProcessPath!, [typeof(TestServer).Assembly.Location, .. arguments], Url));
 
+    /// <summary>Sends the server a signal, such as <c>STOP</c>.</summary>
+    public void Signal(string name) => Output(Start("sh", ["-c", $"kill -{name} {process.Id}"]));
+
     /// <summary>Creates a queue with these messages, and returns its name.</summary>
     public string NewQueue(params string[] bodies)
     {

@@ -54,9 +54,14 @@ internal sealed class EnlistedDatabase(string resource, DbConnection connection,
     }
 
     /// <summary>Runs a statement in the scope's session, during the prepare.</summary>
-    /// <remarks>It throws only if that session has failed. One that is in use may have stored rows.</remarks>
+    /// <remarks>It throws only if the scope or its session has failed. A busy session may have stored rows.</remarks>
     public async Task ProbeAsync(string statement)
     {
+        // The scope was active when its work ended, so its rollback explains a missing marker row.
+        if (transaction.TransactionInformation.Status == TransactionStatus.Aborted)
+        {
+            throw new TransactionAbortedException("the scope has timed out or was rolled back during the prepare");
+        }
         if (new Sql(connection).IsOpen)
         {
             await ExecuteUnlessBusyAsync(connection, statement).ConfigureAwait(false);
