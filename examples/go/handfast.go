@@ -67,7 +67,7 @@ func (tx *Transaction) Send(ctx context.Context, queue string, body []byte) erro
 func (tx *Transaction) Run(ctx context.Context, resource string, db *sql.DB, body func(*sql.Tx) error) error {
 	failure := tx.inDatabase(ctx, resource, db, body)
 	if failure == nil {
-		return tx.post(ctx, "/commit", nil, nil)
+		return tx.post(context.WithoutCancel(ctx), "/commit", nil, nil)
 	}
 	cause, err := json.Marshal(map[string]string{"blame": blame(failure), "error": failure.Error()})
 	if err == nil {
@@ -77,7 +77,13 @@ func (tx *Transaction) Run(ctx context.Context, resource string, db *sql.DB, bod
 }
 
 func (tx *Transaction) inDatabase(ctx context.Context, resource string, db *sql.DB, body func(*sql.Tx) error) error {
-	t, err := db.BeginTx(ctx, nil)
+	connection, err := db.Conn(ctx)
+	if err != nil {
+		return err
+	}
+	defer connection.Close()
+	// With ctx, database/sql could roll back during the prepare, which would look like a rollback in the body.
+	t, err := connection.BeginTx(context.WithoutCancel(ctx), nil)
 	if err != nil {
 		return err
 	}
@@ -92,6 +98,12 @@ func (tx *Transaction) inDatabase(ctx context.Context, resource string, db *sql.
 	if err := body(t); err != nil {
 		return err
 	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	// A cancellation comes too late from here on, because a statement that it ends would look like a failed one.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
+	defer cancel()
 	var problem *Problem
 	if err = tx.post(ctx, "/prepare", nil, &closing); err == nil {
 		if err = closing.run(ctx, t); err == nil {
@@ -107,8 +119,12 @@ func (tx *Transaction) inDatabase(ctx context.Context, resource string, db *sql.
 	return fmt.Errorf("%w: %w", errEnded, err)
 }
 
+// post waits for its response even after a cancellation, because the server refuses a rollback during another request.
 func (tx *Transaction) post(ctx context.Context, route string, body []byte, result any) error {
-	_, err := tx.server.request(ctx, "POST", tx.path+route, body, result)
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	_, err := tx.server.request(context.WithoutCancel(ctx), "POST", tx.path+route, body, result)
 	return err
 }
 
@@ -144,7 +160,7 @@ func blame(failure error) string {
 		}
 	case errors.Is(failure, context.DeadlineExceeded): // It is a net.Error too, but the message may be its cause.
 		return "unknown"
-	case errors.Is(failure, driver.ErrBadConn), errors.As(failure, &network),
+	case errors.Is(failure, context.Canceled), errors.Is(failure, driver.ErrBadConn), errors.As(failure, &network),
 		errors.As(failure, &problem) && problem.Status >= http.StatusServiceUnavailable:
 		return "outage"
 	}
