@@ -2,11 +2,13 @@
 //! the server reads the outcome from the database (P127).
 
 use std::error::Error;
+use std::io;
 
 use futures_util::future::BoxFuture;
 use handfast_db::RollbackCause;
 use handfast_protocol::{Blame, ResourceName};
 use handfast_wire::v1;
+use tokio::time::error::Elapsed;
 use tokio::time::timeout;
 
 use super::{Transaction, resource_name};
@@ -112,6 +114,8 @@ impl Transaction {
         let error = match self.closing_sql().await {
             Ok(sql) => match run(sql, database, &mut execute).await {
                 Ok(()) => return Ok(()),
+                // A timeout says nothing about the marker row, which the server has just found open.
+                Err(cause) if is_timeout(&*cause) => return Err(self.sql_failed(cause)),
                 Err(cause) => self.sql_failed(cause),
             },
             Err(WithinError::Request(error)) if error.code() == Some(RefusalCode::MarkerAbsent) => error.into(),
@@ -212,10 +216,15 @@ impl Transaction {
         let ready = ending.make_ready().await;
         self.branches = ending.branches.into_iter().collect();
         let (prepared, _) = ready.map_err(|failure| WithinError::RollbackOnly(failure.cause))?;
-        let is_sending = !sends.is_empty();
-        let asking = async { CommitRequest::start(&session, self.id, prepared, sends, None).await?.answer().await };
+        let (id, is_sending) = (self.id, !sends.is_empty());
+        let asking = async { CommitRequest::start(&session, id, prepared, sends, None).await?.answer().await };
         let late = |_| RequestError::Lost { server: session.server().clone(), cause: Cause::TimedOut };
-        match timeout(COMMIT_ANSWERED_WITHIN, asking).await.map_err(late)? {
+        // Whoever gives up this wait rolls the database back, perhaps before the server's check. A rollback without blame
+        // would then reject the messages (P129).
+        self.blame_within(v1::Blame::outage("the prepare was given up before it was answered".to_owned()));
+        let answer = timeout(COMMIT_ANSWERED_WITHIN, asking).await.map_err(late)?;
+        self.within.as_mut().expect("it was put back above").blame = None;
+        match answer {
             Ok(Answer::Go(go)) => Ok(go.sql),
             Ok(Answer::Outcome(outcome)) => Err(WithinError::RollbackOnly(crate::outcome::cause_of(&outcome))),
             Ok(_) => Err(session.unreadable(Unreadable::OtherAnswer { asked: "prepare" }).into()),
@@ -252,6 +261,13 @@ impl Transaction {
             within.blame = Some(within.blame(blame));
         }
     }
+}
+
+fn is_timeout(error: &(dyn Error + 'static)) -> bool {
+    std::iter::successors(Some(error), |error| (*error).source()).any(|error| {
+        error.is::<Elapsed>()
+            || error.downcast_ref::<io::Error>().is_some_and(|error| error.kind() == io::ErrorKind::TimedOut)
+    })
 }
 
 async fn run<D: ?Sized, T, E: Into<SqlError>>(

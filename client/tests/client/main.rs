@@ -14,3 +14,4 @@ mod session;
 mod sqlite;
 mod transaction;
 mod upgrade;
+mod within;

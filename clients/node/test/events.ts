@@ -32,8 +32,9 @@ const TABLES = `
     execute function conflict()`;
 
 const servers = await startServers({ hasMariadb: false });
-const url = servers.databases.postgres;
-const [hf, pool] = [await connect(servers.url), new pg.Pool({ connectionString: url })];
+export const url = servers.databases.postgres;
+export const hf = await connect(servers.url);
+const pool = new pg.Pool({ connectionString: url });
 after(async () => {
   await Promise.allSettled([hf.close(), pool.end()]);
   await servers.stop();
@@ -48,7 +49,7 @@ const DONE = { rows: ["lamp"], shipments: ["lamp"] };
 const BUG = new Error("a bug");
 
 /** `counts` has the `attempts` and `abandoned` of each order. */
-async function assertStored(expected: Partial<typeof NOTHING>): Promise<void> {
+export async function assertStored(expected: Partial<typeof NOTHING>): Promise<void> {
   await eventually(() => servers.run("transaction", "list", "--output", "json").trim() === "[]");
   const texts = async (queue: string): Promise<string[]> => (await hf.peek(queue)).map(({ text }) => text);
   let counts: number[][] = [];
@@ -60,6 +61,11 @@ async function assertStored(expected: Partial<typeof NOTHING>): Promise<void> {
   const rows = (await pool.query<{ body: string }>("select body from booking order by id")).rows.map((row) => row.body);
   const stored = { counts, rows, shipments: await texts("shipments"), dead: await texts("dead-letter") };
   assert.deepEqual(stored, { ...NOTHING, ...expected });
+}
+
+export async function clear(): Promise<void> {
+  await pool.query("delete from booking");
+  await Promise.all(["orders", "shipments", "dead-letter"].map((queue) => hf.purgeQueue(queue)));
 }
 
 function withOrder<T>(run: (tx: Transaction, order: Received) => Promise<T>): Promise<T> {
@@ -97,6 +103,13 @@ function testFailuresOfTheBody(db: Framework): void {
       await open.execute("do $$ begin perform pg_sleep(60); end $$");
     };
     await assert.rejects(handle(slow));
+    await assertStored({ counts: [[0, 0]] });
+  });
+
+  test("a timeout of the closing SQL counts nothing", async () => {
+    const late = (open: Open) => (sql: string) =>
+      sql.startsWith("CLOSE") ? Promise.reject(new Error("Query read timeout")) : open.execute(sql);
+    await assert.rejects(withOrder((tx) => db.transaction((open) => work(tx, open, undefined, late(open)))));
     await assertStored({ counts: [[0, 0]] });
   });
 
@@ -193,8 +206,7 @@ export function testFramework(title: string, file: string, open: Opener): void {
     const db = await open(url);
     after(() => db.close());
     beforeEach(async () => {
-      await pool.query("delete from booking");
-      await Promise.all(["orders", "shipments", "dead-letter"].map((queue) => hf.purgeQueue(queue)));
+      await clear();
       await hf.send("orders", "lamp");
     });
 

@@ -56,7 +56,8 @@ export class Within {
       throw await this.#withoutMarker(id);
     }
     await this.#run(statements).catch(async (cause: unknown) => {
-      throw await this.#withoutMarker(id, cause);
+      // A timeout says nothing about the marker row, which the server has just found open.
+      throw causesOf(cause).some(isApparentOutage) ? this.#failure(id, cause) : await this.#withoutMarker(id, cause);
     });
   }
 
@@ -82,22 +83,28 @@ export class Within {
     return `give within a function that runs SQL in an open transaction at ${this.name}, not on a pool`;
   }
 
+  get #problem(): string {
+    return `the transaction at ${this.name} has failed or ended before within could finish`;
+  }
+
+  #failure(id: string, cause: unknown): RolledBack {
+    const outage = causesOf(cause).find(showsOutage);
+    this.blame = blame(outage ? BlameKind.OUTAGE : BlameKind.UNKNOWN, this.#problem);
+    const remedy = outage ? "" : "; to go on after an error, use a savepoint";
+    const text = `rolled back: ${this.#problem} (${textOf(outage ?? cause)})${remedy}`;
+    return new RolledBack(text, id, { cause, retryable: outage !== undefined });
+  }
+
   /** If the connection still runs statements, those after the loss of the marker row may have committed alone. */
   async #withoutMarker(id: string, failure?: unknown): Promise<RolledBack> {
-    const problem = `the transaction at ${this.name} has failed or ended before within could finish`;
     try {
       await this.#run([this.probe]);
     } catch (error) {
-      const cause = failure ?? error;
-      const outage = causesOf(cause).find(showsOutage);
-      this.blame = blame(outage ? BlameKind.OUTAGE : BlameKind.UNKNOWN, problem);
-      const remedy = outage ? "" : "; to go on after an error, use a savepoint";
-      const text = `rolled back: ${problem} (${textOf(outage ?? cause)})${remedy}`;
-      return new RolledBack(text, id, { cause, retryable: outage !== undefined });
+      return this.#failure(id, failure ?? error);
     }
     const effect = "Later statements may have committed, nothing was sent, and received messages are dead-lettered";
     const remedy = "let errors of the database leave the body, and check that the function of within runs its SQL";
-    const reason = `${problem}. ${effect}; ${remedy}`;
+    const reason = `${this.#problem}. ${effect}; ${remedy}`;
     this.blame = blame(BlameKind.REJECT, reason);
     return new EndedByProgram(reason, id, { cause: failure });
   }
