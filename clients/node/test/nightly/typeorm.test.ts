@@ -1,5 +1,10 @@
-import { DataSource, EntitySchema, type EntityManager } from "typeorm";
-import { testFramework, type Open } from "../events.js";
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import { DataSource, EntitySchema } from "typeorm";
+import type { EntityManager, EntitySubscriberInterface, QueryRunner } from "typeorm";
+import type { Handfast } from "../../src/index.js";
+import { assertStored, clear, hf, testFramework, url as database, type Open } from "../events.js";
 
 // eslint-disable-next-line @typescript-eslint/no-unsafe-class-instance-assignment -- TypeORM takes a plain object.
 const Booking = new EntitySchema<{ id: number; body: string }>({
@@ -28,4 +33,44 @@ testFramework("TypeORM", "nightly/typeorm.test.ts", async (url) => {
     executeOnPool: (sql) => dataSource.query(sql),
     close: () => dataSource.destroy(),
   };
+});
+
+function sendingSubscriber(hf: Handfast): EntitySubscriberInterface<{ body: string }> {
+  const started = new WeakMap<QueryRunner, Promise<unknown>[]>();
+  const take = (runner: QueryRunner) => started.get(runner)?.splice(0) ?? [];
+  return {
+    listenTo: () => "booking",
+    beforeInsert({ queryRunner }) {
+      assert(queryRunner.isTransactionActive, "insert bookings in a transaction");
+    },
+    afterInsert({ entity, manager, queryRunner }) {
+      const send = hf.within("shop", (sql) => manager.query(sql), (tx) => tx.send("shipments", entity.body));
+      started.set(queryRunner, [...take(queryRunner), send]);
+      return send;
+    },
+    async beforeTransactionCommit({ queryRunner }) {
+      await Promise.all(started.get(queryRunner) ?? []);
+      started.delete(queryRunner);
+    },
+    beforeTransactionRollback: ({ queryRunner }) => Promise.allSettled(take(queryRunner)),
+  };
+}
+
+test("the guide's subscriber sends for just the stored rows, whatever another subscriber throws", async (t) => {
+  const read = (path: string): string => readFileSync(new URL(path, import.meta.url), "utf8");
+  const lines = /^function sendingSubscriber[^]*?^\}/m.exec(read("../../../test/nightly/typeorm.test.ts"))?.[0];
+  assert(read("../../../../../docs/guides/frameworks.md").includes(String(lines)));
+  await clear();
+  const dataSource = await new DataSource({ type: "postgres", url: database, entities: [Booking] }).initialize();
+  t.after(() => dataSource.destroy());
+  const validator: EntitySubscriberInterface<{ body: string }> = {
+    afterInsert: ({ entity }) => (entity.body === "invalid" ? Promise.reject(new Error("invalid")) : undefined),
+  };
+  dataSource.subscribers.push(sendingSubscriber(hf), validator);
+  await assert.rejects(dataSource.manager.insert(Booking, { body: "alone" }), /in a transaction/);
+  await dataSource.transaction(async (manager) => {
+    await assert.rejects(manager.transaction((inner) => inner.save(Booking, [{ body: "lamp" }, { body: "invalid" }])));
+    await assert.rejects(manager.save(Booking, { body: "invalid" }));
+  });
+  await assertStored({ rows: ["invalid"], shipments: ["invalid"] });
 });
