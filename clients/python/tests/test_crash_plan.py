@@ -29,7 +29,9 @@ MISTAKES = {
 
 def crash_test(directory: Path, plan: str, *options: str) -> Any:
     (directory / "plan.toml").write_text(plan)
-    path = os.pathsep.join(map(str, [Path(sys.executable).parent, private_servers.postgres_programs(), os.environ["PATH"]]))
+    path = os.pathsep.join(
+        map(str, [Path(sys.executable).parent, private_servers.postgres_programs(), os.environ["PATH"]])
+    )
     command = [os.environ["HANDFAST_PROGRAM"], "--output", "json", "crash-test", "--plan", "plan.toml", *options]
     ended = subprocess.run(command, cwd=directory, env={**os.environ, "PATH": path}, capture_output=True, text=True)
     assert ended.stdout, ended.stderr

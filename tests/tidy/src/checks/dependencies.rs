@@ -17,7 +17,7 @@ const CONFINED: [(&str, &[&str]); 7] = [
     ("handfast-server", &["", "crates/console", "crates/http"]),
     ("handfast-http", &["", "crates/console"]),
     ("handfast-console", &[""]),
-    ("handfast-crash-test", &[""]),
+    ("handfast-crash-test", &["", "fuzz"]),
     ("handfast-store-rocksdb", &["", "crates/server"]),
 ];
 
