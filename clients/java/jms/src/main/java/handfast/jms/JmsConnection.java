@@ -284,8 +284,13 @@ class JmsConnection implements QueueConnection, TopicConnection {
         synchronized (lock) {
             closed = true;
         }
+        JMSException failure = null;
         for (JmsSession session : sessions) {
-            session.close();
+            try {
+                session.close();
+            } catch (JMSException error) {
+                failure = error;
+            }
         }
         synchronized (lock) {
             if (watch != null) {
@@ -296,6 +301,9 @@ class JmsConnection implements QueueConnection, TopicConnection {
             }
             destinations.close();
             deletions.closeClient();
+        }
+        if (failure != null) {
+            throw failure;
         }
     }
 

@@ -120,8 +120,8 @@ class JmsSession implements QueueSession, TopicSession {
     @Override
     public void rollback() throws JMSException {
         beforeEnd("roll back");
-        SessionTransaction.noteEnd(this, false);
         work.rollback("the JMS session was rolled back");
+        SessionTransaction.noteEnd(this, false);
     }
 
     final void acknowledge() throws JMSException {
@@ -154,11 +154,11 @@ class JmsSession implements QueueSession, TopicSession {
         synchronized (closeLock) {
             if (!closed) {
                 closed = true;
-                SessionTransaction.noteEnd(this, false);
                 work.close();
                 consumers.forEach(JmsConsumer::close);
                 asyncSends.close();
                 connection.forget(this);
+                SessionTransaction.noteEnd(this, false);
             }
         }
     }

@@ -8,8 +8,8 @@ import java.util.LinkedHashSet;
 import java.util.Set;
 
 /**
- * The sends after a listener's prepare, as from Spring's {@code beforeCompletion}. Each has a marker row of its own in
- * the database's transaction, and so commits with it.
+ * The sends after a listener's prepare, from callbacks that its container cannot run earlier. Each has a marker row of
+ * its own in the database's transaction, and so commits with it.
  */
 final class LateSends extends Work {
     private final Handfast handfast;

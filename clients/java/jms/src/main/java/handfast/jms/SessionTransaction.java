@@ -83,10 +83,8 @@ public final class SessionTransaction {
         if (bound.sendsAtOnce) {
             return bound.apart(sender);
         }
-        if (bound.isDatabaseOpen != null) {
-            if (bound.isDatabaseOpen.getAsBoolean()) {
-                return bound.late;
-            }
+        boolean isPrepared = bound.isDatabaseOpen != null;
+        if (isPrepared && !bound.isDatabaseOpen.getAsBoolean()) {
             // The session commits only after this callback.
             Errors.runChecked(() -> sender.connection().client().outcome(bound.enlisted.id()));
             return bound.apart(sender);
@@ -94,7 +92,7 @@ public final class SessionTransaction {
         if (sender != bound.session && own.sendsInTransaction()) {
             bound.uncommitted.add(sender);
         }
-        return bound.work;
+        return isPrepared ? bound.late : bound.work;
     }
 
     private Work apart(JmsSession sender) throws JMSException {
@@ -110,12 +108,19 @@ public final class SessionTransaction {
             && sender.connection().destinations().owns(queue.getQueueName());
     }
 
-    /** Sends that have joined cannot be undone alone, so the rollback of their session dooms the transaction. */
-    static void noteEnd(JmsSession sender, boolean commits) {
+    /**
+     * Sends that have joined cannot be undone alone, so the rollback of their session dooms the transaction. After the
+     * prepare, only an exception can keep the database from committing.
+     */
+    static void noteEnd(JmsSession sender, boolean commits) throws JMSException {
         SessionTransaction bound = BOUND.get();
         if (bound != null && bound.uncommitted.remove(sender) && !commits) {
-            bound.work.doom(new IllegalStateException("a session has rolled back sends that had joined the listener's "
-                + "transaction; for a transaction of its own, create it with a second HandfastConnectionFactory"));
+            var error = new IllegalStateException("a session has rolled back sends that had joined the listener's "
+                + "transaction; for a transaction of its own, create it with a second HandfastConnectionFactory");
+            if (bound.isDatabaseOpen != null) {
+                throw Errors.translate(error);
+            }
+            bound.work.doom(error);
         }
     }
 
@@ -126,7 +131,8 @@ public final class SessionTransaction {
     }
 
     /**
-     * See {@link Transaction#prepareWithin}.
+     * See {@link Transaction#prepareWithin}. Call it after the framework's callbacks where possible. A later send that
+     * fails only throws, and the container must then roll back the database.
      *
      * @param isOpen tells whether the database's transaction has yet to end, so that a later send can commit with it
      */

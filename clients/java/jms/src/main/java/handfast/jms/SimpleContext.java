@@ -57,9 +57,12 @@ class SimpleContext implements JMSContext {
     @Override
     public void close() {
         Errors.runUnchecked(() -> {
-            session.close();
-            if (closed.compareAndSet(false, true) && connection.addContexts(-1) == 0) {
-                connection.close();
+            try {
+                session.close();
+            } finally {
+                if (session.isClosed() && closed.compareAndSet(false, true) && connection.addContexts(-1) == 0) {
+                    connection.close();
+                }
             }
         });
     }

@@ -9,23 +9,28 @@ import jakarta.jms.MessageConsumer;
 import jakarta.jms.Session;
 import java.lang.reflect.Method;
 import java.sql.Connection;
+import java.sql.SQLException;
+import java.sql.Statement;
 import java.time.Duration;
+import java.util.Objects;
 import java.util.concurrent.locks.LockSupport;
+import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.springframework.beans.BeanWrapperImpl;
 import org.springframework.core.Ordered;
-import org.springframework.jdbc.core.JdbcTemplate;
-import org.springframework.jms.JmsException;
+import org.springframework.jdbc.datasource.DataSourceUtils;
 import org.springframework.jms.listener.DefaultMessageListenerContainer;
 import org.springframework.jms.listener.adapter.ListenerExecutionFailedException;
 import org.springframework.jms.support.JmsUtils;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.TransactionStatus;
+import org.springframework.transaction.UnexpectedRollbackException;
 import org.springframework.transaction.support.DefaultTransactionDefinition;
 import org.springframework.transaction.support.ResourceTransactionManager;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.util.ClassUtils;
 import org.springframework.util.ReflectionUtils;
 
 /**
@@ -35,11 +40,14 @@ import org.springframework.util.ReflectionUtils;
 final class WithinContainer extends DefaultMessageListenerContainer {
     /** Follows a failure that the listener has not caused, after which the message comes again at once. */
     private static final Duration PAUSE = Duration.ofSeconds(1);
+    /** A chain of causes may be a cycle. */
+    private static final int CAUSES_MAX = 100;
+    private static final boolean HAS_HIBERNATE =
+        ClassUtils.isPresent("org.hibernate.Session", WithinContainer.class.getClassLoader());
 
     private final String resource;
     private final PlatformTransactionManager manager;
     private final DataSource dataSource;
-    private final JdbcTemplate jdbc;
     private final DefaultTransactionDefinition definition = new DefaultTransactionDefinition();
     private final ThreadLocal<Boolean> isDelivering = ThreadLocal.withInitial(() -> false);
 
@@ -47,7 +55,6 @@ final class WithinContainer extends DefaultMessageListenerContainer {
         this.resource = resource;
         this.manager = manager;
         this.dataSource = dataSource;
-        jdbc = new JdbcTemplate(dataSource);
     }
 
     /** Takes the listener's settings, which Spring ignores when a method joins an existing transaction. */
@@ -100,14 +107,13 @@ final class WithinContainer extends DefaultMessageListenerContainer {
         }
     }
 
-    /** Hibernate runs its own callbacks inside of the manager's commit, before and after that of the database. */
-    private boolean isDatabaseOpen() {
+    /** Returns the entity manager of the current transaction, or null. */
+    private Object findEntityManager() {
         Object holder = manager instanceof ResourceTransactionManager own
             ? TransactionSynchronizationManager.getResource(own.getResourceFactory()) : null;
-        // JPA is no dependency of this module.
+        // JPA is an optional dependency.
         Method getter = holder == null ? null : ReflectionUtils.findMethod(holder.getClass(), "getEntityManager");
-        return getter == null || Boolean.TRUE.equals(
-            new BeanWrapperImpl(ReflectionUtils.invokeMethod(getter, holder)).getPropertyValue("transaction.active"));
+        return getter == null ? null : ReflectionUtils.invokeMethod(getter, holder);
     }
 
     /** The transactions of one message. */
@@ -115,8 +121,14 @@ final class WithinContainer extends DefaultMessageListenerContainer {
         private final Session session;
         private final Message message;
         private final SessionTransaction transaction;
+        /** This and the entity manager are the listener's, also while a service has suspended its transaction. */
+        private Connection connection;
+        private Object entityManager;
+        private HibernateHooks hibernate;
         private boolean hasReachedListener;
-        private JMSException failedCommit;
+        private boolean hasLeftListener;
+        /** The exception of the prepare or of the session's commit, without the wrappers of Spring and Hibernate. */
+        private RuntimeException failure;
 
         Delivery(Session session, Message message) throws JMSException {
             this.session = session;
@@ -128,40 +140,70 @@ final class WithinContainer extends DefaultMessageListenerContainer {
             transaction.bindThread();
             TransactionStatus status = manager.getTransaction(definition);
             try {
-                if (definition.isReadOnly()) {
-                    // The marker row is a write. An ORM still flushes nothing.
-                    jdbc.execute((Connection connection) -> {
-                        connection.setReadOnly(false);
-                        return null;
-                    });
-                }
-                transaction.enlistWithin(resource, this::execute);
-                TransactionSynchronizationManager.registerSynchronization(new CommitSession());
+                enlist();
                 hasReachedListener = true;
                 WithinContainer.super.invokeListener(session, message);
-                // Synchronizations of equal order run as they were registered, so those of the listener can still send.
+                // Synchronizations of equal order run as they were registered, so this one is the last.
                 TransactionSynchronizationManager.registerSynchronization(new Prepare(status));
             } catch (Throwable error) {
+                hasLeftListener = true;
                 try {
                     manager.rollback(status);
-                } catch (RuntimeException failure) {
-                    error.addSuppressed(failure);
+                } catch (RuntimeException failed) {
+                    error.addSuppressed(failed);
                 }
                 throw error;
             }
-            manager.commit(status);
-            if (failedCommit != null) {
-                // As a JMSException, it would make the container close the sessions of all its listeners.
-                throw JmsUtils.convertJmsAccessException(failedCommit);
+            hasLeftListener = true;
+            try {
+                manager.commit(status);
+            } catch (RuntimeException error) {
+                failure = failure == null ? error : failure;
+            }
+            if (failure != null) {
+                throw failure;
             }
         }
 
-        private void execute(String sql) {
-            if (!TransactionSynchronizationManager.hasResource(dataSource)) {
-                throw new IllegalStateException("the transaction manager does not manage this DataSource; "
-                    + "give HandfastListenerContainerFactory the one that it uses");
+        private void enlist() {
+            transaction.enlistWithin(resource, this::execute);
+            TransactionSynchronizationManager.registerSynchronization(new CommitSession());
+            entityManager = findEntityManager();
+            hibernate = entityManager != null && HAS_HIBERNATE ? HibernateHooks.of(entityManager) : null;
+            if (hibernate != null) {
+                hibernate.afterFailure(() -> {
+                    // A listener that ends the transaction itself must not make its further sends durable.
+                    if (hasLeftListener) {
+                        transaction.sendAtOnce();
+                    }
+                });
             }
-            jdbc.execute(sql);
+        }
+
+        private void execute(String sql) throws SQLException {
+            if (connection == null) {
+                if (!TransactionSynchronizationManager.hasResource(dataSource)) {
+                    throw new IllegalStateException("the transaction manager does not manage this DataSource; "
+                        + "give HandfastListenerContainerFactory the one that it uses");
+                }
+                connection = DataSourceUtils.getConnection(dataSource);
+                // This only counts down: the transaction keeps its connection.
+                DataSourceUtils.releaseConnection(connection, dataSource);
+                if (definition.isReadOnly()) {
+                    // The marker row is a write. An ORM still flushes nothing.
+                    connection.setReadOnly(false);
+                }
+            }
+            try (Statement statement = connection.createStatement()) {
+                DataSourceUtils.applyTransactionTimeout(statement, dataSource);
+                statement.execute(sql);
+            }
+        }
+
+        /** A JPA provider runs its own callbacks inside of the manager's commit, also after that of the database. */
+        private boolean isDatabaseOpen() {
+            return entityManager == null
+                || Boolean.TRUE.equals(new BeanWrapperImpl(entityManager).getPropertyValue("transaction.active"));
         }
 
         /** Follows the end of the database's transaction. Returns false if that has committed after all. */
@@ -173,17 +215,17 @@ final class WithinContainer extends DefaultMessageListenerContainer {
                 transaction.rollback(isWrapped ? error.getCause() : error);
             } catch (CommittedException committed) {
                 return false;
-            } catch (HandfastException failure) {
-                error.addSuppressed(failure);
+            } catch (HandfastException failed) {
+                error.addSuppressed(failed);
             }
-            Throwable cause = error instanceof JmsException converted ? converted.getRootCause() : error;
-            if (!hasReachedListener || cause instanceof HandfastException own && own.isRetryable()) {
+            if (!hasReachedListener || Stream.iterate(error, Objects::nonNull, Throwable::getCause).limit(CAUSES_MAX)
+                    .anyMatch(cause -> cause instanceof HandfastException own && own.isRetryable())) {
                 LockSupport.parkNanos(PAUSE.toNanos());
             }
             return true;
         }
 
-        /** Prepares as the last step before the database's commit. */
+        /** Prepares after all callbacks, so that their sends and failures count like those of the listener. */
         private final class Prepare implements TransactionSynchronization {
             private final TransactionStatus status;
 
@@ -193,15 +235,39 @@ final class WithinContainer extends DefaultMessageListenerContainer {
 
             @Override
             public void beforeCommit(boolean readOnly) {
-                // JpaTransactionManager calls this also for a transaction that it is going to roll back.
+                runOrRollBack(() -> {
+                    checkNotRollbackOnly();
+                    if (!readOnly) {
+                        status.flush();
+                    }
+                    BeforeCompletion.runNow();
+                });
+                Runnable prepare = () -> runOrRollBack(() -> {
+                    checkNotRollbackOnly();
+                    transaction.prepareWithin(Delivery.this::isDatabaseOpen);
+                });
+                if (hibernate == null) {
+                    prepare.run();
+                } else {
+                    hibernate.beforeCommit(prepare);
+                }
+            }
+
+            /** JpaTransactionManager calls back despite the mark. Other managers ignore a mark from a callback. */
+            private void checkNotRollbackOnly() {
                 if (status.isRollbackOnly()) {
-                    return;
+                    throw new UnexpectedRollbackException("the transaction has been marked as rollback-only");
                 }
-                if (!readOnly) {
-                    // Hibernate would flush only after this callback, when its entity listeners can no longer send.
-                    status.flush();
+            }
+
+            private void runOrRollBack(Runnable step) {
+                try {
+                    step.run();
+                } catch (RuntimeException error) {
+                    failure = error;
+                    // Spring does not roll back after a TransactionException.
+                    throw new IllegalStateException(error);
                 }
-                transaction.prepareWithin(WithinContainer.this::isDatabaseOpen);
             }
         }
 
@@ -217,8 +283,9 @@ final class WithinContainer extends DefaultMessageListenerContainer {
                 try {
                     session.commit();
                 } catch (JMSException error) {
-                    // The database has committed, so the other callbacks still have to run.
-                    failedCommit = error;
+                    // The database has committed, so the other callbacks still have to run. As a JMSException, it
+                    // would make the container close the sessions of all its listeners.
+                    failure = JmsUtils.convertJmsAccessException(error);
                 }
                 transaction.sendAtOnce();
             }

@@ -19,15 +19,21 @@ import jakarta.jms.MessageListener;
 import jakarta.jms.Session;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.PersistenceContext;
+import jakarta.transaction.Status;
+import jakarta.transaction.Synchronization;
 import java.io.IOException;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.IntConsumer;
 import javax.sql.DataSource;
+import org.hibernate.engine.spi.SessionImplementor;
+import org.hibernate.resource.transaction.spi.TransactionObserver;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.BeforeEach;
@@ -36,11 +42,13 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.EnumSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.context.annotation.AnnotationConfigApplicationContext;
 import org.springframework.core.env.MapPropertySource;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DriverManagerDataSource;
+import org.springframework.jdbc.support.JdbcTransactionManager;
 import org.springframework.jms.annotation.JmsListener;
 import org.springframework.jms.config.MethodJmsListenerEndpoint;
 import org.springframework.jms.config.SimpleJmsListenerEndpoint;
@@ -51,6 +59,7 @@ import org.springframework.jms.listener.SessionAwareMessageListener;
 import org.springframework.messaging.handler.annotation.SendTo;
 import org.springframework.messaging.handler.annotation.support.DefaultMessageHandlerMethodFactory;
 import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.TransactionTimedOutException;
 import org.springframework.transaction.annotation.Isolation;
 import org.springframework.transaction.annotation.Propagation;
 import org.springframework.transaction.annotation.Transactional;
@@ -110,6 +119,11 @@ class ListenerTest {
         @TransactionalEventListener
         public void after(Booked event) {
             ship("after");
+        }
+
+        @TransactionalEventListener(phase = TransactionPhase.AFTER_ROLLBACK)
+        public void undone(Booked event) {
+            ship("undone");
         }
 
         @Transactional(propagation = Propagation.REQUIRES_NEW)
@@ -203,14 +217,59 @@ class ListenerTest {
         assertTrue(letter.error().contains(error), letter.error());
     }
 
-    /** Runs after the prepare, and before the database's commit. */
-    private static void afterPrepare(Runnable action) {
+    private static void beforeCompletion(Runnable action) {
         TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
             @Override
             public void beforeCompletion() {
                 action.run();
             }
         });
+    }
+
+    private static void inHibernate(EntityManager entities, Runnable before, IntConsumer after) {
+        entities.unwrap(SessionImplementor.class).getTransaction().registerSynchronization(new Synchronization() {
+            @Override
+            public void beforeCompletion() {
+                before.run();
+            }
+
+            @Override
+            public void afterCompletion(int status) {
+                after.accept(status);
+            }
+        });
+    }
+
+    /** Runs after the prepare, and before the database's commit, as an observer that follows that of the container. */
+    private static void afterPrepare(EntityManager entities, Runnable action) {
+        TransactionObserver observer = new TransactionObserver() {
+            @Override
+            public void afterBegin() { }
+
+            @Override
+            public void beforeCompletion() {
+                action.run();
+            }
+
+            @Override
+            public void afterCompletion(boolean successful, boolean delayed) { }
+        };
+        inHibernate(entities,
+            () -> entities.unwrap(SessionImplementor.class).getTransactionCoordinator().addObserver(observer),
+            status -> { });
+    }
+
+    private void inService(Propagation propagation, Runnable action) {
+        TransactionTemplate service = new TransactionTemplate(manager);
+        service.setPropagationBehavior(propagation.value());
+        service.executeWithoutResult(status -> action.run());
+    }
+
+    private static void shipAndRollBack() {
+        try (JMSContext other = context.getBean(ConnectionFactory.class).createContext(Session.SESSION_TRANSACTED)) {
+            other.createProducer().send(other.createQueue("shipments"), "never");
+            other.rollback();
+        }
     }
 
     @Test
@@ -289,37 +348,105 @@ class ListenerTest {
 
     @Test
     void aSendAfterThePrepareCommitsWithTheDatabase() throws Exception {
-        Stored stored = deliver((entities, session) ->
-            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
-                @Override
-                public void beforeCompletion() {
-                    ship("late");
-                    if (DELIVERIES.get() == 1) {
-                        jdbc.execute("select pg_terminate_backend(pg_backend_pid())");
-                    }
-                }
-            }));
+        Stored stored = deliver((entities, session) -> afterPrepare(entities, () -> {
+            inService(Propagation.REQUIRES_NEW, () -> ship("late"));
+            if (DELIVERIES.get() == 1) {
+                jdbc.execute("select pg_terminate_backend(pg_backend_pid())");
+            }
+        }));
         assertEquals(ORDER, stored.rows());
         Child.eventually("the late send has arrived", () -> hf.queue("shipments").messages() == 2);
         assertEquals(new Stored(ORDER, List.of("order", "late"), NOTHING), storedAfter("careless"));
     }
 
+    @ParameterizedTest
+    @EnumSource(names = {"REQUIRED", "REQUIRES_NEW", "NOT_SUPPORTED"})
+    void theCallbacksOfACommitSendOnce(Propagation propagation) throws Exception {
+        deliver((entities, session) -> {
+            beforeCompletion(() -> inService(propagation, () -> ship("spring")));
+            inHibernate(entities, () -> {
+                inService(propagation, () -> ship("hibernate"));
+                if (DELIVERIES.get() == 1) {
+                    throw new IllegalStateException("not yet");
+                }
+            }, status -> inService(propagation, () -> ship(status == Status.STATUS_COMMITTED ? "after" : "failed")));
+        });
+        Child.eventually("the last callback has sent", () -> hf.queue("shipments").messages() >= 5);
+        assertEquals(new Stored(ORDER, List.of("failed", "order", "spring", "hibernate", "after"), NOTHING),
+            storedAfter("careless"));
+    }
+
     @Test
-    void theCallbacksOfHibernateSendOnce() throws Exception {
-        deliver((entities, session) -> ((org.hibernate.Session) entities.getDelegate()).getTransaction()
-            .registerSynchronization(new jakarta.transaction.Synchronization() {
+    void aSendThatFailsInBeforeCompletionRollsBack() throws Exception {
+        AtomicInteger later = new AtomicInteger();
+        assertEquals(DEAD, deliver((entities, session) -> {
+            beforeCompletion(() -> context.getBean(JmsTemplate.class).convertAndSend("missing", "never"));
+            beforeCompletion(later::incrementAndGet);
+        }));
+        assertDeadLetter("MaxAbandoned", "missing");
+        assertEquals(DELIVERIES.get(), later.get());
+    }
+
+    @Test
+    void aTimeoutInBeforeCompletionRollsBackWithoutJpa() throws Exception {
+        HandfastListenerContainerFactory factory = new HandfastListenerContainerFactory(
+            context.getBean(ConnectionFactory.class), "shop", new JdbcTransactionManager(jdbc.getDataSource()),
+            jdbc.getDataSource());
+        List<Integer> ends = new CopyOnWriteArrayList<>();
+        assertEquals(DONE, deliver(factory, (message, session) -> {
+            jdbc.update("insert into booking values ('order')");
+            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
                 @Override
                 public void beforeCompletion() {
-                    ship("before");
+                    if (DELIVERIES.incrementAndGet() == 1) {
+                        throw new TransactionTimedOutException("too late");
+                    }
+                    ship("order");
                 }
 
                 @Override
                 public void afterCompletion(int status) {
-                    ship("after");
+                    ends.add(status);
                 }
-            }));
-        Child.eventually("the callbacks have sent", () -> hf.queue("shipments").messages() == 3);
-        assertEquals(new Stored(ORDER, List.of("order", "before", "after"), NOTHING), storedAfter("careless"));
+            });
+        }));
+        assertEquals(
+            List.of(TransactionSynchronization.STATUS_ROLLED_BACK, TransactionSynchronization.STATUS_COMMITTED), ends);
+    }
+
+    @Test
+    void aSwallowedErrorInBeforeCompletionIsARollbackForLaterCallbacks() throws Exception {
+        deliver((entities, session) -> {
+            beforeCompletion(() -> {
+                if (DELIVERIES.get() == 1) {
+                    assertThrows(RuntimeException.class, () -> jdbc.execute("select 1 / 0"));
+                }
+            });
+            inHibernate(entities, () -> { }, status -> ship(status == Status.STATUS_COMMITTED ? "stored" : "failed"));
+            context.publishEvent(new Booked("order"));
+        });
+        Child.eventually("the last event has sent", () -> hf.queue("shipments").messages() >= 6);
+        assertEquals(List.of("failed", "undone", "order", "before", "stored", "after"), server.texts("shipments"));
+    }
+
+    @Test
+    void aFullQueueInACallbackOfHibernatePausesTheListener() throws Exception {
+        String full = server.queue("old");
+        hf.setQueue(full, Map.of("quota-messages", "1"));
+        JmsTemplate timed = new JmsTemplate(context.getBean(ConnectionFactory.class));
+        timed.setDeliveryDelay(1);
+        long start = System.nanoTime();
+        assertEquals(DONE, deliverWithFirst((entities, session) ->
+            inHibernate(entities, () -> timed.convertAndSend(full, "new"), status -> { })));
+        assertTrue(Duration.ofNanos(System.nanoTime() - start).toSeconds() >= 1);
+    }
+
+    @Test
+    void theWithinOfAClientPrecedesTheSendsOfItsListener() throws Exception {
+        assertEquals(List.of("within", "first", "order"), deliver((entities, session) -> {
+            ship("first");
+            hf.within("shop", jdbc::execute, tx -> tx.send("shipments", Message.text("within")));
+        }).shipments());
     }
 
     @Test
@@ -426,14 +553,12 @@ class ListenerTest {
 
     @Test
     void aSessionThatRollsBackItsSendsRollsBackTheListener() throws Exception {
-        assertEquals(DEAD, deliver((entities, session) -> {
-            ConnectionFactory jms = context.getBean(ConnectionFactory.class);
-            try (JMSContext other = jms.createContext(Session.SESSION_TRANSACTED)) {
-                other.createProducer().send(other.createQueue("shipments"), "never");
-                other.rollback();
-            }
-        }));
+        assertEquals(DEAD, deliver((entities, session) -> shipAndRollBack()));
         assertDeadLetter("MaxAbandoned", "a second HandfastConnectionFactory");
+        empty();
+        assertEquals(DEAD, deliver((entities, session) -> beforeCompletion(ListenerTest::shipAndRollBack)));
+        empty();
+        assertEquals(DEAD, deliver((entities, session) -> afterPrepare(entities, ListenerTest::shipAndRollBack)));
     }
 
     @Test
@@ -457,10 +582,8 @@ class ListenerTest {
 
     @Test
     void aNewTransactionCommitsItsRowsApartAndLeavesItsSendsToTheListener() throws Exception {
-        TransactionTemplate inner = new TransactionTemplate(manager);
-        inner.setPropagationBehavior(Propagation.REQUIRES_NEW.value());
         assertEquals(new Stored(List.of("inner", "order"), ORDER, NOTHING), deliverWithFirst((entities, session) -> {
-            inner.executeWithoutResult(status -> {
+            inService(Propagation.REQUIRES_NEW, () -> {
                 jdbc.update("insert into booking values ('inner')");
                 ship("never");
             });
@@ -533,7 +656,7 @@ class ListenerTest {
         };
         habit = (entities, session) -> {
             if (DELIVERIES.get() == 1 && prepared) {
-                afterPrepare(kill);
+                afterPrepare(entities, kill);
             } else if (DELIVERIES.get() == 1) {
                 kill.run();
             }
@@ -548,7 +671,7 @@ class ListenerTest {
     @Test
     void aConnectionThatIsLostAfterThePrepareReturnsTheMessage() throws Exception {
         assertEquals(DONE, deliverWithFirst((entities, session) ->
-            afterPrepare(() -> jdbc.execute("select pg_terminate_backend(pg_backend_pid())"))));
+            afterPrepare(entities, () -> jdbc.execute("select pg_terminate_backend(pg_backend_pid())"))));
         assertEquals(2, DELIVERIES.get());
     }
 

@@ -1,0 +1,69 @@
+package handfast.spring;
+
+import jakarta.persistence.EntityManager;
+import jakarta.transaction.Status;
+import jakarta.transaction.Synchronization;
+import org.hibernate.HibernateException;
+import org.hibernate.engine.spi.SharedSessionContractImplementor;
+import org.hibernate.resource.transaction.spi.TransactionCoordinator;
+import org.hibernate.resource.transaction.spi.TransactionObserver;
+
+/**
+ * Hibernate flushes and runs its own callbacks inside of the manager's commit. These hooks are between those callbacks
+ * and the end of the database's transaction. Only this class needs Hibernate.
+ */
+final class HibernateHooks {
+    private final TransactionCoordinator coordinator;
+
+    private HibernateHooks(TransactionCoordinator coordinator) {
+        this.coordinator = coordinator;
+    }
+
+    /** Returns null for the entity manager of another provider. */
+    static HibernateHooks of(Object entityManager) {
+        return ((EntityManager) entityManager).getDelegate() instanceof SharedSessionContractImplementor session
+            ? new HibernateHooks(session.getTransactionCoordinator()) : null;
+    }
+
+    /** The action follows every flush, interceptor and synchronization. Its exception rolls back. */
+    void beforeCommit(Runnable action) {
+        coordinator.addObserver(new TransactionObserver() {
+            @Override
+            public void afterBegin() {
+                // The transaction has begun already.
+            }
+
+            @Override
+            public void beforeCompletion() {
+                try {
+                    action.run();
+                } catch (RuntimeException error) {
+                    // After an exception that it cannot translate, Spring would publish no AFTER_ROLLBACK event.
+                    throw new HibernateException(error);
+                }
+            }
+
+            @Override
+            public void afterCompletion(boolean successful, boolean delayed) {
+                coordinator.removeObserver(this);
+            }
+        });
+    }
+
+    /** The action follows a rollback or a failed commit, and precedes the callbacks that are registered later. */
+    void afterFailure(Runnable action) {
+        coordinator.getLocalSynchronizations().registerSynchronization(new Synchronization() {
+            @Override
+            public void beforeCompletion() {
+                // Other synchronizations follow, so this is too early for the prepare.
+            }
+
+            @Override
+            public void afterCompletion(int status) {
+                if (status != Status.STATUS_COMMITTED) {
+                    action.run();
+                }
+            }
+        });
+    }
+}
