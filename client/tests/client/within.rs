@@ -3,11 +3,11 @@
 use std::io;
 
 use futures_util::future::BoxFuture;
-use handfast_client::Blame;
+use handfast_client::{Blame, Handfast};
 use handfast_wire::v1;
 use handfast_wire::v1::blame::Kind;
 
-use crate::scripted::{Answer, connected, gtrid};
+use crate::scripted::{Answer, ScriptedServer, gtrid};
 
 /// Runs any statement but the closing one, which times out.
 fn execute<'a>((): &'a mut (), sql: &'a str) -> BoxFuture<'a, io::Result<()>> {
@@ -16,7 +16,9 @@ fn execute<'a>((): &'a mut (), sql: &'a str) -> BoxFuture<'a, io::Result<()>> {
 
 #[tokio::test]
 async fn a_prepare_that_is_dropped_or_times_out_rejects_nothing() {
-    let (_server, handfast, mut peer) = connected().await;
+    let mut server = ScriptedServer::of_version("127.0.0.1:0".parse().unwrap(), handfast_wire::VERSION).await;
+    let handfast = Handfast::connect(&server.url()).await.unwrap();
+    let mut peer = server.accept().await;
     for (id, is_answered, kind) in [(gtrid(1), false, Kind::Outage), (gtrid(2), true, Kind::Unknown)] {
         let enlist = async {
             peer.expect_begin(id).await;

@@ -46,6 +46,7 @@ pub struct Peer {
 
 struct Service {
     sessions: mpsc::Sender<Peer>,
+    version: u32,
 }
 
 impl ScriptedServer {
@@ -54,10 +55,14 @@ impl ScriptedServer {
     }
 
     pub async fn start_at(address: SocketAddr) -> ScriptedServer {
+        ScriptedServer::of_version(address, 1).await
+    }
+
+    pub async fn of_version(address: SocketAddr, version: u32) -> ScriptedServer {
         let listener = TcpListener::bind(address).await.unwrap();
         let address = listener.local_addr().unwrap();
         let (accepted, sessions) = mpsc::channel(16);
-        let service = HandfastServer::new(Service { sessions: accepted });
+        let service = HandfastServer::new(Service { sessions: accepted, version });
         let server = tonic::transport::Server::builder().add_service(service);
         let task =
             tokio::spawn(async move { server.serve_with_incoming(TcpListenerStream::new(listener)).await.unwrap() });
@@ -100,8 +105,12 @@ impl Handfast for Service {
         let hello = inbound.message().await?.unwrap();
         assert!(matches!(&ask_of(&hello.frames[0]), Ask::Hello(v1::Hello { version: handfast_wire::VERSION, .. })));
         let (answers, outbound) = mpsc::channel(16);
-        let welcome =
-            v1::Welcome { version: 1, staging_window: WINDOW, keep_alive_ms: KEEP_ALIVE_MS, ..Default::default() };
+        let welcome = v1::Welcome {
+            version: self.version,
+            staging_window: WINDOW,
+            keep_alive_ms: KEEP_ALIVE_MS,
+            ..Default::default()
+        };
         answers.send(Ok(frames(vec![(hello.frames[0].id, Answer::Welcome(welcome))]))).await.unwrap();
         let (forward, messages) = mpsc::channel(16);
         self.sessions

@@ -1,7 +1,9 @@
 package handfast;
 
+import java.sql.SQLTimeoutException;
 import java.util.Collection;
 import java.util.List;
+import java.util.concurrent.TimeoutException;
 import java.util.function.Supplier;
 
 /**
@@ -131,7 +133,10 @@ final class Ending {
                     executor.execute(sql);
                 }
             } catch (Exception error) {
-                throw markerIsGone(executor, probe, error);
+                // A timeout says nothing about the marker row, which the server has just found open.
+                boolean isLate = Verdict.causes(error).stream().anyMatch(cause -> cause instanceof SQLTimeoutException
+                    || cause instanceof TimeoutException || cause instanceof InterruptedException);
+                throw isLate ? databaseFailed(error) : markerIsGone(executor, probe, error);
             }
             prepared = true;
         } finally {
@@ -165,15 +170,18 @@ final class Ending {
         try {
             executor.execute(probe);
         } catch (Exception probeError) {
-            Exception error = closingError == null ? probeError : closingError;
-            Verdict verdict = Verdict.of(error, true, databases, 0, hidesErrors);
-            // The server would dead-letter the messages of a rollback without any blame.
-            tell(verdict.equals(Verdict.NONE) ? Verdict.outage(Verdict.text(error, hidesErrors)) : verdict);
-            return new RolledBackException("rolled back: the database's transaction has failed in the body of within: "
-                + error.getMessage(), id, verdict.blame() == Blame.NONE, error);
+            return databaseFailed(closingError == null ? probeError : closingError);
         }
         return reject("the database's transaction has ended in the body of within, or never ran Handfast's statements. "
             + "Later rows may have committed, " + DEAD_LETTERED + "; let errors of the database leave the body");
+    }
+
+    private RolledBackException databaseFailed(Exception error) {
+        Verdict verdict = Verdict.of(error, true, databases, 0, hidesErrors);
+        // The server would dead-letter the messages of a rollback without any blame.
+        tell(verdict.equals(Verdict.NONE) ? Verdict.outage(Verdict.text(error, hidesErrors)) : verdict);
+        return new RolledBackException("rolled back: the database's transaction has failed in the body of within: "
+            + error.getMessage(), id, verdict.blame() == Blame.NONE, error);
     }
 
     /** Ends a client's {@code within} by a rollback, or for null without any request. */

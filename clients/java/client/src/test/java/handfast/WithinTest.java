@@ -8,9 +8,11 @@ import java.nio.file.Path;
 import java.sql.Connection;
 import java.sql.ResultSet;
 import java.sql.SQLException;
+import java.sql.SQLTimeoutException;
 import java.sql.Statement;
 import java.time.Duration;
 import java.util.List;
+import java.util.concurrent.atomic.AtomicBoolean;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
@@ -67,6 +69,27 @@ class WithinTest {
             tx.commit();
         }
         assertShipped();
+    }
+
+    @Test
+    void aTimeoutOfTheClosingSqlReturnsTheMessage() throws Exception {
+        AtomicBoolean isClosing = new AtomicBoolean();
+        try (Transaction tx = hf.begin()) {
+            tx.receive("orders", Duration.ofMinutes(1));
+            try (Connection db = dataSource.getConnection(); Statement sql = db.createStatement()) {
+                db.setAutoCommit(false);
+                tx.enlistWithin("shop", text -> {
+                    if (isClosing.getAndSet(false)) {
+                        throw new SQLTimeoutException("too late");
+                    }
+                    sql.execute(text);
+                });
+                isClosing.set(true);
+                assertThrows(RolledBackException.class, tx::prepareWithin);
+                db.rollback();
+            }
+        }
+        messagesFollowTheCommitOfTheConnection();
     }
 
     @Test

@@ -12,6 +12,7 @@ import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.Statement;
 import java.time.Duration;
+import java.util.List;
 import java.util.Objects;
 import java.util.concurrent.locks.LockSupport;
 import java.util.stream.Stream;
@@ -107,13 +108,17 @@ final class WithinContainer extends DefaultMessageListenerContainer {
         }
     }
 
-    /** Returns the entity manager of the current transaction, or null. */
-    private Object findEntityManager() {
-        Object holder = manager instanceof ResourceTransactionManager own
-            ? TransactionSynchronizationManager.getResource(own.getResourceFactory()) : null;
-        // JPA is an optional dependency.
-        Method getter = holder == null ? null : ReflectionUtils.findMethod(holder.getClass(), "getEntityManager");
-        return getter == null ? null : ReflectionUtils.invokeMethod(getter, holder);
+    /** Returns the entity manager of the current transaction, or null. A wrapper of the manager hides its resource. */
+    static Object findEntityManager(PlatformTransactionManager manager) {
+        Stream<Object> holders = manager instanceof ResourceTransactionManager own
+            ? Stream.ofNullable(TransactionSynchronizationManager.getResource(own.getResourceFactory()))
+            : TransactionSynchronizationManager.getResourceMap().values().stream();
+        List<Object> found = holders.flatMap(holder -> {
+            // JPA is an optional dependency.
+            Method getter = ReflectionUtils.findMethod(holder.getClass(), "getEntityManager");
+            return Stream.ofNullable(getter == null ? null : ReflectionUtils.invokeMethod(getter, holder));
+        }).toList();
+        return found.size() == 1 ? found.get(0) : null;
     }
 
     /** The transactions of one message. */
@@ -168,7 +173,7 @@ final class WithinContainer extends DefaultMessageListenerContainer {
         private void enlist() {
             transaction.enlistWithin(resource, this::execute);
             TransactionSynchronizationManager.registerSynchronization(new CommitSession());
-            entityManager = findEntityManager();
+            entityManager = findEntityManager(manager);
             hibernate = entityManager != null && HAS_HIBERNATE ? HibernateHooks.of(entityManager) : null;
             if (hibernate != null) {
                 hibernate.afterFailure(() -> {

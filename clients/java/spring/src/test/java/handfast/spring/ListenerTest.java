@@ -22,6 +22,7 @@ import jakarta.persistence.PersistenceContext;
 import jakarta.transaction.Status;
 import jakarta.transaction.Synchronization;
 import java.io.IOException;
+import java.lang.reflect.Proxy;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
@@ -270,6 +271,15 @@ class ListenerTest {
             other.createProducer().send(other.createQueue("shipments"), "never");
             other.rollback();
         }
+    }
+
+    @Test
+    void theEntityManagerIsFoundBehindAWrapperOfTheManager() {
+        PlatformTransactionManager wrapper = (PlatformTransactionManager) Proxy.newProxyInstance(
+            getClass().getClassLoader(), new Class<?>[] {PlatformTransactionManager.class},
+            (proxy, method, arguments) -> method.invoke(manager, arguments));
+        new TransactionTemplate(wrapper).executeWithoutResult(
+            status -> assertTrue(WithinContainer.findEntityManager(wrapper) instanceof EntityManager));
     }
 
     @Test
