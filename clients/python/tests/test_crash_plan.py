@@ -39,10 +39,11 @@ def crash_test(directory: Path, plan: str, *options: str) -> Any:
 
 
 def plan_of_worker(directory: Path, way: str, mistake: str) -> str:
+    """`timeout` moves the worker into a process group of its own."""
     (directory / "schema.sql").write_text("create table booking (id serial, body text)")
     (directory / "orders.txt").write_text("".join(f"order {number}\n" for number in range(30)))
     return f"""
-        programs.worker.command = "python '{TESTS}/plan_worker.py' {way} {mistake}"
+        programs.worker.command = "timeout 1h python '{TESTS}/plan_worker.py' {way} {mistake}"
         databases.shop = {{ engine = "postgres", schema = "schema.sql" }}
         inputs = [{{ queue = "orders", file = "orders.txt" }}]
         results = [{{ query = "select body from booking" }}, {{ queue = "shipments" }}]

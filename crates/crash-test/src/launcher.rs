@@ -48,6 +48,17 @@ fn is_for_other_servers(name: &OsStr) -> bool {
     name == "RUST_LOG" || name.starts_with("HANDFAST_") && !name.starts_with("HANDFAST_PASSWORD_")
 }
 
+/// Removes the user's variables that could lead a process to a server or a database that is not the test's.
+pub(crate) fn isolate(command: &mut std::process::Command) {
+    const PREFIXES: [&str; 5] = ["HANDFAST_", "MYSQL_", "MARIADB_", "SPRING_DATASOURCE_", "DATABASE_URL"];
+    for (name, _) in std::env::vars_os() {
+        let text = name.to_string_lossy();
+        if PREFIXES.iter().any(|prefix| text.starts_with(prefix)) || text.starts_with("PG") && !text.contains('_') {
+            command.env_remove(&name);
+        }
+    }
+}
+
 /// Sends a signal to a process, unless it has ended.
 pub(crate) fn signal(process: &Child, signal: Signal) -> Result<(), CrashTestError> {
     let Some(pid) = process.id().and_then(|id| Pid::from_raw(id.cast_signed())) else { return Ok(()) };
@@ -78,7 +89,8 @@ impl Launcher {
         Launcher { listen: listen.to_string(), serve_args, url: format!("http://{listen}"), ..self }
     }
 
-    pub(crate) fn with_crash_points(self, control: &Control) -> Launcher {
+    /// The server of a plan has crash points, and none of the user's settings for databases.
+    pub(crate) fn of_plan(self, control: &Control) -> Launcher {
         Launcher { crash_points: Some(control.clone()), ..self }
     }
 
@@ -93,7 +105,10 @@ impl Launcher {
     /// Starts the server. It keeps its port over restarts. [`Launcher::ready`] waits until it serves.
     pub fn serve(&self) -> Result<Child, CrashTestError> {
         let mut command = self.command("serve", &["serve", "--data", "data", "--listen", &self.listen])?;
-        command.envs(self.crash_points.iter().map(|control| (handfast_crash_points::VARIABLE, control.value())));
+        if let Some(control) = &self.crash_points {
+            isolate(command.as_std_mut());
+            command.env(handfast_crash_points::VARIABLE, control.value());
+        }
         self.spawn(command.args(&self.serve_args).stdout(Stdio::piped()))
     }
 

@@ -56,6 +56,37 @@ pub struct ProcessTree {
     first: Child,
     /// The guard keeps the id of the process group in use, so that no signal reaches another one.
     guard: Guard,
+    is_killed: bool,
+}
+
+/// Suspends and resumes the processes of a tree, quickly enough to let them run in steps.
+#[derive(Debug)]
+pub struct Switch {
+    guard: Pid,
+    /// The groups that the processes have made, and the processes in none of these.
+    groups: Vec<Pid>,
+    others: Vec<Pid>,
+}
+
+impl Switch {
+    /// A signal fails only if its receivers have ended.
+    fn signal(&self, signal: Signal) {
+        self.groups.iter().for_each(|group| _ = kill_process_group(*group, signal));
+        self.others.iter().for_each(|process| _ = kill_process(*process, signal));
+    }
+
+    pub fn suspend(&self) {
+        self.signal(Signal::STOP);
+        kill_process(self.guard, Signal::CONT).ok();
+    }
+
+    pub fn resume(&self) {
+        self.signal(Signal::CONT);
+    }
+}
+
+fn pid(id: u32) -> Option<Pid> {
+    Pid::from_raw(id.cast_signed())
 }
 
 impl ProcessTree {
@@ -63,7 +94,7 @@ impl ProcessTree {
         let guard = Guard::start()?;
         guard.protect(command);
         let first = command.process_group(guard.shell.id().cast_signed()).spawn()?;
-        Ok(ProcessTree { first, guard })
+        Ok(ProcessTree { first, guard, is_killed: false })
     }
 
     /// The ids of the processes that have not ended.
@@ -93,26 +124,40 @@ impl ProcessTree {
         Ok(self.first_status()?.filter(|status| !status.success() || self.members().is_empty()))
     }
 
-    /// Signals only the process group, which takes no time.
-    pub fn signal_group(&self, signal: Signal) {
-        // This fails only if all of the group have ended.
-        kill_process_group(Pid::from_child(&self.guard.shell), signal).ok();
+    pub fn switch(&mut self) -> Switch {
+        let (members, own) = (self.members(), self.guard.shell.id());
+        let (mut groups, mut others) = (BTreeSet::from([own]), Vec::new());
+        for process in table::processes().iter().filter(|process| members.contains(&process.id)) {
+            if process.group == own || members.contains(&process.group) {
+                groups.insert(process.group);
+            } else {
+                others.extend(pid(process.id));
+            }
+        }
+        Switch {
+            guard: Pid::from_child(&self.guard.shell),
+            groups: groups.into_iter().filter_map(pid).collect(),
+            others,
+        }
     }
 
     /// Signals every process, and returns whether there is one.
     pub fn signal(&mut self, signal: Signal) -> bool {
         let members = self.members();
-        for pid in members.iter().filter_map(|id| Pid::from_raw(id.cast_signed())) {
+        for process in members.iter().copied().filter_map(pid) {
             // A process that refuses the signal is still a member afterwards.
-            kill_process(pid, signal).ok();
+            kill_process(process, signal).ok();
         }
         !members.is_empty()
     }
 
     /// Kills every process with SIGKILL, and waits until they are gone.
     pub fn kill(&mut self) -> io::Result<()> {
+        if std::mem::replace(&mut self.is_killed, true) {
+            return Ok(());
+        }
         // No process gets to react to the end of another.
-        self.signal_group(Signal::STOP);
+        self.switch().suspend();
         let began = Instant::now();
         while self.signal(Signal::KILL) {
             if began.elapsed() > KILLED_WITHIN {
@@ -120,8 +165,9 @@ impl ProcessTree {
             }
             std::thread::sleep(Duration::from_millis(1));
         }
-        // The guard has stopped with its group.
-        self.signal_group(Signal::CONT);
+        // A mount option can hide processes in /proc.
+        kill_process_group(Pid::from_child(&self.guard.shell), Signal::KILL).ok();
+        self.first.kill()?;
         self.first.wait().map(drop)
     }
 }
@@ -156,6 +202,11 @@ mod tests {
     #[test]
     fn a_kill_reaches_processes_that_have_left_the_group_or_the_environment() {
         let (mut tree, members) = spawn_three("(setsid sleep 60 &); env -i setsid sleep 60 & exec sleep 60");
+        tree.switch().suspend();
+        let began = Instant::now();
+        while !members.iter().all(|id| table::is_stopped(*id)) || table::is_stopped(tree.guard.shell.id()) {
+            assert!(began.elapsed() < KILLED_WITHIN);
+        }
         tree.kill().unwrap();
         assert!(has_ended(&members));
     }

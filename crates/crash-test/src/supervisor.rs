@@ -327,9 +327,10 @@ impl Supervisor {
         self.restart_trigger(true)
     }
 
-    /// Whether the trigger has drained its queue and exited.
-    pub fn is_finished(&mut self) -> Result<bool, CrashTestError> {
-        match self.trigger.exit_status().map_err(CrashTestError::Process)? {
+    /// Whether the trigger has drained its queue and exited. Once that `is_empty`, processes that it leaves do not count.
+    pub fn is_finished(&mut self, is_empty: bool) -> Result<bool, CrashTestError> {
+        let status = if is_empty { self.trigger.first_status() } else { self.trigger.exit_status() };
+        match status.map_err(CrashTestError::Process)? {
             Some(status) => self.program.expect("trigger", status).map(|()| true),
             None => Ok(false),
         }

@@ -128,6 +128,17 @@ fn a_result_that_is_empty_or_varies_is_inconclusive() {
 }
 
 #[test]
+fn a_heartbeat_does_not_hide_a_stall() {
+    let dir = project(
+        "stall-timeout = '1s'
+         programs.worker.command = 'while handfast send beats beat; do handfast receive shipments --wait 300ms; done'
+         results = [{ queue = 'beats' }, { queue = 'shipments' }]",
+    );
+    let (code, report) = run(&dir, "1");
+    assert!(code == Some(4) && report["problem"].as_str().unwrap().contains("queue orders still has 6"), "{report:#}");
+}
+
+#[test]
 fn a_mistake_in_a_named_file_or_in_the_setup_is_refused_with_its_line() {
     let table = [
         ("definitions = 'none.toml'", "plan.toml, line 5: none.toml: No such file"),

@@ -31,7 +31,9 @@ fn failed(error: AdminError) -> anyhow::Error {
     anyhow!(error.0)
 }
 
+/// The user's `PGSSLMODE` is not meant for a temporary server.
 fn location_of(url: &str) -> DatabaseLocation {
+    let url = if url.starts_with("postgres") { &format!("{url}?sslmode=disable") } else { url };
     DatabaseLocation::by_url(url).expect("a temporary server has a known URL")
 }
 
@@ -81,7 +83,9 @@ impl Database {
     /// run without this call. SQLite gives the values of a rollback out again.
     pub async fn skip_sequence_values(&self) -> anyhow::Result<()> {
         match self.server {
-            Server::Postgres(_) => self.run("SELECT nextval(oid) FROM pg_class WHERE relkind = 'S'").await,
+            Server::Postgres(_) => {
+                self.run("SELECT nextval(oid) FROM pg_class WHERE relkind = 'S' AND relpersistence <> 't'").await
+            }
             Server::Mariadb(_) => {
                 let statements = "SELECT IF(table_type = 'SEQUENCE', CONCAT('DO NEXTVAL(', name, ')'), \
                         CONCAT('ALTER TABLE ', name, ' AUTO_INCREMENT = ', auto_increment + 1)) \
@@ -89,7 +93,8 @@ impl Database {
                         FROM information_schema.tables WHERE table_schema = DATABASE()) AS own \
                     WHERE auto_increment IS NOT NULL OR table_type = 'SEQUENCE'";
                 for statement in self.query(statements).await?.rows.iter().flatten().flatten() {
-                    self.run(statement).await?;
+                    // A program may hold a lock of the table for as long as it runs.
+                    self.run(&format!("SET lock_wait_timeout = 1; {statement}")).await.ok();
                 }
                 Ok(())
             }
@@ -117,19 +122,23 @@ impl Database {
         }
     }
 
-    /// The database's own variables and, with `is_first`, those that drivers and frameworks read by default.
-    pub fn variables(&self, is_first: bool) -> Vec<(String, String)> {
+    /// The database's own variables, and those that drivers and frameworks read by default.
+    pub fn variables(&self) -> Vec<(String, String)> {
         let (name, url) = (self.name.as_str(), self.location.url());
         // The URL of a temporary server is SCHEME://USER@HOST:PORT/NAME.
-        let parts: Vec<&str> = url.split(['/', '@', ':']).collect();
-        let (user, port) = match parts[..] {
+        let (user, port) = match url.split(['/', '@', ':']).collect::<Vec<_>>()[..] {
             [_, _, _, user, _, port, _] => (user, port),
             _ => ("", ""),
         };
-        let jdbc = |driver| format!("jdbc:{driver}://{HOST}:{port}/{name}?user={user}");
-        let (jdbc, own, usual) = match self.server {
+        let urls = |scheme, driver| {
+            (
+                format!("{scheme}://{user}@{HOST}:{port}/{name}"),
+                format!("jdbc:{driver}://{HOST}:{port}/{name}?user={user}"),
+            )
+        };
+        let ((url, jdbc), own, usual) = match self.server {
             Server::Postgres(_) => (
-                jdbc("postgresql"),
+                urls("postgresql", "postgresql"),
                 vec![("PORT", port), ("USER", user)],
                 vec![
                     ("PGHOST", HOST),
@@ -140,15 +149,17 @@ impl Database {
                 ],
             ),
             Server::Mariadb(_) => (
-                jdbc("mariadb"),
+                urls("mysql", if std::env::var_os("HANDFAST_MYSQL").is_some() { "mysql" } else { "mariadb" }),
                 vec![("PORT", port), ("USER", user)],
                 vec![("MYSQL_HOST", HOST), ("MYSQL_TCP_PORT", port)],
             ),
-            Server::None => (format!("jdbc:{url}"), vec![("PATH", self.location.address.as_str())], Vec::new()),
+            Server::None => {
+                ((url.clone(), format!("jdbc:{url}")), vec![("PATH", self.location.address.as_str())], Vec::new())
+            }
         };
         let own = own.into_iter().chain([("URL", url.as_str()), ("JDBC_URL", &jdbc)]);
         let own = own.map(|(part, value)| (format!("TEST_{}_{part}", variable_part(name)), value.to_owned()));
         let usual = usual.into_iter().chain([("DATABASE_URL", url.as_str()), ("SPRING_DATASOURCE_URL", &jdbc)]);
-        own.chain(usual.filter(|_| is_first).map(|(name, value)| (name.to_owned(), value.to_owned()))).collect()
+        own.chain(usual.map(|(name, value)| (name.to_owned(), value.to_owned()))).collect()
     }
 }

@@ -20,6 +20,10 @@ use super::limits::{
 const SERVER: &str = "server";
 const COORDINATOR: &str = "coordinator";
 
+/// A new database server has these already.
+const SYSTEM_DATABASES: [&str; 6] =
+    ["information_schema", "mysql", "performance_schema", "sys", "template0", "template1"];
+
 #[derive(Debug)]
 pub struct PlanFile {
     /// The programs connect to the first, and it coordinates.
@@ -296,7 +300,8 @@ impl Parser<'_> {
         let mut seen = BTreeSet::from([variable_part(own)]);
         for name in raw.servers.keys().chain(raw.databases.keys()).chain(raw.programs.keys()) {
             ResourceName::new(name.get_ref()).map_err(|error| self.invalid(name, error))?;
-            if !seen.insert(variable_part(name.get_ref())) {
+            let is_reserved = raw.databases.contains_key(name) && SYSTEM_DATABASES.contains(&name.get_ref().as_str());
+            if is_reserved || !seen.insert(variable_part(name.get_ref())) {
                 return Err(self.invalid(name, format_args!("the name {name} is taken; choose another one")));
             }
             if seen.len() > PROCESSES_MAX {
@@ -428,6 +433,9 @@ impl Parser<'_> {
             (None, Some(at), None) if raw.server.is_none() => {
                 let known: Vec<_> = plan.databases.iter().map(|database| database.name.as_str()).enumerate().collect();
                 let (database, sql) = (self.choose(("database", raw.database.as_ref()), at, &known)?, self.text(at)?);
+                if sql.trim_end_matches(';').split('\'').step_by(2).any(|unquoted| unquoted.contains(';')) {
+                    return Err(self.invalid(at, "a query is one statement; give each its own result"));
+                }
                 (at, format!("{}: {}", known[database].1, on_one_line(&sql)), Source::Query { database, sql })
             }
             (None, None, Some(at)) if raw.server.is_none() && raw.database.is_none() => {
@@ -489,6 +497,8 @@ query = 'select 1'
             ("[[inputs]]", "[inputs]", 5, "tables in [[ ]]"),
             ("'orders'", "'dead-letter'", 6, "this queue is a result"),
             ("'orders'", "'orders'\nserver = 'north'", 7, "no server \"north\"; it has: server"),
+            ("'select 1'", "'select 1; select 2'", 9, "one statement"),
+            ("databases.shop", "databases.mysql", 3, "the name mysql is taken"),
             ("'select 1'", "'select 1'\nqueue = 'a'", 8, "a result has one of"),
             ("'select 1'", "'select 1'\n[databases.b]\nengine = 'sqlite'", 9, "key database, with one of: shop, b"),
             ("[programs", "settle-time = '2h'\n[programs", 1, "a time is from"),

@@ -5,15 +5,14 @@ use std::ops::Range;
 use std::time::{Duration, Instant, SystemTime};
 
 use handfast_db::AdminConnection;
-use handfast_protocol::Timestamp;
-use rustix::process::Signal;
 use tokio::time::sleep;
 
 use super::Problem;
 use super::faults::{Fault, Moment, Victim};
-use super::limits::{DATABASE_DOWN_FOR, QUEUES_INTERVAL, STEP, STEP_PAUSE, STEPPED_FOR};
+use super::limits::{DATABASE_DOWN_FOR, STEP, STEP_PAUSE, STEPPED_FOR};
 use super::servers::Server;
 use super::system::System;
+use crate::process::Switch;
 use crate::process::table::is_stopped;
 
 #[derive(Debug)]
@@ -66,26 +65,24 @@ impl System<'_> {
             result = async { self.send(round).await?; self.drain().await } => result?,
         }
         crash_points.arm("")?;
-        // The server may have reached the point just now.
-        sleep(QUEUES_INTERVAL).await;
-        Ok(is_stopped(id))
+        Ok(false)
     }
 
     /// Lets the programs run in short steps until a database has one more marker row, and leaves them suspended. The
     /// program that has committed has then had no time for its next statement.
     async fn step_to_commit(&mut self) -> anyhow::Result<bool> {
-        let signal = |signal| self.programs.iter().for_each(|program| program.processes.signal_group(signal));
+        let switches: Vec<Switch> = self.programs.iter_mut().map(|program| program.processes.switch()).collect();
         let mut connections = Vec::new();
         for (database, _) in self.databases.iter().zip(&self.plan.file.databases).filter(|(_, plan)| !plan.two_phase) {
             connections.push(database.connect().await?);
         }
-        signal(Signal::STOP);
+        switches.iter().for_each(Switch::suspend);
         let (before, began) = (marker_rows(&mut connections).await, Instant::now());
         self.servers[0].resume()?;
         while began.elapsed() < STEPPED_FOR {
-            signal(Signal::CONT);
+            switches.iter().for_each(Switch::resume);
             std::thread::sleep(STEP);
-            signal(Signal::STOP);
+            switches.iter().for_each(Switch::suspend);
             sleep(STEP_PAUSE).await;
             if !marker_rows(&mut connections).await.is_subset(&before) {
                 return Ok(true);
@@ -104,9 +101,9 @@ impl System<'_> {
         let mut killed = Killed { processes: Vec::new(), working: Vec::new(), moment };
 
         // A suspended program is as good as dead, and a server can still tell whether it is connected.
-        programs.iter().for_each(|at| self.programs[*at].processes.signal_group(Signal::STOP));
-        programs.iter().for_each(|at| _ = self.programs[*at].processes.signal(Signal::STOP));
+        programs.iter().for_each(|at| self.programs[*at].processes.switch().suspend());
         self.has_faults = true;
+        self.programs.iter_mut().for_each(|program| program.exits = 0);
         for &at in &servers {
             self.servers[at].kill().await?;
             killed.processes.push(self.servers[at].name.clone());
@@ -123,8 +120,9 @@ impl System<'_> {
             killed.processes.push(program.name.clone());
             killed.working.extend(program.seen.is_up().then(|| program.name.clone()));
         }
-        // Programs that survive may exit because of the outage.
-        self.orphaned_at = Some(Timestamp(u64::try_from(SystemTime::UNIX_EPOCH.elapsed()?.as_millis())?));
+        if !programs.is_empty() {
+            self.orphaned_at = Some(SystemTime::now());
+        }
 
         for &at in &databases {
             sleep(DATABASE_DOWN_FOR).await;
@@ -133,7 +131,7 @@ impl System<'_> {
         for &at in &servers {
             self.servers[at].restart().await?;
         }
-        programs.iter().try_for_each(|at| self.programs[*at].restart(false))?;
+        programs.iter().try_for_each(|at| self.programs[*at].restart())?;
         Ok(killed)
     }
 }

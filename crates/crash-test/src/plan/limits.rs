@@ -32,6 +32,9 @@ pub const SETTLE_TIME: Duration = Duration::from_secs(2);
 /// The same after a round without faults. Such a result only locates a difference, and decides no verdict.
 pub const ROUND_SETTLE_TIME: Duration = Duration::from_millis(60);
 
+/// A program that creates its tables has usually done so this long after it has connected.
+pub const TABLES_CREATED_WITHIN: Duration = Duration::from_millis(300);
+
 /// The longest time of one setup command.
 pub const SETUP_TIMEOUT: Duration = Duration::from_secs(600);
 
@@ -52,6 +55,9 @@ pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The pause before a program that has exited is started again.
 pub const RESTART_PAUSE: Duration = Duration::from_millis(200);
+
+/// After more exits since a kill, the time that a program takes to start counts towards a stall.
+pub const EXITS_WHILE_STARTING: u32 = 2;
 
 /// A killed database stays down for this long, so that the others notice.
 pub const DATABASE_DOWN_FOR: Duration = Duration::from_millis(100);

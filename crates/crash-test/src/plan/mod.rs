@@ -17,6 +17,7 @@ mod file;
 mod files;
 mod kill;
 mod limits;
+mod movement;
 mod programs;
 mod report;
 mod results;

@@ -1,7 +1,6 @@
 //! Runs the commands of a plan, and watches its programs from outside: whether they compute, listen or have connected.
 
-use std::collections::BTreeSet;
-use std::ffi::OsStr;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
@@ -11,37 +10,32 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail};
 
 use super::limits::{OUTPUT_BYTES_SHOWN, OUTPUT_LINES_SHOWN, PROCESSES_INTERVAL, QUEUES_INTERVAL, START_MAX};
+use crate::launcher::isolate;
 use crate::process::{ProcessTree, table};
 
 /// The directory and the environment of all commands of a run.
 #[derive(Debug, Clone)]
 pub struct Shell {
     pub directory: PathBuf,
-    pub variables: Vec<(String, String)>,
+    pub variables: BTreeMap<String, String>,
     /// The directory for the output of the commands.
     pub logs: PathBuf,
 }
 
-/// Whether a variable of the user's could lead a program to a server or a database that is not the test's.
-fn leads_elsewhere(name: &OsStr) -> bool {
-    let name = name.to_string_lossy();
-    ["HANDFAST_", "MYSQL_", "MARIADB_", "SPRING_DATASOURCE_", "DATABASE_URL"]
-        .iter()
-        .any(|start| name.starts_with(start))
-        || name.starts_with("PG") && !name.contains('_')
-}
-
 impl Shell {
+    /// Sets those of the variables that have no value yet.
+    pub fn offer(&mut self, variables: impl IntoIterator<Item = (impl Into<String>, String)>) {
+        variables.into_iter().for_each(|(name, value)| _ = self.variables.entry(name.into()).or_insert(value));
+    }
+
     /// Appends the output to the file `log`. An unset variable is an error, because a program might take its default.
     fn command(&self, line: &str, log: &Path) -> io::Result<Command> {
         let log = File::options().create(true).append(true).open(log)?;
         let mut command = Command::new("sh");
         command.args(["-u", "-c", line]).current_dir(&self.directory);
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
-        for (name, _) in std::env::vars_os().filter(|(name, _)| leads_elsewhere(name)) {
-            command.env_remove(name);
-        }
-        command.envs(self.variables.iter().cloned());
+        isolate(&mut command);
+        command.envs(&self.variables);
         Ok(command)
     }
 
@@ -85,8 +79,8 @@ pub struct Program {
     pub name: String,
     pub processes: ProcessTree,
     pub seen: Seen,
-    /// Whether it has ended by itself since its last kill.
-    pub has_exited: bool,
+    /// How often it has ended by itself since the last kill.
+    pub exits: u32,
     command: Command,
 }
 
@@ -125,12 +119,11 @@ impl Program {
         let mut command = shell.command(line, &shell.logs.join(format!("{name}.log")))?;
         let processes = ProcessTree::spawn(command.env("PORT", port.to_string()));
         let processes = processes.with_context(|| format!("cannot start {name}"))?;
-        Ok(Program { name: name.to_owned(), processes, seen: Seen::new(), has_exited: false, command })
+        Ok(Program { name: name.to_owned(), processes, seen: Seen::new(), exits: 0, command })
     }
 
     /// Kills what is left of the program, and starts it again.
-    pub fn restart(&mut self, has_exited: bool) -> io::Result<()> {
-        self.has_exited = has_exited;
+    pub fn restart(&mut self) -> io::Result<()> {
         self.processes.kill()?;
         (self.processes, self.seen) = (ProcessTree::spawn(&mut self.command)?, Seen::new());
         Ok(())
@@ -138,12 +131,9 @@ impl Program {
 
     /// `local_clients` are the processes that are connected to a local socket of a server.
     pub fn observe(&mut self, server_ports: &BTreeSet<u16>, local_clients: &BTreeSet<u32>) {
-        if self.seen.has_connected {
-            return;
-        }
         let members = self.processes.members();
         let (ports, seen) = (table::ports_of(&members), &mut self.seen);
-        seen.has_connected = !ports.connected_to.is_disjoint(server_ports) || !members.is_disjoint(local_clients);
+        seen.has_connected |= !ports.connected_to.is_disjoint(server_ports) || !members.is_disjoint(local_clients);
         seen.listening = ports.listening;
         if !members.iter().any(|id| table::is_busy(*id)) {
             seen.idle += seen.observed_at.elapsed().min(2 * PROCESSES_INTERVAL);

@@ -136,7 +136,10 @@ impl fmt::Display for Difference {
             }
         }
         if !self.columns.is_empty() {
-            indented(f, &format!("The values differ in: {}", self.columns.join(", ")))?;
+            indented(
+                f,
+                &format!("The values differ in: {}. Ignore them if they are generated.", self.columns.join(", ")),
+            )?;
         }
         if let Some(OutOfOrder { position, expected, found }) = &self.out_of_order {
             writeln!(f, "  out of order at position {position}\n  expected    {expected}\n  found       {found}")?;

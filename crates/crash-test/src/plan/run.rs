@@ -6,12 +6,13 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::anyhow;
+use tokio::time::sleep;
 
 use super::Problem;
 use super::compare::{Table, differences, digests, unstable};
 use super::faults::{Fault, Targets, rounds};
 use super::files::{BadPlan, Plan};
-use super::limits::ROUND_SETTLE_TIME;
+use super::limits::{ROUND_SETTLE_TIME, TABLES_CREATED_WITHIN};
 use super::programs::output_of;
 use super::report::{Kill, Output, Report, ResultSize, Verdict};
 use super::results::Results;
@@ -70,14 +71,23 @@ pub async fn run(plan: &Plan, options: &Options, progress: &dyn Fn(Progress<'_>)
     let result = test.all_runs().await;
     let (logs, mut report) = (test.directory().join("programs"), test.report);
     let is_after_kill = report.kills.last().is_some_and(|kill| kill.run == report.runs);
+    let failure = match &result {
+        Err(Problem::Stalled(what)) => Some(format!("the application has stalled: {what}")),
+        Err(Problem::Unstable(results)) => results.first().map(|each| format!("\"{}\" keeps changing", each.result)),
+        Err(Problem::Other(error)) if error.is::<BadPlan>() => {
+            Some(format!("what has worked without kills now fails: {error}"))
+        }
+        _ => None,
+    };
     match result {
         Ok(verdict) => report.verdict = verdict,
-        Err(Problem::Stalled(what)) if is_after_kill => {
-            (report.verdict, report.problem) = (Verdict::Failed, Some(format!("the application has stalled: {what}")));
+        Err(_) if is_after_kill && failure.is_some() => {
+            (report.verdict, report.problem) = (Verdict::Failed, failure);
             report.nearest_kill = report.kills.last().map(|kill| kill.number);
         }
         Err(Problem::Stalled(what)) => {
-            let remedy = "Programs have to empty every queue that is no result. If they take longer, set stall-timeout";
+            let remedy = "Programs have to empty every queue that is no result. If they take longer, set stall-timeout. \
+                          If a message keeps failing, shorten retry in the definitions";
             report.problem = Some(format!("without any kill, {what}. {remedy}"));
         }
         Err(Problem::Unstable(results)) => report.unstable = results,
@@ -111,7 +121,7 @@ impl<'p> Test<'p> {
         }
         let mut faults = again.targets.faults(self.options.seed);
         while self.report.kills.len() < self.options.kills as usize {
-            let found = self.run_with_faults(&reference, &mut faults).await?;
+            let found = self.run_with_faults(&mut reference, &mut faults).await?;
             let differences = differences(&reference.tables, &found.tables);
             let last_kill =
                 self.report.kills.last().filter(|kill| kill.run == self.report.runs).map(|kill| kill.number);
@@ -142,7 +152,17 @@ impl<'p> Test<'p> {
     async fn start(&mut self, has_faults: bool) -> Result<System<'p>, Problem> {
         self.report.runs += 1;
         (self.progress)(Progress::Run { number: self.report.runs, has_faults });
-        System::start(self.plan, &self.options.binary, &self.directory()).await
+        let mut system = System::start(self.plan, &self.options.binary, &self.directory()).await?;
+        if self.report.runs != 2 {
+            return system.start_programs().await.map(|()| system);
+        }
+        // Once while no program holds a lock, and once for the tables that the programs create.
+        skip_sequence_values(&system).await?;
+        system.start_programs().await?;
+        system.await_programs().await?;
+        sleep(TABLES_CREATED_WITHIN).await;
+        skip_sequence_values(&system).await?;
+        Ok(system)
     }
 
     fn note_processed(&self, round: &Range<usize>) {
@@ -162,13 +182,7 @@ impl<'p> Test<'p> {
         // The programs may have yet to create their tables.
         let before = system.read_results().await.unwrap_or_default();
         let (mut after_rounds, mut times) = (Vec::new(), Vec::new());
-        for (at, round) in self.rounds.iter().enumerate() {
-            // By the second round, programs that create their tables have done so.
-            if self.report.runs == 2 && at == 1.min(self.rounds.len() - 1) {
-                for database in &system.databases {
-                    database.skip_sequence_values().await?;
-                }
-            }
+        for round in &self.rounds {
             let began = Instant::now();
             system.send(round).await?;
             system.drain().await?;
@@ -214,11 +228,11 @@ impl<'p> Test<'p> {
     /// Makes a kill in each round, until the results differ from those of the same round without faults.
     async fn run_with_faults(
         &mut self,
-        reference: &Reference,
+        reference: &mut Reference,
         faults: &mut impl Iterator<Item = Fault>,
     ) -> Result<Results, Problem> {
         let (mut system, mut differs) = (self.start(true).await?, false);
-        for (round, expected) in self.rounds.clone().iter().zip(&reference.after_rounds) {
+        for (round, expected) in self.rounds.clone().iter().zip(&mut reference.after_rounds) {
             let is_killing = !differs && self.report.kills.len() < self.options.kills as usize;
             if let Some(fault) = is_killing.then(|| faults.next()).flatten()
                 && let Some(killed) = system.inject(&fault, round, reference.round_time).await?
@@ -235,10 +249,12 @@ impl<'p> Test<'p> {
                 self.report.kills.push(kill);
             }
             system.send(round).await?;
-            match expected.as_deref().filter(|_| is_killing) {
-                Some(expected) => {
-                    let results = system.settle(self.plan.file.settle_time, Some(expected)).await?;
-                    differs = digests(&results.tables) != expected;
+            match expected.clone().filter(|_| is_killing) {
+                Some(digest) => {
+                    let results = system.settle(self.plan.file.settle_time, Some(&digest)).await?;
+                    differs = digests(&results.tables) != digest;
+                    // If the run ends well all the same, this round's result has only been late.
+                    expected.take_if(|_| differs);
                 }
                 None => system.drain().await?,
             }
@@ -258,6 +274,13 @@ impl<'p> Test<'p> {
         });
         inputs.collect::<Vec<_>>().join(" and ")
     }
+}
+
+async fn skip_sequence_values(system: &System<'_>) -> anyhow::Result<()> {
+    for database in &system.databases {
+        database.skip_sequence_values().await?;
+    }
+    Ok(())
 }
 
 fn check_stable(a: &[Table], b: &[Table]) -> Result<(), Problem> {

@@ -25,19 +25,12 @@ pub struct Server {
     process: Child,
 }
 
-/// What a server has yet to finish. Equal values mean that it has made no progress.
-#[derive(Debug, PartialEq, Eq)]
+/// What a server has yet to finish.
 pub struct Backlog {
-    pub queues: Vec<QueueBacklog>,
-    pub in_doubt: Vec<String>,
-}
-
-#[derive(Debug, PartialEq, Eq)]
-pub struct QueueBacklog {
-    pub name: String,
-    /// Including scheduled messages.
-    pub messages: u64,
-    pub arrived: u64,
+    /// Each queue with its number of messages, including scheduled ones.
+    pub queues: Vec<(String, u64)>,
+    /// One of the transactions in doubt.
+    pub in_doubt: Option<String>,
 }
 
 impl Server {
@@ -48,7 +41,7 @@ impl Server {
         let program = if is_coordinator { &program.with_file_name("handfast-coordinator") } else { program };
         let crash_points = Control::new(&directory.join("crash-at"));
         let launcher = Launcher::new(program, &directory).serving((Ipv4Addr::LOCALHOST, port).into(), Vec::new());
-        let launcher = launcher.with_crash_points(&crash_points);
+        let launcher = launcher.of_plan(&crash_points);
         let mut process = launcher.serve()?;
         launcher.ready(&mut process).await?;
         let client = Handfast::connect(&launcher.url()).await?;
@@ -89,14 +82,13 @@ impl Server {
     pub async fn backlog(&self) -> Option<Backlog> {
         let read = async {
             let views = if self.is_coordinator { Vec::new() } else { self.client.queues().await.ok()? };
-            let queues = views.into_iter().filter(|view| !view.is_temporary).map(|view| QueueBacklog {
-                name: view.name,
-                messages: view.messages + view.scheduled,
-                arrived: view.arrived,
-            });
-            let filter = TransactionFilter { in_doubt: true, after: None, limit: PAGE };
-            let in_doubt = self.client.transactions(filter).await.ok()?.into_iter().map(|view| view.gtrid).collect();
-            Some(Backlog { queues: queues.collect(), in_doubt })
+            let queues = views.into_iter().filter(|view| !view.is_temporary);
+            let queues = queues.map(|view| (view.name, view.messages + view.scheduled)).collect();
+            let filter = TransactionFilter { in_doubt: true, after: None, limit: 1 };
+            Some(Backlog {
+                queues,
+                in_doubt: self.client.transactions(filter).await.ok()?.pop().map(|view| view.gtrid),
+            })
         };
         timeout(REQUEST_TIMEOUT, read).await.ok()?
     }

@@ -1,13 +1,13 @@
 //! The servers, databases and programs of one run: sets them up, sends the input, and waits until it is processed.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::Path;
-use std::time::Instant;
+use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, anyhow, bail};
 use handfast_client::{ConnectionView, Message, NewResource, QueueSettings, SendOptions};
-use handfast_protocol::{ResourceKind, Timestamp, duration_text};
+use handfast_protocol::{ResourceKind, duration_text};
 use tokio::time::sleep;
 
 use super::Problem;
@@ -15,9 +15,10 @@ use super::databases::Database;
 use super::file::{Source, variable_part};
 use super::files::{InputMessage, Plan};
 use super::limits::{
-    ORPHANS_CLOSED_AFTER, PROCESSES_INTERVAL, QUEUES_INTERVAL, RESTART_PAUSE, SEND_BYTES_MAX, SEND_MESSAGES_MAX,
-    SETUP_TIMEOUT,
+    EXITS_WHILE_STARTING, ORPHANS_CLOSED_AFTER, PROCESSES_INTERVAL, QUEUES_INTERVAL, RESTART_PAUSE, SEND_BYTES_MAX,
+    SEND_MESSAGES_MAX, SETUP_TIMEOUT,
 };
+use super::movement::{Counts, Movement};
 use super::programs::{Program, Shell};
 use super::servers::{Backlog, Server, local_process};
 use crate::launcher::free_port;
@@ -33,24 +34,23 @@ pub struct System<'p> {
     pub has_faults: bool,
     /// How often a program has exited since, and was started again.
     pub restarts: u32,
-    /// When programs were last killed, until their HTTP transactions are closed.
-    pub orphaned_at: Option<Timestamp>,
+    /// When a program last ended, until its HTTP transactions are closed.
+    pub orphaned_at: Option<SystemTime>,
     /// The number of the plan's messages that are sent.
     sent: usize,
+    /// A free port for each program of the plan.
+    ports: Vec<u16>,
 }
 
 impl<'p> System<'p> {
-    /// Sets everything up in `directory`. `binary` is that of `handfast`.
+    /// Sets everything up in `directory`, except for the programs. `binary` is that of `handfast`.
     pub async fn start(plan: &'p Plan, binary: &Path, directory: &Path) -> Result<System<'p>, Problem> {
-        let [own, logs, servers] = ["files", "programs", "servers"].map(|name| directory.join(name));
-        [&own, &logs, &servers].into_iter().try_for_each(std::fs::create_dir_all)?;
-        let path = std::env::var("PATH").unwrap_or_default();
-        let path = format!("{}:{path}", binary.parent().unwrap_or(binary).display());
-        let variables = [("PATH", path), ("TEST_DIR", own.display().to_string()), ("PYTHONUNBUFFERED", "1".to_owned())];
-        let variables = variables.map(|(name, value)| (name.to_owned(), value)).into();
+        let [own, logs, servers, bin] = ["files", "programs", "servers", "bin"].map(|name| directory.join(name));
+        [&own, &logs, &servers, &bin].into_iter().try_for_each(std::fs::create_dir_all)?;
+        std::os::unix::fs::symlink(binary, bin.join("handfast"))?;
         let mut system = System {
             plan,
-            shell: Shell { directory: plan.directory.clone(), variables, logs },
+            shell: Shell { directory: plan.directory.clone(), variables: BTreeMap::new(), logs },
             programs: Vec::new(),
             servers: Vec::new(),
             databases: Vec::new(),
@@ -58,6 +58,7 @@ impl<'p> System<'p> {
             restarts: 0,
             orphaned_at: None,
             sent: 0,
+            ports: Vec::new(),
         };
         let mut taken: BTreeSet<u16> =
             plan.file.servers.iter().flat_map(|each| &each.port).map(|port| port.value).collect();
@@ -69,18 +70,28 @@ impl<'p> System<'p> {
             system.servers.push(Server::start(server, binary, port, &servers).await?);
             system.publish(&server.name, port);
         }
-        system.shell.variables.push(("HANDFAST_SERVER".to_owned(), system.servers[0].url()));
-        let ports: Vec<u16> = plan.file.programs.iter().map(|_| draw_port()).collect();
-        plan.file.programs.iter().zip(&ports).for_each(|(program, port)| system.publish(&program.name, *port));
+        for program in &plan.file.programs {
+            let port = draw_port();
+            system.ports.push(port);
+            system.publish(&program.name, port);
+        }
+        let (own, path) = (own.display().to_string(), std::env::var("PATH").unwrap_or_default());
+        system.shell.offer([
+            ("HANDFAST_SERVER", system.servers[0].url()),
+            ("PATH", format!("{}:{path}", bin.display())),
+            ("PYTHONUNBUFFERED", "1".to_owned()),
+            // Without a database of that kind, a client must not find the socket of the host's own one.
+            ("PGHOST", own.clone()),
+            ("MYSQL_UNIX_PORT", format!("{own}/none")),
+            ("TEST_DIR", own),
+        ]);
         system.set_up().await?;
-        system.start_programs(&ports).await?;
         Ok(system)
     }
 
     fn publish(&mut self, name: &str, port: u16) {
-        let name = variable_part(name);
-        self.shell.variables.push((format!("TEST_{name}_PORT"), port.to_string()));
-        self.shell.variables.push((format!("TEST_{name}_URL"), format!("http://127.0.0.1:{port}")));
+        let values = [("PORT", port.to_string()), ("URL", format!("http://127.0.0.1:{port}"))];
+        self.shell.offer(values.map(|(part, value)| (format!("TEST_{}_{part}", variable_part(name)), value)));
     }
 
     async fn start_databases(&mut self, directory: &Path) -> anyhow::Result<()> {
@@ -90,7 +101,7 @@ impl<'p> System<'p> {
             if let Some((path, sql)) = plan.schema.as_ref().zip(schema.as_ref()) {
                 database.run(sql).await.map_err(|error| self.plan.bad_file(path, format_args!("{error:#}")))?;
             }
-            self.shell.variables.extend(database.variables(self.databases.is_empty()));
+            self.shell.offer(database.variables());
             self.databases.push(database);
         }
         Ok(())
@@ -154,10 +165,10 @@ impl<'p> System<'p> {
     }
 
     /// Starts the participants first, because the others could not enlist them yet.
-    async fn start_programs(&mut self, ports: &[u16]) -> Result<(), Problem> {
-        let mut programs: Vec<_> = self.plan.file.programs.iter().zip(ports).collect();
+    pub async fn start_programs(&mut self) -> Result<(), Problem> {
+        let mut programs: Vec<_> = self.plan.file.programs.iter().zip(self.ports.clone()).collect();
         programs.sort_by_key(|(program, _)| program.participant.is_none());
-        for (plan, &port) in programs {
+        for (plan, port) in programs {
             self.programs.push(Program::start(&self.shell, &plan.name, &plan.command, port)?);
             let (Some(path), at) = (&plan.participant, self.programs.len() - 1) else { continue };
             while !self.programs[at].seen.listening.contains(&port) {
@@ -166,6 +177,7 @@ impl<'p> System<'p> {
                 }
                 sleep(PROCESSES_INTERVAL).await;
                 self.supervise().await?;
+                self.programs[at].observe(&BTreeSet::new(), &BTreeSet::new());
             }
             let url = format!("http://127.0.0.1:{port}{}", path.trim_end_matches('/'));
             let added = self.servers[0].client.add_resource(&plan.name, ResourceKind::Participant, &url).await;
@@ -208,54 +220,68 @@ impl<'p> System<'p> {
 
     /// `is_done` gets what is waiting, and whether anything has happened.
     async fn wait(&mut self, is_done: impl Fn(&[String], bool) -> bool) -> Result<(), Problem> {
-        let (mut seen, mut moved_at) = (Vec::new(), Instant::now());
+        let (mut movement, mut moved_at) = (Movement::default(), Instant::now());
         loop {
             self.supervise().await?;
-            let mut backlogs = Vec::new();
-            for server in &self.servers {
-                backlogs.push(server.backlog().await);
-            }
-            let (waiting, has_moved) = (self.waiting(&backlogs), !seen.is_empty() && backlogs != seen);
+            let (waiting, counts) = self.waiting().await;
+            let has_moved = counts.is_some_and(|counts| movement.is_progress(counts));
             if is_done(&waiting, has_moved) {
                 return Ok(());
             }
             if has_moved || self.is_starting() {
                 moved_at = Instant::now();
             }
-            seen = backlogs;
             if moved_at.elapsed() > ORPHANS_CLOSED_AFTER {
+                // A server may have stopped at a crash point just as that was disarmed.
+                self.servers.iter().try_for_each(Server::resume)?;
                 self.close_orphans().await;
                 self.check_connected()?;
             }
             if moved_at.elapsed() > self.plan.file.stall_timeout {
                 let time = duration_text(self.plan.file.stall_timeout);
-                return Err(Problem::Stalled(format!("nothing has happened for {time}, and {}", waiting.join(", "))));
+                return Err(Problem::Stalled(format!(
+                    "no message was processed for {time}, and {}",
+                    waiting.join(", ")
+                )));
             }
             sleep(QUEUES_INTERVAL).await;
         }
     }
 
-    /// Describes everything that is not finished.
-    fn waiting(&self, backlogs: &[Option<Backlog>]) -> Vec<String> {
-        let (file, mut waiting) = (&self.plan.file, Vec::new());
-        for (at, (server, backlog)) in self.servers.iter().zip(backlogs).enumerate() {
-            let Some(Backlog { queues, in_doubt }) = backlog else {
+    /// Describes everything that is not finished, and counts the messages of each such queue if all servers answer.
+    async fn waiting(&self) -> (Vec<String>, Option<Counts>) {
+        let (file, mut waiting, mut counts) = (&self.plan.file, Vec::new(), Some(Counts::new()));
+        for (at, server) in self.servers.iter().enumerate() {
+            let Some(Backlog { queues, in_doubt }) = server.backlog().await else {
                 waiting.push(format!("{} does not answer", server.name));
+                counts = None;
                 continue;
             };
-            for queue in queues.iter().filter(|queue| queue.messages > 0 && !file.keeps(at, &queue.name)) {
-                waiting.push(format!("{} still has {}", file.queue_name(at, &queue.name), queue.messages));
+            for (queue, messages) in
+                queues.into_iter().filter(|(queue, messages)| *messages > 0 && !file.keeps(at, queue))
+            {
+                let queue = file.queue_name(at, queue);
+                waiting.push(format!("{queue} still has {messages}"));
+                counts.iter_mut().for_each(|counts| _ = counts.insert(queue.clone(), messages));
             }
-            waiting.extend(in_doubt.first().map(|id| format!("transaction {id} is in doubt")));
+            waiting.extend(in_doubt.map(|id| format!("transaction {id} is in doubt")));
         }
-        waiting
+        (waiting, counts)
+    }
+
+    /// Waits until every program has connected or listens, or has had its time for that.
+    pub async fn await_programs(&mut self) -> anyhow::Result<()> {
+        while self.is_starting() {
+            sleep(PROCESSES_INTERVAL).await;
+            self.supervise().await?;
+        }
+        Ok(())
     }
 
     /// Whether a program may yet begin its work.
     pub fn is_starting(&self) -> bool {
         let timeout = self.plan.file.connect_timeout;
-        // A program that exits again and again is not on its way up.
-        let is_new = |program: &&Program| !program.has_exited;
+        let is_new = |program: &&Program| program.exits <= EXITS_WHILE_STARTING;
         self.programs.iter().filter(is_new).any(|program| !program.seen.is_up() && !program.seen.is_overdue(timeout))
     }
 
@@ -285,7 +311,9 @@ impl<'p> System<'p> {
                 }
                 Some(_) => {
                     sleep(RESTART_PAUSE).await;
-                    program.restart(true)?;
+                    self.orphaned_at = Some(SystemTime::now());
+                    program.restart()?;
+                    program.exits += 1;
                     self.restarts += 1;
                 }
                 None => {}
@@ -303,14 +331,16 @@ impl<'p> System<'p> {
             local_clients.extend(server.connections().await.iter().filter_map(local_process));
         }
         let ports = self.servers.iter().map(|server| server.port).collect();
-        self.programs.iter_mut().for_each(|program| program.observe(&ports, &local_clients));
+        let unconnected = self.programs.iter_mut().filter(|program| !program.seen.has_connected);
+        unconnected.for_each(|program| program.observe(&ports, &local_clients));
     }
 
-    /// Does at once what the timeout does to the HTTP transactions of killed programs.
+    /// Does at once what the timeout does to the HTTP transactions of programs that have ended.
     async fn close_orphans(&mut self) {
-        let Some(killed_at) = self.orphaned_at.take() else { return };
+        let Some(ended_at) = self.orphaned_at.take() else { return };
         let is_orphan = |view: &&ConnectionView| {
-            view.protocol == "http" && view.held_messages > 0 && view.connected_at <= killed_at
+            let connected_at = SystemTime::UNIX_EPOCH + Duration::from_millis(view.connected_at.0);
+            view.protocol == "http" && view.held_messages > 0 && connected_at <= ended_at
         };
         for server in &self.servers {
             for orphan in server.connections().await.iter().filter(is_orphan) {

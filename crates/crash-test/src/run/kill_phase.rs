@@ -98,7 +98,8 @@ impl<P: Fn(Progress)> KillPhase<'_, P> {
             self.supervisor.check()?;
             let victim = self.victim(&mut random);
             // A test of a worker that has never killed it would show nothing.
-            let is_first = turn == 1 && self.run.settings.worker.is_some() && victim != Victim::Both;
+            let Settings { worker, cluster, .. } = &self.run.settings;
+            let is_first = turn == 1 && worker.is_some() && cluster.is_none() && victim != Victim::Both;
             let victim = if is_first { Victim::Trigger } else { victim };
             let again: Vec<Duration> = std::iter::repeat_with(|| (random.u32(..AGAIN_ONE_IN), random.f64()))
                 .take_while(|(one_in, _)| *one_in == 0)
@@ -128,7 +129,7 @@ impl<P: Fn(Progress)> KillPhase<'_, P> {
         sending.await.unwrap_or_else(|error| Err(CrashTestError::Process(error.into())))?;
         self.supervisor.finish().await?;
         let (mut left, mut moved_at) = (u64::MAX, Instant::now());
-        while !self.supervisor.is_finished()? {
+        while !self.supervisor.is_finished(left == 0)? {
             let now_left =
                 self.handfast.queue(self.run.trigger.queue.as_str()).await.map_or(left, |view| view.messages);
             if now_left != left {
