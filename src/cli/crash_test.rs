@@ -138,14 +138,14 @@ impl Args {
         let seed = self.seed.unwrap_or_else(draw_seed);
         let directory = self.dir.unwrap_or_else(|| PathBuf::from(format!("handfast-crash-test-{seed}")));
         let run_directory = directory.join("run");
-        if run_directory.exists() {
-            return Err(CrashTestError::NotEmpty { path: run_directory }.into());
-        }
         let program = std::env::current_exe().map_err(CommandError::Process)?;
         if let Some(plan) = &self.plan {
             let runs = std::path::absolute(run_directory).map_err(CommandError::Process)?;
             let test = plan::Options { kills: self.kills, seed, binary: program, directory: runs };
             return crash_test_plan::run(plan, &test, &directory, self.keep, options).await;
+        }
+        if run_directory.exists() {
+            return Err(CrashTestError::NotEmpty { path: run_directory }.into());
         }
         let database = self.database.named()?;
         if let Some(named) = &database {

@@ -52,6 +52,8 @@ pub enum CommandError {
     CrashTest(Box<CrashTestError>),
     #[error(transparent)]
     BadPlan(#[from] handfast_crash_test::plan::BadPlan),
+    #[error("cannot create {path}: {cause}; choose another --dir")]
+    ReportDirectory { path: String, cause: io::Error },
     #[error("{0:#}")]
     Demo(DemoError),
     #[error(
@@ -142,6 +144,7 @@ impl CommandError {
             self,
             CommandError::Variable { .. }
                 | CommandError::BadPlan(_)
+                | CommandError::ReportDirectory { .. }
                 | CommandError::NoDatabase
                 | CommandError::NothingToSet { .. }
                 | CommandError::Form(_)

@@ -134,6 +134,7 @@ impl PostgresServer {
 
     fn launch(&mut self) -> Result<(), PostgresError> {
         let mut postmaster = Postmaster::launch(self.command())?;
+        self.release_shared_memory();
         match OrphanGuard::of_server(self.dir.path(), postmaster.process_id()) {
             Ok(guard) => {
                 self.running = Some(Running { postmaster, _guard: guard });
@@ -143,6 +144,18 @@ impl PostgresServer {
                 postmaster.kill();
                 Err(error)
             }
+        }
+    }
+
+    /// Marks the server's System V segment for removal with its last process. A killed server would leave it, and a host
+    /// has only a few thousand.
+    fn release_shared_memory(&self) {
+        let lock_file =
+            std::fs::read_to_string(cluster::data(self.dir.path()).join("postmaster.pid")).unwrap_or_default();
+        // The seventh line has the segment's key and id.
+        if let Some(id) = lock_file.lines().nth(6).and_then(|line| line.split_whitespace().nth(1)) {
+            // Without `ipcrm`, the server works all the same.
+            Command::new("ipcrm").args(["-m", id]).output().ok();
         }
     }
 

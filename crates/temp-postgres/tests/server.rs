@@ -128,3 +128,16 @@ fn address(server: &PostgresServer) -> String {
     let url = server.url();
     url.trim_start_matches("postgres://handfast@").trim_end_matches("/postgres").to_owned()
 }
+
+#[test]
+fn a_killed_server_leaves_no_shared_memory() {
+    let server = PostgresServer::start(Options::default()).unwrap();
+    let lock_file = std::fs::read_to_string(server.data_directory().join("data/postmaster.pid")).unwrap();
+    let id = lock_file.lines().nth(6).unwrap().split_whitespace().nth(1);
+    let exists = || {
+        std::fs::read_to_string("/proc/sysvipc/shm").unwrap().lines().any(|line| line.split_whitespace().nth(1) == id)
+    };
+    assert!(exists());
+    drop(server);
+    assert!(!exists());
+}

@@ -68,7 +68,8 @@ fn two_programs_behind_scripts_pass_in_order() {
 #[test]
 fn a_receive_that_commits_before_the_work_fails_with_its_row_and_its_kill() {
     let dir = project(
-        r#"programs.worker.command = 'while :; do order=$(handfast receive orders --wait 9s) && echo "$order" >>$TEST_DIR/done; done'
+        r#"stall-timeout = '3s'
+           programs.worker.command = 'while :; do order=$(handfast receive orders --wait 9s) && echo "$order" >>$TEST_DIR/done; done'
            results = [{ command = 'cat $TEST_DIR/done' }]"#,
     );
     let (code, report) = run(&dir, "2");
@@ -77,9 +78,32 @@ fn a_receive_that_commits_before_the_work_fails_with_its_row_and_its_kill() {
         (Some(1), &json!("failed"), &json!(1)),
         "{report:#}"
     );
-    assert_eq!(report["differences"][0]["missing"], json!({ "count": 1, "rows": [{ "line.article": "\"lamp\"" }] }));
+    assert_eq!(report["differences"][0]["missing"], json!({ "count": 1, "rows": [{ "line.article": "\"shelf\"" }] }));
     let text = fs::read_to_string(dir.path().join("report/report.txt")).unwrap();
-    assert!(text.contains("during lines 2 to 4 of orders.csv") && text.contains("seed 1"), "{text}");
+    assert!(text.contains("during lines 5 to 7 of orders.csv") && text.contains("seed 1"), "{text}");
+}
+
+/// The relay sends each row of a table, and deletes it afterwards.
+#[test]
+#[ignore = "nightly: it needs several runs"]
+fn nightly_a_relay_that_sends_outside_of_a_transaction_fails_behind_a_right_program() {
+    let dir = project(
+        r#"programs.book.command = 'handfast trigger run book.toml'
+           programs.relay.command = 'sh relay.sh'
+           databases.shop = { engine = 'sqlite', schema = 'schema.sql' }
+           results = [{ queue = 'booked' }, { queue = 'shipments' }]"#,
+    );
+    let relay = r#"sql() { sqlite3 -cmd '.timeout 9000' "$TEST_SHOP_PATH" "$1"; }
+        handfast queue create idle; handfast receive idle --wait 1h &
+        while :; do
+            next=$(sql 'select min(article) from booking')
+            if [ -z "$next" ]; then sleep 0.05; continue; fi
+            handfast send shipments "$next" && sql "delete from booking where article = '$next'"
+        done"#;
+    fs::write(dir.path().join("relay.sh"), relay).unwrap();
+    fs::write(dir.path().join("schema.sql"), "create table booking (article text)").unwrap();
+    let (code, report) = run(&dir, "12");
+    assert_eq!((code, &report["differences"][0]["doubled"]["count"]), (Some(1), &json!(1)), "{report:#}");
 }
 
 #[test]
@@ -134,8 +158,13 @@ fn a_heartbeat_does_not_hide_a_stall() {
          programs.worker.command = 'while handfast send beats beat; do handfast receive shipments --wait 300ms; done'
          results = [{ queue = 'beats' }, { queue = 'shipments' }]",
     );
-    let (code, report) = run(&dir, "1");
-    assert!(code == Some(4) && report["problem"].as_str().unwrap().contains("queue orders still has 6"), "{report:#}");
+    // The second test replaces the files of the first.
+    for (code, report) in [run(&dir, "1"), run(&dir, "1")] {
+        assert!(
+            code == Some(4) && report["problem"].as_str().unwrap().contains("queue orders still has 6"),
+            "{report:#}"
+        );
+    }
 }
 
 #[test]

@@ -31,6 +31,11 @@ fn failed(error: AdminError) -> anyhow::Error {
     anyhow!(error.0)
 }
 
+/// Whether MySQL takes the place of MariaDB.
+pub fn runs_mysql() -> bool {
+    std::env::var_os("HANDFAST_MYSQL").is_some()
+}
+
 /// The user's `PGSSLMODE` is not meant for a temporary server.
 fn location_of(url: &str) -> DatabaseLocation {
     let url = if url.starts_with("postgres") { &format!("{url}?sslmode=disable") } else { url };
@@ -149,7 +154,7 @@ impl Database {
                 ],
             ),
             Server::Mariadb(_) => (
-                urls("mysql", if std::env::var_os("HANDFAST_MYSQL").is_some() { "mysql" } else { "mariadb" }),
+                urls("mysql", if runs_mysql() { "mysql" } else { "mariadb" }),
                 vec![("PORT", port), ("USER", user)],
                 vec![("MYSQL_HOST", HOST), ("MYSQL_TCP_PORT", port)],
             ),

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use handfast_definitions::Invalid;
-use handfast_import::Text;
+use handfast_import::{CsvOptions, Text};
 use handfast_protocol::{QueueName, ResourceName, parse_duration};
 use serde::Deserialize;
 use toml::Spanned;
@@ -29,11 +29,13 @@ pub struct PlanFile {
     /// The programs connect to the first, and it coordinates.
     pub(super) servers: Vec<Server>,
     pub(super) databases: Vec<Database>,
+    /// The participants are first, because they have to run before the others can enlist them.
     pub(super) programs: Vec<Program>,
     pub(super) setup: Vec<Located<String>>,
     pub(super) inputs: Vec<Input>,
     /// Those of the file, and then the dead letters of each queue manager.
     pub(super) results: Vec<ResultSource>,
+    pub(super) named_results: usize,
     pub(super) stall_timeout: Duration,
     pub(super) connect_timeout: Duration,
     pub(super) settle_time: Duration,
@@ -57,7 +59,8 @@ pub(super) struct Server {
 pub(super) struct Database {
     pub name: String,
     pub engine: Engine,
-    pub two_phase: bool,
+    /// The line that asks for two-phase commit.
+    pub two_phase: Option<usize>,
     /// The name of SQLite's file.
     pub file: String,
     pub schema: Option<Located<PathBuf>>,
@@ -87,6 +90,7 @@ pub(super) struct Input {
     pub queue: QueueName,
     pub file: Located<PathBuf>,
     pub format: Format,
+    pub csv: CsvOptions,
     pub key_from: Option<String>,
 }
 
@@ -177,6 +181,9 @@ mod raw {
         pub file: Spanned<PathBuf>,
         pub format: Option<Format>,
         pub key_from: Option<String>,
+        pub delimiter: Option<Spanned<String>>,
+        pub decimal_comma: Option<bool>,
+        pub skip: Option<u64>,
     }
 
     #[derive(Deserialize)]
@@ -269,10 +276,12 @@ impl Parser<'_> {
             setup: raw.setup.into_iter().map(|command| self.located(command)).collect(),
             inputs: Vec::new(),
             results: Vec::new(),
+            named_results: raw.results.len(),
             stall_timeout: self.time(raw.stall_timeout.as_ref(), STALL_TIMEOUT)?,
             connect_timeout: self.time(raw.connect_timeout.as_ref(), CONNECT_TIMEOUT)?,
             settle_time: self.time(raw.settle_time.as_ref(), SETTLE_TIME)?,
         };
+        plan.programs.sort_by_key(|program| program.participant.is_none());
         plan.results = raw.results.iter().map(|result| self.result(&plan, result)).collect::<Result<_, _>>()?;
         let has = [
             (!plan.programs.is_empty(), "[programs.NAME] with a command"),
@@ -347,7 +356,13 @@ impl Parser<'_> {
         }
         let file = raw.file.map_or_else(|| format!("{name}.db"), Spanned::into_inner);
         let schema = raw.schema.map(|path| self.located(path));
-        Ok(Database { name, engine: raw.engine, two_phase: two_phase.is_some(), file, schema })
+        Ok(Database {
+            name,
+            engine: raw.engine,
+            two_phase: two_phase.map(|flag| self.located(flag).line),
+            file,
+            schema,
+        })
     }
 
     fn program(&self, name: String, raw: raw::Program) -> Result<Program, Invalid> {
@@ -419,7 +434,13 @@ impl Parser<'_> {
             Some("json" | "jsonl" | "ndjson") => Format::Json,
             _ => Format::Lines,
         });
-        Ok(Input { server, queue, file: self.located(raw.file), format, key_from: raw.key_from })
+        if format != Format::Csv && (raw.delimiter.is_some() || raw.decimal_comma.is_some() || raw.skip.is_some()) {
+            return Err(self.invalid(&raw.file, "only CSV has delimiter, decimal-comma and skip"));
+        }
+        let delimiter = raw.delimiter.map(|text| text.get_ref().parse().map_err(|error| self.invalid(&text, error)));
+        let (delimiter, decimal_comma, skip) = (delimiter.transpose()?, raw.decimal_comma, raw.skip.unwrap_or(0));
+        let csv = CsvOptions { delimiter, decimal_comma, skip, ..CsvOptions::default() };
+        Ok(Input { server, queue, file: self.located(raw.file), format, csv, key_from: raw.key_from })
     }
 
     fn result(&self, plan: &PlanFile, table: &Spanned<raw::Result>) -> Result<ResultSource, Invalid> {
@@ -494,6 +515,7 @@ query = 'select 1'
             ("programs.worker", "programs.'../a'", 1, "../a"),
             ("'work'", "' '", 2, "this text is empty"),
             ("'work'", "'work'\nparticipant = 'http://stock'", 3, "participant is a path"),
+            ("'Orders.CSV'", "'orders.txt'\nskip = 1", 7, "only CSV has"),
             ("[[inputs]]", "[inputs]", 5, "tables in [[ ]]"),
             ("'orders'", "'dead-letter'", 6, "this queue is a result"),
             ("'orders'", "'orders'\nserver = 'north'", 7, "no server \"north\"; it has: server"),

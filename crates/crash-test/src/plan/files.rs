@@ -11,6 +11,7 @@ use handfast_import::{
 };
 use handfast_protocol::ResourceKind;
 
+use super::databases::runs_mysql;
 use super::file::{self, Engine, Format, Located, PlanFile, decode};
 use super::limits::{FILE_BYTES_MAX, MESSAGES_MAX};
 use crate::launcher::is_free;
@@ -60,6 +61,10 @@ impl Plan {
         directory.pop();
         let (path, definitions, schemas, messages) = (path.to_owned(), Vec::new(), Vec::new(), Vec::new());
         let mut plan = Plan { path, directory, file, definitions, schemas, messages };
+        let mut mariadb = plan.file.databases.iter().filter(|database| database.engine == Engine::Mariadb);
+        if let Some(line) = mariadb.find_map(|database| database.two_phase).filter(|_| !runs_mysql()) {
+            return Err(plan.bad(line, "MariaDB has no safe two-phase commit; remove the key, or set HANDFAST_MYSQL"));
+        }
         let schema = |path| plan.load(path, |bytes| decode(bytes).map_err(str::to_owned));
         let schemas = plan.file.databases.iter().map(|database| database.schema.as_ref().map(schema).transpose());
         plan.schemas = schemas.collect::<Result<_, _>>()?;
@@ -110,7 +115,7 @@ impl Plan {
 
 impl file::Database {
     pub(super) fn kind(&self) -> ResourceKind {
-        match (self.engine, self.two_phase) {
+        match (self.engine, self.two_phase.is_some()) {
             (Engine::Postgres, false) => ResourceKind::PostgresMarker,
             (Engine::Postgres, true) => ResourceKind::PostgresTwoPhase,
             (Engine::Mariadb, false) => ResourceKind::MysqlMarker,
@@ -127,7 +132,7 @@ fn records(bytes: &[u8], input: &file::Input, most: usize) -> Result<Vec<Record>
         let records: Box<dyn Iterator<Item = Result<Record, ImportError>>> = match input.format {
             Format::Lines => Box::new(Lines::new(bytes, Content::Any, Edition::LATEST)?),
             Format::Json => Box::new(Values::new(bytes)?),
-            Format::Csv => Box::new(CsvRows::new(bytes, None)?),
+            Format::Csv => Box::new(CsvRows::with(bytes, &input.csv)?),
             Format::Messages => Box::new(Messages::new(bytes, Edition::LATEST)?),
         };
         let key_from = input.key_from.as_deref().map(KeyFrom::new);
@@ -137,7 +142,9 @@ fn records(bytes: &[u8], input: &file::Input, most: usize) -> Result<Vec<Record>
         };
         records.take(most + 1).map(keyed).collect::<Result<Vec<_>, _>>()
     };
-    match parse().map_err(|error| error.to_string())? {
+    let explain =
+        |text: String| if text.contains(" --") { format!("{text} (in a plan, as a key of the input)") } else { text };
+    match parse().map_err(|error| explain(error.to_string()))? {
         records if records.is_empty() => Err("the file has no messages".to_owned()),
         records if records.len() > most => Err(format!("a plan has at most {MESSAGES_MAX} messages")),
         records => Ok(records),

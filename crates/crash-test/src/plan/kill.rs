@@ -9,7 +9,7 @@ use tokio::time::sleep;
 
 use super::Problem;
 use super::faults::{Fault, Moment, Victim};
-use super::limits::{DATABASE_DOWN_FOR, STEP, STEP_PAUSE, STEPPED_FOR};
+use super::limits::{DATABASE_DOWN_FOR, HELD_FOR, OTHERS_QUIET_FOR, STEP, STEP_PAUSE, STEPPED_FOR};
 use super::servers::Server;
 use super::system::System;
 use crate::process::Switch;
@@ -19,53 +19,98 @@ use crate::process::table::is_stopped;
 pub struct Killed {
     pub processes: Vec<String>,
     /// The programs among them that had connected or were listening.
-    pub working: Vec<String>,
+    pub working: Vec<usize>,
     pub moment: String,
 }
 
+/// A part of the input, with what it has led to without faults.
+pub struct Round<'r> {
+    pub messages: &'r Range<usize>,
+    pub digests: Option<&'r [u64]>,
+    pub usual_time: Duration,
+}
+
 impl System<'_> {
-    /// Returns `None` if the round ends before the moment has come. `usual` is the time that a round takes.
-    pub async fn inject(
-        &mut self,
-        Fault { victim, moment }: &Fault,
-        round: &Range<usize>,
-        usual: Duration,
-    ) -> Result<Option<Killed>, Problem> {
-        let moment = match moment {
-            Moment::Point { server, name } if self.stop_at(*server, name, round).await? => match self.servers.len() {
-                1 => format!("at the crash point {name}"),
-                _ => format!("at the crash point {name} of {}", self.servers[*server].name),
-            },
-            Moment::DatabaseCommit if self.stop_at(0, "applied/delegate", round).await? => {
+    /// Returns `None` if the round ends before the moment has come.
+    pub async fn inject(&mut self, fault: &Fault, round: &Round<'_>) -> Result<Option<Killed>, Problem> {
+        let moment = match &fault.moment {
+            Moment::Point { server, name, times } => {
+                if !self.stop_at(*server, &format!("{name}#{times}"), fault.aim, round).await? {
+                    return Ok(None);
+                }
+                match self.servers.len() {
+                    1 => format!("at the crash point {name}"),
+                    _ => format!("at the crash point {name} of {}", self.servers[*server].name),
+                }
+            }
+            Moment::DatabaseCommit => {
+                if !self.stop_at(0, "applied/delegate", fault.aim, round).await? {
+                    return Ok(None);
+                }
                 let has_committed = self.step_to_commit().await?;
                 if has_committed { "right after a commit of the database" } else { "during a commit" }.to_owned()
             }
             Moment::Random(share) => {
-                self.send(round).await?;
+                self.send(round.messages).await?;
                 self.await_progress().await?;
-                sleep(usual.mul_f64(share / 2.0)).await;
+                sleep(round.usual_time.mul_f64(share / 2.0)).await;
                 "at a random time".to_owned()
             }
-            Moment::Point { .. } | Moment::DatabaseCommit => return Ok(None),
         };
-        Ok(Some(self.kill(*victim, moment).await?))
+        Ok(Some(self.kill(fault.victim, moment).await?))
     }
 
-    /// Works on the round until the server is suspended at this point, and returns whether it is.
-    async fn stop_at(&mut self, server: usize, point: &str, round: &Range<usize>) -> Result<bool, Problem> {
+    /// Works on the round until the server is suspended at this point, and returns whether it is. A crash point does not
+    /// tell whose request has reached it, so the program `aim` waits until the test and the others have made theirs.
+    async fn stop_at(
+        &mut self,
+        server: usize,
+        point: &str,
+        aim: Option<usize>,
+        round: &Round<'_>,
+    ) -> Result<bool, Problem> {
+        let has_others = aim.is_some() && self.programs.len() > 1;
+        if has_others {
+            self.await_programs(OTHERS_QUIET_FOR).await?;
+        }
+        let held = aim.map(|program| self.programs[program].processes.switch());
+        held.iter().for_each(Switch::suspend);
+        if aim.is_some() {
+            self.send(round.messages).await?;
+        }
+        if has_others {
+            self.await_quiet().await;
+        }
         let (crash_points, id) = (self.servers[server].crash_points.clone(), self.servers[server].process_id()?);
         crash_points.arm(&format!("{point}=stop"))?;
+        held.iter().for_each(Switch::resume);
         let stopped = async {
             while !is_stopped(id) {
                 sleep(Duration::from_millis(1)).await;
             }
         };
+        let processed = async {
+            self.send(round.messages).await?;
+            self.settle(self.plan.file.settle_time, round.digests).await
+        };
         tokio::select! {
             () = stopped => return Ok(true),
-            result = async { self.send(round).await?; self.drain().await } => result?,
-        }
+            result = processed => result?,
+        };
         crash_points.arm("")?;
         Ok(false)
+    }
+
+    /// Waits until the queues have stopped changing.
+    async fn await_quiet(&self) {
+        let (began, mut last) = (Instant::now(), None);
+        while began.elapsed() < HELD_FOR {
+            let (_, counts) = self.waiting().await;
+            if last.replace(counts.clone()) == Some(counts) {
+                return;
+            }
+            sleep(OTHERS_QUIET_FOR).await;
+        }
     }
 
     /// Lets the programs run in short steps until a database has one more marker row, and leaves them suspended. The
@@ -73,7 +118,9 @@ impl System<'_> {
     async fn step_to_commit(&mut self) -> anyhow::Result<bool> {
         let switches: Vec<Switch> = self.programs.iter_mut().map(|program| program.processes.switch()).collect();
         let mut connections = Vec::new();
-        for (database, _) in self.databases.iter().zip(&self.plan.file.databases).filter(|(_, plan)| !plan.two_phase) {
+        for (database, _) in
+            self.databases.iter().zip(&self.plan.file.databases).filter(|(_, plan)| plan.two_phase.is_none())
+        {
             connections.push(database.connect().await?);
         }
         switches.iter().for_each(Switch::suspend);
@@ -93,8 +140,7 @@ impl System<'_> {
 
     async fn kill(&mut self, victim: Victim, moment: String) -> anyhow::Result<Killed> {
         let hits = |one: Victim| victim == one || victim == Victim::Everything;
-        let hits_program = |at| hits(Victim::Program(at)) || victim == Victim::AllPrograms;
-        let programs: Vec<usize> = (0..self.programs.len()).filter(|at| hits_program(*at)).collect();
+        let programs: Vec<usize> = (0..self.programs.len()).filter(|at| hits(Victim::Program(*at))).collect();
         let servers: Vec<usize> = (0..self.servers.len()).filter(|at| hits(Victim::Server(*at))).collect();
         let is_hit = |at: &usize| hits(Victim::Database(*at)) && self.databases[*at].has_server();
         let databases: Vec<usize> = (0..self.databases.len()).filter(is_hit).collect();
@@ -118,7 +164,7 @@ impl System<'_> {
             let program = &mut self.programs[at];
             program.processes.kill()?;
             killed.processes.push(program.name.clone());
-            killed.working.extend(program.seen.is_up().then(|| program.name.clone()));
+            killed.working.extend(program.seen.is_up().then_some(at));
         }
         if !programs.is_empty() {
             self.orphaned_at = Some(SystemTime::now());

@@ -65,6 +65,11 @@ pub const DATABASE_DOWN_FOR: Duration = Duration::from_millis(100);
 /// An HTTP transaction outlives its program until it times out. The test closes it after this long without progress.
 pub const ORPHANS_CLOSED_AFTER: Duration = Duration::from_secs(1);
 
+/// A program that a fault is aimed at is suspended until the queues have not changed for `OTHERS_QUIET_FOR`, and at most
+/// for `HELD_FOR`, which is shorter than a session's lease.
+pub const OTHERS_QUIET_FOR: Duration = Duration::from_millis(300);
+pub const HELD_FOR: Duration = Duration::from_secs(3);
+
 /// To be killed right after a commit, programs run in steps that are shorter than a request to a database, for at
 /// most `STEPPED_FOR`. After each step the database has `STEP_PAUSE` to complete a commit.
 pub const STEP: Duration = Duration::from_micros(50);

@@ -53,12 +53,12 @@ impl System<'_> {
             match last.as_ref().map(|last| &last.tables) {
                 Some(last) if digests(last) == digest => {}
                 Some(last) if last.iter().zip(&results.tables).all(|(a, b)| a.rows.len() == b.rows.len()) => {
-                    if grown_at.elapsed() > 2 * file.settle_time {
+                    if grown_at.elapsed() > 2 * file.settle_time.max(quiet) {
                         return Err(Problem::Unstable(unstable(last, &results.tables)));
                     }
                     changed_at = Instant::now();
                 }
-                Some(last) if began.elapsed() > file.stall_timeout => {
+                Some(last) if began.elapsed() > file.stall_timeout + 2 * quiet => {
                     return Err(Problem::Unstable(unstable(last, &results.tables)));
                 }
                 _ => (changed_at, grown_at) = (Instant::now(), Instant::now()),

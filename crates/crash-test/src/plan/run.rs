@@ -9,9 +9,10 @@ use anyhow::anyhow;
 use tokio::time::sleep;
 
 use super::Problem;
-use super::compare::{Table, differences, digests, unstable};
-use super::faults::{Fault, Targets, rounds};
+use super::compare::{Difference, Table, differences, digests, unstable};
+use super::faults::{Schedule, Targets, rounds};
 use super::files::{BadPlan, Plan};
+use super::kill::{Killed, Round};
 use super::limits::{ROUND_SETTLE_TIME, TABLES_CREATED_WITHIN};
 use super::programs::output_of;
 use super::report::{Kill, Output, Report, ResultSize, Verdict};
@@ -40,7 +41,10 @@ pub enum Progress<'a> {
         messages: usize,
         of: usize,
     },
+    Setup(&'a str),
     Killed(&'a Kill),
+    /// Rows are missing, and may still come within this time.
+    Waiting(Duration),
 }
 
 struct Test<'p> {
@@ -50,7 +54,7 @@ struct Test<'p> {
     rounds: Vec<Range<usize>>,
     report: Report,
     /// The programs that were killed while they worked.
-    really_killed: BTreeSet<String>,
+    really_killed: BTreeSet<usize>,
 }
 
 /// What a run without faults has given.
@@ -66,7 +70,8 @@ struct Reference {
 /// Runs the test. It fails for a mistake in the plan that shows only now, and reports everything else.
 pub async fn run(plan: &Plan, options: &Options, progress: &dyn Fn(Progress<'_>)) -> Result<Report, BadPlan> {
     let (began, messages) = (Instant::now(), plan.messages.len());
-    let (rounds, report) = (rounds(messages, options.kills as usize), Report::new(options.seed, messages));
+    // Some rounds end without their kill.
+    let (rounds, report) = (rounds(messages, options.kills as usize * 5 / 4), Report::new(options.seed, messages));
     let mut test = Test { plan, options, progress, rounds, report, really_killed: BTreeSet::new() };
     let result = test.all_runs().await;
     let (logs, mut report) = (test.directory().join("programs"), test.report);
@@ -87,7 +92,7 @@ pub async fn run(plan: &Plan, options: &Options, progress: &dyn Fn(Progress<'_>)
         }
         Err(Problem::Stalled(what)) => {
             let remedy = "Programs have to empty every queue that is no result. If they take longer, set stall-timeout. \
-                          If a message keeps failing, shorten retry in the definitions";
+                          If a message keeps failing, lower max-abandoned or shorten retry in the definitions";
             report.problem = Some(format!("without any kill, {what}. {remedy}"));
         }
         Err(Problem::Unstable(results)) => report.unstable = results,
@@ -119,7 +124,7 @@ impl<'p> Test<'p> {
         for (first, second) in reference.after_rounds.iter_mut().zip(again.after_rounds) {
             first.take_if(|first| Some(&*first) != second.as_ref());
         }
-        let mut faults = again.targets.faults(self.options.seed);
+        let mut faults = Schedule::new(again.targets, self.options.seed);
         while self.report.kills.len() < self.options.kills as usize {
             let found = self.run_with_faults(&mut reference, &mut faults).await?;
             let differences = differences(&reference.tables, &found.tables);
@@ -139,8 +144,8 @@ impl<'p> Test<'p> {
             self.report.dead_letter_causes = found.dead_letter_causes.into_iter().collect();
             return Ok(Verdict::Failed);
         }
-        match self.plan.file.programs.iter().find(|program| !self.really_killed.contains(&program.name)) {
-            Some(program) => Err(anyhow!(
+        match self.plan.file.programs.iter().enumerate().find(|(at, _)| !self.really_killed.contains(at)) {
+            Some((_, program)) => Err(anyhow!(
                 "{} was never killed while it was connected or listening. Raise --kills, and let its command start it \
                  directly, not through a container or a service manager",
                 program.name
@@ -152,14 +157,15 @@ impl<'p> Test<'p> {
     async fn start(&mut self, has_faults: bool) -> Result<System<'p>, Problem> {
         self.report.runs += 1;
         (self.progress)(Progress::Run { number: self.report.runs, has_faults });
-        let mut system = System::start(self.plan, &self.options.binary, &self.directory()).await?;
+        let announce = |command: &str| (self.progress)(Progress::Setup(command));
+        let mut system = System::start(self.plan, &self.options.binary, &self.directory(), &announce).await?;
         if self.report.runs != 2 {
             return system.start_programs().await.map(|()| system);
         }
         // Once while no program holds a lock, and once for the tables that the programs create.
         skip_sequence_values(&system).await?;
         system.start_programs().await?;
-        system.await_programs().await?;
+        system.await_programs(self.plan.file.connect_timeout).await?;
         sleep(TABLES_CREATED_WITHIN).await;
         skip_sequence_values(&system).await?;
         Ok(system)
@@ -196,7 +202,7 @@ impl<'p> Test<'p> {
         }
         times.sort();
         let targets = Targets {
-            programs: system.programs.len(),
+            programs: system.programs.iter().map(|program| program.seen.has_connected).collect(),
             databases: (0..system.databases.len()).filter(|at| system.databases[*at].has_server()).collect(),
             passed: system.servers.iter().map(|server| server.crash_points.passed()).collect(),
         };
@@ -219,34 +225,28 @@ impl<'p> Test<'p> {
             }
         }
         let is_blank = |table: &Table| table.rows.iter().all(|row| row.0.is_empty());
-        if results.tables == before.tables || results.tables.iter().all(is_blank) {
+        let mut named = results.tables.iter().enumerate().take(self.plan.file.named_results);
+        if named.all(|(at, table)| before.tables.get(at) == Some(table) || is_blank(table)) {
+            self.report.dead_letter_causes = results.dead_letter_causes.iter().cloned().collect();
             return Err(anyhow!("the input does not change the results; add one that shows the work of each message"));
         }
         Ok(())
     }
 
     /// Makes a kill in each round, until the results differ from those of the same round without faults.
-    async fn run_with_faults(
-        &mut self,
-        reference: &mut Reference,
-        faults: &mut impl Iterator<Item = Fault>,
-    ) -> Result<Results, Problem> {
+    async fn run_with_faults(&mut self, reference: &mut Reference, faults: &mut Schedule) -> Result<Results, Problem> {
         let (mut system, mut differs) = (self.start(true).await?, false);
         for (round, expected) in self.rounds.clone().iter().zip(&mut reference.after_rounds) {
             let is_killing = !differs && self.report.kills.len() < self.options.kills as usize;
-            if let Some(fault) = is_killing.then(|| faults.next()).flatten()
-                && let Some(killed) = system.inject(&fault, round, reference.round_time).await?
-            {
-                self.really_killed.extend(killed.working);
-                let kill = Kill {
-                    number: self.report.kills.len() + 1,
-                    run: self.report.runs,
-                    processes: killed.processes,
-                    moment: killed.moment,
-                    input: self.describe(round),
-                };
-                (self.progress)(Progress::Killed(&kill));
-                self.report.kills.push(kill);
+            if is_killing {
+                let (fault, digests) = (faults.next(&self.really_killed), expected.as_deref());
+                match system
+                    .inject(&fault, &Round { messages: round, digests, usual_time: reference.round_time })
+                    .await?
+                {
+                    Some(killed) => self.note_kill(killed, round),
+                    None => faults.note_missed(&fault),
+                }
             }
             system.send(round).await?;
             match expected.clone().filter(|_| is_killing) {
@@ -260,7 +260,23 @@ impl<'p> Test<'p> {
             }
             self.note_processed(round);
         }
+        // After an error, a program may pause with work that is in no queue, such as the rows of an outbox.
+        let (file, expected) = (&self.plan.file, digests(&reference.tables));
+        let found = differences(&reference.tables, &system.settle(file.settle_time, Some(&expected)).await?.tables);
+        let is_late = |each: &Difference| each.doubled.count == 0 && each.out_of_order.is_none();
+        if found.iter().any(|each| each.missing.count > 0) && found.iter().all(is_late) {
+            (self.progress)(Progress::Waiting(file.stall_timeout));
+            system.settle(file.stall_timeout, Some(&expected)).await?;
+        }
         self.finish(&mut system).await
+    }
+
+    fn note_kill(&mut self, Killed { processes, working, moment }: Killed, round: &Range<usize>) {
+        self.really_killed.extend(working);
+        let (number, run) = (self.report.kills.len() + 1, self.report.runs);
+        let kill = Kill { number, run, processes, moment, input: self.describe(round) };
+        (self.progress)(Progress::Killed(&kill));
+        self.report.kills.push(kill);
     }
 
     /// Names the lines of the input that a round sends.

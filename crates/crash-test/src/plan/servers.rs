@@ -2,6 +2,7 @@
 
 use std::net::Ipv4Addr;
 use std::path::Path;
+use std::time::Duration;
 
 use anyhow::{Context, bail};
 use handfast_client::{ConnectionFilter, ConnectionView, Handfast, TransactionFilter};
@@ -100,6 +101,15 @@ impl Server {
         }
         let page = timeout(REQUEST_TIMEOUT, self.client.connections(ConnectionFilter::new().limit(PAGE))).await;
         page.ok().and_then(Result::ok).map(|page| page.connections).unwrap_or_default()
+    }
+}
+
+impl Drop for Server {
+    /// Waits for the end of the process, which still holds its port and its files until then.
+    fn drop(&mut self) {
+        while self.process.start_kill().is_ok() && matches!(self.process.try_wait(), Ok(None)) {
+            std::thread::sleep(Duration::from_millis(1));
+        }
     }
 }
 

@@ -44,7 +44,13 @@ pub struct System<'p> {
 
 impl<'p> System<'p> {
     /// Sets everything up in `directory`, except for the programs. `binary` is that of `handfast`.
-    pub async fn start(plan: &'p Plan, binary: &Path, directory: &Path) -> Result<System<'p>, Problem> {
+    /// `announce` gets each setup command before it runs.
+    pub async fn start(
+        plan: &'p Plan,
+        binary: &Path,
+        directory: &Path,
+        announce: &dyn Fn(&str),
+    ) -> Result<System<'p>, Problem> {
         let [own, logs, servers, bin] = ["files", "programs", "servers", "bin"].map(|name| directory.join(name));
         [&own, &logs, &servers, &bin].into_iter().try_for_each(std::fs::create_dir_all)?;
         std::os::unix::fs::symlink(binary, bin.join("handfast"))?;
@@ -85,7 +91,7 @@ impl<'p> System<'p> {
             ("MYSQL_UNIX_PORT", format!("{own}/none")),
             ("TEST_DIR", own),
         ]);
-        system.set_up().await?;
+        system.set_up(announce).await?;
         Ok(system)
     }
 
@@ -108,7 +114,7 @@ impl<'p> System<'p> {
     }
 
     /// Applies the definitions, runs the setup commands, and adds the queues and resources that the plan implies.
-    async fn set_up(&self) -> anyhow::Result<()> {
+    async fn set_up(&self, announce: &dyn Fn(&str)) -> anyhow::Result<()> {
         let (plan, servers) = (self.plan, &self.servers);
         let url_of =
             |name: &str| servers.iter().find(|server| server.name == name).map(Server::url).unwrap_or_default();
@@ -121,6 +127,7 @@ impl<'p> System<'p> {
             apply.await.map_err(|error| plan.bad_file(path, error))?;
         }
         for command in &plan.file.setup {
+            announce(&command.value);
             self.shell.run(&command.value, SETUP_TIMEOUT).await.map_err(|error| plan.bad(command.line, error))?;
         }
         self.check_isolation().await?;
@@ -164,11 +171,8 @@ impl<'p> System<'p> {
         Ok(())
     }
 
-    /// Starts the participants first, because the others could not enlist them yet.
     pub async fn start_programs(&mut self) -> Result<(), Problem> {
-        let mut programs: Vec<_> = self.plan.file.programs.iter().zip(self.ports.clone()).collect();
-        programs.sort_by_key(|(program, _)| program.participant.is_none());
-        for (plan, port) in programs {
+        for (plan, port) in self.plan.file.programs.iter().zip(self.ports.clone()) {
             self.programs.push(Program::start(&self.shell, &plan.name, &plan.command, port)?);
             let (Some(path), at) = (&plan.participant, self.programs.len() - 1) else { continue };
             while !self.programs[at].seen.listening.contains(&port) {
@@ -249,7 +253,7 @@ impl<'p> System<'p> {
     }
 
     /// Describes everything that is not finished, and counts the messages of each such queue if all servers answer.
-    async fn waiting(&self) -> (Vec<String>, Option<Counts>) {
+    pub async fn waiting(&self) -> (Vec<String>, Option<Counts>) {
         let (file, mut waiting, mut counts) = (&self.plan.file, Vec::new(), Some(Counts::new()));
         for (at, server) in self.servers.iter().enumerate() {
             let Some(Backlog { queues, in_doubt }) = server.backlog().await else {
@@ -269,9 +273,9 @@ impl<'p> System<'p> {
         (waiting, counts)
     }
 
-    /// Waits until every program has connected or listens, or has had its time for that.
-    pub async fn await_programs(&mut self) -> anyhow::Result<()> {
-        while self.is_starting() {
+    /// Waits until every program has connected or listens, or has been idle for `timeout`.
+    pub async fn await_programs(&mut self, timeout: Duration) -> anyhow::Result<()> {
+        while self.is_starting_within(timeout) {
             sleep(PROCESSES_INTERVAL).await;
             self.supervise().await?;
         }
@@ -280,7 +284,10 @@ impl<'p> System<'p> {
 
     /// Whether a program may yet begin its work.
     pub fn is_starting(&self) -> bool {
-        let timeout = self.plan.file.connect_timeout;
+        self.is_starting_within(self.plan.file.connect_timeout)
+    }
+
+    fn is_starting_within(&self, timeout: Duration) -> bool {
         let is_new = |program: &&Program| program.exits <= EXITS_WHILE_STARTING;
         self.programs.iter().filter(is_new).any(|program| !program.seen.is_up() && !program.seen.is_overdue(timeout))
     }
