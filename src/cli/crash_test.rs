@@ -24,9 +24,10 @@ databases, first without faults and then with kills, and compares the results. T
 1 if they differ or the application stalls, 2 for a bad plan, and 4 if the test is inconclusive. See \
 docs/guides/crash-testing.md for the plan's format.
 
-Otherwise, it starts a separate server and a trigger, and kills them repeatedly with SIGKILL while they process messages: together, \
-separately, and during server recovery. The recorded history is then checked for messages that were lost, duplicated, \
-partially processed, reordered, charged with a failure or dead-lettered without cause, or left in doubt or locked.
+Otherwise, it starts a separate server and a trigger, and kills them repeatedly with SIGKILL while they process \
+messages: together, separately, and during server recovery. The recorded history is then checked for messages that \
+were lost, duplicated, partially processed, reordered, charged with a failure or dead-lettered without cause, or left \
+in doubt or locked.
 
 The verdict, an HTML timeline and the full history are written to --dir. Exit code 1 means that a check failed; the \
 report then includes the smallest part of the history that shows the failure.

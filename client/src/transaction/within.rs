@@ -219,8 +219,8 @@ impl Transaction {
         let (id, is_sending) = (self.id, !sends.is_empty());
         let asking = async { CommitRequest::start(&session, id, prepared, sends, None).await?.answer().await };
         let late = |_| RequestError::Lost { server: session.server().clone(), cause: Cause::TimedOut };
-        // Whoever gives up this wait rolls the database back, perhaps before the server's check. A rollback without blame
-        // would then reject the messages (P129).
+        // Whoever gives up this wait rolls the database back, perhaps before the server's check. A rollback without
+        // blame would then reject the messages (P129).
         self.blame_within(v1::Blame::outage("the prepare was given up before it was answered".to_owned()));
         let answer = timeout(COMMIT_ANSWERED_WITHIN, asking).await.map_err(late)?;
         self.within.as_mut().expect("it was put back above").blame = None;

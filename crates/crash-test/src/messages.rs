@@ -108,8 +108,8 @@ fn amount_of(number: u64) -> String {
     format!("{}.{:02}", number * 37 % 1_000, number % 100)
 }
 
-/// Describes how the ids and amounts in the table of orders differ from those of the generated orders that have a row in
-/// the tracking table. Each order writes both rows in one transaction.
+/// Describes how the ids and amounts in the table of orders differ from those of the generated orders that have a row
+/// in the tracking table. Each order writes both rows in one transaction.
 pub fn wrong_rows(tracked: &[Row], written: &[Vec<Option<String>>]) -> Option<String> {
     // Databases pad an amount with zeros, or drop them.
     let describe = |id: &str, amount: &str| {

@@ -15,8 +15,8 @@ use crate::limits::KILLED_WITHIN;
 
 const VARIABLE: &str = "CRASH_TEST_PROCESS";
 
-/// Waits until the test has ended for any reason, which closes the pipe. It then kills each process that has the variable
-/// `$1`, and its own process group.
+/// Waits until the test has ended for any reason, which closes the pipe. It then kills each process that has the
+/// variable `$1`, and its own process group.
 const GUARD_SCRIPT: &str = r#"trap '' HUP INT TERM; read -r _
 for file in $(grep -l -z -x -F -e "$1" /proc/[0-9]*/environ); do file=${file#/proc/}; kill -9 "${file%/*}"; done
 kill -9 0"#;

@@ -413,9 +413,8 @@ impl Run {
         }
         let mut recorder = supervisor.take_recorder();
         if self.settings.work == Work::BuiltIn {
-            if let Some(what) =
-                messages::wrong_rows(&self.database.rows().await?, &self.database.orders_written().await?)
-            {
+            let (tracked, written) = (self.database.rows().await?, self.database.orders_written().await?);
+            if let Some(what) = messages::wrong_rows(&tracked, &written) {
                 recorder.record(DATABASE, EventKind::Audit(Finding::Broken { what }));
             }
         }

@@ -327,7 +327,8 @@ impl Supervisor {
         self.restart_trigger(true)
     }
 
-    /// Whether the trigger has drained its queue and exited. Once that `is_empty`, processes that it leaves do not count.
+    /// Whether the trigger has drained its queue and exited. Once that `is_empty`, processes that it leaves do not
+    /// count.
     pub fn is_finished(&mut self, is_empty: bool) -> Result<bool, CrashTestError> {
         let status = if is_empty { self.trigger.first_status() } else { self.trigger.exit_status() };
         match status.map_err(CrashTestError::Process)? {

@@ -1,6 +1,6 @@
-//! A throwaway MariaDB server for tests and crash tests, using the installed binaries, a temporary directory and a free loopback port.
-//! Tests may kill it at any moment, so never use it for data that you want to keep. Set `HANDFAST_MYSQL` to the
-//! directory of MySQL's binaries to run MySQL instead.
+//! A throwaway MariaDB server for tests and crash tests, using the installed binaries, a temporary directory and a free
+//! loopback port. Tests may kill it at any moment, so never use it for data that you want to keep. Set `HANDFAST_MYSQL`
+//! to the directory of MySQL's binaries to run MySQL instead.
 
 use std::fs;
 use std::io::{BufRead, BufReader};

@@ -147,8 +147,8 @@ impl PostgresServer {
         }
     }
 
-    /// Marks the server's System V segment for removal with its last process. A killed server would leave it, and a host
-    /// has only a few thousand.
+    /// Marks the server's System V segment for removal with its last process. A killed server would leave it, and a
+    /// host has only a few thousand.
     fn release_shared_memory(&self) {
         let lock_file =
             std::fs::read_to_string(cluster::data(self.dir.path()).join("postmaster.pid")).unwrap_or_default();

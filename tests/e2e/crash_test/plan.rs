@@ -68,10 +68,12 @@ fn two_programs_behind_scripts_pass_in_order() {
 #[test]
 fn a_receive_that_commits_before_the_work_fails_with_its_row_and_its_kill() {
     let dir = project(
-        r#"stall-timeout = '3s'
-           programs.worker.command = 'while :; do order=$(handfast receive orders --wait 9s) && echo "$order" >>$TEST_DIR/done; done'
-           results = [{ command = 'cat $TEST_DIR/done' }]"#,
+        "stall-timeout = '3s'
+         programs.worker.command = 'sh worker.sh'
+         results = [{ command = 'cat $TEST_DIR/done' }]",
     );
+    let worker = r#"while :; do order=$(handfast receive orders --wait 9s) && echo "$order" >>$TEST_DIR/done; done"#;
+    fs::write(dir.path().join("worker.sh"), worker).unwrap();
     let (code, report) = run(&dir, "2");
     assert_eq!(
         (code, &report["verdict"], &report["nearest_kill"]),
@@ -189,7 +191,8 @@ fn a_mistake_in_a_named_file_or_in_the_setup_is_refused_with_its_line() {
 #[test]
 fn no_process_is_left_when_the_test_itself_is_killed() {
     let dir = project(
-        "programs.worker.command = '(setsid sleep 600 &); touch started; sleep 600'\nresults = [{ queue = 'shipments' }]",
+        "programs.worker.command = '(setsid sleep 600 &); touch started; sleep 600'
+         results = [{ queue = 'shipments' }]",
     );
     for (option, value) in [("--plan", "plan.toml"), ("--program", "sh -c 'sleep 600 & touch started; wait'")] {
         let mut command = Command::new(PROGRAM);

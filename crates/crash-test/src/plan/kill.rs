@@ -60,8 +60,9 @@ impl System<'_> {
         Ok(Some(self.kill(fault.victim, moment).await?))
     }
 
-    /// Works on the round until the server is suspended at this point, and returns whether it is. A crash point does not
-    /// tell whose request has reached it, so the program `aim` waits until the test and the others have made theirs.
+    /// Works on the round until the server is suspended at this point, and returns whether it is. A crash point does
+    /// not tell whose request has reached it, so the program `aim` waits until the test and the others have made
+    /// theirs.
     async fn stop_at(
         &mut self,
         server: usize,

@@ -65,8 +65,8 @@ pub const DATABASE_DOWN_FOR: Duration = Duration::from_millis(100);
 /// An HTTP transaction outlives its program until it times out. The test closes it after this long without progress.
 pub const ORPHANS_CLOSED_AFTER: Duration = Duration::from_secs(1);
 
-/// A program that a fault is aimed at is suspended until the queues have not changed for `OTHERS_QUIET_FOR`, and at most
-/// for `HELD_FOR`, which is shorter than a session's lease.
+/// A program that a fault is aimed at is suspended until the queues have not changed for `OTHERS_QUIET_FOR`, and at
+/// most for `HELD_FOR`, which is shorter than a session's lease.
 pub const OTHERS_QUIET_FOR: Duration = Duration::from_millis(300);
 pub const HELD_FOR: Duration = Duration::from_secs(3);
 
@@ -79,7 +79,8 @@ pub const STEPPED_FOR: Duration = Duration::from_secs(3);
 /// How deep the members of a JSON body count as columns of their own.
 pub const JSON_DEPTH_MAX: usize = 8;
 
-/// What a report shows: rows of each kind of difference as text and as JSON, characters of a value, and lines of output.
+/// What a report shows: rows of each kind of difference as text and as JSON, characters of a value, and lines of
+/// output.
 pub const ROWS_SHOWN: usize = 5;
 pub const ROWS_LISTED: usize = 1_000;
 pub const VALUE_CHARACTERS_SHOWN: usize = 120;

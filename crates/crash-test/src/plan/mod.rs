@@ -2,7 +2,7 @@
 //! faults and with kills, and compares the results.
 //!
 //! - [`Plan`]: the plan file, with the input and the definitions that it names (`file`, `files`).
-//! - `system`: the `servers`, `databases` and `programs` of one run, which all start empty.
+//! - `system`: the `servers`, `databases` and `programs` of one run, which `setup` starts empty.
 //! - `faults` chooses the kills, and `kill` makes one.
 //! - `results` reads what a run has stored, and `compare` finds the differences.
 //! - [`run`]: all runs of a test, and their [`Report`].
@@ -23,6 +23,7 @@ mod report;
 mod results;
 mod run;
 mod servers;
+mod setup;
 mod system;
 
 pub use file::PlanFile;

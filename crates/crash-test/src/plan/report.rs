@@ -153,10 +153,7 @@ impl fmt::Display for Unstable {
         writeln!(f, "{}", self.result)?;
         match self.varies {
             "order" => indented(f, "The order varies. Remove ordered, or run one worker and order the query."),
-            "rows" => indented(
-                f,
-                "The number of rows varies. Compare only what the input determines, or raise settle-time if rows come late.",
-            ),
+            "rows" => indented(f, "The number of rows varies. Raise settle-time if rows come late, or compare less."),
             _ => {
                 let remedy = "Leave out what the input does not determine, such as times and generated ids";
                 indented(

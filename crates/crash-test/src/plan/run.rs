@@ -91,8 +91,8 @@ pub async fn run(plan: &Plan, options: &Options, progress: &dyn Fn(Progress<'_>)
             report.nearest_kill = report.kills.last().map(|kill| kill.number);
         }
         Err(Problem::Stalled(what)) => {
-            let remedy = "Programs have to empty every queue that is no result. If they take longer, set stall-timeout. \
-                          If a message keeps failing, lower max-abandoned or shorten retry in the definitions";
+            let remedy = "Programs have to empty every queue that is no result. If they take longer, set \
+                          stall-timeout. If a message keeps failing, lower max-abandoned in the definitions";
             report.problem = Some(format!("without any kill, {what}. {remedy}"));
         }
         Err(Problem::Unstable(results)) => report.unstable = results,
