@@ -70,3 +70,7 @@ pub const SESSION_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// How long a transaction with a database is kept beyond its deadline. The coordinator must time it out first, because
 /// it takes a requested rollback to mean that the program will not run the opening SQL any more (P128).
 pub const SERVER_TIMEOUT_AWAITED_FOR: Duration = Duration::from_secs(5);
+
+/// How long a rollback waits for another request in its transaction, and how often it checks for the end of that one.
+pub const REQUEST_AWAITED_FOR: Duration = Duration::from_secs(5);
+pub const REQUEST_CHECK_INTERVAL: Duration = Duration::from_millis(10);

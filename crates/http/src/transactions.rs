@@ -11,17 +11,18 @@ use handfast_client::{Blame, CommitOutcome, KnownOutcome, RefusalCode, SendOptio
 use handfast_json::{MessageCancelled, MessageSent, TransactionOutcome};
 use handfast_protocol::{QueueName, UserId};
 use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep};
 use utoipa::{IntoParams, ToSchema};
 
 use super::caller::{Caller, SessionWatch};
-use super::limits::TRANSACTION_TIMEOUT_MAX;
+use super::limits::{REQUEST_AWAITED_FOR, REQUEST_CHECK_INTERVAL, TRANSACTION_TIMEOUT_MAX};
 use super::messages::{RequestMessages, Scheduling, read_messages, sent};
 use super::open_transactions::NotOpen;
 use super::openapi::{ErrorResponses, MessageHeaders, MessageToSend, RawBody, TransactionHeaders};
 use super::parameters::{MessageInPath, Parameters, QueueInPath, TransactionInPath, duration};
 use super::party::Party;
 use super::properties::refuse_properties;
-use super::transaction_table::{TransactionTable, not_open};
+use super::transaction_table::{InUse, TransactionTable, not_open};
 use super::{Gateway, Problem};
 
 #[derive(Debug, Deserialize, IntoParams)]
@@ -306,7 +307,7 @@ pub async fn roll_back(
     gateway.transactions.named(&headers, Some(id), caller.user())?;
     let example = r#"{"blame": "message", "error": "no such customer"}"#;
     let Failure { blame, error } = gateway.bodies.json(caller.user(), &headers, body, example).await?;
-    let known = match gateway.transactions.take(id, caller.user()) {
+    let known = match take_when_free(&gateway.transactions, id, caller.user()).await {
         Ok(in_use) => {
             let (transaction, _) = in_use.end();
             match blame {
@@ -327,6 +328,18 @@ pub async fn roll_back(
     match known {
         KnownOutcome::RolledBack { .. } => Ok(Json(TransactionOutcome::new(id.transaction, &known)).into_response()),
         known => Err(not_committed(id, &known)),
+    }
+}
+
+/// A client that gives up a request rolls back at once, while that request may still be running here.
+async fn take_when_free(table: &TransactionTable, id: Party, user: UserId) -> Result<InUse<'_>, NotOpen> {
+    let until = Instant::now() + REQUEST_AWAITED_FOR;
+    loop {
+        match table.take(id, user) {
+            Err(NotOpen::Busy) if Instant::now() < until => {}
+            taken => return taken,
+        }
+        sleep(REQUEST_CHECK_INTERVAL).await;
     }
 }
 

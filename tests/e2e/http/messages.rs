@@ -205,3 +205,18 @@ fn requests_use_the_permissions_of_the_caller() {
     }
     assert_eq!(request_with(&server, &format!("POST /v1/transactions/{id}/commit"), &ann, b"").status, 200);
 }
+
+#[test]
+fn a_rollback_waits_for_a_request_that_is_still_running() {
+    let server = Server::start();
+    server.run_all(&["queue create orders", "send orders lamp"]);
+    let (_, transaction) = receive(&server, "orders");
+    let header = format!("Handfast-Transaction: {transaction}\r\n");
+    std::thread::scope(|scope| {
+        let running = scope.spawn(|| request_with(&server, "POST /v1/queues/orders/receive?wait=2s", &header, b""));
+        let is_waiting = || request(&server, "GET /v1/queues/orders", "").json()["waiting_receives"] == 1;
+        until("the receive waits", || running.is_finished() || is_waiting());
+        assert_eq!(request(&server, &format!("DELETE /v1/transactions/{transaction}"), "").status, 200);
+        assert_eq!(running.join().unwrap().status, 204);
+    });
+}
