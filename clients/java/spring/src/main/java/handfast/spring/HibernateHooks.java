@@ -3,7 +3,6 @@ package handfast.spring;
 import jakarta.persistence.EntityManager;
 import jakarta.transaction.Status;
 import jakarta.transaction.Synchronization;
-import org.hibernate.HibernateException;
 import org.hibernate.engine.spi.SharedSessionContractImplementor;
 import org.hibernate.resource.transaction.spi.TransactionCoordinator;
 import org.hibernate.resource.transaction.spi.TransactionObserver;
@@ -25,9 +24,14 @@ final class HibernateHooks {
             ? new HibernateHooks(session.getTransactionCoordinator()) : null;
     }
 
-    /** The action follows every flush, interceptor and synchronization. Its exception rolls back. */
+    /**
+     * The action follows every flush, interceptor and synchronization. An exception from any of these, or from the
+     * action, rolls back, and Spring's callbacks are told so.
+     */
     void beforeCommit(Runnable action) {
         coordinator.addObserver(new TransactionObserver() {
+            private boolean mayHaveCommitted;
+
             @Override
             public void afterBegin() {
                 // The transaction has begun already.
@@ -35,17 +39,16 @@ final class HibernateHooks {
 
             @Override
             public void beforeCompletion() {
-                try {
-                    action.run();
-                } catch (RuntimeException error) {
-                    // After an exception that it cannot translate, Spring would publish no AFTER_ROLLBACK event.
-                    throw new HibernateException(error);
-                }
+                action.run();
+                mayHaveCommitted = true;
             }
 
             @Override
             public void afterCompletion(boolean successful, boolean delayed) {
                 coordinator.removeObserver(this);
+                if (!successful && !mayHaveCommitted) {
+                    Callbacks.reportRollback();
+                }
             }
         });
     }

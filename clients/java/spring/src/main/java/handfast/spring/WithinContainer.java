@@ -19,6 +19,7 @@ import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.springframework.beans.BeanWrapperImpl;
 import org.springframework.core.Ordered;
+import org.springframework.jdbc.datasource.DataSourceTransactionManager;
 import org.springframework.jdbc.datasource.DataSourceUtils;
 import org.springframework.jms.listener.DefaultMessageListenerContainer;
 import org.springframework.jms.listener.adapter.ListenerExecutionFailedException;
@@ -26,6 +27,7 @@ import org.springframework.jms.support.JmsUtils;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.TransactionStatus;
+import org.springframework.transaction.TransactionSystemException;
 import org.springframework.transaction.UnexpectedRollbackException;
 import org.springframework.transaction.support.DefaultTransactionDefinition;
 import org.springframework.transaction.support.ResourceTransactionManager;
@@ -98,7 +100,7 @@ final class WithinContainer extends DefaultMessageListenerContainer {
         isDelivering.set(true);
         try {
             delivery.run();
-        } catch (JMSException | RuntimeException | Error error) {
+        } catch (Throwable error) {
             if (delivery.rollBack(error)) {
                 throw error;
             }
@@ -132,6 +134,7 @@ final class WithinContainer extends DefaultMessageListenerContainer {
         private HibernateHooks hibernate;
         private boolean hasReachedListener;
         private boolean hasLeftListener;
+        private boolean isCommitting;
         /** The exception of the prepare or of the session's commit, without the wrappers of Spring and Hibernate. */
         private RuntimeException failure;
 
@@ -148,18 +151,36 @@ final class WithinContainer extends DefaultMessageListenerContainer {
                 enlist();
                 hasReachedListener = true;
                 WithinContainer.super.invokeListener(session, message);
-                // Synchronizations of equal order run as they were registered, so this one is the last.
-                TransactionSynchronizationManager.registerSynchronization(new Prepare(status));
+                hasLeftListener = true;
+                commit(status);
             } catch (Throwable error) {
                 hasLeftListener = true;
-                try {
-                    manager.rollback(status);
-                } catch (RuntimeException failed) {
-                    error.addSuppressed(failed);
+                if (!status.isCompleted()) {
+                    try {
+                        manager.rollback(status);
+                    } catch (RuntimeException failed) {
+                        error.addSuppressed(failed);
+                    }
                 }
                 throw error;
             }
-            hasLeftListener = true;
+        }
+
+        /** Prepares after all callbacks, so that their sends and failures count like those of the listener. */
+        private void commit(TransactionStatus status) {
+            checkNotRollbackOnly(status);
+            Callbacks.runBeforeCommit(definition.isReadOnly());
+            checkNotRollbackOnly(status);
+            if (hibernate != null) {
+                hibernate.beforeCommit(() -> prepare(status));
+            } else {
+                if (!definition.isReadOnly() && !(manager instanceof DataSourceTransactionManager)) {
+                    // Another JPA provider would flush only after the prepare.
+                    status.flush();
+                }
+                prepare(status);
+            }
+            isCommitting = true;
             try {
                 manager.commit(status);
             } catch (RuntimeException error) {
@@ -167,6 +188,22 @@ final class WithinContainer extends DefaultMessageListenerContainer {
             }
             if (failure != null) {
                 throw failure;
+            }
+        }
+
+        private void prepare(TransactionStatus status) {
+            try {
+                checkNotRollbackOnly(status);
+                transaction.prepareWithin(this::isDatabaseOpen);
+            } catch (RuntimeException error) {
+                failure = error;
+                throw error;
+            }
+        }
+
+        private static void checkNotRollbackOnly(TransactionStatus status) {
+            if (status.isRollbackOnly()) {
+                throw new UnexpectedRollbackException("the transaction has been marked as rollback-only");
             }
         }
 
@@ -211,69 +248,38 @@ final class WithinContainer extends DefaultMessageListenerContainer {
                 || Boolean.TRUE.equals(new BeanWrapperImpl(entityManager).getPropertyValue("transaction.active"));
         }
 
+        /** Spring leaves the transaction open after a TransactionException from a TransactionExecutionListener. */
+        private void rollBackDatabase() {
+            try {
+                if (entityManager != null) {
+                    Object open = new BeanWrapperImpl(entityManager).getPropertyValue("transaction");
+                    open.getClass().getMethod("rollback").invoke(open);
+                } else {
+                    connection.rollback();
+                }
+            } catch (ReflectiveOperationException | SQLException error) {
+                logger.debug("Could not roll back after a failed commit", error);
+            }
+        }
+
         /** Follows the end of the database's transaction. Returns false if that has committed after all. */
         boolean rollBack(Throwable error) {
             transaction.sendAtOnce();
-            // A dead letter is to show the listener's own exception.
-            boolean isWrapped = error instanceof ListenerExecutionFailedException && error.getCause() != null;
+            // A dead letter is to show the exception of the listener or of the flush.
+            Throwable own = error instanceof ListenerExecutionFailedException ? error.getCause()
+                : error instanceof TransactionSystemException failed ? failed.getCause() : null;
             try {
-                transaction.rollback(isWrapped ? error.getCause() : error);
+                transaction.rollback(own == null ? error : own);
             } catch (CommittedException committed) {
                 return false;
             } catch (HandfastException failed) {
                 error.addSuppressed(failed);
             }
             if (!hasReachedListener || Stream.iterate(error, Objects::nonNull, Throwable::getCause).limit(CAUSES_MAX)
-                    .anyMatch(cause -> cause instanceof HandfastException own && own.isRetryable())) {
+                    .anyMatch(cause -> cause instanceof HandfastException known && known.isRetryable())) {
                 LockSupport.parkNanos(PAUSE.toNanos());
             }
             return true;
-        }
-
-        /** Prepares after all callbacks, so that their sends and failures count like those of the listener. */
-        private final class Prepare implements TransactionSynchronization {
-            private final TransactionStatus status;
-
-            Prepare(TransactionStatus status) {
-                this.status = status;
-            }
-
-            @Override
-            public void beforeCommit(boolean readOnly) {
-                runOrRollBack(() -> {
-                    checkNotRollbackOnly();
-                    if (!readOnly) {
-                        status.flush();
-                    }
-                    BeforeCompletion.runNow();
-                });
-                Runnable prepare = () -> runOrRollBack(() -> {
-                    checkNotRollbackOnly();
-                    transaction.prepareWithin(Delivery.this::isDatabaseOpen);
-                });
-                if (hibernate == null) {
-                    prepare.run();
-                } else {
-                    hibernate.beforeCommit(prepare);
-                }
-            }
-
-            /** JpaTransactionManager calls back despite the mark. Other managers ignore a mark from a callback. */
-            private void checkNotRollbackOnly() {
-                if (status.isRollbackOnly()) {
-                    throw new UnexpectedRollbackException("the transaction has been marked as rollback-only");
-                }
-            }
-
-            private void runOrRollBack(Runnable step) {
-                try {
-                    step.run();
-                } catch (RuntimeException error) {
-                    failure = error;
-                    // Spring does not roll back after a TransactionException.
-                    throw new IllegalStateException(error);
-                }
-            }
         }
 
         /** Ends the session's transaction first, so that the sends of other callbacks follow its messages. */
@@ -298,6 +304,9 @@ final class WithinContainer extends DefaultMessageListenerContainer {
             @Override
             public void afterCompletion(int status) {
                 transaction.sendAtOnce();
+                if (status != STATUS_COMMITTED && isCommitting && isDatabaseOpen()) {
+                    rollBackDatabase();
+                }
             }
         }
     }

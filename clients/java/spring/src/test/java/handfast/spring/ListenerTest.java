@@ -18,6 +18,7 @@ import jakarta.jms.JMSException;
 import jakarta.jms.MessageListener;
 import jakarta.jms.Session;
 import jakarta.persistence.EntityManager;
+import jakarta.persistence.EntityManagerFactory;
 import jakarta.persistence.PersistenceContext;
 import jakarta.transaction.Status;
 import jakarta.transaction.Synchronization;
@@ -31,8 +32,10 @@ import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.BiConsumer;
 import java.util.function.IntConsumer;
 import javax.sql.DataSource;
+import org.hibernate.FlushMode;
 import org.hibernate.engine.spi.SessionImplementor;
 import org.hibernate.resource.transaction.spi.TransactionObserver;
 import org.junit.jupiter.api.AfterAll;
@@ -43,6 +46,7 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.EnumSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.context.annotation.AnnotationConfigApplicationContext;
@@ -59,13 +63,18 @@ import org.springframework.jms.listener.DefaultMessageListenerContainer;
 import org.springframework.jms.listener.SessionAwareMessageListener;
 import org.springframework.messaging.handler.annotation.SendTo;
 import org.springframework.messaging.handler.annotation.support.DefaultMessageHandlerMethodFactory;
+import org.springframework.orm.jpa.JpaTransactionManager;
 import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.TransactionExecution;
+import org.springframework.transaction.TransactionExecutionListener;
 import org.springframework.transaction.TransactionTimedOutException;
+import org.springframework.transaction.UnexpectedRollbackException;
 import org.springframework.transaction.annotation.Isolation;
 import org.springframework.transaction.annotation.Propagation;
 import org.springframework.transaction.annotation.Transactional;
 import org.springframework.transaction.event.TransactionPhase;
 import org.springframework.transaction.event.TransactionalEventListener;
+import org.springframework.transaction.support.AbstractPlatformTransactionManager;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.transaction.support.TransactionTemplate;
@@ -164,6 +173,7 @@ class ListenerTest {
         server = new TestServer(directory);
         database = TestDatabase.postgres();
         database.column("alter table booking add unique (body) deferrable initially deferred");
+        database.column("create table note as select 0 as id, text 'new' as body");
         server.addResource("shop", "--database", database.url());
         for (String queue : List.of("orders", "careless", "questions", "supported", "shipments")) {
             server.client().createQueue(queue, Map.of("max-attempts", "2", "max-abandoned", "2", "retry", "0s"));
@@ -397,31 +407,82 @@ class ListenerTest {
         assertEquals(DELIVERIES.get(), later.get());
     }
 
-    @Test
-    void aTimeoutInBeforeCompletionRollsBackWithoutJpa() throws Exception {
+    /** Spring alone does not roll back after a TransactionException. */
+    @ParameterizedTest
+    @CsvSource({"jpa, timeout", "jpa, unexpected", "jpa, observer", "jdbc, timeout", "jdbc, unexpected",
+        "jdbc, completion", "jdbc, observer"})
+    void aTransactionExceptionBeforeTheCommitRollsBack(String kind, String fault) throws Exception {
+        AbstractPlatformTransactionManager own = "jdbc".equals(kind) ? new JdbcTransactionManager(jdbc.getDataSource())
+            : new JpaTransactionManager(context.getBean(EntityManagerFactory.class));
+        BiConsumer<String, RuntimeException> failIf = (name, error) -> {
+            if (name.equals(fault) && DELIVERIES.get() == 1) {
+                throw error;
+            }
+        };
+        own.addListener(new TransactionExecutionListener() {
+            @Override
+            public void beforeCommit(TransactionExecution transaction) {
+                failIf.accept("observer", new TransactionTimedOutException("too late"));
+            }
+        });
         HandfastListenerContainerFactory factory = new HandfastListenerContainerFactory(
-            context.getBean(ConnectionFactory.class), "shop", new JdbcTransactionManager(jdbc.getDataSource()),
-            jdbc.getDataSource());
-        List<Integer> ends = new CopyOnWriteArrayList<>();
+            context.getBean(ConnectionFactory.class), "shop", own, jdbc.getDataSource());
+        List<String> calls = new CopyOnWriteArrayList<>();
         assertEquals(DONE, deliver(factory, (message, session) -> {
+            DELIVERIES.incrementAndGet();
             jdbc.update("insert into booking values ('order')");
             TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
                 @Override
+                public void beforeCommit(boolean readOnly) {
+                    calls.add("commit");
+                    failIf.accept("timeout", new TransactionTimedOutException("too late"));
+                    failIf.accept("unexpected", new UnexpectedRollbackException("of an inner transaction"));
+                }
+
+                @Override
                 public void beforeCompletion() {
-                    if (DELIVERIES.incrementAndGet() == 1) {
-                        throw new TransactionTimedOutException("too late");
-                    }
+                    calls.add("completion");
+                    failIf.accept("completion", new TransactionTimedOutException("too late"));
                     ship("order");
                 }
 
                 @Override
                 public void afterCompletion(int status) {
-                    ends.add(status);
+                    calls.add(List.of("committed", "rolled back", "unknown").get(status));
                 }
             });
         }));
-        assertEquals(
-            List.of(TransactionSynchronization.STATUS_ROLLED_BACK, TransactionSynchronization.STATUS_COMMITTED), ends);
+        String end = "observer".equals(fault) ? "unknown" : "rolled back";
+        assertEquals(List.of("commit", "completion", end, "commit", "completion", "committed"), calls);
+    }
+
+    @Test
+    void anEntityListenerSendsOnce() throws Exception {
+        assertEquals(List.of("order", "updated"), deliver((entities, session) -> {
+            Shop.Note note = entities.find(Shop.Note.class, 0);
+            note.edit("early", () -> ship("updated"));
+            beforeCompletion(() -> note.edit("late", () -> ship("updated")));
+        }).shipments());
+        assertEquals(List.of("late"), database.column("select body from note"));
+    }
+
+    @Test
+    void aManualFlushModeStoresNoEntity() throws Exception {
+        assertEquals(new Stored(NOTHING, ORDER, NOTHING), deliver((entities, session) ->
+            entities.unwrap(SessionImplementor.class).setHibernateFlushMode(FlushMode.MANUAL)));
+    }
+
+    /** Spring cannot translate this exception, nor that of Bean Validation. */
+    @Test
+    void aFailureOfTheLastFlushIsARollbackForEvents() throws Exception {
+        deliver((entities, session) -> {
+            context.publishEvent(new Booked("order"));
+            beforeCompletion(() -> entities.find(Shop.Note.class, 0).edit("never", () -> {
+                throw new ArithmeticException("no price");
+            }));
+        });
+        assertEquals(new Stored(NOTHING, List.of("undone", "undone"), ORDER), storedAfter("careless"));
+        assertDeadLetter("MaxAbandoned", "no price");
     }
 
     @Test

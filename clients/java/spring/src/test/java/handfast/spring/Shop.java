@@ -8,6 +8,7 @@ import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
 import jakarta.persistence.Id;
 import jakarta.persistence.PersistenceContext;
+import jakarta.persistence.PostUpdate;
 import javax.sql.DataSource;
 import org.springframework.beans.factory.annotation.Value;
 import org.springframework.context.annotation.Bean;
@@ -39,6 +40,24 @@ class Shop {
 
         Booking(String body) {
             this.body = body;
+        }
+    }
+
+    @Entity(name = "note")
+    static class Note {
+        @Id
+        private int id;
+        private String body;
+        private transient Runnable listener;
+
+        void edit(String text, Runnable onUpdate) {
+            body = text;
+            listener = onUpdate;
+        }
+
+        @PostUpdate
+        void updated() {
+            listener.run();
         }
     }
 
@@ -84,7 +103,7 @@ class Shop {
         LocalContainerEntityManagerFactoryBean factory = new LocalContainerEntityManagerFactoryBean();
         factory.setDataSource(dataSource);
         factory.setJpaVendorAdapter(new HibernateJpaVendorAdapter());
-        factory.setManagedTypes(PersistenceManagedTypes.of(Booking.class.getName()));
+        factory.setManagedTypes(PersistenceManagedTypes.of(Booking.class.getName(), Note.class.getName()));
         return factory;
     }
 
