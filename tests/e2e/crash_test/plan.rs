@@ -63,6 +63,10 @@ fn two_programs_behind_scripts_pass_in_order() {
     let rows: Vec<&Value> = report["results"].as_array().unwrap().iter().map(|result| &result["rows"]).collect();
     assert_eq!((rows, report["kills"].as_array().unwrap().len()), (vec![&json!(6), &json!(6), &json!(0)], 4));
     assert!(!dir.path().join("report/run").exists());
+    // The first program is suspended for this kill, and the second has to go on.
+    let is_stepped =
+        |kill: &Value| kill["processes"] == json!(["book"]) && kill["moment"].as_str().unwrap().contains("a commit");
+    assert!(report["kills"].as_array().unwrap().iter().any(is_stepped), "{report:#}");
 }
 
 #[test]
@@ -76,11 +80,12 @@ fn a_receive_that_commits_before_the_work_fails_with_its_row_and_its_kill() {
     fs::write(dir.path().join("worker.sh"), worker).unwrap();
     let (code, report) = run(&dir, "2");
     assert_eq!(
-        (code, &report["verdict"], &report["nearest_kill"]),
+        (code, &report["verdict"], &report["nearest_kills"][0]),
         (Some(1), &json!("failed"), &json!(1)),
         "{report:#}"
     );
     assert_eq!(report["differences"][0]["missing"], json!({ "count": 1, "rows": [{ "line.article": "\"shelf\"" }] }));
+    assert!(!dir.path().join("report/run/1/servers/server/data").exists());
     let text = fs::read_to_string(dir.path().join("report/report.txt")).unwrap();
     assert!(text.contains("during lines 5 to 7 of orders.csv") && text.contains("seed 1"), "{text}");
 }
@@ -117,7 +122,7 @@ fn a_program_that_does_not_start_again_fails() {
     );
     fs::write(dir.path().join("ship.toml"), "queue = 'orders'\nsend.queue = 'shipments'").unwrap();
     let (code, report) = run(&dir, "1");
-    assert_eq!((code, &report["nearest_kill"]), (Some(1), &json!(1)), "{report:#}");
+    assert_eq!((code, &report["nearest_kills"][0]), (Some(1), &json!(1)), "{report:#}");
     assert!(report["problem"].as_str().unwrap().contains("queue orders still has"), "{report:#}");
     assert!(report["output"][0]["text"].as_str().unwrap().contains("File exists"), "{report:#}");
 }

@@ -132,10 +132,12 @@ impl Schedule {
             self.cycle = decisive.into_iter().chain(general).collect();
             self.cycles += 1;
         }
-        let is_first = |fault: &Fault| matches!(fault.victim, Victim::Program(at) if !killed.contains(&at));
-        self.cycle
-            .remove(self.cycle.iter().position(is_first).unwrap_or_default())
-            .expect("there is always a server to kill")
+        let rank = |fault: &Fault| match fault.victim {
+            Victim::Program(at) if !killed.contains(&at) => u8::from(fault.moment != Moment::DatabaseCommit),
+            _ => 2,
+        };
+        let first = (0..self.cycle.len()).min_by_key(|at| rank(&self.cycle[*at]));
+        first.and_then(|at| self.cycle.remove(at)).expect("there is always a server to kill")
     }
 
     /// Drops a fault whose moment has not come, because its program does not commit in that way.

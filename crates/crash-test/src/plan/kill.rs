@@ -47,7 +47,7 @@ impl System<'_> {
                 if !self.stop_at(0, "applied/delegate", fault.aim, round).await? {
                     return Ok(None);
                 }
-                let has_committed = self.step_to_commit().await?;
+                let has_committed = self.step_to_commit(fault.victim).await?;
                 if has_committed { "right after a commit of the database" } else { "during a commit" }.to_owned()
             }
             Moment::Random(share) => {
@@ -114,10 +114,11 @@ impl System<'_> {
         }
     }
 
-    /// Lets the programs run in short steps until a database has one more marker row, and leaves them suspended. The
-    /// program that has committed has then had no time for its next statement.
-    async fn step_to_commit(&mut self) -> anyhow::Result<bool> {
-        let switches: Vec<Switch> = self.programs.iter_mut().map(|program| program.processes.switch()).collect();
+    /// Lets the victim run in short steps until a database has one more marker row, and leaves it suspended. It has then
+    /// had no time for its next statement.
+    async fn step_to_commit(&mut self, victim: Victim) -> anyhow::Result<bool> {
+        let victims = self.programs.iter_mut().enumerate().filter(|(at, _)| victim == Victim::Program(*at));
+        let switches: Vec<Switch> = victims.map(|(_, program)| program.processes.switch()).collect();
         let mut connections = Vec::new();
         for (database, _) in
             self.databases.iter().zip(&self.plan.file.databases).filter(|(_, plan)| plan.two_phase.is_none())

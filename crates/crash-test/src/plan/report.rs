@@ -29,7 +29,7 @@ pub struct Report {
     pub(super) restarts: u32,
     pub(super) results: Vec<ResultSize>,
     pub(super) kills: Vec<Kill>,
-    pub(super) nearest_kill: Option<usize>,
+    pub(super) nearest_kills: Vec<usize>,
     pub(super) differences: Vec<Difference>,
     pub(super) unstable: Vec<Unstable>,
     pub(super) dead_letter_causes: Vec<String>,
@@ -86,8 +86,10 @@ impl fmt::Display for Report {
         }
         self.differences.iter().try_for_each(|difference| write!(f, "\n{difference}"))?;
         self.unstable.iter().try_for_each(|unstable| write!(f, "\n{unstable}"))?;
-        if let Some(kill) = self.kills.iter().find(|kill| Some(kill.number) == self.nearest_kill) {
-            writeln!(f, "\nThe nearest kill, in run {}:\n  {kill}", kill.run)?;
+        let nearest: Vec<&Kill> = self.kills.iter().filter(|kill| self.nearest_kills.contains(&kill.number)).collect();
+        if let Some(first) = nearest.first() {
+            writeln!(f, "\nThe nearest kill{}, in run {}:", if nearest.len() > 1 { "s" } else { "" }, first.run)?;
+            nearest.iter().try_for_each(|kill| writeln!(f, "  {kill}"))?;
         }
         if !self.dead_letter_causes.is_empty() {
             writeln!(f, "\nThe causes of dead letters:")?;

@@ -55,6 +55,8 @@ struct Test<'p> {
     report: Report,
     /// The programs that were killed while they worked.
     really_killed: BTreeSet<usize>,
+    /// The numbers of the kills since the results were last known to be right.
+    suspects: Vec<usize>,
 }
 
 /// What a run without faults has given.
@@ -72,7 +74,8 @@ pub async fn run(plan: &Plan, options: &Options, progress: &dyn Fn(Progress<'_>)
     let (began, messages) = (Instant::now(), plan.messages.len());
     // Some rounds end without their kill.
     let (rounds, report) = (rounds(messages, options.kills as usize * 5 / 4), Report::new(options.seed, messages));
-    let mut test = Test { plan, options, progress, rounds, report, really_killed: BTreeSet::new() };
+    let mut test =
+        Test { plan, options, progress, rounds, report, really_killed: BTreeSet::new(), suspects: Vec::new() };
     let result = test.all_runs().await;
     let (logs, mut report) = (test.directory().join("programs"), test.report);
     let is_after_kill = report.kills.last().is_some_and(|kill| kill.run == report.runs);
@@ -88,7 +91,7 @@ pub async fn run(plan: &Plan, options: &Options, progress: &dyn Fn(Progress<'_>)
         Ok(verdict) => report.verdict = verdict,
         Err(_) if is_after_kill && failure.is_some() => {
             (report.verdict, report.problem) = (Verdict::Failed, failure);
-            report.nearest_kill = report.kills.last().map(|kill| kill.number);
+            report.nearest_kills = test.suspects;
         }
         Err(Problem::Stalled(what)) => {
             let remedy = "Programs have to empty every queue that is no result. If they take longer, set \
@@ -101,6 +104,9 @@ pub async fn run(plan: &Plan, options: &Options, progress: &dyn Fn(Progress<'_>)
             Ok(bad) => report.problem = Some(bad.to_string()),
             Err(error) => report.problem = Some(format!("{error:#}")),
         },
+    }
+    if report.verdict == Verdict::Failed && report.nearest_kills.is_empty() {
+        report.nearest_kills.extend(report.kills.last().map(|kill| kill.number));
     }
     if report.problem.is_some() {
         let output = |name: &String| Output { program: name.clone(), text: output_of(&logs, name) };
@@ -128,19 +134,17 @@ impl<'p> Test<'p> {
         while self.report.kills.len() < self.options.kills as usize {
             let found = self.run_with_faults(&mut reference, &mut faults).await?;
             let differences = differences(&reference.tables, &found.tables);
-            let last_kill =
-                self.report.kills.last().filter(|kill| kill.run == self.report.runs).map(|kill| kill.number);
             if differences.is_empty() {
                 continue;
             }
-            if last_kill.is_none() {
+            if self.report.kills.last().is_none_or(|kill| kill.run != self.report.runs) {
                 check_stable(&reference.tables, &found.tables)?;
             }
             // Two runs may agree by chance, such as on the minute of a timestamp or on the order of concurrent work.
             if differences.iter().any(|each| !each.columns.is_empty() || each.out_of_order.is_some()) {
                 check_stable(&reference.tables, &self.run_without_faults().await?.tables)?;
             }
-            (self.report.differences, self.report.nearest_kill) = (differences, last_kill);
+            (self.report.differences, self.report.nearest_kills) = (differences, std::mem::take(&mut self.suspects));
             self.report.dead_letter_causes = found.dead_letter_causes.into_iter().collect();
             return Ok(Verdict::Failed);
         }
@@ -235,6 +239,7 @@ impl<'p> Test<'p> {
 
     /// Makes a kill in each round, until the results differ from those of the same round without faults.
     async fn run_with_faults(&mut self, reference: &mut Reference, faults: &mut Schedule) -> Result<Results, Problem> {
+        self.suspects.clear();
         let (mut system, mut differs) = (self.start(true).await?, false);
         for (round, expected) in self.rounds.clone().iter().zip(&mut reference.after_rounds) {
             let is_killing = !differs && self.report.kills.len() < self.options.kills as usize;
@@ -253,6 +258,7 @@ impl<'p> Test<'p> {
                 Some(digest) => {
                     let results = system.settle(self.plan.file.settle_time, Some(&digest)).await?;
                     differs = digests(&results.tables) != digest;
+                    self.suspects.retain(|_| differs);
                     // If the run ends well all the same, this round's result has only been late.
                     expected.take_if(|_| differs);
                 }
@@ -277,6 +283,7 @@ impl<'p> Test<'p> {
         let kill = Kill { number, run, processes, moment, input: self.describe(round) };
         (self.progress)(Progress::Killed(&kill));
         self.report.kills.push(kill);
+        self.suspects.push(number);
     }
 
     /// Names the lines of the input that a round sends.

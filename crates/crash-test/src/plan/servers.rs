@@ -1,7 +1,7 @@
 //! The queue managers and the standalone coordinator of a run.
 
 use std::net::Ipv4Addr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
@@ -22,6 +22,7 @@ pub struct Server {
     pub client: Handfast,
     pub crash_points: Control,
     is_coordinator: bool,
+    data: PathBuf,
     launcher: Launcher,
     process: Child,
 }
@@ -46,7 +47,7 @@ impl Server {
         let mut process = launcher.serve()?;
         launcher.ready(&mut process).await?;
         let client = Handfast::connect(&launcher.url()).await?;
-        Ok(Server { name, port, client, crash_points, is_coordinator, launcher, process })
+        Ok(Server { name, port, client, crash_points, is_coordinator, data: directory.join("data"), launcher, process })
     }
 
     pub fn url(&self) -> String {
@@ -110,6 +111,8 @@ impl Drop for Server {
         while self.process.start_kill().is_ok() && matches!(self.process.try_wait(), Ok(None)) {
             std::thread::sleep(Duration::from_millis(1));
         }
+        // The log alone takes over 100 MiB, and a failed test keeps the other files of all its runs.
+        std::fs::remove_dir_all(&self.data).ok();
     }
 }
 
