@@ -21,6 +21,7 @@ import org.springframework.beans.BeanWrapperImpl;
 import org.springframework.core.Ordered;
 import org.springframework.jdbc.datasource.DataSourceTransactionManager;
 import org.springframework.jdbc.datasource.DataSourceUtils;
+import org.springframework.jms.connection.SingleConnectionFactory;
 import org.springframework.jms.listener.DefaultMessageListenerContainer;
 import org.springframework.jms.listener.adapter.ListenerExecutionFailedException;
 import org.springframework.jms.support.JmsUtils;
@@ -82,6 +83,17 @@ final class WithinContainer extends DefaultMessageListenerContainer {
     @Override
     protected boolean isSessionLocallyTransacted(Session session) {
         return !isDelivering.get() && super.isSessionLocallyTransacted(session);
+    }
+
+    /**
+     * Spring Boot makes a caching factory the exception listener. It would close the sessions of all other listeners,
+     * whose failures would close them again without end. The connection recovers by itself.
+     */
+    @Override
+    protected void invokeExceptionListener(JMSException error) {
+        if (!(getExceptionListener() instanceof SingleConnectionFactory)) {
+            super.invokeExceptionListener(error);
+        }
     }
 
     /** The thread stays bound for the error handler, whose sends would otherwise wait for the next commit. */

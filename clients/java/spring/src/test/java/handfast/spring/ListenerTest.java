@@ -541,6 +541,17 @@ class ListenerTest {
     }
 
     @Test
+    void aFailureOfOneListenerLeavesTheConnectionOfACachingFactoryOpen() throws Exception {
+        CachingConnectionFactory wrapper = new CachingConnectionFactory(context.getBean(ConnectionFactory.class));
+        Session other = wrapper.createConnection().createSession(true, Session.SESSION_TRANSACTED);
+        WithinContainer container = new WithinContainer("shop", manager, context.getBean(DataSource.class));
+        container.setExceptionListener(wrapper);
+        container.invokeExceptionListener(new jakarta.jms.JMSException("interrupted"));
+        assertTrue(other.getTransacted());
+        wrapper.destroy();
+    }
+
+    @Test
     void aLostOptimisticLockIsAConflict() throws Exception {
         assertEquals(DONE, deliver((entities, session) -> {
             if (DELIVERIES.get() < 3) {
