@@ -27,6 +27,7 @@ public final class Handfast implements AutoCloseable {
     static final Duration TIMEOUT = Duration.ofSeconds(60);
 
     private static final String DEFAULT_URL = "http://127.0.0.1:1801";
+    private static final ThreadLocal<Consumer<Throwable>> WITHIN_OBSERVER = new ThreadLocal<>();
 
     /**
      * The body of {@link #within}.
@@ -98,9 +99,23 @@ public final class Handfast implements AutoCloseable {
         Transaction tx = begin();
         try {
             return tx.within(resource, executor, () -> body.apply(tx));
+        } catch (Throwable error) {
+            Consumer<Throwable> observer = WITHIN_OBSERVER.get();
+            if (observer != null) {
+                observer.accept(error);
+            }
+            throw error;
         } finally {
             tx.work().leaveToDatabase();
         }
+    }
+
+    /**
+     * Shows the observer each exception that {@link #within} of any client throws on this thread, until it is replaced
+     * by null. It is meant for listener containers, whose framework may swallow the exceptions of its callbacks.
+     */
+    public static void observeFailuresOfWithin(Consumer<Throwable> observer) {
+        WITHIN_OBSERVER.set(observer);
     }
 
     /**

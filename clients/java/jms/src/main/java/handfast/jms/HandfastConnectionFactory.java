@@ -105,11 +105,13 @@ public class HandfastConnectionFactory
         C connection = constructor.create(client, domain, new TrustedPackages(getTrustedPackages()));
         connection.setOrigin(Arrays.asList(this, url, chosen));
         try {
-            Errors.runChecked(client::checkConnection);
-            if (clientId != null && !clientId.isEmpty()) {
-                connection.setClientID(clientId);
-            }
-            return connection;
+            return SessionTransaction.observed(connection, () -> {
+                Errors.runChecked(client::checkConnection);
+                if (clientId != null && !clientId.isEmpty()) {
+                    connection.setClientID(clientId);
+                }
+                return connection;
+            });
         } catch (JMSException error) {
             connection.close();
             throw error;

@@ -63,6 +63,13 @@ final class JmsProducer implements QueueSender, TopicPublisher {
         return listener;
     }
 
+    private void observed(Errors.Action send) throws JMSException {
+        SessionTransaction.observed(session.connection(), () -> {
+            send.run();
+            return null;
+        });
+    }
+
     /** Sends synchronously if the listener is null. */
     private void transmit(Destination to, Message message, int mode, int level, long life, CompletionListener listener)
             throws JMSException {
@@ -109,7 +116,7 @@ final class JmsProducer implements QueueSender, TopicPublisher {
 
     @Override
     public void send(Message message, int mode, int level, long life) throws JMSException {
-        transmit(own(), message, mode, level, life, null);
+        observed(() -> transmit(own(), message, mode, level, life, null));
     }
 
     @Override
@@ -119,7 +126,7 @@ final class JmsProducer implements QueueSender, TopicPublisher {
 
     @Override
     public void send(Destination to, Message message, int mode, int level, long life) throws JMSException {
-        transmit(given(to), message, mode, level, life, null);
+        observed(() -> transmit(given(to), message, mode, level, life, null));
     }
 
     @Override
@@ -129,7 +136,7 @@ final class JmsProducer implements QueueSender, TopicPublisher {
 
     @Override
     public void send(Message message, int mode, int level, long life, CompletionListener listener) throws JMSException {
-        transmit(own(), message, mode, level, life, required(listener));
+        observed(() -> transmit(own(), message, mode, level, life, required(listener)));
     }
 
     @Override
@@ -140,7 +147,7 @@ final class JmsProducer implements QueueSender, TopicPublisher {
     @Override
     public void send(Destination to, Message message, int mode, int level, long life, CompletionListener listener)
             throws JMSException {
-        transmit(given(to), message, mode, level, life, required(listener));
+        observed(() -> transmit(given(to), message, mode, level, life, required(listener)));
     }
 
     @Override

@@ -273,11 +273,13 @@ class JmsSession implements QueueSession, TopicSession {
 
     @Override
     public JmsProducer createProducer(Destination destination) throws JMSException {
-        checkOpen();
-        if (destination != null) {
-            connection.destinations().checkForSending(destination);
-        }
-        return new JmsProducer(this, destination);
+        return SessionTransaction.observed(connection, () -> {
+            checkOpen();
+            if (destination != null) {
+                connection.destinations().checkForSending(destination);
+            }
+            return new JmsProducer(this, destination);
+        });
     }
 
     @Override

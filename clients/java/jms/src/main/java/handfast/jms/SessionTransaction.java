@@ -1,5 +1,6 @@
 package handfast.jms;
 
+import handfast.Handfast;
 import handfast.SqlExecutor;
 import handfast.Transaction;
 import jakarta.jms.Destination;
@@ -10,6 +11,7 @@ import java.util.HashSet;
 import java.util.Objects;
 import java.util.Set;
 import java.util.function.BooleanSupplier;
+import java.util.function.Consumer;
 
 /**
  * Ties the transaction of a transacted session to that of a database, as {@link Transaction#within} does. It is meant
@@ -31,6 +33,7 @@ public final class SessionTransaction {
     /** Set by the prepare. */
     private BooleanSupplier isDatabaseOpen;
     private boolean sendsAtOnce;
+    private Consumer<Throwable> observer;
 
     private SessionTransaction(JmsSession session, LocalWork work, Destination requester) {
         this.session = session;
@@ -61,15 +64,40 @@ public final class SessionTransaction {
         BOUND.set(this);
     }
 
+    /**
+     * Shows the observer each failure of a send on the bound thread, until {@link #sendAtOnce} or
+     * {@link #unbindThread}: of a session of the same connection factory and key, and of {@link Handfast#within}. A
+     * container needs this while its framework may swallow the exceptions of callbacks.
+     */
+    public void observeFailedSends(Consumer<Throwable> value) {
+        observer = value;
+        Handfast.observeFailuresOfWithin(value);
+    }
+
     /** Follows the end of the database's transaction. The sends that would have joined are durable when they return. */
     public void sendAtOnce() {
         sendsAtOnce = true;
         uncommitted.clear();
+        observeFailedSends(null);
     }
 
     /** Ends the effects of {@link #bindThread} and {@link #sendAtOnce} on this thread, if there are any. */
     public static void unbindThread() {
         BOUND.remove();
+        Handfast.observeFailuresOfWithin(null);
+    }
+
+    /** Runs a send, or a call that a send needs, and shows its failure to the observer of this thread. */
+    static <T> T observed(JmsConnection connection, Errors.Call<T> call) throws JMSException {
+        try {
+            return call.call();
+        } catch (Throwable error) {
+            SessionTransaction bound = BOUND.get();
+            if (bound != null && bound.observer != null && connection.hasOriginOf(bound.session.connection())) {
+                bound.observer.accept(error);
+            }
+            throw error;
+        }
     }
 
     /** Returns what takes a send that the current thread makes in this session. */

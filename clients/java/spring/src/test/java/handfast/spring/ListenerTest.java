@@ -33,9 +33,12 @@ import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.BiConsumer;
+import java.util.function.BinaryOperator;
 import java.util.function.IntConsumer;
 import javax.sql.DataSource;
 import org.hibernate.FlushMode;
+import org.hibernate.Interceptor;
+import org.hibernate.Transaction;
 import org.hibernate.engine.spi.SessionImplementor;
 import org.hibernate.resource.transaction.spi.TransactionObserver;
 import org.junit.jupiter.api.AfterAll;
@@ -49,6 +52,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.EnumSource;
 import org.junit.jupiter.params.provider.ValueSource;
+import org.springframework.beans.factory.config.BeanPostProcessor;
 import org.springframework.context.annotation.AnnotationConfigApplicationContext;
 import org.springframework.core.env.MapPropertySource;
 import org.springframework.jdbc.core.JdbcTemplate;
@@ -64,6 +68,7 @@ import org.springframework.jms.listener.SessionAwareMessageListener;
 import org.springframework.messaging.handler.annotation.SendTo;
 import org.springframework.messaging.handler.annotation.support.DefaultMessageHandlerMethodFactory;
 import org.springframework.orm.jpa.JpaTransactionManager;
+import org.springframework.orm.jpa.LocalContainerEntityManagerFactoryBean;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionExecution;
 import org.springframework.transaction.TransactionExecutionListener;
@@ -168,6 +173,24 @@ class ListenerTest {
         }
     }
 
+    /** Gives Hibernate an interceptor, whose exceptions it only logs. */
+    static class Interception implements BeanPostProcessor, Interceptor {
+        private static volatile Runnable action;
+
+        @Override
+        public Object postProcessBeforeInitialization(Object bean, String name) {
+            if (bean instanceof LocalContainerEntityManagerFactoryBean factory) {
+                factory.getJpaPropertyMap().put("hibernate.session_factory.interceptor", this);
+            }
+            return bean;
+        }
+
+        @Override
+        public void beforeTransactionCompletion(Transaction transaction) {
+            action.run();
+        }
+    }
+
     @BeforeAll
     static void start(@TempDir Path directory) throws Exception {
         server = new TestServer(directory);
@@ -181,7 +204,7 @@ class ListenerTest {
         context = new AnnotationConfigApplicationContext();
         context.getEnvironment().getPropertySources().addFirst(
             new MapPropertySource("test", Map.of("handfast.url", server.url(), "jdbc.url", database.jdbcUrl())));
-        context.register(Shop.class, Shop.Orders.class, Careless.class);
+        context.register(Shop.class, Shop.Orders.class, Careless.class, Interception.class);
         context.refresh();
     }
 
@@ -197,6 +220,7 @@ class ListenerTest {
         database.column("delete from booking");
         List.of("shipments", "dead-letter").forEach(hf::purgeQueue);
         DELIVERIES.set(0);
+        Interception.action = () -> { };
     }
 
     private static void ship(String text) {
@@ -289,7 +313,7 @@ class ListenerTest {
             getClass().getClassLoader(), new Class<?>[] {PlatformTransactionManager.class},
             (proxy, method, arguments) -> method.invoke(manager, arguments));
         new TransactionTemplate(wrapper).executeWithoutResult(
-            status -> assertTrue(WithinContainer.findEntityManager(wrapper) instanceof EntityManager));
+            status -> assertTrue(DatabaseTransaction.findEntityManager(wrapper) instanceof EntityManager));
     }
 
     @Test
@@ -405,6 +429,43 @@ class ListenerTest {
         }));
         assertDeadLetter("MaxAbandoned", "missing");
         assertEquals(DELIVERIES.get(), later.get());
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"queue", "priority", "within's queue", "within's resource"})
+    void aSendThatFailsInAnInterceptorRollsBack(String fault) throws Exception {
+        BinaryOperator<String> name = (kind, good) -> kind.equals(fault) && DELIVERIES.get() == 1 ? "missing" : good;
+        Interception.action = () -> {
+            hf.within(name.apply("within's resource", "shop"), jdbc::execute,
+                tx -> tx.send(name.apply("within's queue", "shipments"), Message.text("within")));
+            JmsTemplate template = new JmsTemplate(context.getBean(ConnectionFactory.class));
+            template.setExplicitQosEnabled(true);
+            template.setPriority("priority".equals(fault) && DELIVERIES.get() == 1 ? 10 : 4);
+            template.convertAndSend(name.apply("queue", "shipments"), "template");
+        };
+        assertEquals(new Stored(ORDER, List.of("within", "order", "template"), NOTHING),
+            deliver((entities, session) -> { }));
+    }
+
+    @Test
+    void aSwallowedFailureOfASendAfterThePrepareRollsBack() throws Exception {
+        assertEquals(DEAD, deliver((entities, session) -> afterPrepare(entities, this::swallowFailedSends)));
+        assertDeadLetter("MaxAbandoned", "missing");
+    }
+
+    @Test
+    void aProgramMayCatchAFailedSendBeforeAndAfterTheManagersCommit() throws Exception {
+        assertEquals(DONE, deliver((entities, session) -> {
+            swallowFailedSends();
+            beforeCompletion(this::swallowFailedSends);
+            inHibernate(entities, () -> { }, status -> swallowFailedSends());
+        }));
+        assertEquals(1, DELIVERIES.get());
+    }
+
+    private void swallowFailedSends() {
+        assertThrows(RuntimeException.class, () -> context.getBean(JmsTemplate.class).convertAndSend("missing", "no"));
+        assertThrows(RuntimeException.class, () -> hf.within("missing", jdbc::execute, tx -> null));
     }
 
     /** Spring alone does not roll back after a TransactionException. */

@@ -1,0 +1,156 @@
+package handfast.spring;
+
+import java.lang.reflect.Method;
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.sql.Statement;
+import java.util.List;
+import java.util.stream.Stream;
+import javax.sql.DataSource;
+import org.apache.commons.logging.Log;
+import org.apache.commons.logging.LogFactory;
+import org.springframework.beans.BeanWrapperImpl;
+import org.springframework.jdbc.datasource.DataSourceTransactionManager;
+import org.springframework.jdbc.datasource.DataSourceUtils;
+import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.TransactionDefinition;
+import org.springframework.transaction.TransactionStatus;
+import org.springframework.transaction.UnexpectedRollbackException;
+import org.springframework.transaction.support.ResourceTransactionManager;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.util.ClassUtils;
+import org.springframework.util.ReflectionUtils;
+
+/** The Spring transaction of one message. It hides the differences between JDBC, Hibernate and other JPA providers. */
+final class DatabaseTransaction {
+    private static final Log LOG = LogFactory.getLog(DatabaseTransaction.class);
+    private static final boolean HAS_HIBERNATE =
+        ClassUtils.isPresent("org.hibernate.Session", DatabaseTransaction.class.getClassLoader());
+
+    private final PlatformTransactionManager manager;
+    private final TransactionDefinition definition;
+    private final DataSource dataSource;
+    private TransactionStatus status;
+    /** This and the entity manager are the listener's, also while a service has suspended its transaction. */
+    private Connection connection;
+    private Object entityManager;
+    private HibernateHooks hibernate;
+
+    DatabaseTransaction(PlatformTransactionManager manager, TransactionDefinition definition, DataSource dataSource) {
+        this.manager = manager;
+        this.definition = definition;
+        this.dataSource = dataSource;
+    }
+
+    void begin() {
+        status = manager.getTransaction(definition);
+        entityManager = findEntityManager(manager);
+        hibernate = entityManager != null && HAS_HIBERNATE ? HibernateHooks.of(entityManager) : null;
+    }
+
+    /** Returns the entity manager of the current transaction, or null. A wrapper of the manager hides its resource. */
+    static Object findEntityManager(PlatformTransactionManager manager) {
+        Stream<Object> holders = manager instanceof ResourceTransactionManager own
+            ? Stream.ofNullable(TransactionSynchronizationManager.getResource(own.getResourceFactory()))
+            : TransactionSynchronizationManager.getResourceMap().values().stream();
+        List<Object> found = holders.flatMap(holder -> {
+            // JPA is an optional dependency.
+            Method getter = ReflectionUtils.findMethod(holder.getClass(), "getEntityManager");
+            return Stream.ofNullable(getter == null ? null : ReflectionUtils.invokeMethod(getter, holder));
+        }).toList();
+        return found.size() == 1 ? found.get(0) : null;
+    }
+
+    void execute(String sql) throws SQLException {
+        if (connection == null) {
+            if (!TransactionSynchronizationManager.hasResource(dataSource)) {
+                throw new IllegalStateException("the transaction manager does not manage this DataSource; "
+                    + "give HandfastListenerContainerFactory the one that it uses");
+            }
+            connection = DataSourceUtils.getConnection(dataSource);
+            // This only counts down: the transaction keeps its connection.
+            DataSourceUtils.releaseConnection(connection, dataSource);
+            if (definition.isReadOnly()) {
+                // The marker row is a write. An ORM still flushes nothing.
+                connection.setReadOnly(false);
+            }
+        }
+        try (Statement statement = connection.createStatement()) {
+            DataSourceUtils.applyTransactionTimeout(statement, dataSource);
+            statement.execute(sql);
+        }
+    }
+
+    /** A JPA provider runs its own callbacks inside of the manager's commit, also after that of the database. */
+    boolean isOpen() {
+        return entityManager == null
+            || Boolean.TRUE.equals(new BeanWrapperImpl(entityManager).getPropertyValue("transaction.active"));
+    }
+
+    /** See {@link HibernateHooks#afterFailure}. Other providers have no such hook. */
+    void afterFailure(Runnable action) {
+        if (hibernate != null) {
+            hibernate.afterFailure(action);
+        }
+    }
+
+    /** Runs Spring's callbacks. The action follows all that can be run before it, so perhaps only in the commit. */
+    void beforeCommit(Runnable action) {
+        checkNotRollbackOnly();
+        Callbacks.runBeforeCommit(definition.isReadOnly());
+        checkNotRollbackOnly();
+        if (hibernate != null) {
+            hibernate.beforeCommit(action);
+            return;
+        }
+        if (!definition.isReadOnly() && !(manager instanceof DataSourceTransactionManager)) {
+            // Another JPA provider would flush only after the action.
+            status.flush();
+        }
+        action.run();
+    }
+
+    void checkNotRollbackOnly() {
+        if (status.isRollbackOnly()) {
+            throw new UnexpectedRollbackException("the transaction has been marked as rollback-only");
+        }
+    }
+
+    void commit() {
+        manager.commit(status);
+    }
+
+    /** A commit that has begun ignores rollback-only, and after a mere rollback it would store later statements. */
+    void preventCommit() {
+        try (Connection own = connection) {
+            own.rollback();
+        } catch (SQLException error) {
+            LOG.debug("Could not roll back after a failed send", error);
+        }
+    }
+
+    /** Does nothing unless the transaction is running. */
+    void rollBack(Throwable cause) {
+        if (status != null && !status.isCompleted()) {
+            try {
+                manager.rollback(status);
+            } catch (RuntimeException failed) {
+                cause.addSuppressed(failed);
+            }
+        }
+    }
+
+    /** Spring leaves the transaction open after a TransactionException from a TransactionExecutionListener. */
+    void rollBackIfLeftOpen() {
+        try {
+            if (entityManager == null) {
+                connection.rollback();
+            } else if (isOpen()) {
+                Object open = new BeanWrapperImpl(entityManager).getPropertyValue("transaction");
+                open.getClass().getMethod("rollback").invoke(open);
+            }
+        } catch (ReflectiveOperationException | SQLException error) {
+            LOG.debug("Could not roll back after a failed commit", error);
+        }
+    }
+}

@@ -1,0 +1,162 @@
+package handfast.spring;
+
+import handfast.CommittedException;
+import handfast.HandfastException;
+import handfast.jms.SessionTransaction;
+import jakarta.jms.JMSException;
+import jakarta.jms.Message;
+import jakarta.jms.Session;
+import java.time.Duration;
+import java.util.Objects;
+import java.util.concurrent.locks.LockSupport;
+import java.util.stream.Stream;
+import org.springframework.core.Ordered;
+import org.springframework.jms.listener.adapter.ListenerExecutionFailedException;
+import org.springframework.jms.support.JmsUtils;
+import org.springframework.transaction.TransactionSystemException;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+
+/** One call of a listener, in which the session's transaction follows that of the database. */
+final class Delivery {
+    /** Follows a failure that the listener has not caused, after which the message comes again at once. */
+    private static final Duration PAUSE = Duration.ofSeconds(1);
+    /** A chain of causes may be a cycle. */
+    private static final int CAUSES_MAX = 100;
+
+    interface Listener {
+        void invoke() throws JMSException;
+    }
+
+    private enum Phase { BEFORE_LISTENER, IN_LISTENER, AFTER_LISTENER, PREPARED }
+
+    private final Session session;
+    private final SessionTransaction transaction;
+    private final DatabaseTransaction database;
+    private Phase phase = Phase.BEFORE_LISTENER;
+    /** The first exception of the commit, which Spring and Hibernate may wrap or swallow. */
+    private RuntimeException failure;
+
+    Delivery(Session session, Message message, DatabaseTransaction database) throws JMSException {
+        this.session = session;
+        this.database = database;
+        transaction = SessionTransaction.of(message);
+    }
+
+    void run(String resource, Listener listener) throws JMSException {
+        transaction.bindThread();
+        database.begin();
+        transaction.enlistWithin(resource, database::execute);
+        TransactionSynchronizationManager.registerSynchronization(new CommitSession());
+        database.afterFailure(() -> {
+            // A listener that ends the transaction itself must not make its further sends durable.
+            if (phase != Phase.IN_LISTENER) {
+                transaction.sendAtOnce();
+            }
+        });
+        phase = Phase.IN_LISTENER;
+        try {
+            listener.invoke();
+        } finally {
+            phase = Phase.AFTER_LISTENER;
+        }
+        commit();
+    }
+
+    /** Prepares after all callbacks, so that their sends and failures count like those of the listener. */
+    private void commit() {
+        database.beforeCommit(this::prepare);
+        // So far, only the program can have caught an exception. From here on, a JPA provider may swallow it.
+        transaction.observeFailedSends(this::failSend);
+        try {
+            database.commit();
+        } catch (RuntimeException error) {
+            fail(error);
+        }
+        checkNoFailure();
+    }
+
+    private void prepare() {
+        checkNoFailure();
+        try {
+            database.checkNotRollbackOnly();
+            transaction.prepareWithin(database::isOpen);
+        } catch (RuntimeException error) {
+            fail(error);
+            throw error;
+        }
+        phase = Phase.PREPARED;
+    }
+
+    private void failSend(Throwable error) {
+        if (database.isOpen()) {
+            fail(new IllegalStateException("a send has failed during the commit: " + error.getMessage(), error));
+            if (phase == Phase.PREPARED) {
+                database.preventCommit();
+            }
+        }
+    }
+
+    private void fail(RuntimeException error) {
+        failure = failure == null ? error : failure;
+    }
+
+    private void checkNoFailure() {
+        if (failure != null) {
+            throw failure;
+        }
+    }
+
+    /** Follows an exception of {@link #run}. Returns false if the database has committed after all. */
+    boolean rollBack(Throwable error) {
+        database.rollBack(error);
+        transaction.sendAtOnce();
+        // A dead letter is to show the exception of the listener or of the flush.
+        Throwable own = error instanceof ListenerExecutionFailedException || error instanceof TransactionSystemException
+            ? error.getCause() : null;
+        try {
+            transaction.rollback(own == null ? error : own);
+        } catch (CommittedException committed) {
+            return false;
+        } catch (HandfastException failed) {
+            error.addSuppressed(failed);
+        }
+        if (phase == Phase.BEFORE_LISTENER || isRetryable(error)) {
+            LockSupport.parkNanos(PAUSE.toNanos());
+        }
+        return true;
+    }
+
+    private static boolean isRetryable(Throwable error) {
+        return Stream.iterate(error, Objects::nonNull, Throwable::getCause).limit(CAUSES_MAX)
+            .anyMatch(cause -> cause instanceof HandfastException known && known.isRetryable());
+    }
+
+    /** Ends the session's transaction first, so that the sends of other callbacks follow its messages. */
+    private final class CommitSession implements TransactionSynchronization {
+        @Override
+        public int getOrder() {
+            return Ordered.HIGHEST_PRECEDENCE;
+        }
+
+        @Override
+        public void afterCommit() {
+            try {
+                session.commit();
+            } catch (JMSException error) {
+                // The database has committed, so the other callbacks still have to run. As a JMSException, it would
+                // make the container close the sessions of all its listeners.
+                fail(JmsUtils.convertJmsAccessException(error));
+            }
+            transaction.sendAtOnce();
+        }
+
+        @Override
+        public void afterCompletion(int status) {
+            transaction.sendAtOnce();
+            if (status != STATUS_COMMITTED) {
+                database.rollBackIfLeftOpen();
+            }
+        }
+    }
+}
