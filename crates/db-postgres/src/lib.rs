@@ -29,7 +29,9 @@ use handfast_protocol::{CallFailed, GlobalId, Resource, ResourceKind};
 
 use admin::PostgresAdmin;
 
-pub use client::{LentClient, PostgresBranch, PostgresStatementError, blame_of, postgres_text};
+pub use client::{
+    LentClient, Pipeline, PipelineClient, PostgresBranch, PostgresStatementError, blame_of, postgres_text,
+};
 pub use coordinator::{AddressRefused, PostgresAddress};
 
 #[derive(Debug, Clone, Copy)]

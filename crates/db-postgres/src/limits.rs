@@ -35,6 +35,22 @@ pub const ARRAY_DIMENSIONS_MAX: usize = 6;
 const _: () = assert!(LOCK_HEARTBEAT.as_millis() * 2 < LOCK_HOLDER_WAIT.as_millis());
 const _: () = assert!(LOCK_HOLDER_WAIT.as_millis() < CALL_TIMEOUT.as_millis());
 
-/// The most statements that are sent before their responses have arrived. That covers a round trip of a few
-/// milliseconds. After a failure, each of them leaves an error in the database's log.
-pub const PIPELINE_STATEMENTS_MAX: usize = 128;
+/// The most statements of one round trip. It bounds the memory for statements with few values, and covers a batch of
+/// 1,000 messages with two statements each.
+pub const PIPELINE_STATEMENTS_MAX: usize = 2_048;
+
+/// The same for statements that have a `Sync` each. After a failure, each of them leaves an error in the database's log.
+pub const SYNCED_STATEMENTS_MAX: usize = 128;
+
+/// PostgreSQL holds back its responses until a `Sync`, so a pipeline that times out does not show which statement was
+/// slow. For this long after a cancellation, each statement of a batch has its own `Sync`.
+pub const SYNCED_AFTER_CANCEL: Duration = Duration::from_secs(60);
+
+/// A pipeline lets the driver write after this many statements, so that PostgreSQL works while the rest is encoded.
+pub const STATEMENTS_PER_WRITE: usize = 64;
+
+/// Fewer bytes of an unfinished pipeline are not written yet, so that a short transaction takes one system call.
+pub const WRITE_BYTES_MIN: usize = 2 << 10;
+
+/// No further bytes are taken from the driver while this many wait for the socket.
+pub const WRITE_BYTES_MAX: usize = 64 << 10;

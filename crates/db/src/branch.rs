@@ -70,6 +70,21 @@ pub trait DatabaseBranch: Any + Debug + Send + Sync {
         self.run(statements, time).await
     }
 
+    /// Like `run`, or `run_batch` if `is_batch`, for a caller that has the coordinator's `go` and no further work. The
+    /// branch may commit with the same round trip; `finish` and `LastResource::commit` then only return the decision.
+    ///
+    /// An error means that the branch has not committed and never will. After `Ok`, only `commit` tells the outcome,
+    /// and a rollback may undo nothing. If the future is dropped, the outcome is uncertain.
+    async fn run_last(
+        &mut self,
+        _id: GlobalId,
+        statements: &[Bound<'_>],
+        is_batch: bool,
+        time: Time,
+    ) -> Result<(), Stopped> {
+        if is_batch { self.run_batch(statements, time).await } else { self.run(statements, time).await }
+    }
+
     /// Like [`Self::run`], but adds the rows of the last statement to `rows`.
     async fn run_for_rows(&mut self, statements: &[Bound<'_>], time: Time, rows: &mut JsonRows) -> Result<(), Stopped>;
 
@@ -79,7 +94,8 @@ pub trait DatabaseBranch: Any + Debug + Send + Sync {
     /// Runs a statement without parameters, and returns the number of rows that it changed.
     async fn change(&mut self, sql: &str) -> Result<u64, Stopped>;
 
-    /// How many statements of the last run are known to have succeeded. After a cancellation, the next one was running.
+    /// How many statements of the last run are known to have succeeded. After a cancellation, the next one was running,
+    /// or a later one if the database had not reported its progress. The batches that follow a cancellation report it.
     fn finished(&self) -> usize;
 
     /// Ends the work of the branch. With `is_early`, foreseeable failures are reported now instead of at commit.

@@ -7,7 +7,7 @@ mod run;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use handfast_db::limits::{DATABASE_CONNECT_WITHIN, DATABASE_HEARD_WITHIN};
+use handfast_db::limits::DATABASE_HEARD_WITHIN;
 use handfast_db::sql::{Dialect, Nature, TransactionControl, check};
 use handfast_db::{
     Bound, BranchFailure, DatabaseBranch, Fault, Finished, JoinError, JsonRows, LockWaits, NamedFields, RollbackCause,
@@ -15,14 +15,14 @@ use handfast_db::{
 };
 use handfast_protocol::{Blame, GlobalId, Resource, ResourceName};
 use tokio::runtime::Handle;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 use tokio_postgres::error::DbError;
 use tokio_postgres::types::{IsNull, ToSql, Type};
 use tokio_postgres::{Row, Statement};
 
 use self::run::Repeated;
 use super::connection::PostgresConnection;
-use super::end::DoneBranch;
+use super::end::{DoneBranch, EndFailure};
 use super::fault::{Refusal, StatementStage, blame_of, postgres_text};
 use super::pool::PostgresPool;
 
@@ -84,6 +84,8 @@ pub struct PostgresBranch {
     is_running: bool,
     /// See [`DatabaseBranch::finished`].
     finished: usize,
+    /// Present if [`DatabaseBranch::run_last`] may have sent COMMIT.
+    ended: Option<Result<(), EndFailure>>,
     /// Of the careful statements.
     waits: LockWaits,
     pool: Arc<PostgresPool>,
@@ -108,6 +110,7 @@ impl PostgresBranch {
             last_response,
             is_running,
             finished: 0,
+            ended: None,
             waits,
             pool,
             runtime,
@@ -257,10 +260,10 @@ impl PostgresBranch {
 
     /// Cancels a statement whose caller has stopped waiting, and the transaction with it. Otherwise its locks would
     /// outlive the connection.
-    async fn cancel(self) {
-        if !matches!(timeout(DATABASE_CONNECT_WITHIN, self.connection().cancel()).await, Ok(Ok(()))) {
-            tracing::debug!(resource = %self.name(), "a statement could not be cancelled");
-        }
+    async fn cancel(mut self) {
+        self.pool.note_cancelled();
+        self.connection().cancel().await;
+        self.is_running = false;
     }
 
     /// Whether the commit is expected to succeed: the database responded recently, and the session has only read and
@@ -318,6 +321,20 @@ impl DatabaseBranch for PostgresBranch {
         self.run_all(statements, time, Some(Repeated::new()), None).await
     }
 
+    async fn run_last(
+        &mut self,
+        id: GlobalId,
+        statements: &[Bound<'_>],
+        is_batch: bool,
+        time: Time,
+    ) -> Result<(), Stopped> {
+        match (is_batch, time.is_careful) {
+            (false, true) => self.run(statements, time).await,
+            (true, true) => self.run_batch(statements, time).await,
+            (_, false) => self.run_and_commit(id, statements, is_batch, time).await,
+        }
+    }
+
     async fn select(&mut self, sql: &str) -> Result<Vec<NamedFields>, Stopped> {
         let rows = self.select_fields(sql).await;
         rows.map_err(|error| self.stopped(None, &error))
@@ -332,7 +349,11 @@ impl DatabaseBranch for PostgresBranch {
         self.finished
     }
 
-    async fn finish(self: Box<Self>, id: GlobalId, is_early: bool) -> Result<Finished, BranchFailure> {
+    async fn finish(mut self: Box<Self>, id: GlobalId, is_early: bool) -> Result<Finished, BranchFailure> {
+        if let Some(ended) = self.ended.take() {
+            let pool = Arc::clone(&self.pool);
+            return Ok(Finished::Last(Box::new(DoneBranch::ended(self.into_connection().0, pool, id, ended))));
+        }
         let (pool, is_expected_sound) = (Arc::clone(&self.pool), self.is_expected_sound());
         let (connection, is_due) = self.into_connection();
         if connection.resource().kind.is_last_resource() {
@@ -363,9 +384,16 @@ impl DatabaseBranch for PostgresBranch {
 
 impl Drop for PostgresBranch {
     fn drop(&mut self) {
-        if let Some(connection) = self.connection.take() {
-            connection.discard(&self.runtime);
+        let Some(connection) = self.connection.take() else { return };
+        if !self.is_running || connection.is_lent() {
+            return connection.discard(&self.runtime);
         }
+        // PostgreSQL would go on with the statement, and with a pipeline up to its COMMIT, even on a closed socket.
+        self.pool.note_cancelled();
+        self.runtime.spawn(async move {
+            connection.cancel().await;
+            connection.abort();
+        });
     }
 }
 

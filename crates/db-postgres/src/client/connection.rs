@@ -10,15 +10,15 @@ use futures_util::future::join;
 use handfast_db::limits::{DATABASE_COMMIT_WITHIN, DATABASE_CONNECT_WITHIN, STATEMENTS_KEPT_MAX};
 use handfast_db::{Idle, JoinError, Secrets};
 use handfast_protocol::{Gtrid, Resource, ResourceKind, ResourceName, marker};
-use rustls::ClientConfig;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout};
 use tokio_postgres::error::SqlState;
-use tokio_postgres::{Client, Error, NoTls, SimpleQueryMessage, SimpleQueryRow, Statement};
+use tokio_postgres::{Client, Error, SimpleQueryMessage, SimpleQueryRow, Statement};
 
-use crate::connect::{ConnectError, Connected, Notices, Target, config_of, connect, connector};
+use super::execution::OwnStatements;
+use crate::connect::{Canceller, ConnectError, Connected, Notices, Target, config_of, connect};
 use crate::limits::IDLE_CONNECTION_AGE_MAX;
 use crate::recipe::RECIPE;
 
@@ -38,12 +38,15 @@ pub struct PostgresConnection {
     client: Client,
     /// The connection's I/O task. Aborting it closes the socket immediately, even during a request.
     driver: Option<AbortHandle>,
-    tls: Option<Arc<ClientConfig>>,
+    canceller: Canceller,
+    /// The statements of a pipeline can share one `Sync`.
+    shares_sync: bool,
     /// Empty for a lent connection, whose notices go to the application.
     pub notices: Notices,
     /// Returns a lent connection to the application. `None` for other connections.
     lent: Option<oneshot::Sender<Client>>,
     statements: BTreeMap<String, Statement>,
+    own_statements: Option<OwnStatements>,
     /// SQL that restores the user with which the session was verified, undoing any `SET ROLE`.
     own_user: String,
     /// The session only read and wrote rows, so the next transaction finds it like a new one.
@@ -63,9 +66,12 @@ impl PostgresConnection {
         let connected = connect(target, &Secrets::from_environment(), DATABASE_CONNECT_WITHIN).await;
         // The task ends when the client is dropped or the connection breaks. Every later call reports a broken
         // connection.
-        let Connected { client, io, tls, notices, .. } = connected.map_err(|error| not_connected(name, error))?;
+        let connected = connected.map_err(|error| not_connected(name, error))?;
+        let shares_sync = connected.turn_filter_on();
+        let Connected { client, io, tls, notices, socket, .. } = connected;
         let mut connection = PostgresConnection::new(resource, client, Some(io.abort_handle()), None);
-        (connection.tls, connection.notices) = (tls, notices);
+        (connection.canceller, connection.notices) = (Canceller { tls, socket }, notices);
+        connection.shares_sync = shares_sync;
         connection.check().await?;
         let set = format!("{}; {}", RECIPE.session.set, RECIPE.prepare_mark(&resource.table(marker::OUTCOME_TABLE)));
         let set = connection.client.batch_execute(&set).await;
@@ -97,10 +103,12 @@ impl PostgresConnection {
             resource: Arc::clone(resource),
             client,
             driver,
-            tls: None,
+            canceller: Canceller::default(),
+            shares_sync: false,
             notices: Notices::default(),
             lent,
             statements: BTreeMap::new(),
+            own_statements: None,
             own_user: RECIPE.transaction.own_user.clone(),
             is_clean: true,
             idle_since: Instant::now(),
@@ -169,12 +177,26 @@ impl PostgresConnection {
     }
 
     /// Cancels the running statement over a separate connection.
-    pub async fn cancel(&self) -> Result<(), Error> {
-        let cancelling = self.client.cancel_token();
-        match &self.tls {
-            Some(tls) => cancelling.cancel_query(connector(tls)).await,
-            None => cancelling.cancel_query(NoTls).await,
+    pub async fn cancel(&self) {
+        if !matches!(timeout(DATABASE_CONNECT_WITHIN, self.canceller.cancel(&self.client)).await, Ok(Ok(()))) {
+            tracing::debug!(resource = %self.resource.name, "a statement could not be cancelled");
         }
+    }
+
+    pub fn shares_sync(&self) -> bool {
+        self.shares_sync
+    }
+
+    /// Prepares [`Self::own_statements`] once, if this session can use them. No transaction may be open, because a
+    /// failure is ignored: the same statements then fail as text, where their error is classified.
+    pub async fn prepare_own_statements(&mut self) {
+        if self.own_statements.is_none() && self.shares_sync && self.is_plain() {
+            self.own_statements = Box::pin(OwnStatements::prepare(&self.client, &self.resource)).await.ok();
+        }
+    }
+
+    pub(super) fn own_statements(&self) -> Option<&OwnStatements> {
+        self.own_statements.as_ref()
     }
 
     /// Begins a transaction.
@@ -242,6 +264,7 @@ impl PostgresConnection {
     /// statements.
     pub fn mark_used_otherwise(&mut self) {
         self.is_clean = false;
+        self.own_statements = None;
         self.statements.clear();
     }
 
@@ -267,6 +290,10 @@ impl PostgresConnection {
     /// Whether the session is in its initial state, as far as is known.
     pub fn is_plain(&self) -> bool {
         self.is_clean && self.lent.is_none()
+    }
+
+    pub fn is_lent(&self) -> bool {
+        self.lent.is_some()
     }
 
     pub fn is_broken(&self) -> bool {

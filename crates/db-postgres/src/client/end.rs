@@ -7,8 +7,10 @@
 //! and opened another. The marker row's statement detects that through a transaction-local setting: without it the
 //! outcome is null, which the table rejects.
 //!
-//! The same statement makes the commit wait for its flush (P13). Deferred triggers run first, so that no user code can
-//! disable the flush afterwards.
+//! The batch is one simple query, or the end of the pipeline that has the transaction's work ([`super::execution`]).
+//!
+//! The marker row's statement also makes the commit wait for its flush (P13). Deferred triggers run first, so that no
+//! user code can disable the flush afterwards.
 //!
 //! The commit therefore needs no earlier check. Branches still get a pre-commit check for a while after a failure at
 //! their database, because a session may have lost the prepared marker statement. A last resource is also checked after
@@ -35,6 +37,8 @@ pub struct DoneBranch {
     connection: PostgresConnection,
     pool: Arc<PostgresPool>,
     id: GlobalId,
+    /// The result of the end, if that was sent together with the work.
+    ended: Option<Result<(), EndFailure>>,
 }
 
 impl DoneBranch {
@@ -59,7 +63,7 @@ impl DoneBranch {
             }
         });
         match checked.await {
-            Ok(Ok(())) => Ok(DoneBranch { connection, pool, id }),
+            Ok(Ok(())) => Ok(DoneBranch { connection, pool, id, ended: None }),
             Ok(Err(failure)) => {
                 // Nothing is in doubt, so a lent connection can go back to the application.
                 drop(connection.roll_back().await);
@@ -73,8 +77,21 @@ impl DoneBranch {
         }
     }
 
-    async fn decide(self) -> Decision {
-        let ended = timeout(DATABASE_COMMIT_WITHIN, self.mark_and(&RECIPE.transaction.commit)).await;
+    /// A branch whose COMMIT was sent together with its work.
+    pub(super) fn ended(
+        connection: PostgresConnection,
+        pool: Arc<PostgresPool>,
+        id: GlobalId,
+        ended: Result<(), EndFailure>,
+    ) -> DoneBranch {
+        DoneBranch { connection, pool, id, ended: Some(ended) }
+    }
+
+    async fn decide(mut self) -> Decision {
+        let ended = match self.ended.take() {
+            Some(ended) => Ok(ended),
+            None => timeout(DATABASE_COMMIT_WITHIN, self.mark_and(&RECIPE.transaction.commit)).await,
+        };
         let connection = self.connection;
         match ended {
             Ok(Ok(())) => {
@@ -139,17 +156,26 @@ impl DoneBranch {
         let mark = self.connection.marker_row(&self.id.to_gtrid());
         let (deferred, own_user) = (&RECIPE.transaction.deferred, self.connection.own_user());
         let run = self.connection.run(&format!("{deferred}; {own_user}; {mark}; {end}")).await;
-        match (run.result, run.rows.as_slice()) {
-            (Ok(()), _) if self.connection.notices.was_wait_cancelled() => Err(EndFailure::NotReplicated),
-            (Ok(()), [_, _, _, 1, _]) => Ok(()),
-            (Ok(()), _) => Err(EndFailure::Odd),
-            (Err(error), [] | [_] | [_, _] | [_, _, _]) if is_of_statement(&error) => {
-                // Handfast writes the marker row, so its failure never counts against the message.
-                let fault = if run.rows.is_empty() { fault_of(&error) } else { Fault::World };
-                Err(EndFailure::LeftOff { error, fault })
-            }
-            (Err(error), _) => Err(EndFailure::Failed(error)),
+        judge(&self.connection, run.result, &run.rows)
+    }
+}
+
+/// `rows` has the row count of each statement of the end that has succeeded.
+pub(super) fn judge(
+    connection: &PostgresConnection,
+    result: Result<(), Error>,
+    rows: &[u64],
+) -> Result<(), EndFailure> {
+    match (result, rows) {
+        (Ok(()), _) if connection.notices.was_wait_cancelled() => Err(EndFailure::NotReplicated),
+        (Ok(()), [_, _, _, 1, _]) => Ok(()),
+        (Ok(()), _) => Err(EndFailure::Odd),
+        (Err(error), [] | [_] | [_, _] | [_, _, _]) if is_of_statement(&error) => {
+            // Handfast writes the marker row, so its failure never counts against the message.
+            let fault = if rows.is_empty() { fault_of(&error) } else { Fault::World };
+            Err(EndFailure::LeftOff { error, fault })
         }
+        (Err(error), _) => Err(EndFailure::Failed(error)),
     }
 }
 
@@ -176,12 +202,12 @@ impl LastResource for DoneBranch {
 
 /// The ways in which the last message can fail.
 #[derive(Debug)]
-enum EndFailure {
+pub(super) enum EndFailure {
     /// A statement before the end failed. PostgreSQL skipped the end, so the outcome is not in doubt.
     LeftOff { error: Error, fault: Fault },
     /// The final statement failed, or it is unknown which statement failed.
     Failed(Error),
-    /// The responses do not match the statements.
+    /// The responses are missing, or do not match the statements.
     Odd,
     /// The wait for standbys was cancelled. The coordinator may not know yet that the database has any (P124).
     NotReplicated,
@@ -231,7 +257,7 @@ fn not_to_commit(resource: &ResourceName, error: String) -> BranchFailure {
 
 /// Whether PostgreSQL rejected a statement and kept the session open. If a pooler reports a lost connection instead,
 /// the transaction may have committed.
-fn is_of_statement(error: &Error) -> bool {
+pub(super) fn is_of_statement(error: &Error) -> bool {
     error.as_db_error().is_some_and(|db_error| {
         db_error.parsed_severity() == Some(Severity::Error) && !db_error.code().code().starts_with("08")
     })

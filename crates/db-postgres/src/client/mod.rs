@@ -4,12 +4,16 @@ mod blocked;
 mod branch;
 mod connection;
 mod end;
+mod execution;
 mod fault;
 mod pipeline;
+#[cfg(test)]
+mod pipeline_test;
 mod pool;
 mod statement_errors;
 
 pub use branch::{PostgresBranch, PostgresStatementError};
 pub use connection::PostgresConnection;
 pub use fault::{blame_of, postgres_text};
+pub use pipeline::{Pipeline, PipelineClient};
 pub use pool::{LentClient, PostgresPool};

@@ -1,55 +1,99 @@
-//! Executes prepared statements without waiting for the response to each one. PostgreSQL runs them in order. After a
-//! failure it refuses the rest, because the transaction is aborted.
+//! Executes prepared statements in one round trip. PostgreSQL runs them in order, and none after a failure.
 
-use std::collections::VecDeque;
+use std::fmt;
 
 use futures_util::FutureExt;
-use futures_util::future::{Either, ready};
-use handfast_db::Bound;
-use handfast_db::limits::PIPELINE_BYTES_MAX;
-use tokio_postgres::{Client, Error, Statement};
+use futures_util::future::{BoxFuture, ready};
+use handfast_db::limits::DATABASE_CONNECT_WITHIN;
+use handfast_db::{AdminError, Secrets};
+use handfast_protocol::ResourceName;
+use tokio_postgres::{Client, Error};
 
-use super::fault::StatementStage;
-use crate::limits::PIPELINE_STATEMENTS_MAX;
-use crate::values::Query;
+use crate::connect::{CLOSE, OPEN, Target, config_of, connect};
+use crate::limits::STATEMENTS_PER_WRITE;
 
-/// A prepared statement with the values of one message.
-#[derive(Debug)]
-pub(super) struct Execution<'a> {
-    pub statement: Statement,
-    /// The stage by which its failure is classified.
-    pub stage: StatementStage,
-    pub query: &'a Query,
-    pub bound: &'a Bound<'a>,
+/// The statements of one round trip. If it is dropped before [`Self::finish`], the connection must be closed.
+pub struct Pipeline<'a, T> {
+    client: &'a Client,
+    shares_sync: bool,
+    responses: Vec<BoxFuture<'a, Result<T, Error>>>,
+    has_failed: bool,
 }
 
-/// Returns the first failure. Adds one to `finished` for each statement that succeeds before it.
-pub(super) async fn execute_all(
-    client: &Client,
-    executions: &[Execution<'_>],
-    finished: &mut usize,
-) -> Result<(), Error> {
-    let (mut unsent, mut sent, mut bytes) = (executions.iter(), VecDeque::new(), 0);
-    loop {
-        // The pipeline is refilled only when it is half empty, so that many statements share one write.
-        let refills = sent.len() <= PIPELINE_STATEMENTS_MAX / 2;
-        while refills
-            && sent.len() < PIPELINE_STATEMENTS_MAX
-            && bytes < PIPELINE_BYTES_MAX
-            && let Some(Execution { statement, query, bound, .. }) = unsent.next()
-        {
-            let mut response = Box::pin(client.execute_raw(statement, query.values(&bound.values)));
+impl<'a, T: Send + 'a> Pipeline<'a, T> {
+    /// `shares_sync` needs a connection whose filter is on. Without it, each statement has its own `Sync`.
+    pub(super) fn new(client: &'a Client, shares_sync: bool) -> Pipeline<'a, T> {
+        if shares_sync {
             // The driver queues a request when its future is first polled.
-            let response = match response.as_mut().now_or_never() {
-                Some(result) => Either::Left(ready(result)),
-                None => Either::Right(response),
-            };
-            bytes += bound.bytes();
-            sent.push_back((response, bound.bytes()));
+            client.batch_execute(OPEN).now_or_never();
         }
-        let Some((response, size)) = sent.pop_front() else { return Ok(()) };
-        response.await?;
-        bytes -= size;
-        *finished += 1;
+        Pipeline { client, shares_sync, responses: Vec::new(), has_failed: false }
+    }
+
+    /// Queues a call of the driver that executes one statement with one request. PostgreSQL never learns of a statement that
+    /// the driver refuses, and would commit the others. So nothing is queued after such a statement (P6).
+    pub async fn push(&mut self, request: impl Future<Output = Result<T, Error>> + Send + 'a) {
+        if self.has_failed {
+            return;
+        }
+        let mut response = request.boxed();
+        if let Some(result) = response.as_mut().now_or_never() {
+            self.has_failed = result.is_err();
+            response = ready(result).boxed();
+        }
+        self.responses.push(response);
+        if self.responses.len().is_multiple_of(STATEMENTS_PER_WRITE) {
+            tokio::task::yield_now().await;
+        }
+    }
+
+    /// Whether a statement has failed already, so that no further one is queued.
+    pub(super) fn has_failed(&self) -> bool {
+        self.has_failed
+    }
+
+    /// Passes the results to `succeeded` in order, up to the first failure.
+    pub async fn finish(self, mut succeeded: impl FnMut(T)) -> Result<(), Error> {
+        let mut sync = if self.shares_sync { self.client.batch_execute(CLOSE).boxed() } else { ready(Ok(())).boxed() };
+        let synced = sync.as_mut().now_or_never();
+        for response in self.responses {
+            succeeded(response.await?);
+        }
+        match synced {
+            Some(result) => result,
+            None => sync.await,
+        }
+    }
+}
+
+impl<T> fmt::Debug for Pipeline<'_, T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Pipeline({} statements)", self.responses.len())
+    }
+}
+
+/// A connection with a trigger's pipelines, but outside any Handfast transaction. The benchmark's baselines use it.
+#[derive(Debug)]
+pub struct PipelineClient {
+    client: Client,
+    shares_sync: bool,
+}
+
+impl PipelineClient {
+    pub async fn connect(url: &str) -> Result<PipelineClient, AdminError> {
+        let config = config_of(url).map_err(|error| AdminError(error.into()))?;
+        let nobody = ResourceName::new("look").map_err(|error| AdminError(error.into()))?;
+        let target = Target { resource: &nobody, address: url, config: &config, passwords_bound: true };
+        let connected = connect(target, &Secrets::from_environment(), DATABASE_CONNECT_WITHIN).await;
+        let connected = connected.map_err(|error| AdminError(error.into()))?;
+        Ok(PipelineClient { shares_sync: connected.turn_filter_on(), client: connected.client })
+    }
+
+    pub fn client(&self) -> &Client {
+        &self.client
+    }
+
+    pub fn pipeline<'a, T: Send + 'a>(&'a self) -> Pipeline<'a, T> {
+        Pipeline::new(&self.client, self.shares_sync)
     }
 }

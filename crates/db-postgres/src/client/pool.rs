@@ -1,22 +1,26 @@
 //! A client process's connection pool for one PostgreSQL resource. Connections are verified when opened, and reused
 //! only if their last transaction has definitely ended (P21).
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use async_trait::async_trait;
 use handfast_db::{ConnectionPool, DatabaseBranch, IdleConnections, JoinError, Joining};
 use handfast_protocol::Resource;
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 use tokio_postgres::Client;
 
 use super::branch::PostgresBranch;
 use super::connection::PostgresConnection;
+use crate::limits::SYNCED_AFTER_CANCEL;
 use crate::values::Queries;
 
 #[derive(Debug, Default)]
 pub struct PostgresPool {
     pub(super) idle: IdleConnections<PostgresConnection>,
     pub(super) queries: Queries,
+    /// When a statement was last cancelled.
+    cancelled: Mutex<Option<Instant>>,
 }
 
 /// The application's own connection, and the channel that returns it.
@@ -52,5 +56,15 @@ impl PostgresPool {
     /// For a connection whose transaction has just ended for certain.
     pub(super) fn put_ended(&self, connection: PostgresConnection) {
         self.idle.put_if(connection.end());
+    }
+
+    pub(super) fn note_cancelled(&self) {
+        *self.cancelled.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+    }
+
+    /// Whether a statement was cancelled within [`SYNCED_AFTER_CANCEL`].
+    pub(super) fn has_cancelled(&self) -> bool {
+        let cancelled = *self.cancelled.lock().unwrap_or_else(PoisonError::into_inner);
+        cancelled.is_some_and(|cancelled| cancelled.elapsed() < SYNCED_AFTER_CANCEL)
     }
 }

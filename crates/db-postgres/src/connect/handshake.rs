@@ -8,13 +8,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use futures_util::future::BoxFuture;
 use handfast_tls::database::explain_handshake;
 use rustls::ClientConfig;
-use tokio_postgres::Socket;
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::cleartext::CleartextGuard;
+use super::socket::Stream;
+use super::sync_filter::{FilterSwitch, SyncFilter};
 
-type Stream = CleartextGuard<<MakeRustlsConnect as MakeTlsConnect<Socket>>::Stream>;
+type Secured<S> = SyncFilter<CleartextGuard<<MakeRustlsConnect as MakeTlsConnect<S>>::Stream>>;
 
 #[derive(Debug, Clone)]
 pub struct Handshake {
@@ -23,11 +24,17 @@ pub struct Handshake {
     /// Whether the server may have the password itself inside the TLS session (S13).
     allows_cleartext: bool,
     has_begun: Arc<AtomicBool>,
+    filter: FilterSwitch,
 }
 
 impl Handshake {
-    pub fn new(config: Arc<ClientConfig>, allows_cleartext: bool) -> Handshake {
-        Handshake { config, host: String::new(), allows_cleartext, has_begun: Arc::default() }
+    pub fn new(config: Arc<ClientConfig>, host: String, allows_cleartext: bool) -> Handshake {
+        Handshake { config, host, allows_cleartext, has_begun: Arc::default(), filter: FilterSwitch::default() }
+    }
+
+    /// The switch of the filter inside the TLS session.
+    pub fn filter(&self) -> FilterSwitch {
+        self.filter.clone()
     }
 
     /// Whether the server agreed to TLS, for this value or a clone of it.
@@ -36,27 +43,29 @@ impl Handshake {
     }
 }
 
-impl MakeTlsConnect<Socket> for Handshake {
-    type Stream = Stream;
+impl<S: Stream> MakeTlsConnect<S> for Handshake {
+    type Stream = Secured<S>;
     type TlsConnect = Handshake;
     type Error = Infallible;
 
-    fn make_tls_connect(&mut self, host: &str) -> Result<Handshake, Infallible> {
-        Ok(Handshake { host: host.to_owned(), ..self.clone() })
+    fn make_tls_connect(&mut self, _: &str) -> Result<Handshake, Infallible> {
+        Ok(self.clone())
     }
 }
 
-impl TlsConnect<Socket> for Handshake {
-    type Stream = Stream;
+impl<S: Stream> TlsConnect<S> for Handshake {
+    type Stream = Secured<S>;
     type Error = io::Error;
-    type Future = BoxFuture<'static, io::Result<Stream>>;
+    type Future = BoxFuture<'static, io::Result<Secured<S>>>;
 
-    fn connect(self, socket: Socket) -> Self::Future {
+    fn connect(self, socket: S) -> Self::Future {
         self.has_begun.store(true, Ordering::Relaxed);
-        let Ok(connector) = MakeTlsConnect::<Socket>::make_tls_connect(&mut super::connector(&self.config), &self.host);
+        let Ok(connector) = MakeTlsConnect::<S>::make_tls_connect(&mut super::connector(&self.config), &self.host);
         Box::pin(async move {
             let stream = connector.connect(socket).await.map_err(explain_handshake)?;
-            Ok(if self.allows_cleartext { CleartextGuard::unwatched(stream) } else { CleartextGuard::new(stream) })
+            let stream =
+                if self.allows_cleartext { CleartextGuard::unwatched(stream) } else { CleartextGuard::new(stream) };
+            Ok(SyncFilter::new(stream, &self.filter))
         })
     }
 }

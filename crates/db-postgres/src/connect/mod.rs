@@ -1,6 +1,7 @@
 //! Connects to the first writable server in an address. Each server, and each of its IP addresses, gets a share of the
 //! timeout, so an unresponsive server or a standby cannot prevent attempts on the others.
 
+mod cancel;
 mod cleartext;
 mod handshake;
 mod notices;
@@ -8,6 +9,8 @@ mod password;
 mod protection;
 mod server;
 mod settings;
+mod socket;
+mod sync_filter;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -19,9 +22,7 @@ use handfast_db::{
 use handfast_protocol::ResourceName;
 use handfast_tls::database::TlsSettingError;
 use rustls::ClientConfig;
-use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 use tokio_postgres::config::SslMode;
@@ -36,13 +37,17 @@ use password::{Login, Lookup};
 use protection::{Mode, Protection};
 use server::Server;
 use settings::Settings;
+use socket::{Endpoint, Socket};
+use sync_filter::{FilterSwitch, SyncFilter};
 
 use crate::coordinator::postgres_words;
 
+pub use cancel::Canceller;
 pub use notices::Notices;
 pub use protection::{Unprotected, check_address};
 pub use server::is_elsewhere;
 pub use settings::config_of;
+pub use sync_filter::{CLOSE, OPEN};
 
 /// The database of a resource.
 #[derive(Debug, Clone, Copy)]
@@ -68,6 +73,24 @@ pub struct Connected {
     pub tls: Option<Arc<ClientConfig>>,
     /// The reason why `sslmode=prefer` went on without TLS, unless the server has none.
     pub tls_failure: Option<String>,
+    /// `None` if the driver has opened the socket, which it tries only after [`Endpoint::open`] has failed.
+    pub socket: Option<OwnSocket>,
+}
+
+/// A socket that has a [`SyncFilter`].
+#[derive(Debug)]
+pub struct OwnSocket {
+    endpoint: Endpoint,
+    /// The name that the server's certificate is checked against.
+    host: String,
+    filter: FilterSwitch,
+}
+
+impl Connected {
+    /// Lets the statements of a pipeline share one `Sync`, and returns whether they can. Call it before any request.
+    pub fn turn_filter_on(&self) -> bool {
+        self.socket.as_ref().inspect(|socket| socket.filter.turn_on()).is_some()
+    }
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -219,13 +242,14 @@ impl ServerLogin<'_> {
         let mode = self.protection.mode;
         // A man in the middle can accept a connection that only prefers TLS, so the password rule also applies inside
         // such a session.
-        let handshake = Handshake::new(Arc::clone(tls), self.allows_cleartext || mode == Mode::Require);
+        let handshake =
+            Handshake::new(Arc::clone(tls), self.server.name(), self.allows_cleartext || mode == Mode::Require);
         match mode {
             Mode::Disable => self.open_plain(config, address).await,
-            Mode::Require => self.open_tls(config, SslMode::Require, &handshake).await,
+            Mode::Require => self.open_tls(config, address, SslMode::Require, &handshake).await,
             Mode::Allow => match self.open_plain(config, address).await {
                 Err(refused) if refused.as_db_error().is_some() => {
-                    let second = self.open_tls(config, SslMode::Require, &handshake).await;
+                    let second = self.open_tls(config, address, SslMode::Require, &handshake).await;
                     second.map_err(|error| if handshake.has_begun() { more_telling(refused, error) } else { refused })
                 }
                 first => first,
@@ -234,7 +258,7 @@ impl ServerLogin<'_> {
                 // If the server has no TLS, the driver continues on the same socket, where nothing would protect the
                 // password.
                 let first = if self.allows_cleartext { SslMode::Prefer } else { SslMode::Require };
-                match self.open_tls(config, first, &handshake).await {
+                match self.open_tls(config, address, first, &handshake).await {
                     Err(failure) if handshake.has_begun() => match self.open_plain(config, address).await {
                         Ok(connected) => Ok(Connected { tls_failure: Some(postgres_words(&failure)), ..connected }),
                         Err(error) => Err(more_telling(failure, error)),
@@ -246,25 +270,51 @@ impl ServerLogin<'_> {
         }
     }
 
-    async fn open_tls(&self, config: &Config, mode: SslMode, handshake: &Handshake) -> Result<Connected, Error> {
+    async fn open_tls(
+        &self,
+        config: &Config,
+        address: Option<SocketAddr>,
+        mode: SslMode,
+        handshake: &Handshake,
+    ) -> Result<Connected, Error> {
         let mut config = self.with_password(config);
         config.ssl_mode(mode).channel_binding(self.protection.channel_binding);
-        let connected = self.spawn(config.connect(handshake.clone()).await?);
+        let connected = match self.open_socket(&config, address).await {
+            Some((stream, mut socket)) => {
+                let connection = config.connect_raw(stream, handshake.clone()).await?;
+                if handshake.has_begun() {
+                    socket.filter = handshake.filter();
+                }
+                Connected { socket: Some(socket), ..self.spawn(connection) }
+            }
+            None => self.spawn(config.connect(handshake.clone()).await?),
+        };
         Ok(Connected { tls: self.tls.clone().filter(|_| handshake.has_begun()), ..connected })
     }
 
     async fn open_plain(&self, config: &Config, address: Option<SocketAddr>) -> Result<Connected, Error> {
-        if self.allows_cleartext {
-            return Ok(self.spawn(self.with_password(config).connect(NoTls).await?));
+        match self.open_socket(config, address).await {
+            Some((stream, socket)) => {
+                let stream =
+                    if self.allows_cleartext { CleartextGuard::unwatched(stream) } else { CleartextGuard::new(stream) };
+                let connection = self.with_password(config).connect_raw(stream, NoTls).await?;
+                Ok(Connected { socket: Some(socket), ..self.spawn(connection) })
+            }
+            None if self.allows_cleartext => Ok(self.spawn(self.with_password(config).connect(NoTls).await?)),
+            // If the driver connects after all, nothing guards the password, so that server gets none.
+            None => Ok(self.spawn(config.connect(NoTls).await?)),
         }
-        if let Some(address) = address
-            && let Ok(stream) = TcpStream::connect(address).await
-        {
-            prepare(&stream, config);
-            return Ok(self.spawn(self.with_password(config).connect_raw(CleartextGuard::new(stream), NoTls).await?));
-        }
-        // The driver has the best words for why there is no connection. If it connects after all, that server gets no password.
-        Ok(self.spawn(config.connect(NoTls).await?))
+    }
+
+    /// After `None`, callers let the driver try, which has the best words for why there is no connection.
+    async fn open_socket(
+        &self,
+        config: &Config,
+        address: Option<SocketAddr>,
+    ) -> Option<(SyncFilter<Socket>, OwnSocket)> {
+        let (endpoint, filter) = (self.server.endpoint(address)?, FilterSwitch::default());
+        let stream = SyncFilter::new(endpoint.open(config).await.ok()?, &filter);
+        Some((stream, OwnSocket { endpoint, host: self.server.name(), filter }))
     }
 
     fn with_password(&self, config: &Config) -> Config {
@@ -294,7 +344,7 @@ impl ServerLogin<'_> {
                 debug!(server = %name, %error, "connection lost");
             }
         });
-        Connected { client, io, notices, server, tls: None, tls_failure: self.tls_failure.clone() }
+        Connected { client, io, notices, server, tls: None, tls_failure: self.tls_failure.clone(), socket: None }
     }
 }
 
@@ -304,27 +354,8 @@ fn more_telling(first: Error, second: Error) -> Error {
 }
 
 /// The driver takes the settings of TLS in this form.
-pub fn connector(tls: &ClientConfig) -> MakeRustlsConnect {
+fn connector(tls: &ClientConfig) -> MakeRustlsConnect {
     MakeRustlsConnect::new(tls.clone())
-}
-
-/// As the driver prepares its own sockets. A socket that does not take a setting works without it.
-fn prepare(stream: &TcpStream, config: &Config) {
-    let socket = SockRef::from(stream);
-    let mut results = vec![stream.set_nodelay(true)];
-    if config.get_keepalives() {
-        let mut keepalive = TcpKeepalive::new().with_time(config.get_keepalives_idle());
-        if let Some(interval) = config.get_keepalives_interval() {
-            keepalive = keepalive.with_interval(interval);
-        }
-        if let Some(retries) = config.get_keepalives_retries() {
-            keepalive = keepalive.with_retries(retries);
-        }
-        results.push(socket.set_tcp_keepalive(&keepalive));
-    }
-    for error in results.into_iter().filter_map(Result::err) {
-        debug!(%error, "cannot set a socket option");
-    }
 }
 
 async fn takes_writes(client: &Client) -> Result<bool, Error> {

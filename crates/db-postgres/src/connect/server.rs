@@ -8,6 +8,8 @@ use tokio::net::lookup_host;
 use tokio_postgres::Config;
 use tokio_postgres::config::{Host, SslMode};
 
+use super::socket::Endpoint;
+
 /// PostgreSQL's default port.
 const PORT: u16 = 5432;
 
@@ -86,6 +88,18 @@ impl Server {
             (_, Some(ip)) => Ok(vec![SocketAddr::new(ip, self.port)]),
             (Some(Host::Tcp(name)), None) => Ok(lookup_host((name.as_str(), self.port)).await?.collect()),
             _ => Ok(Vec::new()),
+        }
+    }
+
+    /// The server at one of its [`Self::addresses`], or else its Unix socket.
+    pub fn endpoint(&self, address: Option<SocketAddr>) -> Option<Endpoint> {
+        match (address, &self.host) {
+            (Some(address), _) => Some(Endpoint::Tcp(address)),
+            #[cfg(unix)]
+            (None, Some(Host::Unix(directory))) => {
+                Some(Endpoint::Unix(directory.join(format!(".s.PGSQL.{}", self.port))))
+            }
+            (None, _) => None,
         }
     }
 

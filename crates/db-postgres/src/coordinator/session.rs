@@ -37,7 +37,7 @@ impl Session {
     ) -> Result<Session, Failure> {
         let target = Target { resource: name, address: address.text(), config: address.config(), passwords_bound };
         match connect(target, secrets, CONNECT_TIMEOUT).await {
-            Ok(Connected { client, io, notices, server, tls, tls_failure }) => {
+            Ok(Connected { client, io, notices, server, tls, tls_failure, .. }) => {
                 Ok(Session { client, server, is_encrypted: tls.is_some(), tls_failure, io, notices })
             }
             Err(ConnectError::Postgres { cause, ignored }) if is_refused_login(&cause) => {

@@ -5,13 +5,15 @@ use std::sync::Arc;
 
 use handfast_db::sql::{Dialect, Nature, check};
 use handfast_db::{Bound, Fault, JsonRows, Stopped, Time};
+use handfast_protocol::GlobalId;
 use tokio_postgres::Statement;
 use tokio_postgres::types::ToSql;
 
 use super::{PostgresBranch, PostgresStatementError};
 use crate::client::blocked::watch_for_locks;
+use crate::client::end::{EndFailure, is_of_statement, judge};
+use crate::client::execution::{Execution, OwnProgress, Plan, execute_all};
 use crate::client::fault::StatementStage;
-use crate::client::pipeline::{Execution, execute_all};
 use crate::client::statement_errors::is_statement_error;
 use crate::values::Query;
 
@@ -63,20 +65,57 @@ impl PostgresBranch {
         &mut self,
         statements: &[Bound<'_>],
         time: Time,
-        mut repeated: Option<Repeated>,
-        mut rows: Option<&mut JsonRows>,
+        repeated: Option<Repeated>,
+        rows: Option<&mut JsonRows>,
     ) -> Result<(), Stopped> {
+        let queries = self.start_run(statements).await;
+        self.run_queries(statements, &queries, time, repeated, rows).await
+    }
+
+    /// Sends the whole transaction at once, if it is a last resource's and all of its statements can be pipelined.
+    /// Otherwise it only runs the statements.
+    pub(super) async fn run_and_commit(
+        &mut self,
+        id: GlobalId,
+        statements: &[Bound<'_>],
+        is_batch: bool,
+        time: Time,
+    ) -> Result<(), Stopped> {
+        let queries = self.start_run(statements).await;
+        let executions = statements.iter().zip(&queries).map(|(bound, (query, _))| self.execution(query, bound, None));
+        let executions: Option<Vec<_>> = executions.collect();
+        let can_commit = self.connection().resource().kind.is_last_resource();
+        let Some(executions) = executions.filter(|executions| can_commit && !executions.is_empty()) else {
+            return self.run_queries(statements, &queries, time, is_batch.then(Repeated::new), None).await;
+        };
+        let Err(error) = self.run_pipelined(&executions, is_batch, Some(id)).await else { return Ok(()) };
+        Err(self.classified(statements, &queries, &error).await)
+    }
+
+    /// Returns the SQL of each statement, and whether that was chosen for an earlier message.
+    async fn start_run(&mut self, statements: &[Bound<'_>]) -> Vec<(Arc<Query>, bool)> {
         self.finished = 0;
         let pool = Arc::clone(&self.pool);
         let mut queries = Vec::with_capacity(statements.len());
         for bound in statements {
             queries.push(pool.queries.find(self, bound).await);
         }
+        queries
+    }
+
+    async fn run_queries(
+        &mut self,
+        statements: &[Bound<'_>],
+        queries: &[(Arc<Query>, bool)],
+        time: Time,
+        mut repeated: Option<Repeated>,
+        mut rows: Option<&mut JsonRows>,
+    ) -> Result<(), Stopped> {
         // A pipeline discards rows.
         let for_pipeline =
             if time.is_careful { 0 } else { statements.len().saturating_sub(usize::from(rows.is_some())) };
         while self.finished < statements.len() {
-            let rest = statements.iter().zip(&queries).take(for_pipeline).skip(self.finished);
+            let rest = statements.iter().zip(queries).take(for_pipeline).skip(self.finished);
             let executions: Vec<_> =
                 rest.map_while(|(bound, (query, _))| self.execution(query, bound, repeated.as_ref())).collect();
             let done = if executions.is_empty() {
@@ -84,11 +123,10 @@ impl PostgresBranch {
                 self.run_query(&queries[self.finished].0, &statements[self.finished], time, repeated.as_mut(), rows)
                     .await
             } else {
-                self.run_pipelined(&executions).await
+                self.run_pipelined(&executions, repeated.is_some(), None).await
             };
             if let Err(error) = done {
-                let (query, was_known) = &queries[self.finished];
-                return Err(self.classified(&statements[self.finished], query, *was_known, &error).await);
+                return Err(self.classified(statements, queries, &error).await);
             }
         }
         if time.is_careful {
@@ -115,13 +153,47 @@ impl PostgresBranch {
         can_run.then(|| Execution { statement: statement.clone(), stage, query, bound })
     }
 
-    async fn run_pipelined(&mut self, executions: &[Execution<'_>]) -> Result<(), PostgresStatementError> {
-        let (is_due, first) = (std::mem::take(&mut self.is_due), self.finished);
+    /// `commits`: the transaction may commit with this id in the same round trip. If its COMMIT may have run, the result
+    /// is `Ok`, and the outcome is in `self.ended`.
+    async fn run_pipelined(
+        &mut self,
+        executions: &[Execution<'_>],
+        is_batch: bool,
+        commits: Option<GlobalId>,
+    ) -> Result<(), PostgresStatementError> {
         self.is_running = true;
+        let shares_sync = self.connection().shares_sync() && !(is_batch && self.pool.has_cancelled());
+        if self.is_due && shares_sync {
+            self.connection_mut().prepare_own_statements().await;
+        }
+        let (is_due, first) = (std::mem::take(&mut self.is_due), self.finished);
         let connection = self.connection.as_ref().expect("only into_connection and drop take it");
-        let result =
-            connection.do_within(is_due, execute_all(connection.client(), executions, &mut self.finished)).await;
-        // If BEGIN has failed, the statements may all have succeeded.
+        let (plan, is_due) = match connection.own_statements().filter(|_| is_due && shares_sync) {
+            Some(own) => {
+                // This remains if the caller stops waiting.
+                self.ended = commits.map(|_| Err(EndFailure::Odd));
+                (Plan::Transaction { own, commits }, false)
+            }
+            None => (Plan::Work { shares_sync }, is_due),
+        };
+        let mut own = OwnProgress::default();
+        let work = execute_all(connection.client(), plan, executions, (&mut self.finished, &mut own));
+        let result = connection.do_within(is_due, work).await;
+        self.ended = None;
+        let is_lost = result.as_ref().is_err_and(|error| !is_of_statement(error));
+        // After a statement that PostgreSQL has refused, it skips everything up to the `Sync`, and so the COMMIT (P6).
+        if let Some(rows) = own.end.filter(|_| is_lost || self.finished == first + executions.len()) {
+            if is_lost {
+                self.pool.idle.close_idle();
+            }
+            (self.ended, self.is_running) = (Some(judge(connection, result, &rows)), false);
+            return Ok(());
+        }
+        if own.unbegun > 0 {
+            // A function may have deallocated the session's statements.
+            self.connection_mut().mark_used_otherwise();
+        }
+        // If BEGIN has failed, statements with their own `Sync` may all have succeeded.
         let last = (self.finished - first).min(executions.len() - 1);
         if result.is_err() {
             self.finished = first + last;
@@ -132,21 +204,20 @@ impl PostgresBranch {
         self.conclude(result, statement, &values.iter().map(|value| value as _).collect::<Vec<_>>())
     }
 
-    /// Classifies the failure of the first statement that has not finished. `was_known`: its SQL was chosen for an
-    /// earlier message.
+    /// Classifies the failure of the first statement that has not finished.
     async fn classified(
         &self,
-        bound: &Bound<'_>,
-        query: &Query,
-        was_known: bool,
+        statements: &[Bound<'_>],
+        queries: &[(Arc<Query>, bool)],
         error: &PostgresStatementError,
     ) -> Stopped {
+        let (bound, (query, was_known)) = (&statements[self.finished], &queries[self.finished]);
         let mut stopped = self.stopped(Some(self.finished), error);
         if self.is_statement_error(bound, query, error).await {
             stopped.fault = Fault::Statement;
         }
         // The tables may have changed since its SQL was chosen.
-        if was_known && stopped.fault == Fault::Statement {
+        if *was_known && stopped.fault == Fault::Statement {
             self.pool.queries.forget();
             stopped.fault = Fault::World;
         }
