@@ -1,12 +1,14 @@
 //! The PostgreSQL baseline: the same workload as an application would run it without a queue manager.
 //!
 //! A queue is a table. A send is an insert, and a receive deletes the first unlocked row (`FOR UPDATE SKIP LOCKED`) in
-//! the same local transaction as the other work. Each worker has its own connection and prepared statements. PostgreSQL
-//! keeps its default durability settings, and all tables are in a dedicated schema.
+//! the same local transaction as the other work. Each worker has its own connection and prepared statements, and
+//! pipelines all that do not depend on a result. PostgreSQL keeps its default durability settings, and all tables are in
+//! a dedicated schema.
 
 use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use handfast_db_postgres::{Pipeline, PipelineClient};
 use tokio_postgres::binary_copy::BinaryCopyInWriter;
 use tokio_postgres::types::Type;
 use tokio_postgres::{Client, NoTls, Statement};
@@ -82,7 +84,9 @@ pub struct PostgresBaseline {
 
 #[derive(Debug)]
 struct Worker {
-    client: Client,
+    connection: PipelineClient,
+    begin: Statement,
+    commit: Statement,
     insert: Statement,
     take: Statement,
     insert_order: Statement,
@@ -149,25 +153,63 @@ impl PostgresBaseline {
 
 impl Worker {
     async fn new(url: &str) -> Result<Worker, BenchError> {
-        let client = connect(url).await?;
+        let connection = PipelineClient::connect(url).await?;
+        let client = connection.client();
         client.batch_execute(&format!("set search_path to {SCHEMA}")).await?;
         let prepare = |text: &'static str| client.prepare(text);
         let (insert, take) = (prepare(INSERT).await?, prepare(TAKE).await?);
         let (insert_order, update_balance) =
             (prepare(sql::POSTGRES_INSERT_ORDER).await?, prepare(sql::POSTGRES_UPDATE_BALANCE).await?);
-        Ok(Worker { client, insert, take, insert_order, update_balance })
+        let (begin, commit) = (prepare("begin").await?, prepare("commit").await?);
+        Ok(Worker { connection, begin, commit, insert, take, insert_order, update_balance })
     }
 
-    async fn apply(&self, order: &Order) -> Result<(), BenchError> {
-        self.client.execute(&self.insert_order, &[&order.id, &order.account, &order.cents]).await?;
-        self.client.execute(&self.update_balance, &[&order.cents, &order.account]).await?;
-        Ok(())
+    async fn apply<'a>(&'a self, pipeline: &mut Pipeline<'a, u64>, order: &'a Order) {
+        let client = self.connection.client();
+        pipeline
+            .push(async { client.execute(&self.insert_order, &[&order.id, &order.account, &order.cents]).await })
+            .await;
+        pipeline.push(async { client.execute(&self.update_balance, &[&order.cents, &order.account]).await }).await;
     }
 
-    /// Dequeues a message, or returns `None` if the table is empty.
-    async fn take(&self) -> Result<Option<Vec<u8>>, BenchError> {
-        let row = self.client.query_opt(&self.take, &[]).await?;
-        row.map(|row| row.try_get(0).map_err(BenchError::from)).transpose()
+    /// Moves a message in two round trips. If `has_order`, the order in its body is applied too.
+    async fn transfer(&self, has_order: bool) -> Result<Iteration, BenchError> {
+        let (client, mut pipeline, mut taken) = (self.connection.client(), self.connection.pipeline(), None);
+        pipeline.push(client.query_opt(&self.begin, &[])).await;
+        pipeline.push(client.query_opt(&self.take, &[])).await;
+        pipeline.finish(|row| taken = row).await?;
+        let Some(row) = taken else {
+            client.batch_execute("rollback").await?;
+            return Ok(Iteration::Exhausted);
+        };
+        let body: &[u8] = row.try_get(0)?;
+        let order = has_order.then(|| serde_json::from_slice(body)).transpose().map_err(BenchError::RivalOrder)?;
+        let mut pipeline = self.connection.pipeline();
+        if let Some(order) = &order {
+            self.apply(&mut pipeline, order).await;
+        }
+        pipeline.push(client.execute_raw(&self.insert, [body])).await;
+        pipeline.push(client.execute(&self.commit, &[])).await;
+        pipeline.finish(drop).await?;
+        Ok(Iteration::Done)
+    }
+
+    /// Applies an order in one round trip, and one more if `is_two_phase`.
+    async fn book(&self, order: &Order, is_two_phase: bool) -> Result<Iteration, BenchError> {
+        let name = is_two_phase.then(|| format!("{SCHEMA}-{}", order.id));
+        let prepare = name.as_ref().map(|name| format!("prepare transaction '{name}'"));
+        let (client, mut pipeline) = (self.connection.client(), self.connection.pipeline());
+        pipeline.push(client.execute(&self.begin, &[])).await;
+        self.apply(&mut pipeline, order).await;
+        match &prepare {
+            Some(prepare) => pipeline.push(client.execute_typed(prepare, &[])).await,
+            None => pipeline.push(client.execute(&self.commit, &[])).await,
+        }
+        pipeline.finish(drop).await?;
+        if let Some(name) = name {
+            client.batch_execute(&format!("commit prepared '{name}'")).await?;
+        }
+        Ok(Iteration::Done)
     }
 }
 
@@ -180,47 +222,25 @@ pub struct BaselineClient<'r> {
 
 impl LoadClient for BaselineClient<'_> {
     async fn turn(&mut self) -> Result<Iteration, BenchError> {
-        let (PostgresBaseline { workload, noise, size, .. }, Worker { client, insert, .. }) =
-            (self.baseline, self.worker);
+        let (PostgresBaseline { workload, noise, size, .. }, worker) = (self.baseline, self.worker);
+        let client = worker.connection.client();
         match workload {
             BaselineWorkload::Send => {
-                client.execute(insert, &[&&noise.piece(*size)[..]]).await?;
+                client.execute(&worker.insert, &[&&noise.piece(*size)[..]]).await?;
+                Ok(Iteration::Done)
             }
             BaselineWorkload::Receive => {
-                return Ok(self.worker.take().await?.map_or(Iteration::Exhausted, |_| Iteration::Done));
+                Ok(client.query_opt(&worker.take, &[]).await?.map_or(Iteration::Exhausted, |_| Iteration::Done))
             }
-            BaselineWorkload::Transfer | BaselineWorkload::Pair => {
-                client.batch_execute("begin").await?;
-                let Some(body) = self.worker.take().await? else {
-                    client.batch_execute("rollback").await?;
-                    return Ok(Iteration::Exhausted);
-                };
-                if *workload == BaselineWorkload::Pair {
-                    let order: Order = serde_json::from_slice(&body).map_err(BenchError::RivalOrder)?;
-                    self.worker.apply(&order).await?;
-                }
-                client.execute(insert, &[&body]).await?;
-                client.batch_execute("commit").await?;
-            }
-            BaselineWorkload::Rows => {
-                client.batch_execute("begin").await?;
-                self.worker.apply(&self.baseline.order()).await?;
-                client.batch_execute("commit").await?;
-            }
-            BaselineWorkload::RowsPrepared => {
-                let order = self.baseline.order();
-                let name = format!("{SCHEMA}-{}", order.id);
-                client.batch_execute("begin").await?;
-                self.worker.apply(&order).await?;
-                client.batch_execute(&format!("prepare transaction '{name}'")).await?;
-                client.batch_execute(&format!("commit prepared '{name}'")).await?;
-            }
+            BaselineWorkload::Transfer => worker.transfer(false).await,
+            BaselineWorkload::Pair => worker.transfer(true).await,
+            BaselineWorkload::Rows => worker.book(&self.baseline.order(), false).await,
+            BaselineWorkload::RowsPrepared => worker.book(&self.baseline.order(), true).await,
         }
-        Ok(Iteration::Done)
     }
 }
 
-pub(super) async fn connect(url: &str) -> Result<Client, BenchError> {
+async fn connect(url: &str) -> Result<Client, BenchError> {
     let (client, connection) = tokio_postgres::connect(url, NoTls).await?;
     tokio::spawn(connection);
     Ok(client)
