@@ -1,13 +1,16 @@
 //! Encrypts and decrypts bodies with HPKE in base mode: DHKEM(P-256), HKDF-SHA256 and AES-128-GCM.
+//!
+//! The primitives are ring's, whose assembly is several times faster than portable code. Only the recipient's key
+//! agreement is p256's, because ring has none with a stored key.
 
 use bytes::Bytes;
 use handfast_protocol::{ENCRYPTION_HEADER, KeyId, Properties};
-use hpke::aead::AesGcm128;
-use hpke::kdf::HkdfSha256;
-use hpke::kem::DhP256HkdfSha256;
-use hpke::{Deserializable, Kem, OpModeR, OpModeS, Serializable};
+use ring::aead::Aad;
+use ring::agreement::{ECDH_P256, EphemeralPrivateKey, UnparsedPublicKey, agree_ephemeral};
+use ring::rand::SystemRandom;
 
-use crate::keys::{PrivateKey, PublicKey};
+use crate::key_schedule::key_and_nonce;
+use crate::keys::{HAS_RANDOMNESS, PrivateKey, PublicKey};
 
 const ENCAPSULATED_KEY_BYTES: usize = 65;
 
@@ -31,17 +34,19 @@ pub enum BadEncryption {
 impl PublicKey {
     /// Returns the encapsulated key and the ciphertext. Only the same `info` opens them.
     pub fn seal(&self, info: &[u8], plaintext: &[u8]) -> Vec<u8> {
-        let key = <DhP256HkdfSha256 as Kem>::PublicKey::from_bytes(self.encoded().point());
-        let key = key.expect("the point was checked when the key was read");
-        let sealed = hpke::single_shot_seal::<AesGcm128, HkdfSha256, DhP256HkdfSha256>(
-            &OpModeS::Base,
-            &key,
-            info,
-            plaintext,
-            b"",
-        );
-        let (encapsulated, ciphertext) = sealed.expect("AES-GCM takes up to 64 GiB");
-        [&encapsulated.to_bytes()[..], &ciphertext].concat()
+        let ephemeral = EphemeralPrivateKey::generate(&ECDH_P256, &SystemRandom::new()).expect(HAS_RANDOMNESS);
+        let encapsulated = ephemeral.compute_public_key().expect("ring has generated the key");
+        let (encapsulated, recipient) = (encapsulated.as_ref(), self.encoded());
+        let agreed = agree_ephemeral(ephemeral, &UnparsedPublicKey::new(&ECDH_P256, recipient.point()), |secret| {
+            key_and_nonce(secret, encapsulated, recipient.point(), info)
+        });
+        let (key, nonce) = agreed.expect("the point was checked when the key was read");
+        let mut sealed = Vec::with_capacity(plaintext.len() + ENCRYPTION_OVERHEAD);
+        sealed.extend_from_slice(encapsulated);
+        sealed.extend_from_slice(plaintext);
+        let tag = key.seal_in_place_separate_tag(nonce, Aad::empty(), &mut sealed[ENCAPSULATED_KEY_BYTES..]);
+        sealed.extend_from_slice(tag.expect("AES-GCM takes up to 64 GiB").as_ref());
+        sealed
     }
 }
 
@@ -53,10 +58,15 @@ impl PrivateKey {
 
     fn open_with(&self, info: &[u8], aad: &[u8], sealed: &[u8]) -> Option<Vec<u8>> {
         let (encapsulated, ciphertext) = sealed.split_at_checked(ENCAPSULATED_KEY_BYTES)?;
-        let encapsulated = <DhP256HkdfSha256 as Kem>::EncappedKey::from_bytes(encapsulated).ok()?;
-        let key = <DhP256HkdfSha256 as Kem>::PrivateKey::from_bytes(&self.secret().to_bytes()).ok()?;
-        let open = hpke::single_shot_open::<AesGcm128, HkdfSha256, DhP256HkdfSha256>;
-        open(&OpModeR::Base, &key, &encapsulated, info, ciphertext, aad).ok()
+        // This refuses a point that is not on the curve, and any form but the uncompressed one has another length.
+        let sender = p256::PublicKey::from_sec1_bytes(encapsulated).ok()?;
+        let secret = self.secret().diffie_hellman(&sender);
+        let (key, nonce) =
+            key_and_nonce(secret.raw_secret_bytes(), encapsulated, self.public_key().encoded().point(), info);
+        let mut plaintext = ciphertext.to_vec();
+        let length = key.open_in_place(nonce, Aad::from(aad), &mut plaintext).ok()?.len();
+        plaintext.truncate(length);
+        Some(plaintext)
     }
 }
 
@@ -78,6 +88,11 @@ pub fn decrypt(keys: &[PrivateKey], properties: &Properties, body: &[u8]) -> Res
 
 #[cfg(test)]
 mod tests {
+    use hpke::aead::AesGcm128;
+    use hpke::kdf::HkdfSha256;
+    use hpke::kem::DhP256HkdfSha256 as P256;
+    use hpke::{Deserializable, Kem, OpModeR, OpModeS, Serializable};
+
     use super::*;
 
     fn bytes(digits: &str) -> Vec<u8> {
@@ -106,5 +121,35 @@ mod tests {
             (own.len(), key.open(info, &own).unwrap()),
             (plaintext.len() + ENCRYPTION_OVERHEAD, plaintext.to_vec())
         );
+    }
+
+    /// Earlier releases encrypt and decrypt with the crate hpke.
+    #[test]
+    fn another_implementation_agrees_in_both_directions() {
+        let key = PrivateKey::generate();
+        let secret = <P256 as Kem>::PrivateKey::from_bytes(&key.secret().to_bytes()).unwrap();
+        for (info, plaintext) in [(&b""[..], vec![]), (b"handfast-1", vec![7; 1000])] {
+            let ours = key.public_key().seal(info, &plaintext);
+            let (encapsulated, ciphertext) = ours.split_at(ENCAPSULATED_KEY_BYTES);
+            let encapsulated = <P256 as Kem>::EncappedKey::from_bytes(encapsulated).unwrap();
+            let open = hpke::single_shot_open::<AesGcm128, HkdfSha256, P256>;
+            assert_eq!(open(&OpModeR::Base, &secret, &encapsulated, info, ciphertext, b"").unwrap(), plaintext);
+
+            let seal = hpke::single_shot_seal::<AesGcm128, HkdfSha256, P256>;
+            let (encapsulated, ciphertext) =
+                seal(&OpModeS::Base, &P256::sk_to_pk(&secret), info, &plaintext, b"").unwrap();
+            assert_eq!(key.open(info, &[&encapsulated.to_bytes()[..], &ciphertext].concat()).unwrap(), plaintext);
+        }
+    }
+
+    #[test]
+    fn a_changed_or_shortened_body_does_not_open() {
+        let key = PrivateKey::generate();
+        let sealed = key.public_key().seal(b"", b"100");
+        for at in [0, 1, ENCAPSULATED_KEY_BYTES - 1, ENCAPSULATED_KEY_BYTES, sealed.len() - 1] {
+            let mut changed = sealed.clone();
+            changed[at] ^= 1;
+            assert_eq!((key.open(b"", &changed), key.open(b"", &sealed[..at])), (None, None), "{at}");
+        }
     }
 }

@@ -5,6 +5,7 @@
 
 mod encryption;
 mod key_files;
+mod key_schedule;
 mod keys;
 mod pem;
 mod protection;
