@@ -2,8 +2,8 @@
 //!
 //! A queue is a table. A send is an insert, and a receive deletes the first unlocked row (`FOR UPDATE SKIP LOCKED`) in
 //! the same local transaction as the other work. Each worker has its own connection and prepared statements, and
-//! pipelines all that do not depend on a result. PostgreSQL keeps its default durability settings, and all tables are in
-//! a dedicated schema.
+//! pipelines all that do not depend on a result. PostgreSQL keeps its default durability settings, and all tables are
+//! in a dedicated schema.
 
 use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -39,7 +39,8 @@ const _: () = assert!(LOCK_HOLDER_WAIT.as_millis() < CALL_TIMEOUT.as_millis());
 /// 1,000 messages with two statements each.
 pub const PIPELINE_STATEMENTS_MAX: usize = 2_048;
 
-/// The same for statements that have a `Sync` each. After a failure, each of them leaves an error in the database's log.
+/// The same for statements that have a `Sync` each. After a failure, each of them leaves an error in the database's
+/// log.
 pub const SYNCED_STATEMENTS_MAX: usize = 128;
 
 /// PostgreSQL holds back its responses until a `Sync`, so a pipeline that times out does not show which statement was

@@ -30,8 +30,8 @@ impl<'a, T: Send + 'a> Pipeline<'a, T> {
         Pipeline { client, shares_sync, responses: Vec::new(), has_failed: false }
     }
 
-    /// Queues a call of the driver that executes one statement with one request. PostgreSQL never learns of a statement that
-    /// the driver refuses, and would commit the others. So nothing is queued after such a statement (P6).
+    /// Queues a call of the driver that executes one statement with one request. PostgreSQL never learns of a statement
+    /// that the driver refuses, and would commit the others. So nothing is queued after such a statement (P6).
     pub async fn push(&mut self, request: impl Future<Output = Result<T, Error>> + Send + 'a) {
         if self.has_failed {
             return;

@@ -1,8 +1,8 @@
 //! A stream wrapper that lets several requests of the driver share one `Sync` message.
 //!
 //! The driver ends each statement with a `Sync`, for which PostgreSQL makes a system call to send its response. Between
-//! the queries [`OPEN`] and [`CLOSE`], the filter removes them, and gives the driver the `ReadyForQuery` that it expects
-//! for each. After an error PostgreSQL skips the remaining statements, whose responses then have nothing else.
+//! the queries [`OPEN`] and [`CLOSE`], the filter removes them, and gives the driver the `ReadyForQuery` that it
+//! expects for each. After an error PostgreSQL skips the remaining statements, whose responses then have nothing else.
 //!
 //! ```text
 //! driver       OPEN    Bind Execute Sync             Bind Execute Sync             CLOSE

@@ -153,8 +153,8 @@ impl PostgresBranch {
         can_run.then(|| Execution { statement: statement.clone(), stage, query, bound })
     }
 
-    /// `commits`: the transaction may commit with this id in the same round trip. If its COMMIT may have run, the result
-    /// is `Ok`, and the outcome is in `self.ended`.
+    /// `commits`: the transaction may commit with this id in the same round trip. If its COMMIT may have run, the
+    /// result is `Ok`, and the outcome is in `self.ended`.
     async fn run_pipelined(
         &mut self,
         executions: &[Execution<'_>],
