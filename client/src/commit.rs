@@ -32,12 +32,12 @@ use tokio::time::{Instant, timeout};
 
 use crate::branch::{Branch, roll_back_branches, roll_back_databases};
 use crate::enlist::{EnlistError, Enlisted};
-use crate::error::{RefusalCode, RequestError};
+use crate::error::{Cause, RefusalCode, RequestError};
 use crate::limits::{COMMIT_ANSWERED_WITHIN, OUTCOME_ASKED_FOR};
 use crate::outcome::{CommitOutcome, InDoubt, KnownOutcome, known};
 use crate::pool::Pool;
 use crate::send::SendError;
-use crate::session::{Answer, Ask, Session};
+use crate::session::{Answer, Ask, Session, expect_response};
 use crate::transaction::{Role, Within};
 
 /// The first protocol version in which an exclusive reader's next receive does not wait for phase two (P23).
@@ -65,6 +65,8 @@ pub(crate) struct Ending {
     pub hides_errors: bool,
     /// The request to commit, if it has gone out already.
     pub request: Option<CommitRequest>,
+    /// The last resource may have committed together with its statements.
+    pub may_have_committed: bool,
     pub within: Option<Within>,
     /// Wakes the caller when the last resource has committed.
     pub decided: Option<oneshot::Sender<()>>,
@@ -78,19 +80,29 @@ impl Ending {
         if let Some(within) = self.within.take() {
             return self.commit_within(&within).await;
         }
-        if let Some(failure) = self.failure.take() {
-            return self.fail(failure).await;
+        match self.failure.take() {
+            // The statements were cancelled, and the commit with them, unless that was too late.
+            Some(_) if self.may_have_committed => {
+                roll_back_databases(&mut self.branches).await;
+                return self.report(false, None).await;
+            }
+            Some(failure) => return self.fail(failure).await,
+            None => {}
         }
-        reach(CrashPoint::ClientWorked);
+        self.reach_undecided(CrashPoint::ClientWorked);
         let sends = match last_sends(&self.session, self.id, std::mem::take(&mut self.sends)).await {
             Ok(sends) => sends,
             Err(error) => return self.fail(BranchFailure::blameless(error.into())).await,
         };
         let (prepared, last) = match self.make_ready().await {
             Ok(ready) => ready,
-            Err(failure) => return self.fail(failure).await,
+            Err(failure) => {
+                // A branch that may have committed does not fail to finish.
+                self.may_have_committed = false;
+                return self.fail(failure).await;
+            }
         };
-        reach(CrashPoint::ClientPrepared);
+        self.reach_undecided(CrashPoint::ClientPrepared);
         let releases_messages = !prepared.is_empty() || !self.branches.is_empty() || self.role == Role::Owner;
         if self.decided.is_some() && (releases_messages || blocks_reader(&self.session).await) {
             // Others would wait for the messages that phase two releases, so the caller waits for it too.
@@ -104,6 +116,13 @@ impl Ending {
         }
         reach(CrashPoint::ClientEnded);
         outcome
+    }
+
+    /// Reaches a crash point that precedes the database's commit, unless that may be past.
+    fn reach_undecided(&self, point: CrashPoint) {
+        if !self.may_have_committed {
+            reach(point);
+        }
     }
 
     async fn ask_to_commit(
@@ -129,7 +148,7 @@ impl Ending {
         let (id, in_doubt, has_last) = (self.id, self.in_doubt(), last.is_some());
         let (answer, last) = match (asked, last) {
             (Ok(Ok(Answer::Go(go))), Some(last)) => {
-                reach(CrashPoint::ClientGo);
+                self.reach_undecided(CrashPoint::ClientGo);
                 return self.decide(last, go).await;
             }
             (asked, last) => (asked, last),
@@ -228,6 +247,18 @@ impl Ending {
     }
 
     async fn send_rollback(&self, blame: v1::Blame) -> Result<(), RequestError> {
+        if self.may_have_committed {
+            // The server would believe a rollback (P11).
+            let report = v1::ReportOutcome { gtrid: self.id.to_string(), committed: false, ahead: false };
+            let late = |_| RequestError::Lost { server: self.session.server().clone(), cause: Cause::TimedOut };
+            let answer = timeout(OUTCOME_ASKED_FOR, self.session.send_request(Ask::ReportOutcome(report))).await;
+            return within::check_rolled_back(&expect_response!(
+                self.session,
+                answer.map_err(late)??,
+                Outcome,
+                "report"
+            )?);
+        }
         let blame = match &self.within {
             Some(within) => within.blame(blame),
             None => blame,
@@ -284,7 +315,8 @@ impl Ending {
 
     /// Commits at the last resource after `go`.
     async fn decide(mut self, last: Box<dyn LastResource>, go: v1::Go) -> CommitOutcome {
-        self.joining = None;
+        // From here on, the decision says what the database has done.
+        (self.joining, self.may_have_committed) = (None, false);
         let resource = last.resource().name.clone();
         let decision = match last.commit().await {
             Decision::Committed if go.verifies => Decision::Uncertain { error: None },

@@ -28,7 +28,13 @@ impl Enlisted {
         dependent: u32,
         name: &ResourceName,
     ) -> Result<Enlisted, RequestError> {
-        let ask = v1::Enlist { gtrid: id.to_string(), resource: name.as_str().to_owned(), dependent, marker: 0 };
+        let ask = v1::Enlist {
+            gtrid: id.to_string(),
+            resource: name.as_str().to_owned(),
+            dependent,
+            marker: 0,
+            anchor: None,
+        };
         let answer = session.send_request(Ask::Enlist(ask)).await?;
         let wire = expect_response!(session, answer, Enlisted, "enlist")?;
         Enlisted::try_from(wire).map_err(|malformed| session.unreadable(malformed))

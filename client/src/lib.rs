@@ -54,6 +54,7 @@
 mod admin;
 mod body;
 mod branch;
+mod chain;
 mod commit;
 mod delegated;
 mod delivery;
@@ -103,6 +104,7 @@ pub use admin::{
     ConnectionFilter, Fate, Force, FoundMessage, MessageSearch, QueueMoved, QueueSettings, Resolution, SearchPage,
     Stall, TransactionFilter, TransactionName,
 };
+pub use chain::{Chain, Follower, Prefetch};
 pub use delegated::Delegated;
 pub use delivery::DeliverySession;
 pub use enlist::EnlistError;

@@ -146,3 +146,12 @@ pub const BRANCH_TIMEOUT_MAX: Duration = Duration::from_hours(24);
 
 /// The longest page of transactions or branches that a server returns.
 pub(crate) const PAGE_MAX: u32 = 1_000;
+
+/// A chain receives as many transactions ahead as its consumer works off in this time (C8).
+pub const PREFETCH_COVERS: Duration = Duration::from_millis(50);
+
+/// A transaction that was received ahead is not started after this time, well before the server would recall it.
+pub const PREFETCH_STALE_AFTER: Duration = Duration::from_millis(250);
+
+/// While receives ahead find no message, only every so many transactions try one.
+pub const PREFETCH_PAUSE_MAX: usize = 64;

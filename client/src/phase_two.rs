@@ -1,5 +1,6 @@
 //! A handle to a commit that is still completing in the background.
 
+use handfast_protocol::GlobalId;
 use tokio::task::JoinHandle;
 
 use crate::commit::Ending;
@@ -23,6 +24,14 @@ impl PhaseTwo {
     /// For a transaction that has committed everywhere.
     pub(crate) fn over(in_doubt: InDoubt) -> PhaseTwo {
         PhaseTwo { ending: None, in_doubt }
+    }
+
+    pub(crate) fn id(&self) -> GlobalId {
+        self.in_doubt.id()
+    }
+
+    pub(crate) fn is_finished(&self) -> bool {
+        self.ending.as_ref().is_none_or(JoinHandle::is_finished)
     }
 
     /// Waits until every queue manager has applied the commit, after which the sent messages can be received.

@@ -18,9 +18,9 @@ use crate::session::{Answer, Ask, Session, expect_response};
 /// waiting.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReceiveOptions {
-    max: usize,
+    pub(crate) max: usize,
     pub(crate) wait: Duration,
-    key: Option<Bytes>,
+    pub(crate) key: Option<Bytes>,
     pub(crate) timeout: Option<Duration>,
 }
 
@@ -82,7 +82,7 @@ impl ReceiveOptions {
         queue: &str,
     ) -> Result<v1::ReceivedMany, RequestError> {
         let timeout_ms = millis(self.timeout.unwrap_or(TRANSACTION_TIMEOUT_DEFAULT));
-        let begin = transaction.is_none().then_some(v1::Begin { timeout_ms });
+        let begin = transaction.is_none().then_some(v1::Begin { timeout_ms, after: String::new() });
         let (queue, wait_ms) = (queue.to_owned(), millis(self.wait));
         if session.connection().await?.version < KEYS_SINCE {
             if self.key.is_some() {
@@ -94,7 +94,8 @@ impl ReceiveOptions {
             return Ok(v1::ReceivedMany { messages: single.into_iter().map(|message| *message).collect(), begun });
         }
         let (max, order_key) = (self.max as u32, self.key.unwrap_or_default());
-        let request = v1::ReceiveMany { transaction, queue, wait_ms, begin, max, order_key, in_order: false };
+        let request =
+            v1::ReceiveMany { transaction, queue, wait_ms, begin, max, order_key, ..v1::ReceiveMany::default() };
         match session.send_request(Ask::ReceiveMany(request)).await? {
             Answer::NoMessage(_) => Ok(v1::ReceivedMany::default()),
             response => expect_response!(session, response, ReceivedMany, "receive many"),
@@ -102,6 +103,6 @@ impl ReceiveOptions {
     }
 }
 
-fn invalid(why: &dyn ToString) -> RequestError {
+pub(crate) fn invalid(why: &dyn ToString) -> RequestError {
     RequestError::Refused(Refused { code: RefusalCode::Invalid, text: why.to_string(), expected: 0 })
 }

@@ -259,6 +259,8 @@ fn unheard(answer: &Answer) -> Option<Ask> {
     let gtrid = match answer {
         Answer::Received(received) => &received.begun.as_ref()?.gtrid,
         Answer::ReceivedMany(batch) => &batch.begun.as_ref()?.gtrid,
+        // The server rolls back its successors with it.
+        Answer::ReceivedAhead(all) => &all.transactions.first()?.begun.as_ref()?.gtrid,
         Answer::Begun(begun) => &begun.gtrid,
         Answer::JoinedTransaction(joined) => &joined.gtrid,
         Answer::TemporaryQueue(queue) => return Some(delete_request(&queue.name)),

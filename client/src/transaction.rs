@@ -1,6 +1,7 @@
 //! Transactions: the main API for receiving, sending and database work.
 
 mod abandon;
+mod ahead;
 mod join;
 mod shared;
 mod within;
@@ -70,6 +71,8 @@ pub struct Transaction {
     last_sends: LastSends,
     /// The request to commit, if it went out ahead of the work at the last resource.
     commit_request: Option<CommitRequest>,
+    /// The last resource may have committed together with its statements, so only its marker row can tell (P11).
+    may_have_committed: bool,
     within: Option<Within>,
     counts_cuts: bool,
     counts_attempts: bool,
@@ -86,7 +89,9 @@ impl Transaction {
         timeout: Duration,
     ) -> Result<Transaction, RequestError> {
         let deadline = Instant::now() + timeout;
-        let pending = session.start_ask(Ask::Begin(v1::Begin { timeout_ms: millis(timeout) }), None).await?;
+        let pending = session
+            .start_ask(Ask::Begin(v1::Begin { timeout_ms: millis(timeout), after: String::new() }), None)
+            .await?;
         let begun = expect_response!(session, pending.await?, Begun, "begin")?;
         let mut transaction = Transaction::begun(session, pool, &begun.gtrid, deadline)?;
         transaction.server_deadline = Some(Timestamp(begun.deadline_ms));
@@ -101,7 +106,7 @@ impl Transaction {
         wait: Duration,
     ) -> Result<Option<(Transaction, Received)>, RequestError> {
         let timeout = TRANSACTION_TIMEOUT_DEFAULT;
-        let begin = Some(v1::Begin { timeout_ms: millis(timeout) });
+        let begin = Some(v1::Begin { timeout_ms: millis(timeout), after: String::new() });
         let ask =
             v1::Receive { transaction: None, queue: queue.to_owned(), wait_ms: millis(wait), begin, in_order: false };
         let Some(mut wire) = receive::ask_for(&session, ask).await? else { return Ok(None) };
@@ -134,7 +139,12 @@ impl Transaction {
         Ok(Some((transaction, unread)))
     }
 
-    fn begun(session: Session, pool: Arc<Pool>, gtrid: &str, deadline: Instant) -> Result<Transaction, RequestError> {
+    pub(crate) fn begun(
+        session: Session,
+        pool: Arc<Pool>,
+        gtrid: &str,
+        deadline: Instant,
+    ) -> Result<Transaction, RequestError> {
         let id = gtrid.parse::<GlobalId>().map_err(|error| session.unreadable(Malformed::from(error)))?;
         let own = QueueWork::new(session, id.into(), deadline);
         let (branches, joining, last_sends) = (BTreeMap::new(), None, LastSends::default());
@@ -149,6 +159,7 @@ impl Transaction {
             joining,
             last_sends,
             commit_request,
+            may_have_committed: false,
             within: None,
             counts_cuts,
             counts_attempts,
@@ -596,6 +607,7 @@ impl Transaction {
             counts_refusals: self.counts_refusals && self.counts_attempts,
             hides_errors: self.hides_errors,
             request: self.commit_request.take(),
+            may_have_committed: self.may_have_committed,
             within: self.within.take(),
             decided: None,
         }

@@ -17,8 +17,9 @@ pub enum Command {
     /// Refused while the resource has in-doubt transactions. -> [`Done::Recorded`]
     RemoveResource { name: ResourceName },
     /// Delegates the decision to the last resource's marker row (P11). `branches` lists the prepared branches, which
-    /// are notified later. -> [`Done::Recorded`], or [`Refused`] and the transaction is rolled back
-    Delegate { id: GlobalId, resource: ResourceName, branches: Vec<Branch> },
+    /// are notified later. `chain` is the first transaction of its chain, if that is another (C5). ->
+    /// [`Done::Recorded`], or [`Refused`] and the transaction is rolled back
+    Delegate { id: GlobalId, resource: ResourceName, branches: Vec<Branch>, chain: Option<GlobalId> },
     /// Records the decision to commit. `branches` lists the prepared branches to notify; with none, the transaction is
     /// complete. -> [`Done::Decided`], or [`Refused`] and the transaction is rolled back
     Decide { id: GlobalId, branches: Vec<Branch> },

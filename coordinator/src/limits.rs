@@ -42,6 +42,9 @@ pub const TIMEOUT_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 /// early aborts the client's transaction, while querying late only delays the outcome.
 pub const SILENCE_MAX: Duration = Duration::from_secs(30);
 
+/// How long a transaction may wait behind the head of its chain (C8). Clients give it back after a quarter of this.
+pub const RECALL_AFTER: Duration = Duration::from_secs(1);
+
 /// The maximum number of early markers at one resource. One check covers them all, with about 1 MB of SQL.
 pub const EARLY_MARKERS_MAX: usize = 10_000;
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use handfast_protocol::marker::Anchor;
 use handfast_protocol::{
     GlobalId, Heuristic, LostCommits, Outcome, ResourceKind, ResourceName, RollbackReason, Timestamp, Xid,
 };
@@ -27,7 +28,10 @@ pub enum Request {
         dependent: u32,
         resource: ResourceName,
         marker: EarlyMarker,
+        anchor: Option<Anchor>,
     },
+    /// -> [`Response::Anchors`]
+    ListAnchors,
     /// Requests the commit once the client's databases are ready. Only the session that started the transaction may
     /// send this (P11). The coordinator prepares the services. -> with a last resource, [`Response::Go`] once the
     /// delegation is durable; otherwise [`Response::Outcome`]
@@ -134,6 +138,7 @@ pub struct Within {
     pub resource: Resource,
     /// A small number that no other unfinished transaction at the resource has.
     pub number: u32,
+    pub anchor: Option<Anchor>,
 }
 
 /// The databases that the client lists in its commit request.
@@ -181,6 +186,8 @@ pub enum Response {
     Opening(Box<Within>),
     /// The delegation is durable: run the closing SQL.
     Closing(Box<Within>),
+    /// The resources that support `within`.
+    Anchors(Vec<Resource>),
     Outcome(KnownOutcome),
     /// The database's transaction with the early marker has not ended. The outcome is undecided, unless it is a rollback
     /// whose messages wait for that end.
@@ -295,6 +302,15 @@ pub enum RequestRefused {
          the owner exports a token for each call"
     )]
     TokenInvalid,
+    #[error("no transaction can follow {id}: {why}")]
+    CannotFollow { id: GlobalId, why: &'static str },
+    #[error(
+        "transaction {id} is in a chain, which can join one last resource, and has no other resource, token or \
+         within; turn prefetch off"
+    )]
+    NotInChain { id: GlobalId },
+    #[error("transaction {id} follows {after} in a chain, and cannot commit before it")]
+    OutOfTurn { id: GlobalId, after: GlobalId },
     #[error("transaction {id} has reached the limit of {limit} tokens")]
     TooManyTokens { id: GlobalId, limit: usize },
     #[error("a dependent cannot use {name}, which decides by its own commit; register {name} with --two-phase")]

@@ -53,6 +53,10 @@ pub const STALL_CHECKPOINT_BYTES_MAX: usize = 32 << 10;
 /// default limit of 4 MiB.
 pub const RECEIVE_BYTES_MAX: usize = 3 << 20;
 
+/// The most transactions behind the head of a chain, and the total size of their messages.
+pub const PREFETCH_MAX: usize = 64;
+pub const PREFETCH_BYTES_MAX: usize = 4 << 20;
+
 /// The maximum length of a producer name. The server stores the name of every producer as a key.
 pub const PRODUCER_NAME_BYTES_MAX: usize = 128;
 

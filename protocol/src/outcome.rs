@@ -75,7 +75,7 @@ pub enum RollbackReason {
     Operator,
     /// The commit was requested although this dependent had not used its token, or had not finished.
     Unfinished { dependent: u32 },
-    /// Another coordinator rolled its branch back, for the given reason.
+    /// A coordinator rolled it back for the given reason: that of another server, or its own for the sake of a chain.
     Coordinator { reason: String },
     /// The application committed at this database before the transaction was prepared. The received messages are dead
     /// letters.

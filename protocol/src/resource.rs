@@ -160,6 +160,22 @@ pub mod marker {
     pub const COORDINATOR_TABLE: &str = "handfast_coordinator";
     pub const COMMITTED: &str = "committed";
     pub const ROLLED_BACK: &str = "rolled_back";
+
+    /// What a client has set in the application's transaction as soon as `within` was called. The client chooses both
+    /// values. PostgreSQL's anchor is a cursor that is named by `slot`, and that of other databases is a row.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+    pub struct Anchor {
+        pub slot: u32,
+        pub token: u128,
+    }
+
+    impl Anchor {
+        /// The key of the row with this token. No coordinator has the nil id, so it is no transaction's.
+        pub fn row(token: u128) -> crate::GlobalId {
+            let (coordinator, incarnation) = (crate::CoordinatorId(uuid::Uuid::nil()), crate::Incarnation(0));
+            crate::GlobalId { coordinator, incarnation, epoch: (token >> 64) as u64, sequence: token as u64 }
+        }
+    }
 }
 
 /// The name of a branch in PostgreSQL's `PREPARE TRANSACTION`, and at a participant. It is known before the branch is

@@ -1,5 +1,9 @@
 //! The commit request. It is sent after all work is done or, in a delegated transaction, before the database work.
 
+use std::pin::Pin;
+
+use futures_util::FutureExt;
+use futures_util::future::{MaybeDone, maybe_done};
 use handfast_protocol::{GlobalId, NameError, Resource, is_msmq_name};
 use handfast_wire::v1;
 
@@ -10,10 +14,10 @@ use crate::send::{self, Envelope, Keys, Outgoing, SendError};
 use crate::send_options::check_keys_known;
 use crate::session::{Answer, Ask, Pending, Session};
 
-/// A request to commit that is queued and not answered yet.
+/// A request to commit whose answer has not been handled.
 #[derive(Debug)]
 pub struct CommitRequest {
-    answer: Pending,
+    answer: MaybeDone<Pending>,
     pub is_sending: bool,
 }
 
@@ -28,11 +32,19 @@ impl CommitRequest {
     ) -> Result<CommitRequest, RequestError> {
         let (is_sending, joining) = (!messages.is_empty(), joining.map(v1::Resource::from));
         let ask = v1::Commit { gtrid: id.to_string(), prepared, messages, joining };
-        Ok(CommitRequest { answer: session.start_ask(Ask::Commit(ask), None).await?, is_sending })
+        Ok(CommitRequest { answer: maybe_done(session.start_ask(Ask::Commit(ask), None).await?), is_sending })
     }
 
-    pub async fn answer(self) -> Result<Answer, RequestError> {
-        self.answer.await
+    /// Does not wait. A commit that waits for standbys must not be cancelled with the statements, so their `go` does not
+    /// count (P124).
+    pub fn has_go(&mut self) -> bool {
+        (&mut self.answer).now_or_never();
+        matches!(self.answer, MaybeDone::Done(Ok(Answer::Go(v1::Go { verifies: false, .. }))))
+    }
+
+    pub async fn answer(mut self) -> Result<Answer, RequestError> {
+        (&mut self.answer).await;
+        Pin::new(&mut self.answer).take_output().expect("it has just been awaited")
     }
 }
 

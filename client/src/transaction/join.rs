@@ -120,6 +120,10 @@ impl Transaction {
     /// A last resource joins with the request to commit, if it is known from before and no other resource has joined. Any other
     /// resource joins at once.
     async fn enlist_database(&mut self, name: &ResourceName) -> Result<Arc<Resource>, EnlistError> {
+        // The transaction is delegated to this very database, whatever has been registered since.
+        if let Some(delegated) = self.joining.clone().filter(|last| last.name == *name && self.is_delegated()) {
+            return self.enter_join().map(|()| delegated);
+        }
         if self.branches.is_empty()
             && self.within.is_none()
             && self.dependent().is_none()

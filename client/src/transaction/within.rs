@@ -173,7 +173,8 @@ impl Transaction {
             Enlisted::ask(session, self.id, dependent, &joining.name).await?;
         }
         let marker = v1::enlist::Marker::Within.into();
-        let ask = v1::Enlist { gtrid: self.id.to_string(), resource: resource.to_string(), dependent, marker };
+        let ask =
+            v1::Enlist { gtrid: self.id.to_string(), resource: resource.to_string(), dependent, marker, anchor: None };
         expect_response!(session, session.send_request(Ask::Enlist(ask)).await?, Enlisted, "within")
     }
 

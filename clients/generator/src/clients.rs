@@ -19,16 +19,16 @@ const REPLIES: &str = "refusal done welcome queues purged sent staged producer r
 pub const PYTHON: Client = Client {
     path: "clients/python/src/handfast/_wire.py",
     more_requests: "branch_prepare branch_commit branch_recover show_dead_letter return_dead_letters list_members
-        list_keys",
-    more_replies: "voted branches members keys",
+        list_keys list_anchors",
+    more_replies: "voted branches members keys anchors received_ahead",
     comment: "#",
     write: python::write,
 };
 
 pub const NODE: Client = Client {
     path: "clients/node/src/generated/wire.ts",
-    more_requests: "stop_waiting show_dead_letter return_dead_letters list_members list_keys",
-    more_replies: "members keys",
+    more_requests: "stop_waiting show_dead_letter return_dead_letters list_members list_keys list_anchors",
+    more_replies: "members keys anchors",
     comment: "//",
     write: |schema| Ok(node::write(schema)),
 };
@@ -36,15 +36,15 @@ pub const NODE: Client = Client {
 pub const JAVA: Client = Client {
     path: "clients/java/client/src/main/java/handfast/Wire.java",
     more_requests: "stop_waiting branch_prepare branch_commit branch_recover branch_forget branch_join",
-    more_replies: "voted branches",
+    more_replies: "voted branches received_ahead",
     comment: "//",
     write: |schema| Ok(java::write(schema)),
 };
 
 pub const DOTNET: Client = Client {
     path: "clients/dotnet/src/Protocol/Wire.cs",
-    more_requests: "stop_waiting change_access show_rights list_machines find_messages",
-    more_replies: "rights machines found_messages",
+    more_requests: "stop_waiting change_access show_rights list_machines find_messages list_anchors",
+    more_replies: "rights machines found_messages anchors",
     comment: "//",
     write: |schema| Ok(dotnet::write(schema)),
 };

@@ -52,7 +52,9 @@ fn commands() -> impl Strategy<Value = Command> {
         resources().prop_map(|resource| Command::MoveResource { resource }),
         (ids(), outcomes(), branches()).prop_map(|(id, outcome, branches)| Command::Resolve { id, outcome, branches }),
         names().prop_map(|name| Command::RemoveResource { name }),
-        (ids(), names(), branches()).prop_map(|(id, resource, branches)| Command::Delegate { id, resource, branches }),
+        (ids(), names(), branches(), any::<Option<u64>>()).prop_map(|(id, resource, branches, chain)| {
+            Command::Delegate { id, resource, branches, chain: chain.map(|sequence| GlobalId { sequence, ..id }) }
+        }),
         (ids(), branches()).prop_map(|(id, branches)| Command::Decide { id, branches }),
         (ids(), outcomes(), any::<bool>()).prop_map(|(id, outcome, forced)| Command::Conclude { id, outcome, forced }),
         (ids(), names(), heuristics()).prop_map(|(id, resource, heuristic)| Command::Acknowledge {
@@ -70,16 +72,16 @@ fn transactions() -> impl Strategy<Value = Transaction> {
     let branch = (names(), any::<bool>(), heuristics())
         .prop_map(|(resource, acknowledged, heuristic)| RecordedBranch { resource, acknowledged, heuristic });
     let branches = prop::collection::vec(branch, 0..=BRANCHES_MAX + 1);
-    (ids(), prop::option::of(names()), prop::option::of(outcomes()), any::<(u64, u64)>(), branches).prop_map(
-        |(id, delegated_to, outcome, (decision, since), branches)| Transaction {
+    (ids(), prop::option::of(names()), prop::option::of(outcomes()), any::<(u64, u64, Option<u64>)>(), branches)
+        .prop_map(|(id, delegated_to, outcome, (decision, since, chain), branches)| Transaction {
             id,
             delegated_to,
+            chain: chain.map(|sequence| GlobalId { sequence, ..id }),
             outcome,
             decision,
             since: Timestamp(since),
             branches,
-        },
-    )
+        })
 }
 
 fn encoded(command: &Command) -> Vec<u8> {
@@ -198,8 +200,12 @@ fn fixtures_of_commands() {
         (Command::AddResource { resource: new_resource() }, "0109066c6564676572020161070173000001"),
         (Command::RemoveResource { name: name("ledger") }, "0101066c6564676572"),
         (
-            Command::Delegate { id: id(), resource: name("ledger"), branches: stock.clone() },
+            Command::Delegate { id: id(), resource: name("ledger"), branches: stock.clone(), chain: None },
             "0102c0fb2c010203066c6564676572010573746f636b",
+        ),
+        (
+            Command::Delegate { id: id(), resource: name("ledger"), branches: Vec::new(), chain: Some(first()) },
+            "010ec0fb2c010203066c65646765720001",
         ),
         (Command::Decide { id: id(), branches: stock }, "0103c0fb2c010203010573746f636b"),
         (Command::Conclude { id: id(), outcome: Outcome::RolledBack, forced: true }, "0104c0fb2c0102030201"),
@@ -225,6 +231,7 @@ fn fixtures_of_records() {
     let transaction = Transaction {
         id: id(),
         delegated_to: Some(name("ledger")),
+        chain: None,
         outcome: Some(Outcome::Committed),
         decision: 4,
         since: Timestamp(5),
@@ -243,6 +250,10 @@ fn fixtures_of_records() {
         (encode_resource(&resource(), Some(id())), "0102016107017301c0fb2c010203"),
         (encode_resource(&new_resource(), Some(id())), "0202016107017301c0fb2c0102030001"),
         (encode_transaction(&transaction), "0101066c656467657201010405010573746f636b0100"),
+        (
+            encode_transaction(&Transaction { chain: Some(first()), ..transaction }),
+            "0201066c656467657201010405010573746f636b010001",
+        ),
         (encode_outcome(&outcome), "0101010301066c656467657206"),
         (encode_order(&order), "0105c0fb2c010203"),
         (encode_horizon(&horizon), "0101c0fb2c01020306"),
@@ -251,6 +262,11 @@ fn fixtures_of_records() {
     for (stored, bytes) in table {
         assert_eq!(hexadecimal(&stored), bytes);
     }
+}
+
+/// The first transaction of a chain.
+fn first() -> GlobalId {
+    GlobalId { sequence: 1, ..id() }
 }
 
 fn loss() -> crate::state::Loss {

@@ -1,6 +1,6 @@
 //! Serialization of commands. A variant is stored by its index, so new variants go at the end.
 
-use handfast_protocol::Timestamp;
+use handfast_protocol::{GlobalId, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::history::LossForm;
@@ -74,6 +74,13 @@ enum CommandForm {
         outcome: u8,
         branches: Vec<String>,
     },
+    /// Since feature level 16. The chain's id differs from `id` only in its sequence number.
+    DelegateInChain {
+        id: IdForm,
+        resource: String,
+        branches: Vec<String>,
+        chain: u64,
+    },
 }
 
 /// Appends the serialized form of `command`.
@@ -102,8 +109,12 @@ fn to_form(command: &Command) -> CommandForm {
             CommandForm::Resolve { id: (*id).into(), outcome: outcome_number(*outcome), branches: names_of(branches) }
         }
         Command::RemoveResource { name } => CommandForm::RemoveResource { name: name.to_string() },
-        Command::Delegate { id, resource, branches } => {
-            CommandForm::Delegate { id: (*id).into(), resource: resource.to_string(), branches: names_of(branches) }
+        Command::Delegate { id, resource, branches, chain } => {
+            let (id, resource, branches) = ((*id).into(), resource.to_string(), names_of(branches));
+            match chain {
+                Some(chain) => CommandForm::DelegateInChain { id, resource, branches, chain: chain.sequence },
+                None => CommandForm::Delegate { id, resource, branches },
+            }
         }
         Command::Decide { id, branches } => CommandForm::Decide { id: (*id).into(), branches: names_of(branches) },
         Command::Conclude { id, outcome, forced } => {
@@ -141,8 +152,16 @@ fn from_form(form: CommandForm) -> Result<Command, RecordUnreadable> {
             Command::Resolve { id: id.into(), outcome: outcome(number)?, branches: branches_named(branches)? }
         }
         CommandForm::RemoveResource { name: text } => Command::RemoveResource { name: name(text)? },
-        CommandForm::Delegate { id, resource, branches } => {
-            Command::Delegate { id: id.into(), resource: name(resource)?, branches: branches_named(branches)? }
+        CommandForm::Delegate { id, resource, branches } => Command::Delegate {
+            id: id.into(),
+            resource: name(resource)?,
+            branches: branches_named(branches)?,
+            chain: None,
+        },
+        CommandForm::DelegateInChain { id, resource, branches, chain: sequence } => {
+            let id = GlobalId::from(id);
+            let chain = Some(GlobalId { sequence, ..id });
+            Command::Delegate { id, resource: name(resource)?, branches: branches_named(branches)?, chain }
         }
         CommandForm::Decide { id, branches } => Command::Decide { id: id.into(), branches: branches_named(branches)? },
         CommandForm::Conclude { id, outcome: number, forced } => {

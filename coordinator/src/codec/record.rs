@@ -129,6 +129,9 @@ struct TransactionForm {
     branches: Vec<BranchForm>,
 }
 
+/// From feature level 16, a transaction in a chain has this version, and ends with the chain's sequence number.
+const IN_CHAIN_VERSION: u8 = 2;
+
 #[derive(Debug, Serialize, Deserialize)]
 struct BranchForm {
     resource: String,
@@ -142,17 +145,26 @@ pub(crate) fn encode_transaction(transaction: &Transaction) -> Bytes {
         acknowledged: branch.acknowledged,
         heuristic: branch.heuristic.map(heuristic_number),
     };
-    encode_whole(&TransactionForm {
+    let form = TransactionForm {
         delegated_to: transaction.delegated_to.as_ref().map(ResourceName::to_string),
         outcome: transaction.outcome.map(outcome_number),
         decision: transaction.decision,
         since: transaction.since.0,
         branches: transaction.branches.iter().map(branch).collect(),
-    })
+    };
+    match transaction.chain {
+        Some(chain) => encode_whole_version(IN_CHAIN_VERSION, &(form, chain.sequence)),
+        None => encode_whole(&form),
+    }
 }
 
 pub(crate) fn decode_transaction(id: GlobalId, bytes: &[u8]) -> Result<Transaction, RecordUnreadable> {
-    let form: TransactionForm = decode(bytes)?;
+    let (form, chain): (TransactionForm, _) = if bytes.first() == Some(&IN_CHAIN_VERSION) {
+        let (form, sequence) = decode_version(IN_CHAIN_VERSION, bytes)?;
+        (form, Some(GlobalId { sequence, ..id }))
+    } else {
+        (decode(bytes)?, None)
+    };
     let branch = |form: BranchForm| {
         Ok(RecordedBranch {
             resource: name(form.resource)?,
@@ -164,6 +176,7 @@ pub(crate) fn decode_transaction(id: GlobalId, bytes: &[u8]) -> Result<Transacti
         id,
         delegated_to: form.delegated_to.map(name).transpose()?,
         outcome: form.outcome.map(outcome).transpose()?,
+        chain,
         decision: form.decision,
         since: Timestamp(form.since),
         branches: form.branches.into_iter().map(branch).collect::<Result<_, _>>()?,

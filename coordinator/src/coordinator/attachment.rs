@@ -94,6 +94,8 @@ pub(super) struct Markers {
     /// The last id of the next range to clear.
     pub next_range_end: Option<GlobalId>,
     pub clearing: bool,
+    /// Whether a transaction with the row of an anchor has ended since such rows were last deleted (P137).
+    pub has_anchors: bool,
     /// The end of a range that is deleted once a call after this one has verified its rows (P112).
     pub unverified: Option<(GlobalId, CallId)>,
 }

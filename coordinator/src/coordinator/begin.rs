@@ -96,6 +96,7 @@ impl Coordinator {
         if transaction.resources().any(|joined| joined == name) {
             return Ok(Joining::Now);
         }
+        self.may_join_chain(id, name)?;
         if self.changing.contains(name) {
             return Err(RequestRefused::BeingChanged { name: name.clone() });
         }
@@ -145,6 +146,7 @@ impl Coordinator {
         attachment.markers.unended.insert(id);
         if kind.is_last_resource() {
             transaction.last = Some(name.clone());
+            self.note_last_of_chain(id, name);
         } else {
             transaction.branches.entry(name.clone()).or_insert_with(|| LiveBranch::new(kind, BranchPhase::Enlisted));
         }

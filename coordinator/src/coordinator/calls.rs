@@ -2,6 +2,7 @@
 //! Each response is routed to its handler.
 
 use handfast_mutants::{Mutant, is};
+use handfast_protocol::marker::Anchor;
 use handfast_protocol::{GlobalId, Outcome, RequestId, ResourceKind, ResourceName, Xid};
 use handfast_store::StoreError;
 
@@ -29,9 +30,10 @@ pub(super) enum ResourceCall {
     Fence {
         id: GlobalId,
     },
-    /// The check that these prepares wait for (P126).
+    /// The check that these prepares wait for (P126). `anchors` pairs some of them with the rows of their anchors.
     CheckPrepares {
         ids: Vec<GlobalId>,
+        anchors: Vec<(GlobalId, GlobalId)>,
     },
     /// The two calls of a round (P127).
     Check {
@@ -55,6 +57,8 @@ pub(super) enum ResourceCall {
         from: GlobalId,
         through: GlobalId,
     },
+    /// Deletes the stored rows of all anchors (P137).
+    ClearAnchors,
     Forget {
         xid: Xid,
     },
@@ -111,7 +115,10 @@ impl Coordinator {
                 self.attachments.get_mut(name).expect("only attached resources are called").fencing.insert(*id);
                 ResourceRequest::Fence { id: *id }
             }
-            ResourceCall::CheckPrepares { ids } => ResourceRequest::Inspect { ids: ids.clone(), is_prompt: true },
+            ResourceCall::CheckPrepares { ids, anchors } => {
+                let ids = ids.iter().chain(anchors.iter().map(|(_, row)| row)).copied().collect();
+                ResourceRequest::Inspect { ids, is_prompt: true }
+            }
             ResourceCall::Check { ids } => ResourceRequest::Inspect { ids: ids.clone(), is_prompt: false },
             ResourceCall::FenceAll { ids } => {
                 self.attachments.get_mut(name).expect("only attached resources are called").fencing.extend(ids);
@@ -121,6 +128,9 @@ impl Coordinator {
             ResourceCall::Sweep { xid, outcome: Outcome::Committed } => ResourceRequest::Commit { xid: xid.clone() },
             ResourceCall::Sweep { xid, outcome: Outcome::RolledBack } => ResourceRequest::Rollback { xid: xid.clone() },
             ResourceCall::Clear { from, through } => ResourceRequest::ClearMarkers { from: *from, through: *through },
+            ResourceCall::ClearAnchors => {
+                ResourceRequest::ClearMarkers { from: Anchor::row(0), through: Anchor::row(u128::MAX) }
+            }
             ResourceCall::Verify(request) => request.clone(),
             ResourceCall::Forget { xid } => ResourceRequest::Forget { xid: xid.clone() },
         };
@@ -149,6 +159,7 @@ impl Coordinator {
             | ResourceCall::Undo { .. }
             | ResourceCall::Sweep { .. }
             | ResourceCall::Clear { .. }
+            | ResourceCall::ClearAnchors
             | ResourceCall::Verify(_)
             | ResourceCall::Forget { .. } => true,
         };
@@ -188,12 +199,13 @@ impl Coordinator {
             ResourceCall::Prepare { id } => self.voted(cx, id, &name, result)?,
             ResourceCall::Notify { id } => self.notified(cx, id, &name, result),
             ResourceCall::Fence { id } => self.fenced(cx, id, &name, result)?,
-            ResourceCall::CheckPrepares { ids } => self.prepares_checked(cx, &name, ids, &result),
+            ResourceCall::CheckPrepares { ids, anchors } => self.prepares_checked(cx, &name, (ids, anchors), &result),
             ResourceCall::Check { ids } => self.markers_checked(cx, &name, ids, result),
             ResourceCall::FenceAll { ids } => self.all_fenced(cx, &name, ids, result)?,
             ResourceCall::Undo { id } => self.undone(cx, id, &name, &result),
             ResourceCall::Sweep { xid, outcome } => self.swept(cx, &name, &xid, outcome, &result),
             ResourceCall::Clear { through, .. } => self.clear_markers_completed(cx, &name, through, &result),
+            ResourceCall::ClearAnchors => attachment.markers.has_anchors |= result.is_err(),
             ResourceCall::Verify(_) => self.verified(cx, &name, call, result),
             // If the call failed and the service still has the branch, a later scan finds it.
             ResourceCall::Forget { xid } => {
@@ -232,14 +244,19 @@ fn check_response_type(
             matches!(reply, ResourceResponse::Done | ResourceResponse::Heuristic(_))
         }
         ResourceCall::Fence { .. } => matches!(reply, ResourceResponse::Fenced(_)),
-        ResourceCall::CheckPrepares { ids } | ResourceCall::Check { ids } => {
+        ResourceCall::CheckPrepares { ids, anchors } => {
+            matches!(&reply, ResourceResponse::Inspected(found) if found.len() == ids.len() + anchors.len())
+        }
+        ResourceCall::Check { ids } => {
             matches!(&reply, ResourceResponse::Inspected(found) if found.len() == ids.len())
         }
         ResourceCall::FenceAll { ids } => {
             matches!(&reply, ResourceResponse::FencedAll(found) if found.len() == ids.len())
         }
         ResourceCall::Verify(_) => matches!(reply, ResourceResponse::Checked(_) | ResourceResponse::Scanned(_)),
-        ResourceCall::Clear { .. } | ResourceCall::Forget { .. } => matches!(reply, ResourceResponse::Done),
+        ResourceCall::Clear { .. } | ResourceCall::ClearAnchors | ResourceCall::Forget { .. } => {
+            matches!(reply, ResourceResponse::Done)
+        }
     };
     if fits {
         return Ok(reply);

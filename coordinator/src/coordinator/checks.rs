@@ -67,7 +67,9 @@ impl Coordinator {
         if !checks.is_checking_prepares && !checks.preparing.is_empty() {
             checks.is_checking_prepares = true;
             let ids = std::mem::take(&mut checks.preparing);
-            self.enqueue(cx, name, ResourceCall::CheckPrepares { ids });
+            let anchored = |id: &GlobalId| Some((*id, self.anchor_row(self.transactions.get(id)?)?));
+            let anchors = ids.iter().filter_map(anchored).collect();
+            self.enqueue(cx, name, ResourceCall::CheckPrepares { ids, anchors });
         }
     }
 
@@ -75,15 +77,26 @@ impl Coordinator {
         &mut self,
         cx: &mut Context<'_>,
         name: &ResourceName,
-        ids: Vec<GlobalId>,
+        (ids, anchors): (Vec<GlobalId>, Vec<(GlobalId, GlobalId)>),
         result: &Result<ResourceResponse, CallFailed>,
     ) {
+        let mut unanchored = BTreeSet::new();
+        if let Ok(ResourceResponse::Inspected(found)) = result {
+            let is_gone = |(_, found): &(_, &MarkerState)| **found != MarkerState::Open && !is(Mutant::IgnoresAnchor);
+            unanchored.extend(anchors.iter().zip(&found[ids.len()..]).filter(is_gone).map(|((id, _), _)| *id));
+        }
         for (index, id) in ids.into_iter().enumerate() {
             let Some(transaction) = self.transactions.get_mut(&id).filter(|it| it.phase == Phase::Preparing) else {
                 continue;
             };
             transaction.fence.attempts += 1;
             match result {
+                // The marker is in another transaction of the database than the caller has meant (P137).
+                Ok(ResourceResponse::Inspected(found))
+                    if found[index] == MarkerState::Open && unanchored.contains(&id) =>
+                {
+                    self.checked_for_prepare(cx, id, MarkerState::Absent);
+                }
                 Ok(ResourceResponse::Inspected(found)) => self.checked_for_prepare(cx, id, found[index]),
                 Ok(_) => unreachable!("the type of the response was checked"),
                 Err(_) if transaction.fence.attempts < PREPARE_CHECKS_MAX => self.checks(name).preparing.push(id),

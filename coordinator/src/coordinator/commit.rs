@@ -112,6 +112,7 @@ impl Coordinator {
         if !self.transactions[&id].is_led_by(connection) && !is(Mutant::CommitsForAnybody) {
             return Err(self.not_owner(id, connection));
         }
+        self.may_commit_in_chain(id, votes.joining.is_some() || self.transactions[&id].last.is_some())?;
         self.votes_fit(id, votes)
     }
 
@@ -214,6 +215,7 @@ impl Coordinator {
         let voted = transaction.branches.iter().filter(|(_, branch)| is_voter(branch.phase));
         let branches: Vec<Branch> = voted.map(|(name, _)| Branch { resource: name.clone() }).collect();
         self.timers.cancel(transaction.deadline, Timer::Deadline(id));
+        let chain = transaction.link.chain.filter(|chain| *chain != id);
         let command = match transaction.last.clone() {
             Some(resource) => {
                 transaction.phase = Phase::Delegating;
@@ -221,7 +223,7 @@ impl Coordinator {
                     let committers = std::mem::take(&mut transaction.committers);
                     self.respond_all(cx, committers, &Ok(Response::Go { verifies: false }));
                 }
-                Command::Delegate { id, resource, branches }
+                Command::Delegate { id, resource, branches, chain }
             }
             None => {
                 transaction.phase = Phase::Deciding;
@@ -236,7 +238,11 @@ impl Coordinator {
     pub(super) fn record_applied(&mut self, cx: &mut Context<'_>, id: GlobalId, result: &Result<Done, Refused>) {
         match result {
             Ok(Done::Recorded) => self.delegated(cx, id),
-            Ok(Done::Decided(outcome) | Done::Ended(outcome)) => self.decided(cx, id, *outcome),
+            Ok(Done::Decided(outcome) | Done::Ended(outcome)) => {
+                // Unlike a conclusion, a decision can be refused, so its successors have waited for this (C3).
+                self.leave_chain(cx, id);
+                self.decided(cx, id, *outcome);
+            }
             Err(Refused::NoSpace { .. }) => self.rollback(cx, id, RollbackReason::NoSpace),
             Err(Refused::EpochEnded { .. }) => self.rollback(cx, id, RollbackReason::EpochEnded),
             Err(_) => self.rollback(cx, id, RollbackReason::Conflict),

@@ -251,7 +251,13 @@ impl Coordinator {
     pub(super) fn conclude(&mut self, cx: &mut Context<'_>, id: GlobalId, outcome: Outcome, forced: bool) {
         let transaction = self.transactions.get_mut(&id).expect("the caller found it");
         transaction.phase = Phase::Concluding { outcome };
+        match outcome {
+            Outcome::Committed if self.awaits_predecessor(id) => return,
+            Outcome::Committed => {}
+            Outcome::RolledBack => self.break_chain(cx, id),
+        }
         self.propose(cx.out, Command::Conclude { id, outcome, forced }, Pending::Conclude { id, outcome });
+        self.leave_chain(cx, id);
     }
 
     pub(super) fn concluded(

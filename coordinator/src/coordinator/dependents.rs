@@ -55,6 +55,10 @@ impl Dependents {
         self.numbered().find(|(_, dependent)| dependent.resources.contains(name)).map_or(OWNER, |(number, _)| number)
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     pub fn claim(&mut self, party: u32, name: &ResourceName) {
         if let Some(dependent) = self.get_mut(party).filter(|dependent| !dependent.resources.contains(name)) {
             dependent.resources.push(name.clone());
@@ -88,6 +92,8 @@ impl Coordinator {
             Err(self.not_active(cx, id)?)
         } else if !self.transactions[&id].is_led_by(caller.connection) {
             Err(self.not_owner(id, caller.connection))
+        } else if self.is_chained(id) {
+            Err(RequestRefused::NotInChain { id })
         } else {
             let Dependents(dependents) = &mut self.transactions.get_mut(&id).expect("it is active").dependents;
             if dependents.len() < TOKENS_MAX {

@@ -3,6 +3,7 @@
 //! [`super::checks`] schedules these reads.
 
 use handfast_mutants::{Mutant, is};
+use handfast_protocol::marker::Anchor;
 use handfast_protocol::{
     Caller, CountedBlame, GlobalId, MarkerState, Outcome, RequestId, ResourceKind, ResourceName, RollbackReason,
 };
@@ -13,7 +14,7 @@ use super::timer::Timer;
 use super::transaction::{LiveTransaction, Phase};
 use super::{Action, Context, Coordinator};
 use crate::limits::{BLAME_AWAITED_FOR, EARLY_MARKERS_MAX, OPEN_AWAITED_FOR, WAITING_FOR_ONE_MAX};
-use crate::{CallFailed, EarlyMarker, KnownOutcome, RequestRefused, Response, Within};
+use crate::{CallFailed, EarlyMarker, KnownOutcome, RequestRefused, Resource, Response, Within};
 
 /// Frameworks read these characters as parameters, escapes or the end of a statement, even between quotes.
 const SPECIAL_CHARACTERS: [char; 8] = ['?', '%', ':', '$', '@', '{', '\\', ';'];
@@ -26,6 +27,7 @@ pub(super) struct Early {
     pub marker: EarlyMarker,
     /// The lowest number that no other early marker at the resource had.
     pub number: u32,
+    pub anchor: Option<Anchor>,
     /// Whether the client will not insert the marker from now on. Only then is "absent" final without a fence (P128).
     pub is_past_insert: bool,
     /// Whether the owner has reported, or requested a rollback, since the prepare.
@@ -58,7 +60,7 @@ impl Coordinator {
         caller: &Caller,
         (id, party): (GlobalId, u32),
         name: &ResourceName,
-        marker: EarlyMarker,
+        (marker, anchor): (EarlyMarker, Option<Anchor>),
     ) -> Result<(), StoreError> {
         // A client does not know the kind before its first enlist. PostgreSQL's joins insert their marker last.
         let kind = self.attachments.get(name).map(|attachment| attachment.resource.kind);
@@ -78,7 +80,8 @@ impl Coordinator {
             let number = (1..).find(|number| numbers.insert(*number)).expect("the early markers are limited");
             let (is_past_insert, has_reported, awaits_cause) = (false, false, false);
             let reason = RollbackReason::Requested;
-            transaction.early = Some(Early { marker, number, is_past_insert, has_reported, awaits_cause, reason });
+            transaction.early =
+                Some(Early { marker, number, anchor, is_past_insert, has_reported, awaits_cause, reason });
             cx.out.push(Action::HoldLocal { id });
         }
         match marker {
@@ -101,6 +104,9 @@ impl Coordinator {
         }
         if !transaction.is_led_by(caller.connection) {
             return Err(self.not_owner(id, caller.connection));
+        }
+        if marker == EarlyMarker::Within && self.is_chained(id) {
+            return Err(RequestRefused::NotInChain { id });
         }
         if transaction.last.as_ref() == Some(&name) {
             let joined = transaction.early.as_ref().map_or(EarlyMarker::Joined, |early| early.marker);
@@ -130,7 +136,25 @@ impl Coordinator {
     pub(super) fn within(&self, id: GlobalId) -> Box<Within> {
         let transaction = &self.transactions[&id];
         let (name, early) = transaction.last.as_ref().zip(transaction.early.as_ref()).expect("it has an early marker");
-        Box::new(Within { id, resource: self.attachments[name].resource.clone(), number: early.number })
+        Box::new(Within {
+            id,
+            resource: self.attachments[name].resource.clone(),
+            number: early.number,
+            anchor: early.anchor,
+        })
+    }
+
+    pub(super) fn list_anchors(&mut self, cx: &mut Context<'_>, request: RequestId) {
+        let fits = |found: &&Resource| found.kind.is_last_resource() && !found.schema.contains(SPECIAL_CHARACTERS);
+        let resources = cx.state.resources().filter(fits).cloned().collect();
+        self.respond(cx, request, Ok(Response::Anchors(resources)));
+    }
+
+    /// The row that must be open at the prepare, besides the marker (P137). PostgreSQL's opening SQL tests the anchor.
+    pub(super) fn anchor_row(&self, transaction: &LiveTransaction) -> Option<GlobalId> {
+        let anchor = transaction.early.as_ref()?.anchor?;
+        let kind = self.attachments.get(transaction.last.as_ref()?)?.resource.kind;
+        (kind != ResourceKind::PostgresMarker).then(|| Anchor::row(anchor.token))
     }
 
     /// Handles the check that a prepare has waited for (P126).
@@ -160,6 +184,7 @@ impl Coordinator {
         reason: RollbackReason,
         blame: Option<CountedBlame>,
     ) {
+        self.break_chain(cx, id);
         cx.out.push(Action::CloseLocal { id, reason: reason.clone() });
         for waiting in self.leave_queues(id) {
             self.respond(cx, waiting, Err(RequestRefused::RolledBack { id, reason: reason.clone() }));

@@ -26,6 +26,9 @@ impl Coordinator {
             return;
         }
         self.timers.set(cx.now.after(MARKERS_PERIOD), Timer::Markers(name.clone()));
+        if std::mem::take(&mut self.attachments.get_mut(name).expect("it was there above").markers.has_anchors) {
+            self.enqueue(cx, name, ResourceCall::ClearAnchors);
+        }
         let from = self.uncleared(cx, name);
         let next_range_end = self.sharing(name).filter_map(|other| self.unneeded(cx, &other.resource.name)).min();
         let newest = self.own_id(self.sequence);

@@ -9,6 +9,7 @@ mod attaching;
 mod attachment;
 mod begin;
 mod calls;
+mod chains;
 mod checks;
 mod commit;
 mod delegation;
@@ -45,6 +46,7 @@ use crate::{CallId, Identity, Request, RequestRefused, Response, Votes};
 use aborts::Abort;
 use attachment::Attachment;
 use calls::ResourceCall;
+use chains::Chain;
 use dependents::OWNER;
 use proposals::Pending;
 use reasons::Reasons;
@@ -52,6 +54,7 @@ use timer::{Timer, Timers};
 use transaction::{LiveTransaction, Phase};
 use verification::Awaited;
 
+pub use chains::ChainRoom;
 pub use event::{Action, Event, Proposal};
 pub use note::Note;
 pub use views::ended_view;
@@ -73,6 +76,7 @@ pub struct Coordinator {
     led: BTreeMap<ConnectionId, BTreeSet<GlobalId>>,
     /// The live transactions that each connection has joined as a dependent.
     shared: BTreeMap<ConnectionId, BTreeSet<GlobalId>>,
+    chains: BTreeMap<GlobalId, Chain>,
     attachments: BTreeMap<ResourceName, Attachment>,
     /// Resources whose registration is being changed. They cannot be enlisted meanwhile.
     changing: BTreeSet<ResourceName>,
@@ -131,6 +135,7 @@ impl Coordinator {
             unrecorded: BTreeSet::new(),
             led: BTreeMap::new(),
             shared: BTreeMap::new(),
+            chains: BTreeMap::new(),
             attachments: BTreeMap::new(),
             changing: BTreeSet::new(),
             calls: BTreeMap::new(),
@@ -159,6 +164,7 @@ impl Coordinator {
         for transaction in state.transactions() {
             self.resume(transaction, now);
         }
+        self.resume_chains(state);
         self.resume_checks(state);
         self.note_found(state, now, out);
         self.timers.set(now, Timer::Forgetting);
@@ -237,7 +243,7 @@ impl Coordinator {
 
     /// What counts against the messages of a delegated transaction if it rolls back (P22).
     pub fn blame_of(&self, id: GlobalId) -> Option<CountedBlame> {
-        self.transactions.get(&id)?.blame.clone()
+        self.transactions.get(&id).filter(|found| !found.is_blameless())?.blame.clone()
     }
 
     /// Rolls back a transaction whose id no client received, unless it has already ended.
@@ -270,9 +276,10 @@ impl Coordinator {
             }
             Request::Enlist { id, resource } => self.enlist(cx, caller, (id, OWNER), &resource)?,
             Request::EnlistAs { id, dependent, resource } => self.enlist(cx, caller, (id, dependent), &resource)?,
-            Request::EnlistEarly { id, dependent, resource, marker } => {
-                self.enlist_early(cx, caller, (id, dependent), &resource, marker)?;
+            Request::EnlistEarly { id, dependent, resource, marker, anchor } => {
+                self.enlist_early(cx, caller, (id, dependent), &resource, (marker, anchor))?;
             }
+            Request::ListAnchors => self.list_anchors(cx, request),
             Request::Export { token } => self.export(cx, caller, token)?,
             Request::Join { token } => self.join_as_dependent(cx, caller, token.as_ref()),
             Request::Finish { id, dependent, prepared } => self.finish(cx, caller, (id, dependent), &prepared)?,
@@ -302,6 +309,7 @@ impl Coordinator {
                 Timer::Deadline(id) => self.deadline_passed(cx, id),
                 Timer::Silence(id) => self.silence_passed(cx, id),
                 Timer::Fence(id) => self.query_marker(cx, id),
+                Timer::Recall(chain) => self.recall(cx, chain),
                 Timer::Round(name) => self.start_round(cx, &name),
                 Timer::Open(id) => self.open_is_late(cx, id),
                 Timer::Blame(id) => self.blame_is_late(cx, id),

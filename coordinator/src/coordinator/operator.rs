@@ -22,6 +22,10 @@ impl Coordinator {
         outcome: Outcome,
         force: bool,
     ) -> Result<(), StoreError> {
+        if let Some(after) = self.predecessor(id).filter(|_| outcome == Outcome::Committed) {
+            self.respond(cx, request, Err(RequestRefused::OutOfTurn { id, after }));
+            return Ok(());
+        }
         let Some(transaction) = self.transactions.get_mut(&id) else {
             if self.is_unknown(id) {
                 return self.resolve_unknown(cx, id, Resolver { request, outcome, force });

@@ -126,7 +126,8 @@ impl Coordinator {
             self.transactions.get(id).is_some_and(|live| matches!(live.phase, Phase::Active | Phase::Preparing))
         };
         let undecided: Vec<GlobalId> = self.attachments[name].users.iter().copied().filter(is_undecided).collect();
-        for id in undecided {
+        // In a chain, a rollback takes the later transactions with it.
+        for id in undecided.into_iter().rev() {
             let reason = "its address has changed".to_owned();
             self.rollback(cx, id, RollbackReason::Refused { participant: name.to_string(), reason });
         }

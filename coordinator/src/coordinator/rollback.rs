@@ -108,7 +108,8 @@ impl Coordinator {
     /// (P21). If it has prepared everything and requested the commit, the transaction continues without it.
     pub(super) fn disconnected(&mut self, cx: &mut Context<'_>, connection: ConnectionId, has_vanished: bool) {
         for id in self.led.remove(&connection).unwrap_or_default() {
-            let transaction = self.transactions.get_mut(&id).expect("who leaves is taken out of the led ones");
+            // It may have rolled back with its predecessor.
+            let Some(transaction) = self.transactions.get_mut(&id) else { continue };
             let blame = has_vanished.then_some(CountedBlame::Vanished);
             transaction.connection = None;
             let has_reported = transaction.early.as_ref().is_some_and(|early| early.has_reported);
@@ -171,6 +172,11 @@ impl Coordinator {
     ) {
         assert!(self.unrecorded.contains(&id), "what the log knows is not rolled back without it (P11)");
         self.ended.0.rolled_back += 1;
+        // Stored rows make dead letters wherever the transaction stands (P128).
+        let is_stored = matches!(reason, RollbackReason::RowsStored { .. });
+        let blame = blame.filter(|_| is_stored || !self.transactions[&id].is_blameless());
+        self.break_chain(cx, id);
+        self.leave_chain(cx, id);
         cx.out.push(Action::RollbackLocal {
             id,
             reason: reason.clone(),
@@ -217,11 +223,13 @@ impl Coordinator {
             self.timers.cancel(transaction.deadline, timer);
         }
         self.unrecorded.remove(&id);
+        let has_anchor = self.anchor_row(&transaction).is_some();
         for name in transaction.resources() {
             if let Some(attachment) = self.attachments.get_mut(name) {
                 attachment.markers.unended.remove(&id);
                 if let Some(early) = transaction.early.as_ref().filter(|_| transaction.last.as_ref() == Some(name)) {
                     attachment.checks.numbers.remove(&early.number);
+                    attachment.markers.has_anchors |= has_anchor;
                 }
             }
         }

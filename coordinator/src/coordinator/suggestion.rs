@@ -1,5 +1,6 @@
 //! Builds the advice that tells an operator what to do about a transaction, and what the consequences are (G6).
 
+use handfast_protocol::GlobalId;
 use handfast_protocol::{Heuristic, Outcome, ResourceName};
 
 use crate::limits::SILENCE_MAX;
@@ -20,6 +21,8 @@ pub(super) enum Waits<'a> {
     ForCheck(&'a ResourceName),
     /// The resource is being notified of the outcome.
     ForNotification(&'a ResourceName),
+    /// It is behind this transaction in a chain.
+    ForPredecessor(GlobalId),
     /// Neither the log nor a resource has the outcome (P115).
     ForOperator,
     ForNothing,
@@ -36,6 +39,10 @@ pub(super) fn suggestion(view: &TransactionView, waits: Waits<'_>) -> String {
          one that uses {name}, run: handfast resource adopt {name}; recovery then continues automatically. \
          Until then the server does not query or change {name}, and the transaction's messages stay locked. \
          If another server uses {name} with a copy of this data directory, stop one of the two servers first."
+        ),
+        _ if let Waits::ForPredecessor(after) = waits => format!(
+            "It follows {after} in a chain, and commits only after that has ended. If they are in doubt, begin with \
+             the first: handfast transaction show {after}"
         ),
         _ if let Waits::ForOperator = waits => format!(
             "Decide yourself: this server or a resource was restored, or the outcome has expired, so the transaction \
@@ -108,9 +115,12 @@ fn undecided(waits: Waits<'_>) -> String {
             "Wait: the application's transaction at {name} is still open, and its commit decides the outcome. If the \
              application hangs, end its session at {name}, which rolls back."
         ),
-        Waits::Blocked(_) | Waits::ForCheck(_) | Waits::ForNotification(_) | Waits::ForOperator | Waits::ForNothing => {
-            "Wait: the outcome is being written to the log.".to_owned()
-        }
+        Waits::Blocked(_)
+        | Waits::ForCheck(_)
+        | Waits::ForNotification(_)
+        | Waits::ForPredecessor(_)
+        | Waits::ForOperator
+        | Waits::ForNothing => "Wait: the outcome is being written to the log.".to_owned(),
     }
 }
 

@@ -16,6 +16,8 @@ pub(super) enum Timer {
     Silence(GlobalId),
     /// Retries the marker query at the last resource.
     Fence(GlobalId),
+    /// The transactions of this chain may have waited too long behind its head (C8).
+    Recall(GlobalId),
     /// Starts the next check of a resource's watched markers (P127).
     Round(ResourceName),
     /// A client stops waiting for the end of its database's transaction.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{ConnectionId, CountedBlame, Outcome, RequestId, ResourceKind, ResourceName, Timestamp};
 
+use super::chains::Link;
 use super::dependents::Dependents;
 use super::early::Early;
 use crate::{CallFailed, TransactionState};
@@ -37,7 +38,7 @@ pub(super) enum Phase {
     Delegated,
     /// Waiting for the marker query at the last resource (P12).
     InDoubt,
-    /// Waiting for `Conclude` to be applied.
+    /// Waiting for `Conclude` to be applied. In a chain, a commit first waits for its predecessors (C5).
     Concluding { outcome: Outcome },
     /// Waiting for the branches to acknowledge.
     Ending { outcome: Outcome },
@@ -63,6 +64,7 @@ pub(super) struct LiveTransaction {
     /// The branches of two-phase resources.
     pub branches: BTreeMap<ResourceName, LiveBranch>,
     pub dependents: Dependents,
+    pub link: Link,
     /// Enlists that wait for a slot (P9).
     pub waiting: Vec<WaitingEnlist>,
     /// Commit requests and reports. They get their response when the outcome may be reported to the client (P19).
@@ -165,6 +167,7 @@ impl LiveTransaction {
             early: None,
             branches: BTreeMap::new(),
             dependents: Dependents::default(),
+            link: Link::default(),
             waiting: Vec::new(),
             committers: Vec::new(),
             watchers: Vec::new(),

@@ -144,7 +144,8 @@ impl Coordinator {
             suggestion: String::new(),
             steps: steps(live, outcome),
         };
-        view.suggestion = suggestion(&view, self.waits(live));
+        let waits = self.predecessor(id).map_or_else(|| self.waits(live), Waits::ForPredecessor);
+        view.suggestion = suggestion(&view, waits);
         view
     }
 

@@ -70,7 +70,9 @@ impl State {
                 self.discard_histories(overlay, None);
                 Done::Recorded
             }
-            Command::Delegate { id, resource, branches } => self.delegate(overlay, now, id, resource, &branches),
+            Command::Delegate { id, resource, branches, chain } => {
+                self.delegate(overlay, now, (id, chain), resource, &branches)
+            }
             Command::Decide { id, branches } => self.decide(overlay, now, id, Outcome::Committed, &branches)?,
             Command::Resolve { id, outcome, branches } => self.decide(overlay, now, id, outcome, &branches)?,
             Command::Conclude { id, outcome, forced } => self.conclude(overlay, now, id, outcome, forced),
@@ -93,13 +95,14 @@ impl State {
         &mut self,
         overlay: &mut Overlay<'_>,
         now: Timestamp,
-        id: GlobalId,
+        (id, chain): (GlobalId, Option<GlobalId>),
         resource: ResourceName,
         branches: &[Branch],
     ) -> Done {
         let transaction = Transaction {
             id,
             delegated_to: Some(resource),
+            chain,
             outcome: None,
             decision: 0,
             since: now,
@@ -123,6 +126,7 @@ impl State {
         let transaction = Transaction {
             id,
             delegated_to: None,
+            chain: None,
             outcome: Some(outcome),
             decision: self.next_decision(),
             since: now,
@@ -194,6 +198,7 @@ impl State {
             id,
             outcome: Some(remembered.as_ref().map_or(Outcome::RolledBack, |record| record.outcome)),
             delegated_to: remembered.and_then(|record| record.delegated_to),
+            chain: None,
             decision: self.next_decision(),
             since: now,
             branches: Vec::new(),

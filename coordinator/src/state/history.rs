@@ -181,7 +181,7 @@ impl State {
     /// Notes that the transaction of an accepted command has received from `source`.
     pub fn note_source(&mut self, overlay: &mut Overlay<'_>, now: Timestamp, command: &Command, source: u32) {
         let (id, last, branches) = match command {
-            Command::Delegate { id, resource, branches } => (*id, Some(resource), branches),
+            Command::Delegate { id, resource, branches, .. } => (*id, Some(resource), branches),
             Command::Decide { id, branches } => (*id, None, branches),
             _ => return,
         };

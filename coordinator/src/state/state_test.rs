@@ -89,7 +89,7 @@ fn decide(id: GlobalId, names: &[&str]) -> Command {
 }
 
 fn delegate(id: GlobalId, to: &str, names: &[&str]) -> Command {
-    Command::Delegate { id, resource: name(to), branches: branches(names) }
+    Command::Delegate { id, resource: name(to), branches: branches(names), chain: None }
 }
 
 fn conclude(id: GlobalId, outcome: Outcome) -> Command {
@@ -219,6 +219,7 @@ fn the_heuristic_outcome_of_the_whole() {
         Transaction {
             id: identity(1).id(1),
             delegated_to: None,
+            chain: None,
             outcome: Some(Outcome::Committed),
             decision: 1,
             since: Timestamp(0),

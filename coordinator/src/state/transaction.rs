@@ -13,6 +13,8 @@ pub struct Transaction {
     pub id: GlobalId,
     /// The last resource, whose marker row decides the outcome (P11).
     pub delegated_to: Option<ResourceName>,
+    /// The first transaction of its chain, if that is another (C5).
+    pub chain: Option<GlobalId>,
     pub outcome: Option<Outcome>,
     /// The position in decision order (P19), or zero while undecided.
     pub decision: u64,

@@ -19,7 +19,9 @@ impl State {
             Command::MoveResource { resource } => Ok(self.known(&resource.name)),
             Command::Resolve { id, branches, .. } => self.validate_resolve(overlay, *id, branches),
             Command::RemoveResource { name } => Ok(self.validate_remove(name)),
-            Command::Delegate { id, resource, branches } => self.validate_delegate(overlay, *id, resource, branches),
+            Command::Delegate { id, resource, branches, .. } => {
+                self.validate_delegate(overlay, *id, resource, branches)
+            }
             Command::Decide { id, branches } => self.validate_decide(overlay, *id, branches),
             Command::Conclude { id, outcome, forced: _ } => self.validate_conclude(overlay, *id, *outcome),
             Command::Acknowledge { id, resource, heuristic } => {

@@ -36,9 +36,10 @@ use std::time::Duration;
 use async_trait::async_trait;
 use handfast_db::sql::Dialect;
 use handfast_db::{
-    AdminConnection, AdminError, BranchStatus, Columns, ConnectionPool, Database, Driver, Finding, InstallError,
-    Installed, JoinError, Reader, Registration, Secrets, Target, WithinSql,
+    AdminConnection, AdminError, AnchorSql, BranchStatus, Columns, ConnectionPool, Database, Driver, Finding,
+    InstallError, Installed, JoinError, Reader, Registration, Secrets, Target, WithinSql,
 };
+use handfast_protocol::marker::Anchor;
 use handfast_protocol::{CallFailed, GlobalId, Resource, ResourceKind};
 
 use address::SCHEMES;
@@ -86,8 +87,12 @@ impl Database for Mysql {
         Ok(Box::new(MysqlAdmin::connect(address, within).await?))
     }
 
-    fn within_sql(&self, resource: &Resource, id: GlobalId, _number: u32) -> WithinSql {
+    fn within_sql(&self, resource: &Resource, id: GlobalId, _number: u32, _: Option<Anchor>) -> WithinSql {
         coordinator::within_sql(resource, id)
+    }
+
+    fn anchor_sql(&self, resource: &Resource) -> AnchorSql {
+        coordinator::anchor_sql(resource)
     }
 
     fn columns(&self) -> Columns {

@@ -22,9 +22,10 @@ use std::time::Duration;
 use async_trait::async_trait;
 use handfast_db::sql::Dialect;
 use handfast_db::{
-    AdminConnection, AdminError, BranchStatus, Columns, ConnectionPool, Database, Driver, Finding, InstallError,
-    Installed, JoinError, Reader, Registration, Secrets, Target, WithinSql,
+    AdminConnection, AdminError, AnchorSql, BranchStatus, Columns, ConnectionPool, Database, Driver, Finding,
+    InstallError, Installed, JoinError, Reader, Registration, Secrets, Target, WithinSql,
 };
+use handfast_protocol::marker::Anchor;
 use handfast_protocol::{CallFailed, GlobalId, Resource, ResourceKind};
 
 use admin::PostgresAdmin;
@@ -74,8 +75,12 @@ impl Database for Postgres {
         Ok(Box::new(PostgresAdmin::connect(address, within).await?))
     }
 
-    fn within_sql(&self, resource: &Resource, id: GlobalId, number: u32) -> WithinSql {
-        coordinator::within_sql(resource, id, number)
+    fn within_sql(&self, resource: &Resource, id: GlobalId, number: u32, anchor: Option<Anchor>) -> WithinSql {
+        coordinator::within_sql(resource, id, number, anchor)
+    }
+
+    fn anchor_sql(&self, _: &Resource) -> AnchorSql {
+        coordinator::anchor_sql()
     }
 
     fn columns(&self) -> Columns {

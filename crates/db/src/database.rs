@@ -5,13 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use handfast_protocol::marker::Anchor;
 use handfast_protocol::{CallFailed, GlobalId, Resource, ResourceKind};
 
 use crate::admin::{AdminConnection, AdminError, Columns};
 use crate::branch::{ConnectionPool, JoinError};
 use crate::branch_status::BranchStatus;
 use crate::driver::Driver;
-use crate::early::WithinSql;
+use crate::early::{AnchorSql, WithinSql};
 use crate::findings::{Finding, Target};
 use crate::reader::Reader;
 use crate::registration::{InstallError, Installed, Registration};
@@ -55,7 +56,9 @@ pub trait Database: Debug + Send + Sync {
     fn driver(&self, of: &Resource, secrets: &Secrets, member: u64) -> Arc<dyn Driver>;
 
     /// The SQL of `within` at a last resource. No other unfinished transaction there has this `number`.
-    fn within_sql(&self, resource: &Resource, id: GlobalId, number: u32) -> WithinSql;
+    fn within_sql(&self, resource: &Resource, id: GlobalId, number: u32, anchor: Option<Anchor>) -> WithinSql;
+
+    fn anchor_sql(&self, resource: &Resource) -> AnchorSql;
 
     /// Opens a connection outside any Handfast transaction, retrying for up to `within` while the server is
     /// unreachable.

@@ -21,6 +21,11 @@ pub trait Driver: Send + Sync {
         false
     }
 
+    /// Whether applications could run the SQL of an anchor at the last attach (P137).
+    fn allows_anchors(&self) -> bool {
+        true
+    }
+
     /// Checks that a member which does not lead could use the database, and takes its lock there if the database has
     /// such locks (P81). It writes nothing. The response is the one that an attach would get.
     async fn stand_by(&self, identity: Identity) -> Result<ResourceResponse, CallFailed> {

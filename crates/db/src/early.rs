@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use handfast_protocol::marker::{COMMITTED, ROLLED_BACK};
+use handfast_protocol::marker::{Anchor, COMMITTED, ROLLED_BACK};
 use handfast_protocol::{GlobalId, MarkerState, Outcome, Resource};
 
 /// The statements that a client runs in order, through any framework. Each is a single statement without parameters or
@@ -18,13 +18,37 @@ pub struct WithinSql {
     pub probe: &'static str,
 }
 
-/// SQL that inserts the marker row. In another database, or unless `also` holds, the outcome is null and is refused.
-pub fn insert_marker((outcome, identity): (&str, &str), resource: &Resource, gtrid: &str, also: &str) -> String {
-    format!(
-        "INSERT INTO {outcome} (gtrid, outcome) \
-         VALUES ({gtrid}, (SELECT '{COMMITTED}' FROM {identity} WHERE resource_id = '{}'{also}))",
-        resource.id
-    )
+/// The statements of an anchor (P137), in which a client replaces `{slot}` and `{token}`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AnchorSql {
+    pub set: String,
+    /// Undoes `set` if that keeps the transaction from committing. Otherwise it is empty.
+    pub unset: String,
+}
+
+impl AnchorSql {
+    /// An anchor that is a row among the marker rows.
+    pub fn row(tables: (&str, &str), resource: &Resource) -> AnchorSql {
+        let zero = Anchor::row(0).to_gtrid().to_string();
+        let key = format!("X'{}{{token}}'", &zero[..zero.len() - 2 * size_of::<u128>()]);
+        AnchorSql { set: insert_marker(tables, resource, &key, "", None), unset: String::new() }
+    }
+}
+
+/// SQL that inserts the marker row. In another database, or unless `also` holds, the outcome is null and is refused. If
+/// the query `anchor` finds no row, it does nothing, because it then runs in a transaction that is not meant.
+pub fn insert_marker(
+    (outcome, identity): (&str, &str),
+    resource: &Resource,
+    gtrid: &str,
+    also: &str,
+    anchor: Option<&str>,
+) -> String {
+    let values = format!("{gtrid}, (SELECT '{COMMITTED}' FROM {identity} WHERE resource_id = '{}'{also})", resource.id);
+    match anchor {
+        Some(anchor) => format!("INSERT INTO {outcome} (gtrid, outcome) SELECT {values} WHERE EXISTS ({anchor})"),
+        None => format!("INSERT INTO {outcome} (gtrid, outcome) VALUES ({values})"),
+    }
 }
 
 /// Combines a test for "open" with a later read of the rows. A row that was read is stored, even if its transaction had

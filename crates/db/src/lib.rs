@@ -76,7 +76,7 @@ pub use branch_status::{BranchStatus, status_with_timeout};
 pub use causes::with_causes;
 pub use database::Database;
 pub use driver::{CallError, Class, Driver};
-pub use early::{WithinSql, fenced_outcomes, insert_marker, marker_states, read_outcome};
+pub use early::{AnchorSql, WithinSql, fenced_outcomes, insert_marker, marker_states, read_outcome};
 pub use error_code::code_only;
 pub use fault::Fault;
 pub use findings::{Finding, Target};

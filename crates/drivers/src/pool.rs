@@ -97,6 +97,11 @@ impl Drivers {
         Some(called.unwrap_or_else(|panic| Err(panic.at(resource))).map(drop))
     }
 
+    /// See [`Driver::allows_anchors`].
+    pub fn allows_anchors(&self, resource: &Resource) -> bool {
+        self.lock().get(&resource.name).is_none_or(|ready| ready.driver.allows_anchors())
+    }
+
     /// See [`Driver::has_standbys`].
     pub fn has_standbys(&self, resource: &Resource) -> bool {
         self.lock().get(&resource.name).is_some_and(|ready| ready.driver.has_standbys())

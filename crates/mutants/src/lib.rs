@@ -142,6 +142,26 @@ mutants! {
     ReturnsWithoutCoordinator = "returns-without-coordinator",
     /// A coordinator's scan does not renew the holds of its branches (P136).
     ReturnsDespiteScans = "returns-despite-scans",
+    /// A prepare is accepted although its anchor is gone (P137).
+    IgnoresAnchor = "ignores-anchor",
+    /// An exclusive reader receives ahead while other transactions than those of its chain hold messages (C2).
+    ReadsPastOtherChain = "reads-past-other-chain",
+    /// A chain grows although one of its transactions has rolled back (C1).
+    GrowsAfterRollback = "grows-after-rollback",
+    /// A transaction of a chain commits or delegates whatever its predecessor has done (C3).
+    CommitsOutOfTurn = "commits-out-of-turn",
+    /// The commits of a chain conclude as they become known (C5).
+    ConcludesChainUnordered = "concludes-chain-unordered",
+    /// A new leader does not know the chains of earlier ones (C5).
+    ForgetsChains = "forgets-chains",
+    /// A commit waits for ever once one of its predecessors has rolled back (C5).
+    WaitsForCommits = "waits-for-commits",
+    /// The delegated successors of a rollback are rolled back without a fence (C6).
+    InfersRollback = "infers-rollback",
+    /// A rollback is blamed on the messages behind the head of a chain too (C7).
+    BlamesFollowers = "blames-followers",
+    /// A transaction stays behind the head of its chain for any time (C8).
+    NeverRecalls = "never-recalls",
     /// The sweep also ends branches of transactions that are still in progress (P8, P20).
     SweepsLive = "sweeps-live",
     /// The sweep stops scanning a resource once it has found nothing there (P8).

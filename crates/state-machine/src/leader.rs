@@ -23,6 +23,7 @@ use crate::committed_branches;
 use crate::event::{Action, Recovery};
 use crate::foreign::Via;
 use crate::identity::before_first_id;
+use crate::limits::{CHAIN_LINGER, LINGER};
 use crate::local;
 use crate::readable_bodies::ReadableBodies;
 use crate::request::{Refusal, Request, Response};
@@ -41,6 +42,7 @@ mod admission;
 mod applied;
 mod audit;
 mod authorization;
+mod chains;
 mod clock_repair;
 mod combined;
 mod continuation;
@@ -75,8 +77,8 @@ pub(crate) struct Leader {
     entries: Entries,
     /// The user of the coordinator request that is being handled. A new transaction belongs to this user (S8).
     user: UserId,
-    /// The client of the current request does not wait for the response, so its commands may linger for batching.
-    lingers: bool,
+    /// The client of the current request does not wait for the response, so its commands may linger for this long.
+    linger: Option<Duration>,
     /// The queues in which the lingering commands release keys or add messages. A waiting receive there ends the
     /// lingering.
     lingering_queues: BTreeSet<QueueId>,
@@ -119,7 +121,7 @@ impl Leader {
             coordinator: coordinator::Coordinator::new(identity.coordinator(), before_first),
             entries: Entries::new(),
             user: UserId::ADMINISTRATOR,
-            lingers: false,
+            linger: None,
             lingering_queues: BTreeSet::new(),
             remote_removal: 0,
             is_stopping: false,
@@ -212,14 +214,17 @@ impl Leader {
                 let receive = |xid| leader::Request::ReceiveMany { xid, queue, wait, batch };
                 self.begin_receive(context, caller, timeout, receive, out)
             }
+            Request::BeginAhead { after, transactions, timeout, queue, batch } => {
+                self.begin_ahead(context, caller, (after, transactions, timeout), (&queue, batch), out)
+            }
             Request::SendCommit { id, votes, messages } => {
                 self.send_commit(context, caller, (id, votes), messages, out)
             }
             Request::ReportAhead { id } => {
-                self.lingers = true;
+                self.linger = Some(if self.coordinator.has_successor(id) { CHAIN_LINGER } else { LINGER });
                 let req = coordinator::Request::Report { id, report: coordinator::Report::CommittedAhead };
                 let result = self.handle_coordinator(context, caller, req, out);
-                self.lingers = false;
+                self.linger = None;
                 result
             }
             Request::Rollback { id, blame } => self.handle_rollback(context, caller, (id, false), blame, out),
@@ -568,8 +573,8 @@ impl Leader {
         continuation: Continuation,
         out: &mut Vec<Action>,
     ) {
-        let lingering_since = self.lingers.then_some(context.now);
-        if self.entries.push(command, continuation, lingering_since) >= self.sizes.batch_bytes {
+        let lingering = self.linger.map(|linger| context.now..context.now.after(linger));
+        if self.entries.push(command, continuation, lingering) >= self.sizes.batch_bytes {
             self.seal(context.now, out);
         }
     }

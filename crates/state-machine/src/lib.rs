@@ -68,7 +68,7 @@ pub use remotes::{
     RemoteResponse, RemoteView, StopCause,
 };
 pub use request::{
-    Denied, ForeignBranch, ForeignState, Refusal, Request, Response, SubscriptionState, SubscriptionView,
+    BegunAhead, Denied, ForeignBranch, ForeignState, Refusal, Request, Response, SubscriptionState, SubscriptionView,
 };
 pub use sizes::Sizes;
 pub use state::{AppliedBatch, State, local_branch};

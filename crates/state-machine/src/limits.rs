@@ -5,13 +5,16 @@ use std::time::Duration;
 /// The highest feature level whose commands this binary can apply (P31). A new command, or a new meaning of an existing
 /// one, takes the next level. The cluster's level is part of the state, and no command above it is proposed. A binary
 /// with a lower level stops rather than misinterpret the data.
-pub const FEATURE_LEVEL: u16 = 15;
+pub const FEATURE_LEVEL: u16 = 16;
 
 /// The feature level from which the log's time can be repaired (P109).
 pub const CLOCK_REPAIR_LEVEL: u16 = 14;
 
 /// The first level whose leaders conclude early markers in order (P127). An older one may take over at a lower level.
 pub const WITHIN_LEVEL: u16 = 15;
+
+/// The feature level from which a delegation records its chain (C5).
+pub const CHAIN_LEVEL: u16 = 16;
 
 /// A smaller step of a clock, such as a leap second, is followed at once and raises no alert.
 pub const CLOCK_TOLERANCE: Duration = Duration::from_secs(5);
@@ -90,6 +93,9 @@ pub const ENTRIES_IN_FLIGHT_MAX: usize = 8;
 /// How long a command that no client waits for may be delayed to share an fsync with other commands. This covers the
 /// client's next transaction or several express sends, and adds little latency for a waiting receiver.
 pub const LINGER: Duration = Duration::from_millis(2);
+
+/// The same for the conclusion of a transaction that has a successor in its chain, with which it can share an fsync (C9).
+pub const CHAIN_LINGER: Duration = Duration::from_millis(10);
 
 /// The transaction ids of an epoch start at a random number up to this value (P1). Two epochs are very unlikely to
 /// overlap, and 18 quintillion ids remain above it.

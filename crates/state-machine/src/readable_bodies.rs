@@ -40,6 +40,13 @@ impl ReadableBodies {
         }
     }
 
+    /// Like [`Self::answered`], for a response that the queues have not built.
+    pub fn answered_with<'r>(&mut self, request: RequestId, messages: impl Iterator<Item = &'r Received>) {
+        if let Some(reader) = self.asked.remove(&request) {
+            messages.for_each(|received| self.note(reader, received));
+        }
+    }
+
     fn note(&mut self, reader: Reader, received: &Received) {
         if let Some((body, _)) = received.apart {
             self.allow(reader, body);

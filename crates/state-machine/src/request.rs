@@ -35,6 +35,15 @@ pub enum Request {
         wait: Duration,
         in_order: bool,
     },
+    /// Begins up to so many transactions that follow `after` in a chain, each with a batch. `batch.bytes_max` limits all
+    /// of them together. -> [`Response::BegunAhead`]
+    BeginAhead {
+        after: GlobalId,
+        transactions: usize,
+        timeout: Duration,
+        queue: QueueName,
+        batch: queues::Batch,
+    },
     /// Like [`Request::BeginReceive`], for a batch. -> [`Response::BegunMany`] or [`queues::Response::NoMessage`]
     BeginReceiveMany {
         timeout: Duration,
@@ -104,6 +113,14 @@ pub enum Request {
     Directory(Box<directory::Request>),
 }
 
+/// A transaction that a receive has added to a chain.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BegunAhead {
+    pub id: GlobalId,
+    pub deadline: Timestamp,
+    pub received: Vec<queues::Received>,
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Response {
     Queue(queues::Response),
@@ -111,6 +128,7 @@ pub enum Response {
     Access(access::Response),
     Begun { id: GlobalId, deadline: Timestamp, received: Box<queues::Received> },
     BegunMany { id: GlobalId, deadline: Timestamp, received: Vec<queues::Received> },
+    BegunAhead(Vec<BegunAhead>),
     Attached(Attached),
     Recovered(Vec<Xid>),
     Foreign(Vec<ForeignBranch>),

@@ -41,6 +41,7 @@ impl Request {
             | Request::Access(_)
             | Request::BeginReceive { .. }
             | Request::BeginReceiveMany { .. }
+            | Request::BeginAhead { .. }
             | Request::ReportAhead { .. }
             | Request::RollbackAhead { .. }
             | Request::Rollback { .. }
@@ -61,6 +62,7 @@ impl Request {
             Request::Queue(request) | Request::Participant(request) => request.queue_names_mut(),
             Request::BeginReceive { queue, .. }
             | Request::BeginReceiveMany { queue, .. }
+            | Request::BeginAhead { queue, .. }
             | Request::ListSubscriptions { queue, .. } => Some(QueueNames::One(queue)),
             Request::Access(request) => match request {
                 access::Request::Grant { on, .. } | access::Request::ShowRights { on } => {

@@ -34,6 +34,13 @@ pub enum Malformed {
     BeginInTransaction,
     #[error("a receive returns 1 to {max} messages, not {0}", max = handfast_protocol::limits::RECEIVE_MESSAGES_MAX)]
     ReceiveCount(usize),
+    #[error(
+        "only ReceiveMany begins transactions after another: 1 to {max} of them, without a wait or a key",
+        max = handfast_protocol::limits::PREFETCH_MAX
+    )]
+    ReceiveAhead,
+    #[error("an anchor belongs to within, and its token has 32 hexadecimal digits")]
+    Anchor,
     #[error("a stall has at most 100 messages, and a checkpoint of at most 32 KiB")]
     StallTooLarge,
     #[error("more ids than the {count} messages of a send")]

@@ -268,7 +268,11 @@ async fn costs_a_bounded_memory(server: &Server, mut session: Session) {
     let line = "x".repeat(60 << 10) + "\n";
     server.run_with(&["send", "orders", "--lines"], line.repeat(64).as_bytes()).ok();
 
-    let Answer::Begun(begun) = session.request(Ask::Begin(v1::Begin { timeout_ms: 300_000 })).await else { panic!() };
+    let Answer::Begun(begun) =
+        session.request(Ask::Begin(v1::Begin { timeout_ms: 300_000, after: String::new() })).await
+    else {
+        panic!()
+    };
     let transaction = Some(v1::Transaction { name: Some(v1::transaction::Name::Gtrid(begun.gtrid)) });
     let receive = v1::Receive { transaction, queue: "orders".to_owned(), wait_ms: 0, begin: None, in_order: false };
     assert!(matches!(session.request(Ask::Receive(receive)).await, Answer::Received(_)));

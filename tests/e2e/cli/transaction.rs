@@ -89,9 +89,14 @@ async fn an_undelivered_decision_is_reported() {
     let is_attached = || server.run(&["resource", "list", "--output", "json"]).json()[0]["attached"] == true;
     until("the server can use it", is_attached);
     let mut session = Session::open(server.url()).await;
-    let Answer::Begun(begun) = session.request(Ask::Begin(v1::Begin { timeout_ms: 60_000 })).await else { panic!() };
+    let Answer::Begun(begun) =
+        session.request(Ask::Begin(v1::Begin { timeout_ms: 60_000, after: String::new() })).await
+    else {
+        panic!()
+    };
     let gtrid = begun.gtrid;
-    let enlist = v1::Enlist { gtrid: gtrid.clone(), resource: "ledger".to_owned(), dependent: 0, marker: 0 };
+    let enlist =
+        v1::Enlist { gtrid: gtrid.clone(), resource: "ledger".to_owned(), dependent: 0, marker: 0, anchor: None };
     assert!(matches!(session.request(Ask::Enlist(enlist)).await, Answer::Enlisted(_)));
     postgres.kill();
     assert!(matches!(session.request(commit(&gtrid, &["ledger"])).await, Answer::Outcome(_)));

@@ -61,11 +61,14 @@ impl Session {
     /// Returns the transaction's id too.
     pub async fn at_commit_point(url: String) -> (Session, String) {
         let mut session = Session::open(url).await;
-        let Answer::Begun(begun) = session.request(Ask::Begin(v1::Begin { timeout_ms: 60_000 })).await else {
+        let Answer::Begun(begun) =
+            session.request(Ask::Begin(v1::Begin { timeout_ms: 60_000, after: String::new() })).await
+        else {
             panic!("it begins")
         };
         let gtrid = begun.gtrid;
-        let enlist = v1::Enlist { gtrid: gtrid.clone(), resource: "ledger".to_owned(), dependent: 0, marker: 0 };
+        let enlist =
+            v1::Enlist { gtrid: gtrid.clone(), resource: "ledger".to_owned(), dependent: 0, marker: 0, anchor: None };
         assert!(matches!(session.request(Ask::Enlist(enlist)).await, Answer::Enlisted(_)));
         let transaction = Some(v1::Transaction { name: Some(v1::transaction::Name::Gtrid(gtrid.clone())) });
         let receive = v1::Receive { transaction, queue: "orders".to_owned(), wait_ms: 0, begin: None, in_order: false };

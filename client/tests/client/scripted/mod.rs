@@ -201,7 +201,8 @@ impl Peer {
                 gtrid: gtrid.to_string(),
                 resource: resource.name.clone(),
                 dependent: 0,
-                marker: 0
+                marker: 0,
+                anchor: None
             })
         );
         let xid = gtrid.branch(Bqual::new(resource.name.clone()).unwrap());

@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: a24097de37b5574a89ed12aaf20d153f36527264803f7e8b4f38dcf03e69e306
+// Digest of its definitions: 0db0d6bb26b3ecfd2aa4ad55f99239af5a24694ce198db0ead192ad419422327
 namespace Handfast;
 
 /// <summary>The fields of the protocol's messages, and the values of its enums.</summary>
@@ -116,6 +116,7 @@ internal static class Wire
     internal static class Begin
     {
         public const NumberField TimeoutMs = (NumberField)1;
+        public const TextField After = (TextField)2;
     }
 
     internal static class Receive
@@ -188,12 +189,19 @@ internal static class Wire
         public const NumberField Request = (NumberField)1;
     }
 
+    internal static class Anchor
+    {
+        public const NumberField Slot = (NumberField)1;
+        public const TextField Token = (TextField)2;
+    }
+
     internal static class Enlist
     {
         public const TextField Gtrid = (TextField)1;
         public const TextField Resource = (TextField)2;
         public const NumberField Dependent = (NumberField)3;
         public const NumberField Marker = (NumberField)4;
+        public const MessageField Anchor = (MessageField)5;
     }
 
     internal static class Resource
@@ -320,6 +328,8 @@ internal static class Wire
         public const NumberField Max = (NumberField)5;
         public const BytesField OrderKey = (BytesField)6;
         public const FlagField InOrder = (FlagField)7;
+        public const NumberField Transactions = (NumberField)8;
+        public const NumberField BytesMax = (NumberField)9;
     }
 
     internal static class PeekNext
@@ -543,6 +553,7 @@ internal static class Wire
         public const MessageField ShowRecipient = (MessageField)170;
         public const MessageField ListSigningKeys = (MessageField)171;
         public const MessageField FindMessages = (MessageField)223;
+        public const MessageField ListAnchors = (MessageField)260;
     }
 
     internal static class ClientFrame
@@ -866,6 +877,18 @@ internal static class Wire
         public const TextField Next = (TextField)3;
     }
 
+    internal static class AnchorSql
+    {
+        public const TextField Resource = (TextField)1;
+        public const TextField Set = (TextField)2;
+        public const TextField Unset = (TextField)3;
+    }
+
+    internal static class Anchors
+    {
+        public const MessageField Resources = (MessageField)1;
+    }
+
     internal static class Reply
     {
         public const MessageField Refusal = (MessageField)1;
@@ -896,6 +919,7 @@ internal static class Wire
         public const MessageField Recipient = (MessageField)170;
         public const MessageField SigningKeys = (MessageField)171;
         public const MessageField FoundMessages = (MessageField)223;
+        public const MessageField Anchors = (MessageField)260;
     }
 
     internal static class ServerFrame

@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: a24097de37b5574a89ed12aaf20d153f36527264803f7e8b4f38dcf03e69e306
+// Digest of its definitions: 0db0d6bb26b3ecfd2aa4ad55f99239af5a24694ce198db0ead192ad419422327
 
 export interface Hello {
   version: number;
@@ -103,6 +103,7 @@ export interface ShowProducer {
 
 export interface Begin {
   timeoutMs: number;
+  after: string;
 }
 
 export interface Receive {
@@ -173,11 +174,17 @@ export interface ReturnDeadLetters {
   to?: string;
 }
 
+export interface Anchor {
+  slot: number;
+  token: string;
+}
+
 export interface Enlist {
   gtrid: string;
   resource: string;
   dependent: number;
   marker: number;
+  anchor?: Anchor;
 }
 
 export interface Resource {
@@ -290,6 +297,8 @@ export interface ReceiveMany {
   max: number;
   orderKey: Buffer;
   inOrder: boolean;
+  transactions: number;
+  bytesMax: number;
 }
 
 export interface ListKeys {
@@ -353,6 +362,9 @@ export interface ListSigningKeys {
   id: string;
 }
 
+export interface ListAnchors {
+}
+
 export interface Request {
   hello?: Hello;
   keepAlive?: KeepAlive;
@@ -402,6 +414,7 @@ export interface Request {
   findQueues?: FindQueues;
   showRecipient?: ShowRecipient;
   listSigningKeys?: ListSigningKeys;
+  listAnchors?: ListAnchors;
 }
 
 export interface ClientFrame {
@@ -671,6 +684,16 @@ export interface SigningKeys {
   asOfMs: number;
 }
 
+export interface AnchorSql {
+  resource: string;
+  set: string;
+  unset: string;
+}
+
+export interface Anchors {
+  resources: AnchorSql[];
+}
+
 export interface Reply {
   refusal?: Refusal;
   done?: Done;
@@ -699,6 +722,7 @@ export interface Reply {
   publicQueues?: PublicQueues;
   recipient?: Recipient;
   signingKeys?: SigningKeys;
+  anchors?: Anchors;
 }
 
 export interface ServerFrame {
@@ -868,6 +892,7 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
   ],
   Begin: [
     [1, "timeoutMs", "number", "plain"],
+    [2, "after", "string", "plain"],
   ],
   Receive: [
     [1, "transaction", "Transaction", "optional"],
@@ -924,11 +949,16 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
     [1, "ids", "string", "repeated"],
     [2, "to", "string", "optional"],
   ],
+  Anchor: [
+    [1, "slot", "number", "plain"],
+    [2, "token", "string", "plain"],
+  ],
   Enlist: [
     [1, "gtrid", "string", "plain"],
     [2, "resource", "string", "plain"],
     [3, "dependent", "number", "plain"],
     [4, "marker", "number", "plain"],
+    [5, "anchor", "Anchor", "optional"],
   ],
   Resource: [
     [1, "name", "string", "plain"],
@@ -1023,6 +1053,8 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
     [5, "max", "number", "plain"],
     [6, "orderKey", "Buffer", "plain"],
     [7, "inOrder", "boolean", "plain"],
+    [8, "transactions", "number", "plain"],
+    [9, "bytesMax", "number", "plain"],
   ],
   ListKeys: [
     [1, "queue", "string", "plain"],
@@ -1075,6 +1107,8 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
   ListSigningKeys: [
     [1, "id", "string", "plain"],
   ],
+  ListAnchors: [
+  ],
   Request: [
     [1, "hello", "Hello", "optional"],
     [2, "keepAlive", "KeepAlive", "optional"],
@@ -1124,6 +1158,7 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
     [152, "findQueues", "FindQueues", "optional"],
     [170, "showRecipient", "ShowRecipient", "optional"],
     [171, "listSigningKeys", "ListSigningKeys", "optional"],
+    [260, "listAnchors", "ListAnchors", "optional"],
   ],
   ClientFrame: [
     [1, "id", "number", "plain"],
@@ -1352,6 +1387,14 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
     [1, "keys", "SigningKey", "repeated"],
     [2, "asOfMs", "number", "plain"],
   ],
+  AnchorSql: [
+    [1, "resource", "string", "plain"],
+    [2, "set", "string", "plain"],
+    [3, "unset", "string", "plain"],
+  ],
+  Anchors: [
+    [1, "resources", "AnchorSql", "repeated"],
+  ],
   Reply: [
     [1, "refusal", "Refusal", "optional"],
     [2, "done", "Done", "optional"],
@@ -1380,6 +1423,7 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
     [152, "publicQueues", "PublicQueues", "optional"],
     [170, "recipient", "Recipient", "optional"],
     [171, "signingKeys", "SigningKeys", "optional"],
+    [260, "anchors", "Anchors", "optional"],
   ],
   ServerFrame: [
     [1, "id", "number", "plain"],

@@ -1,5 +1,5 @@
 # Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-# Digest of its definitions: a24097de37b5574a89ed12aaf20d153f36527264803f7e8b4f38dcf03e69e306
+# Digest of its definitions: 0db0d6bb26b3ecfd2aa4ad55f99239af5a24694ce198db0ead192ad419422327
 """The protocol messages that this client uses."""
 
 from __future__ import annotations
@@ -156,6 +156,7 @@ class ShowProducer(Ask):
 class Begin(Ask):
     ASKS = 50
     timeout_ms: int = protobuf.plain(1, int)
+    after: str = protobuf.plain(2, str)
 
 
 @dataclasses.dataclass
@@ -270,6 +271,12 @@ class ReturnDeadLetters(Ask):
 
 
 @dataclasses.dataclass
+class Anchor(protobuf.Message):
+    slot: int = protobuf.plain(1, int)
+    token: str = protobuf.plain(2, str)
+
+
+@dataclasses.dataclass
 class Enlist(Ask):
     ASKS = 51
     LAST = 0
@@ -279,6 +286,7 @@ class Enlist(Ask):
     resource: str = protobuf.plain(2, str)
     dependent: int = protobuf.plain(3, int)
     marker: int = protobuf.plain(4, int)
+    anchor: Anchor | None = protobuf.optional(5, Anchor)
 
 
 @dataclasses.dataclass
@@ -425,6 +433,8 @@ class ReceiveMany(Ask):
     max: int = protobuf.plain(5, int)
     order_key: bytes = protobuf.plain(6, bytes)
     in_order: bool = protobuf.plain(7, bool)
+    transactions: int = protobuf.plain(8, int)
+    bytes_max: int = protobuf.plain(9, int)
 
 
 @dataclasses.dataclass
@@ -506,6 +516,11 @@ class ShowRecipient(Ask):
 class ListSigningKeys(Ask):
     ASKS = 171
     id: str = protobuf.plain(1, str)
+
+
+@dataclasses.dataclass
+class ListAnchors(Ask):
+    ASKS = 260
 
 
 @dataclasses.dataclass
@@ -894,6 +909,25 @@ class SigningKeys(Answer):
     ANSWERS = 171
     keys: list[SigningKey] = protobuf.repeated(1, SigningKey)
     as_of_ms: int = protobuf.plain(2, int)
+
+
+@dataclasses.dataclass
+class AnchorSql(protobuf.Message):
+    resource: str = protobuf.plain(1, str)
+    set: str = protobuf.plain(2, str)
+    unset: str = protobuf.plain(3, str)
+
+
+@dataclasses.dataclass
+class Anchors(Answer):
+    ANSWERS = 260
+    resources: list[AnchorSql] = protobuf.repeated(1, AnchorSql)
+
+
+@dataclasses.dataclass
+class ReceivedAhead(Answer):
+    ANSWERS = 261
+    transactions: list[ReceivedMany] = protobuf.repeated(1, ReceivedMany)
 
 
 @dataclasses.dataclass

@@ -30,8 +30,9 @@ fn command_text(command: &Command) -> String {
             format!("resolve {} {outcome}, branches [{}]", id_text(*id), names(branches))
         }
         Command::RemoveResource { name } => format!("remove {name}"),
-        Command::Delegate { id, resource, branches } => {
-            format!("delegate {} to {resource}, branches [{}]", id_text(*id), names(branches))
+        Command::Delegate { id, resource, branches, chain } => {
+            let chain = chain.map(|chain| format!(", in the chain of {}", id_text(chain))).unwrap_or_default();
+            format!("delegate {} to {resource}, branches [{}]{chain}", id_text(*id), names(branches))
         }
         Command::Decide { id, branches } => {
             format!("decide {}, branches [{}]", id_text(*id), names(branches))
@@ -88,6 +89,7 @@ pub fn answer(answer: &Result<Response, RequestRefused>) -> String {
         Ok(Response::Exported(_)) => "exported".to_owned(),
         Ok(Response::Joined { dependent, remaining, .. }) => format!("dependent {dependent}, {remaining:?} left"),
         Ok(Response::Go { .. }) => "go".to_owned(),
+        Ok(Response::Anchors(resources)) => format!("{} anchors", resources.len()),
         Ok(Response::Opening(within)) => format!("opening, number {}", within.number),
         Ok(Response::Closing(within)) => format!("closing, number {}", within.number),
         Ok(Response::DatabaseOpen { resource, rolled_back: None }) => format!("undecided, and open at {resource}"),

@@ -98,6 +98,8 @@ impl Harness {
             ["blame", transaction] => {
                 self.shown.push(format!("<{line}> {:?}", self.coordinator.blame_of(parse::id(transaction))));
             }
+            ["follow", after] => self.follow(line, parse::id(after), ConnectionId(1)),
+            ["follow", after, "on", connection] => self.follow(line, parse::id(after), parse::connection(connection)),
             ["barrier"] => {
                 let barrier = self.barriers.pop_front().expect("a barrier is awaited");
                 self.event(Event::BarrierPassed { barrier });
@@ -113,6 +115,17 @@ impl Harness {
             }
             _ => self.request(line, &words),
         }
+    }
+
+    /// Begins a transaction in a chain, as the host does for a receive ahead.
+    fn follow(&mut self, line: &str, after: GlobalId, connection: ConnectionId) {
+        let room = self.coordinator.room_after(&self.state, &self.store, self.now, (after, connection)).unwrap();
+        let begun = room.map(|room| {
+            let (id, deadline) = self.coordinator.begin(self.now, connection, Duration::ZERO).unwrap();
+            room.members.last().into_iter().for_each(|end| self.coordinator.follow(self.now, *end, id, 0));
+            handfast_coordinator::Response::Begun { id, deadline }
+        });
+        self.shown.push(format!("<{line}> {}", display::answer(&begun)));
     }
 
     fn request(&mut self, line: &str, words: &[&str]) {

@@ -2,6 +2,7 @@
 
 use super::*;
 use handfast_coordinator::{EarlyMarker, Token};
+use handfast_protocol::marker::Anchor;
 use handfast_protocol::{Heuristic, MarkerState, PrepareVote};
 
 pub fn request(words: &[&str]) -> Option<Request> {
@@ -14,6 +15,14 @@ pub fn request(words: &[&str]) -> Option<Request> {
             dependent: dependent.last().map_or(0, |number| number.parse().unwrap()),
             resource: name(resource),
             marker: if *marker == "within" { EarlyMarker::Within } else { EarlyMarker::Joined },
+            anchor: None,
+        },
+        ["enlist", transaction, resource, "anchored"] => Request::EnlistEarly {
+            id: id(transaction),
+            dependent: 0,
+            resource: name(resource),
+            marker: EarlyMarker::Within,
+            anchor: Some(Anchor { slot: 1, token: 7 }),
         },
         ["commit", transaction] => Request::Commit { id: id(transaction), votes: Votes::default() },
         ["commit", transaction, "prepared", names @ ..] => {

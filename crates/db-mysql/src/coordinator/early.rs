@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use handfast_db::{WithinSql, insert_marker, marker_states};
+use handfast_db::{AnchorSql, WithinSql, insert_marker, marker_states};
 use handfast_protocol::{GlobalId, MarkerState, Resource};
 use mysql_async::prelude::Queryable;
 
@@ -13,9 +13,17 @@ use crate::tables::Tables;
 /// Outside a transaction, the savepoint is gone before its release, so the marker is not inserted.
 pub fn within_sql(resource: &Resource, id: GlobalId) -> WithinSql {
     let tables = Tables::of(resource);
-    let insert = insert_marker((&tables.outcome, &tables.resource), resource, &format!("X'{}'", id.to_gtrid()), "");
+    let gtrid = format!("X'{}'", id.to_gtrid());
+    let insert = insert_marker((&tables.outcome, &tables.resource), resource, &gtrid, "", None);
     let opening = vec!["SAVEPOINT handfast".to_owned(), "RELEASE SAVEPOINT handfast".to_owned(), insert];
-    WithinSql { opening, closing: Vec::new(), probe: "DO 1" }
+    // MariaDB's ODBC driver refuses a statement as short as `DO 1`.
+    WithinSql { opening, closing: Vec::new(), probe: "DO TRUE" }
+}
+
+/// Only the coordinator looks for this row, because an application's role need not have the privilege to read it.
+pub fn anchor_sql(resource: &Resource) -> AnchorSql {
+    let tables = Tables::of(resource);
+    AnchorSql::row((&tables.outcome, &tables.resource), resource)
 }
 
 pub async fn inspect(

@@ -15,6 +15,6 @@ mod two_phase;
 
 pub use branch_status::branch_status;
 pub use driver::MysqlDriver;
-pub use early::within_sql;
+pub use early::{anchor_sql, within_sql};
 pub use examination::examine;
 pub use installation::install;

@@ -3,7 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use handfast_db::{WithinSql, insert_marker, marker_states};
+use handfast_db::{AnchorSql, WithinSql, insert_marker, marker_states};
+use handfast_protocol::marker::Anchor;
 use handfast_protocol::{GlobalId, MarkerState, Resource};
 use tokio_postgres::types::Type;
 
@@ -11,18 +12,45 @@ use super::failure::Failure;
 use super::session::{Session, expect_resource, read_resource_id};
 use super::tables::Tables;
 
-/// The guard is a cursor `WITH HOLD`, which a commit must evaluate and cannot. Only the closing SQL removes it.
-pub fn within_sql(resource: &Resource, id: GlobalId, number: u32) -> WithinSql {
+const ANCHOR: &str = "handfast_anchor_";
+
+/// An anchor serves as the guard (P137).
+pub fn within_sql(resource: &Resource, id: GlobalId, number: u32, anchor: Option<Anchor>) -> WithinSql {
     let tables = Tables::of(resource);
-    let guard = format!(
-        "DECLARE handfast_{number} CURSOR WITH HOLD FOR \
-         SELECT pg_catalog.current_setting('commit before Handfast has prepared, commit only after within')"
-    );
+    let cursor = anchor.map_or_else(|| format!("handfast_{number}"), |anchor| format!("{ANCHOR}{}", anchor.slot));
     let gtrid = format!("pg_catalog.decode('{}', 'hex')", id.to_gtrid());
     let lock = format!(" AND pg_catalog.pg_try_advisory_xact_lock_shared({})", lock_key(id));
-    let insert = insert_marker((&tables.outcome, &tables.resource), resource, &gtrid, &lock);
-    let closing = vec![format!("CLOSE handfast_{number}")];
-    WithinSql { opening: vec![guard, insert], closing, probe: "UNLISTEN handfast_probe" }
+    let find = anchor.map(|_| format!("SELECT FROM pg_catalog.pg_cursors WHERE name = '{cursor}'"));
+    let insert = insert_marker((&tables.outcome, &tables.resource), resource, &gtrid, &lock, find.as_deref());
+    let opening = if anchor.is_some() { vec![insert] } else { vec![guard(&cursor), insert] };
+    let closing = if anchor.is_some() { close_if_open(&cursor) } else { format!("CLOSE {cursor}") };
+    WithinSql { opening, closing: vec![closing], probe: "UNLISTEN handfast_probe" }
+}
+
+pub fn anchor_sql() -> AnchorSql {
+    let cursor = format!("{ANCHOR}{{slot}}");
+    AnchorSql { set: guard(&cursor), unset: close_if_open(&cursor) }
+}
+
+/// A plain CLOSE would abort the connection's next transaction, if the anchor's own has ended meanwhile. The escape
+/// stands for a semicolon, at which frameworks would split the statement.
+fn close_if_open(cursor: &str) -> String {
+    format!("DO U&'BEGIN EXECUTE ''CLOSE {cursor}''!003B EXCEPTION WHEN invalid_cursor_name THEN END' UESCAPE '!'")
+}
+
+/// Whether every role can run [`close_if_open`]. An administrator may have revoked or dropped its language.
+pub async fn allows_anchors(session: &Session) -> Result<bool, Failure> {
+    let allows = "SELECT current_setting('standard_conforming_strings') = 'on' AND EXISTS (SELECT FROM \
+                  pg_catalog.pg_language WHERE lanname = 'plpgsql' AND has_language_privilege('public', oid, 'USAGE'))";
+    Ok(session.client.query_typed_one(allows, &[]).await?.try_get(0)?)
+}
+
+/// The guard is a cursor `WITH HOLD`, which a commit must evaluate and cannot. Only the closing SQL removes it.
+fn guard(cursor: &str) -> String {
+    format!(
+        "DECLARE {cursor} CURSOR WITH HOLD FOR \
+         SELECT pg_catalog.current_setting('commit before Handfast has prepared, commit only after within')"
+    )
 }
 
 /// FNV-1a, without the sign bit. A later version must derive the same key for the markers of this one.

@@ -2,6 +2,8 @@
 //! prepared. The coordinator learns an outcome with a fence, which also prevents an undecided transaction from
 //! committing later (P12).
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use async_trait::async_trait;
 use handfast_db::{Driver, Secrets, Sessions, fenced_outcomes};
 use handfast_protocol::marker::OUTCOME_TABLE;
@@ -22,13 +24,16 @@ pub struct PostgresMarker {
     sessions: Sessions<Session>,
     instance_lock: InstanceLock,
     standbys: Standbys,
+    /// Is found out at each attach.
+    allows_anchors: AtomicBool,
 }
 
 impl PostgresMarker {
     pub fn new(resource: &Resource, secrets: &Secrets, member: u64) -> PostgresMarker {
         let sessions = Sessions::new(resource, secrets);
         let instance_lock = InstanceLock::new(resource, secrets, member);
-        PostgresMarker { resource: resource.clone(), sessions, instance_lock, standbys: Standbys::default() }
+        let (standbys, allows_anchors) = (Standbys::default(), AtomicBool::new(true));
+        PostgresMarker { resource: resource.clone(), sessions, instance_lock, standbys, allows_anchors }
     }
 
     async fn respond(&self, request: ResourceRequest) -> Result<ResourceResponse, Failure> {
@@ -38,6 +43,7 @@ impl PostgresMarker {
                 let lease = self.sessions.take().await?;
                 let verdict = self.instance_lock.attach(&lease.session, identity, adopt).await?;
                 self.standbys.refresh(&lease.session).await?;
+                self.allows_anchors.store(super::early::allows_anchors(&lease.session).await?, Ordering::Relaxed);
                 lease.give_back();
                 Ok(verdict.response(None))
             }
@@ -102,6 +108,10 @@ impl PostgresMarker {
 impl Driver for PostgresMarker {
     async fn call(&self, request: ResourceRequest) -> Result<ResourceResponse, CallFailed> {
         self.sessions.within_time(self.respond(request)).await
+    }
+
+    fn allows_anchors(&self) -> bool {
+        self.allows_anchors.load(Ordering::Relaxed)
     }
 
     fn has_standbys(&self) -> bool {

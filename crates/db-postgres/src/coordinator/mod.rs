@@ -19,7 +19,7 @@ mod two_phase;
 
 pub use address::{AddressRefused, PostgresAddress};
 pub use branch_status::branch_status;
-pub use early::within_sql;
+pub use early::{anchor_sql, within_sql};
 pub use examination::examine;
 pub use failure::postgres_words;
 pub use installation::install;

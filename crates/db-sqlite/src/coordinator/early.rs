@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use handfast_db::{WithinSql, insert_marker, marker_states};
-use handfast_protocol::marker::{COMMITTED, OUTCOME_TABLE, RESOURCE_TABLE};
+use handfast_db::{AnchorSql, WithinSql, insert_marker, marker_states};
+use handfast_protocol::marker::{Anchor, COMMITTED, OUTCOME_TABLE, RESOURCE_TABLE};
 use handfast_protocol::{GlobalId, MarkerState, Resource};
 use rusqlite::{Connection, ErrorCode, OptionalExtension, TransactionBehavior};
 
@@ -14,15 +14,21 @@ use super::tables::SELECT_OUTCOME;
 use crate::limits::{WRITER_AWAITED_FOR, WRITER_POLLED_EVERY};
 
 /// The prepare cannot tell whose write lock it meets, so the closing SQL fails if the marker is gone.
-pub fn within_sql(resource: &Resource, id: GlobalId) -> WithinSql {
+pub fn within_sql(resource: &Resource, id: GlobalId, anchor: Option<Anchor>) -> WithinSql {
     let gtrid = format!("X'{}'", id.to_gtrid());
     let closing = format!(
         "INSERT INTO {OUTCOME_TABLE} (gtrid, outcome) SELECT {gtrid}, NULL WHERE NOT EXISTS \
          (SELECT 1 FROM {OUTCOME_TABLE} WHERE gtrid = {gtrid} AND outcome = '{COMMITTED}')"
     );
-    let opening = insert_marker((OUTCOME_TABLE, RESOURCE_TABLE), resource, &gtrid, "");
+    let row = anchor.map(|anchor| Anchor::row(anchor.token).to_gtrid());
+    let find = row.map(|row| format!("SELECT 1 FROM {OUTCOME_TABLE} WHERE gtrid = X'{row}'"));
+    let opening = insert_marker((OUTCOME_TABLE, RESOURCE_TABLE), resource, &gtrid, "", find.as_deref());
     // SQLite ignores a pragma that it does not know.
     WithinSql { opening: vec![opening], closing: vec![closing], probe: "PRAGMA handfast_probe" }
+}
+
+pub fn anchor_sql(resource: &Resource) -> AnchorSql {
+    AnchorSql::row((OUTCOME_TABLE, RESOURCE_TABLE), resource)
 }
 
 /// Unless it `is_prompt`, it watches the lock for a moment. On a busy database, every absent marker would look open.

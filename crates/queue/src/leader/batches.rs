@@ -2,18 +2,18 @@
 
 use bytes::Bytes;
 use handfast_mutants::{Mutant, is};
+use handfast_protocol::ConnectionId;
 use handfast_protocol::limits::{RECEIVE_BYTES_MAX, RECEIVE_MESSAGES_MAX};
 use handfast_store::StoreError;
 
-use super::branch::envelope_bytes;
+use super::branch::{BranchId, envelope_bytes};
 use super::context::StepContext;
 use super::dispatch::{Found, Search};
 use super::limits::RECEIVE_BYTES;
-use super::waiting::Waiter;
 use super::window::Reading;
 use super::{Manager, Received};
-use crate::MessageKey;
 use crate::limits::{BODY_PART_BYTES, INLINE_BODY_BYTES_MAX};
+use crate::{KeyHash, MessageKey};
 
 /// Selects the messages of one receive.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,50 +46,52 @@ impl Batch {
 }
 
 impl Manager {
-    /// Locks `first` and the messages that follow it for a receive that has left its wait list.
+    /// Locks `first` and the messages that follow it for a branch, which may accept `only` one key. Returns them with
+    /// their size.
     pub(super) fn fill_batch(
         &mut self,
         cx: &mut StepContext<'_>,
         search: &mut Search,
-        waiter: &Waiter,
+        (id, connection, only): (BranchId, ConnectionId, Option<KeyHash>),
+        limits: BatchLimits,
         first: Found,
-    ) -> Result<Vec<Received>, StoreError> {
-        let (id, limits) = waiter.branch.zip(waiter.batch).expect("a batch is received in a branch");
+    ) -> Result<(Vec<Received>, usize), StoreError> {
         let (mut batch, mut bytes, mut next) = (Vec::new(), 0, first);
         let is_alone = self.has_failed(&next.0, &next.1);
         loop {
             let (key, reading) = next;
             bytes += response_bytes(&reading);
-            let received = self.lock_for(cx, id, waiter.connection, key, *reading);
+            let received = self.lock_for(cx, id, connection, key, *reading);
             batch.push(with_small_body(cx, received)?);
             let branch = self.branches.get_mut(id).expect("only a live branch receives");
             branch.consumer.has_batch |= batch.len() > 1;
             if is_alone || batch.len() >= limits.messages as usize || !branch.can_receive() {
-                return Ok(batch);
+                break;
             }
             let found = match search.order.is_keyed() {
-                true => self.next_in_keyed(cx, search, waiter.branch, waiter.key)?,
+                true => self.next_in_keyed(cx, search, Some(id), only)?,
                 false => self.next_receivable(cx, search, None)?,
             };
-            let Some((key, reading)) = found else { return Ok(batch) };
+            let Some((key, reading)) = found else { break };
             let fits = bytes + response_bytes(&reading) <= u64::from(limits.bytes);
             if self.has_failed(&key, &reading) || !fits || !self.active.charge(RECEIVE_BYTES) {
                 self.ready.touch(key.queue, |window| window.put_back(key));
-                return Ok(batch);
+                break;
             }
             next = (key, reading);
         }
+        Ok((batch, bytes as usize))
     }
 
     /// A rollback blames all messages of its transaction, so a message that has failed before gets no company (Q30).
-    fn has_failed(&self, key: &MessageKey, reading: &Reading) -> bool {
+    pub(super) fn has_failed(&self, key: &MessageKey, reading: &Reading) -> bool {
         let is_counted = reading.status.attempts > 0 || reading.status.abandoned > 0;
         (is_counted || self.returned.of(key).is_suspect()) && !is(Mutant::BatchesFailed)
     }
 }
 
 /// Counts out-of-line bodies too, because the client holds the whole batch in memory.
-fn response_bytes(reading: &Reading) -> u64 {
+pub(super) fn response_bytes(reading: &Reading) -> u64 {
     let message = &reading.message;
     let dead_letter = message.dead_letter.as_ref().map_or(0, |dead_letter| dead_letter.error.len());
     (envelope_bytes(&message.properties) + dead_letter) as u64 + message.body.len()

@@ -35,6 +35,13 @@ pub(super) struct Search {
     pub deferred: Vec<MessageKey>,
 }
 
+impl Search {
+    pub fn new(queue: QueueId, order: Order) -> Search {
+        let (expired, deferred) = (Vec::new(), Vec::new());
+        Search { queue, order, skipped: 0, unfinished: false, awaited: None, is_awaiting: false, expired, deferred }
+    }
+}
+
 /// A message that can be dispatched now. It is no longer in the window.
 pub(super) type Found = (MessageKey, Box<Reading>);
 
@@ -43,19 +50,22 @@ impl Manager {
     pub(super) fn serve(&mut self, cx: &mut StepContext<'_>, queue: QueueId) -> Result<(), StoreError> {
         let (mut unfinished, mut wake_at_once) = (false, false);
         if self.waiting.count(queue) > 0 {
-            let (order, expired, deferred) = (cx.state.order_of(queue), Vec::new(), Vec::new());
-            let mut search =
-                Search { queue, order, skipped: 0, unfinished, awaited: None, is_awaiting: false, expired, deferred };
+            let mut search = Search::new(queue, cx.state.order_of(queue));
             self.serve_waiters(cx, &mut search)?;
             unfinished = search.unfinished;
             // If messages are being removed, the result of that command resumes the search, so no timer is needed.
             wake_at_once = unfinished && search.expired.is_empty() && search.deferred.is_empty();
-            self.expire(cx, search.expired, false);
-            self.defer_retries(cx, search.deferred);
+            self.end_search(cx, search);
         }
         self.ready.touch(queue, |window| window.unfinished = unfinished);
         self.set_wake(cx.now, queue, wake_at_once);
         Ok(())
+    }
+
+    /// Proposes the commands for the messages that a search has locked.
+    pub(super) fn end_search(&mut self, cx: &mut StepContext<'_>, search: Search) {
+        self.expire(cx, search.expired, false);
+        self.defer_retries(cx, search.deferred);
     }
 
     /// No receive is served while the queue is closed to receives.
@@ -97,7 +107,7 @@ impl Manager {
     }
 
     /// The number of the queue's messages that are held by prepared branches whose commit is proposed.
-    fn committing_on(&self, cx: &StepContext<'_>, queue: QueueId) -> u64 {
+    pub(super) fn committing_on(&self, cx: &StepContext<'_>, queue: QueueId) -> u64 {
         let held = |xid| {
             let receives = cx.state.branch(xid).into_iter().flat_map(|branch| &branch.receives);
             receives.filter(|key| key.queue == queue).count() as u64
@@ -280,7 +290,10 @@ impl Manager {
         };
         let response = match waiter.batch {
             None => Response::Received(Box::new(self.lock_for(cx, id, waiter.connection, key, *reading))),
-            Some(_) => Response::ReceivedMany(self.fill_batch(cx, search, &waiter, (key, reading))?),
+            Some(limits) => {
+                let receiver = (id, waiter.connection, waiter.key);
+                Response::ReceivedMany(self.fill_batch(cx, search, receiver, limits, (key, reading))?.0)
+            }
         };
         self.close_wait(&waiter);
         cx.respond(waiter.request, Ok(response));

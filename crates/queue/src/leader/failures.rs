@@ -40,6 +40,8 @@ pub(super) struct Consumer {
     pub in_order: bool,
     /// Whether one of its receives returned several messages.
     pub has_batch: bool,
+    /// Whether it has received ahead, so that its work may not have begun (C7).
+    pub is_ahead: bool,
     /// Whether its last send was refused for a reason that passes, such as a full queue.
     pub was_refused: bool,
     pub outage: Outage,
@@ -52,6 +54,7 @@ impl Consumer {
             connection: None,
             in_order: false,
             has_batch: false,
+            is_ahead: false,
             was_refused: false,
             outage: Outage::Unseen,
         }

@@ -20,6 +20,7 @@
 )]
 
 mod activity;
+mod ahead;
 mod applied;
 mod batches;
 mod bodies;
@@ -101,6 +102,7 @@ use handfast_protocol::{ConnectionId, QueueName, Timestamp, Xid};
 use uuid::Uuid;
 
 pub use activity::Hold;
+pub use ahead::Ahead;
 pub use batches::Batch;
 pub use distribution::IsActive;
 pub use envelopes::NewEnvelope;

@@ -125,9 +125,10 @@ impl Manager {
     ) {
         for id in self.undecided_on(queue) {
             let read =
-                |branch: &LiveBranch| branch.phase == Phase::Active && branch.readers.get(&queue) == Some(&connection);
-            if self.branches.get(id).is_some_and(read) {
-                self.abandon(cx, id, blame);
+                |branch: &&LiveBranch| branch.phase == Phase::Active && branch.readers.get(&queue) == Some(&connection);
+            if let Some(branch) = self.branches.get(id).filter(read) {
+                // Only the coordinator knows the head of a chain, so nothing that was received ahead is blamed (C7).
+                self.abandon(cx, id, blame.filter(|_| !branch.consumer.is_ahead));
             }
         }
     }

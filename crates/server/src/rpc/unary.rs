@@ -71,6 +71,7 @@ impl AdminService {
             | Decoded::KeepAlive
             | Decoded::StopWaiting { .. }
             | Decoded::ShowServer
+            | Decoded::ListAnchors
             | Decoded::ShowStatus
             | Decoded::ShowTime
             | Decoded::ConfirmClock
@@ -98,6 +99,7 @@ impl AdminService {
             Decoded::TestRemote { .. } => (Rights::SET_PROPERTIES, "test remotes"),
             Decoded::ShowStatus => (Rights::GET_PROPERTIES, "see the status"),
             Decoded::ShowTime => return self.time(),
+            Decoded::ListAnchors => return self.list_anchors().await,
             Decoded::ConfirmClock | Decoded::RepairClock => (Rights::NONE, "confirm or repair the time"),
             Decoded::BackUp { directory } => return self.back_up(directory.clone(), principal).await,
             Decoded::Cluster(ClusterRequest::List) => match self.authorize_here(principal, LIST_MEMBERS) {
@@ -356,6 +358,20 @@ impl AdminService {
             view = current;
         }
         view
+    }
+
+    /// Every user may ask. The response has the SQL that `within` gives every user, but no name or address.
+    async fn list_anchors(&self) -> v1::Reply {
+        match self.core.send_request(Request::Coordinator(CoordinatorRequest::ListAnchors)).await {
+            Ok(Ok(mut response)) => {
+                if let Response::Coordinator(CoordinatorResponse::Anchors(resources)) = &mut response {
+                    resources.retain(|resource| self.drivers.allows_anchors(resource));
+                }
+                convert::reply(response)
+            }
+            Ok(Err(refusal)) => convert::refusal(&refusal),
+            Err(_) => convert::stopping(),
+        }
     }
 
     async fn view(&self, name: &ResourceName) -> Result<Option<ResourceView>, v1::Reply> {

@@ -37,6 +37,7 @@ pub(crate) fn describe(context: StepContext<'_>, request: &Request) -> Result<Op
         },
         Request::BeginReceive { .. }
         | Request::BeginReceiveMany { .. }
+        | Request::BeginAhead { .. }
         | Request::SendCommit { .. }
         | Request::ReportAhead { .. }
         | Request::RollbackAhead { .. }
@@ -232,6 +233,7 @@ fn of_coordinator(context: StepContext<'_>, request: &coordinator::Request) -> O
         | Request::EnlistAs { .. }
         | Request::EnlistEarly { .. }
         | Request::Finish { .. }
+        | Request::ListAnchors
         | Request::ListResources
         | Request::ShowResource { .. }
         | Request::ListTransactions { .. }

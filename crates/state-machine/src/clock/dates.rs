@@ -62,6 +62,12 @@ impl Calendar {
                 self.convert([deadline]);
                 received.iter_mut().for_each(|received| self.message(received));
             }
+            Response::BegunAhead(all) => {
+                for begun in all {
+                    self.convert([&mut begun.deadline]);
+                    begun.received.iter_mut().for_each(|received| self.message(received));
+                }
+            }
             Response::Foreign(branches) => {
                 for branch in branches {
                     self.convert([&mut branch.since]);

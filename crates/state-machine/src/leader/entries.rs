@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::mem;
+use std::ops::Range;
 
 use bytes::Bytes;
 use handfast_protocol::Timestamp;
@@ -9,7 +10,6 @@ use handfast_protocol::Timestamp;
 use super::continuation::Continuation;
 use crate::codec::BatchWriter;
 use crate::command::Command;
-use crate::limits::LINGER;
 
 #[derive(Debug, Clone)]
 pub(super) struct Entries {
@@ -26,8 +26,8 @@ pub(super) struct Entries {
 struct Filled {
     commands: Vec<Command>,
     continuations: Vec<Continuation>,
-    /// When the first command started to linger. `None` if a client is waiting for any of the commands.
-    lingering_since: Option<Timestamp>,
+    /// The time for which all commands may linger. `None` if a client is waiting for any of them.
+    lingering: Option<Range<Timestamp>>,
 }
 
 impl Entries {
@@ -35,12 +35,12 @@ impl Entries {
         Entries { writer: BatchWriter::new(), filling: Filled::default(), in_flight: VecDeque::new(), number: 1 }
     }
 
-    /// Adds a command to the open entry and returns the entry's size. `lingering_since` is the current time if no client
-    /// waits for the command.
-    pub fn push(&mut self, command: Command, continuation: Continuation, lingering_since: Option<Timestamp>) -> usize {
-        let is_first = self.filling.commands.is_empty();
-        self.filling.lingering_since =
-            lingering_since.and_then(|now| if is_first { Some(now) } else { self.filling.lingering_since });
+    /// Adds a command to the open entry and returns the entry's size. `lingering` is set if no client waits for it.
+    pub fn push(&mut self, command: Command, continuation: Continuation, lingering: Option<Range<Timestamp>>) -> usize {
+        self.filling.lingering = match self.filling.lingering.take() {
+            None => lingering.filter(|_| self.filling.commands.is_empty()),
+            Some(before) => lingering.map(|own| before.start..before.end.min(own.end)),
+        };
         self.writer.push(&command);
         self.filling.commands.push(command);
         self.filling.continuations.push(continuation);
@@ -49,13 +49,12 @@ impl Entries {
 
     /// Whether the open entry must be proposed now. A clock that was set back also ends the wait.
     pub fn is_due(&self, now: Timestamp) -> bool {
-        let lingers = |since: Timestamp| (since..since.after(LINGER)).contains(&now);
-        !self.filling.commands.is_empty() && !self.filling.lingering_since.is_some_and(lingers)
+        !self.filling.commands.is_empty() && !self.filling.lingering.as_ref().is_some_and(|span| span.contains(&now))
     }
 
     /// When the open entry must be proposed, if it is lingering.
     pub fn due(&self) -> Option<Timestamp> {
-        self.filling.lingering_since.map(|since| since.after(LINGER))
+        self.filling.lingering.as_ref().map(|span| span.end)
     }
 
     pub fn open_number(&self) -> u64 {
@@ -88,7 +87,7 @@ impl Entries {
         let next = Filled {
             commands: Vec::with_capacity(self.filling.commands.len()),
             continuations: Vec::with_capacity(self.filling.continuations.len()),
-            lingering_since: None,
+            lingering: None,
         };
         self.in_flight.push_back(mem::replace(&mut self.filling, next));
         entry

@@ -11,6 +11,7 @@ use handfast_store::StoreError;
 
 use super::Leader;
 use crate::event::Action;
+use crate::limits::LINGER;
 use crate::step_context::StepContext;
 
 impl Leader {
@@ -37,13 +38,13 @@ impl Leader {
                     targets.extend(sends.iter().map(|send| send.queue));
                 }
                 leader::Action::Response { request, response: Ok(_) } if *request == caller.request => {
-                    self.lingers = true;
+                    self.linger = Some(LINGER);
                 }
                 leader::Action::Propose { .. } | leader::Action::Response { .. } => {}
             }
         }
         let result = self.carry_manager(context, actions, out);
-        self.lingers = false;
+        self.linger = None;
         if self.entries.due().is_some() {
             self.lingering_queues.extend(targets);
         }

@@ -26,7 +26,7 @@ use crate::command::Command;
 use crate::envelopes::{Contents, EnvelopeTask, Header, HopFrame, Purpose, Seal, Trace, Verdict};
 use crate::event::Action;
 use crate::limits::{
-    ANSWER_BYTES_MAX, ENTRIES_FOR_ENVELOPES_MAX, ENVELOPE_BYTES_MAX, ENVELOPES_PER_STEP, EXEMPT_ANSWERS_MAX,
+    ANSWER_BYTES_MAX, ENTRIES_FOR_ENVELOPES_MAX, ENVELOPE_BYTES_MAX, ENVELOPES_PER_STEP, EXEMPT_ANSWERS_MAX, LINGER,
     OPENING_BYTES_MAX, REFUSED_PIPELINES_MAX,
 };
 use crate::remotes::Outbound;
@@ -377,9 +377,9 @@ impl Leader {
     fn remove_envelope(&mut self, context: StepContext<'_>, lane: Lane, key: MessageKey, out: &mut Vec<Action>) {
         let (queue, locked, fate) = (key.queue, Vec::new(), RemovalFate::Discard);
         let command = Command::Queue(queue::Command::Sweep { queue, from: key, through: key, limit: 1, locked, fate });
-        self.lingers = true;
+        self.linger = Some(LINGER);
         self.propose(context, command, Continuation::Remote(RemoteContinuation::PassedOn { lane }), out);
-        self.lingers = false;
+        self.linger = None;
     }
 }
 

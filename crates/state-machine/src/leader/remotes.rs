@@ -23,6 +23,7 @@ use super::routed_deliveries::pack;
 use crate::attachment::{Approach, Attached};
 use crate::command::Command;
 use crate::event::Action;
+use crate::limits::LINGER;
 use crate::remotes::{LinkAction, LinkEvent, Outbound, RemoteRequest, RemoteResponse, StopCause};
 use crate::request::{Refusal, Response};
 use crate::step_context::StepContext;
@@ -379,9 +380,9 @@ impl Leader {
         let (queue, refused) = (QueueId(stream.queue), storable(context, refused));
         let command = RemoteCommand::Confirm { queue, priority_level: stream.priority_level, through, refused };
         // No client waits for this command, and an fsync of its own would delay the next send.
-        self.lingers = true;
+        self.linger = Some(LINGER);
         self.command(context, command, RemoteContinuation::Marked { queue }, out);
-        self.lingers = false;
+        self.linger = None;
     }
 
     /// Records the id of the queue manager behind a remote, which also completes an adoption.

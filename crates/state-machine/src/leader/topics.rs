@@ -11,7 +11,7 @@ use handfast_store::StoreError;
 use super::Leader;
 use super::authorization::{authorize_queue, may_look};
 use crate::event::Action;
-use crate::limits::{LINGERING_COPIES_MAX, SUBSCRIPTIONS_PAGE_BYTES};
+use crate::limits::{LINGER, LINGERING_COPIES_MAX, SUBSCRIPTIONS_PAGE_BYTES};
 use crate::request::{Refusal, Response, SubscriptionState, SubscriptionView};
 use crate::state::State;
 use crate::step_context::StepContext;
@@ -26,9 +26,9 @@ impl Leader {
             return Ok(());
         }
         let targets: Vec<QueueId> = actions.iter().flat_map(subscribers).take(LINGERING_COPIES_MAX + 1).collect();
-        self.lingers = targets.len() <= LINGERING_COPIES_MAX;
+        self.linger = (targets.len() <= LINGERING_COPIES_MAX).then_some(LINGER);
         let result = self.carry_manager(context, actions, out);
-        self.lingers = false;
+        self.linger = None;
         if self.entries.due().is_some() {
             self.lingering_queues.extend(targets);
         }

@@ -111,8 +111,9 @@ pub fn requires_queue_manager(request: &Request) -> bool {
 
 /// Limits the response of a batch receive to the class [`ResponseSize::Message`]. Other requests are unchanged.
 pub fn shrink_batch(request: &mut Request) {
-    if let Request::BeginReceiveMany { batch, .. } | Request::Queue(leader::Request::ReceiveMany { batch, .. }) =
-        request
+    if let Request::BeginReceiveMany { batch, .. }
+    | Request::BeginAhead { batch, .. }
+    | Request::Queue(leader::Request::ReceiveMany { batch, .. }) = request
     {
         batch.bytes_max = batch.bytes_max.min(INLINE_BODY_BYTES_MAX);
     }
@@ -131,6 +132,10 @@ fn row(request: &Request) -> Row {
         Request::Remote(request) => remote_row(request),
         Request::BeginReceive { .. } => (InTransaction, Holds, Message, Shown, Session, Queues),
         Request::BeginReceiveMany { batch, .. } => (InTransaction, Holds, batch_size(batch), Shown, Session, Queues),
+        Request::BeginAhead { batch, .. } => {
+            let size = if batch.bytes_max > INLINE_BODY_BYTES_MAX { Batch } else { Message };
+            (InTransaction, Holds, size, Shown, Session, Queues)
+        }
         Request::SendCommit { .. } => (Commit, Free, Small, NoBodies, AnyCall, Queues),
         Request::RollbackAhead { .. } => (Durable, Free, Small, NoBodies, AnyCall, AnyRole),
         Request::ReportAhead { .. } => (Durable, Free, Small, NoBodies, AnyCall, AnyRole),
@@ -239,6 +244,7 @@ fn coordinator_row(request: &coordinator::Request) -> Row {
         Request::Finish { .. } => (InTransaction, Free, Small, NoBodies, Session, AnyRole),
         Request::AddResource { .. } => (Durable, Free, Small, NoBodies, AnyCall, AnyRole),
         Request::RemoveResource { .. } => (Durable, Free, Small, NoBodies, AnyCall, AnyRole),
+        Request::ListAnchors => (Effect::None, Free, List, NoBodies, AnyCall, AnyRole),
         Request::ListResources => (Effect::None, Free, List, NoBodies, AnyCall, AnyRole),
         Request::ConfirmLoss { .. } => (Durable, Free, Small, NoBodies, AnyCall, AnyRole),
         Request::ShowResource { .. } => (Effect::None, Free, List, NoBodies, AnyCall, AnyRole),

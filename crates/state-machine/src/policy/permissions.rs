@@ -143,9 +143,9 @@ pub(crate) fn required_permissions(request: &Request) -> Requirements<'_> {
         Request::Queue(request) | Request::Participant(request) => queue_permissions(request),
         Request::Coordinator(request) => coordinator_permissions(request),
         Request::Access(request) => access_permissions(request),
-        Request::BeginReceive { queue: name, .. } | Request::BeginReceiveMany { queue: name, .. } => {
-            queue(name, Rights::RECEIVE_MESSAGE, "receive from")
-        }
+        Request::BeginReceive { queue: name, .. }
+        | Request::BeginReceiveMany { queue: name, .. }
+        | Request::BeginAhead { queue: name, .. } => queue(name, Rights::RECEIVE_MESSAGE, "receive from"),
         Request::SendCommit { id, messages, .. } => {
             Requirements { permission: Permission::Send(messages), ownership: Ownership::Transaction(*id) }
         }
@@ -347,6 +347,8 @@ fn coordinator_permissions(request: &coordinator::Request) -> Requirements<'_> {
         | Request::ConfirmLoss { .. } => on_manager(Rights::SET_PROPERTIES, "change resources"),
         // Enlisting the resource tells every user as much.
         Request::ShowResource { .. } => ANY_USER,
+        // A client learns the ids and schemas of the resources, but neither their names nor their addresses.
+        Request::ListAnchors => ANY_USER,
         Request::ListResources => on_manager(Rights::GET_PROPERTIES, "see resources"),
         Request::ListTransactions { .. } | Request::ShowTransaction { .. } => {
             on_manager(Rights::GET_PROPERTIES, "see transactions")

@@ -25,7 +25,7 @@ fn reading() -> (World, GlobalId) {
 
 fn enlist(world: &mut World, id: GlobalId) -> Result<Response, Refusal> {
     let resource = ResourceName::new("ledger").unwrap();
-    world.coordinator(Request::EnlistEarly { id, dependent: 0, resource, marker: EarlyMarker::Within })
+    world.coordinator(Request::EnlistEarly { id, dependent: 0, resource, marker: EarlyMarker::Within, anchor: None })
 }
 
 fn lose_lease(world: &mut World) {

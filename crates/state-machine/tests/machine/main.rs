@@ -5,6 +5,7 @@
 
 mod abandoned;
 mod audit;
+mod chains;
 mod cluster;
 mod codec;
 mod combined;

@@ -239,6 +239,7 @@ fn of_coordinator(things: &Things) -> Vec<Row> {
         ),
         ("remove-resource", Given::Manager(Rights::SET_PROPERTIES), C::RemoveResource { name: name() }, GIVEN),
         ("list-resources", Given::Manager(Rights::GET_PROPERTIES), C::ListResources, GIVEN),
+        ("list-anchors", Given::Nothing, C::ListAnchors, ALL),
         ("show-resource", Given::Nothing, C::ShowResource { name: name() }, ALL),
         ("adopt-resource", Given::Manager(Rights::SET_PROPERTIES), C::Adopt { name: name() }, GIVEN),
         ("confirm-loss", Given::Manager(Rights::SET_PROPERTIES), C::ConfirmLoss { name: name() }, GIVEN),
@@ -276,6 +277,18 @@ fn of_machine(things: &Things) -> Vec<Row> {
             "begin-receive-many",
             Given::Queue(Rights::RECEIVE_MESSAGE),
             Request::BeginReceiveMany { timeout, queue: queue("orders"), wait: WAIT, batch: leader::Batch::of(2) },
+            Q_ONLY,
+        ),
+        (
+            "begin-ahead",
+            Given::Queue(Rights::RECEIVE_MESSAGE),
+            Request::BeginAhead {
+                after: id,
+                transactions: 1,
+                timeout,
+                queue: queue("orders"),
+                batch: leader::Batch::of(1),
+            },
             Q_ONLY,
         ),
         (

@@ -180,7 +180,7 @@ fn coordinator_commands() -> Vec<coordinator::Command> {
     vec![
         Command::AddResource { resource },
         Command::RemoveResource { name: name("ledger") },
-        Command::Delegate { id: id(), resource: name("ledger"), branches: branches() },
+        Command::Delegate { id: id(), resource: name("ledger"), branches: branches(), chain: None },
         Command::Decide { id: id(), branches: branches() },
         Command::Conclude { id: id(), outcome: Outcome::RolledBack, forced: true },
         Command::Acknowledge { id: id(), resource: name("stock"), heuristic: Some(Heuristic::Hazard) },

@@ -121,10 +121,31 @@ fn asks() -> Vec<(&'static str, Ask)> {
             "receive_many",
             Ask::ReceiveMany(v1::ReceiveMany {
                 queue: queue.clone(),
-                begin: Some(v1::Begin { timeout_ms: 60_000 }),
+                begin: Some(v1::Begin { timeout_ms: 60_000, after: String::new() }),
                 max: 100,
                 order_key: Bytes::from_static(b"customer-7"),
                 ..v1::ReceiveMany::default()
+            }),
+        ),
+        (
+            "receive_ahead",
+            Ask::ReceiveMany(v1::ReceiveMany {
+                queue: queue.clone(),
+                begin: Some(v1::Begin { timeout_ms: 60_000, after: gtrid.clone() }),
+                max: 1,
+                transactions: 32,
+                ..v1::ReceiveMany::default()
+            }),
+        ),
+        ("anchors", Ask::ListAnchors(v1::ListAnchors {})),
+        (
+            "enlist_within",
+            Ask::Enlist(v1::Enlist {
+                gtrid: gtrid.clone(),
+                resource: resource.clone(),
+                dependent: 0,
+                marker: v1::enlist::Marker::Within.into(),
+                anchor: Some(v1::Anchor { slot: 1, token: "0123456789abcdef".repeat(2) }),
             }),
         ),
         ("keys", Ask::ListKeys(v1::ListKeys { queue: queue.clone(), blocked: true, after: Some(7), limit: 100 })),
@@ -168,13 +189,19 @@ fn asks() -> Vec<(&'static str, Ask)> {
         ("recover", Ask::BranchRecover(v1::BranchRecover { after: Some(xid()), limit: 100 })),
         ("show_dead", Ask::ShowDeadLetter(v1::ShowDeadLetter { id: message_id() })),
         ("return_dead", Ask::ReturnDeadLetters(v1::ReturnDeadLetters { ids: vec![message_id()], to: Some(queue) })),
-        ("begin", Ask::Begin(v1::Begin { timeout_ms: 60_000 })),
+        ("begin", Ask::Begin(v1::Begin { timeout_ms: 60_000, after: String::new() })),
         ("export", Ask::ExportTransaction(v1::ExportTransaction { gtrid: gtrid.clone() })),
         ("join_transaction", Ask::JoinTransaction(v1::JoinTransaction { token: format!("hft_{}", "07".repeat(56)) })),
         ("finish", Ask::FinishDependent(v1::FinishDependent { gtrid: gtrid.clone(), dependent: 1, prepared: vec![] })),
         (
             "enlist",
-            Ask::Enlist(v1::Enlist { gtrid: gtrid.clone(), resource: resource.clone(), dependent: 0, marker: 0 }),
+            Ask::Enlist(v1::Enlist {
+                gtrid: gtrid.clone(),
+                resource: resource.clone(),
+                dependent: 0,
+                marker: 0,
+                anchor: None,
+            }),
         ),
         (
             "commit",

@@ -156,7 +156,7 @@ impl World {
         };
         self.attempts.insert(id, Attempt { work, ..Attempt::default() });
         let (resource, marker) = (names::ledger(), self.applications[at].marker);
-        let enlist = coordinator::Request::EnlistEarly { id, dependent: 0, resource, marker };
+        let enlist = coordinator::Request::EnlistEarly { id, dependent: 0, resource, marker, anchor: None };
         self.request(at, Step::Enlisting(id), Request::Coordinator(enlist));
     }
 

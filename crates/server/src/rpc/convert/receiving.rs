@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use handfast_protocol::limits::{CHUNK_BYTES_MAX, ERROR_TEXT_BYTES_MAX, RECEIVE_MESSAGES_MAX};
+use handfast_protocol::limits::{CHUNK_BYTES_MAX, ERROR_TEXT_BYTES_MAX, PREFETCH_MAX, RECEIVE_MESSAGES_MAX};
 use handfast_protocol::{MessageId, QueueName, check_order_key};
 use handfast_queue::leader::{self, Batch, Blocked, KeyView, MoveTarget, Received};
 use handfast_queue::{BodyId, MessageKey, QueueId};
@@ -10,6 +10,7 @@ use handfast_state_machine::Request;
 use handfast_wire::{Malformed, encode_class, encode_options, v1};
 
 use super::branches::{required_transaction, transaction};
+use super::transactions::timeout_of;
 
 /// The maximum number of messages that one peek returns.
 const PEEK_MAX: usize = 1000;
@@ -25,30 +26,44 @@ pub fn receive(wire: v1::Receive) -> Result<Request, Malformed> {
             in_order,
         }),
         Some(_) if within.is_some() => return Err(Malformed::BeginInTransaction),
-        Some(begin) => Request::BeginReceive {
-            timeout: Duration::from_millis(begin.timeout_ms),
-            queue: QueueName::to_read(queue)?,
-            wait,
-            in_order,
-        },
+        Some(begin) => {
+            Request::BeginReceive { timeout: timeout_of(&begin)?, queue: QueueName::to_read(queue)?, wait, in_order }
+        }
     })
 }
 
 pub fn receive_many(wire: v1::ReceiveMany) -> Result<Request, Malformed> {
-    let v1::ReceiveMany { transaction: within, begin, queue, wait_ms, max, order_key, in_order } = wire;
+    let v1::ReceiveMany {
+        transaction: within,
+        begin,
+        queue,
+        wait_ms,
+        max,
+        order_key,
+        in_order,
+        transactions,
+        bytes_max,
+    } = wire;
     let (queue, wait, max) = (QueueName::to_read(queue)?, Duration::from_millis(wait_ms), max as usize);
     if !(1..=RECEIVE_MESSAGES_MAX).contains(&max) {
         return Err(Malformed::ReceiveCount(max));
     }
     let order_key = Some(order_key).filter(|key| !key.is_empty());
     order_key.as_ref().map_or(Ok(()), check_order_key)?;
-    let batch = Batch { order_key, in_order, ..Batch::of(max) };
+    let (mut batch, transactions) = (Batch { order_key, in_order, ..Batch::of(max) }, transactions as usize);
+    let is_ahead = (1..=PREFETCH_MAX).contains(&transactions) && wait.is_zero() && batch.order_key.is_none();
     Ok(match begin {
+        Some(begin) if is_ahead && within.is_none() && !begin.after.is_empty() => {
+            if bytes_max > 0 {
+                batch.bytes_max = batch.bytes_max.min(bytes_max as usize);
+            }
+            let (after, timeout) = (begin.after.parse()?, Duration::from_millis(begin.timeout_ms));
+            Request::BeginAhead { after, transactions, timeout, queue, batch }
+        }
+        _ if transactions > 0 || bytes_max > 0 => return Err(Malformed::ReceiveAhead),
         None => Request::Queue(leader::Request::ReceiveMany { xid: required_transaction(within)?, queue, wait, batch }),
         Some(_) if within.is_some() => return Err(Malformed::BeginInTransaction),
-        Some(begin) => {
-            Request::BeginReceiveMany { timeout: Duration::from_millis(begin.timeout_ms), queue, wait, batch }
-        }
+        Some(begin) => Request::BeginReceiveMany { timeout: timeout_of(&begin)?, queue, wait, batch },
     })
 }
 

@@ -28,6 +28,8 @@ pub enum Decoded {
         frame: u64,
     },
     ShowServer,
+    /// The drivers know which databases allow anchors.
+    ListAnchors,
     ShowStatus,
     ShowTime,
     ConfirmClock,
@@ -162,7 +164,7 @@ pub fn request(wire: v1::Request) -> Result<Decoded, Malformed> {
         Ask::ResolveBranch(wire) => Request::Queue(branches::resolve(wire)?),
         Ask::ListForeignBranches(wire) => branches::list_foreign(wire)?,
 
-        Ask::Begin(wire) => Request::Coordinator(transactions::begin(wire)),
+        Ask::Begin(wire) => Request::Coordinator(transactions::begin(&wire)?),
         Ask::Enlist(wire) => Request::Coordinator(transactions::enlist(wire)?),
         Ask::Commit(wire) => transactions::commit(wire)?,
         Ask::ReportOutcome(wire) => transactions::report_outcome(&wire)?,
@@ -182,6 +184,7 @@ pub fn request(wire: v1::Request) -> Result<Decoded, Malformed> {
         Ask::AdoptResource(wire) => Request::Coordinator(resources::adopt(wire)?),
         Ask::ConfirmLoss(wire) => Request::Coordinator(resources::confirm_loss(wire)?),
         Ask::ShowResource(wire) => Request::Coordinator(resources::show(wire)?),
+        Ask::ListAnchors(_) => return Ok(Decoded::ListAnchors),
         Ask::ListResources(_) => Request::Coordinator(coordinator::Request::ListResources),
 
         Ask::AttachSource(wire) => Request::Remote(deliveries::attach(wire)?),

@@ -2,7 +2,7 @@
 
 use handfast_queue::leader;
 use handfast_queue::state::ProducerPlace;
-use handfast_state_machine::Response;
+use handfast_state_machine::{BegunAhead, Response};
 use handfast_wire::v1;
 use handfast_wire::v1::reply::Answer as Wire;
 
@@ -26,6 +26,10 @@ pub fn reply(response: Response) -> v1::Reply {
         })),
         Response::BegunMany { id, deadline, received } => {
             Wire::ReceivedMany(encode_batch(received, Some(encode_begun(id, deadline))))
+        }
+        Response::BegunAhead(all) => {
+            let encode = |one: BegunAhead| encode_batch(one.received, Some(encode_begun(one.id, one.deadline)));
+            Wire::ReceivedAhead(v1::ReceivedAhead { transactions: all.into_iter().map(encode).collect() })
         }
         Response::Audit(page) => Wire::AuditPage(page.into()),
         Response::Directory(response) => directory::encode_response(*response),

@@ -5,9 +5,11 @@ use std::time::Duration;
 use handfast_coordinator::{
     self as coordinator, EarlyMarker, KnownOutcome, Remembered, Token, TransactionState, Votes, Within,
 };
-use handfast_drivers::{WithinSql, databases};
-use handfast_protocol::{GlobalId, Heuristic, Outcome, ResourceName, RollbackReason, Timestamp};
+use handfast_drivers::{AnchorSql, WithinSql, databases};
+use handfast_protocol::marker::Anchor;
+use handfast_protocol::{GlobalId, Heuristic, Outcome, Resource, ResourceName, RollbackReason, Timestamp};
 use handfast_state_machine::Request;
+use handfast_tls::sha256;
 use handfast_wire::v1::enlist::Marker;
 use handfast_wire::v1::refusal::Code;
 use handfast_wire::v1::reply::Answer as Wire;
@@ -16,8 +18,13 @@ use handfast_wire::{Malformed, v1};
 use super::sending::new_messages;
 use super::{PAGE_MAX, resources};
 
-pub fn begin(wire: v1::Begin) -> coordinator::Request {
-    coordinator::Request::Begin { timeout: Duration::from_millis(wire.timeout_ms) }
+pub fn begin(wire: &v1::Begin) -> Result<coordinator::Request, Malformed> {
+    Ok(coordinator::Request::Begin { timeout: timeout_of(wire)? })
+}
+
+/// The timeout of a transaction that follows no other.
+pub fn timeout_of(wire: &v1::Begin) -> Result<Duration, Malformed> {
+    if wire.after.is_empty() { Ok(Duration::from_millis(wire.timeout_ms)) } else { Err(Malformed::ReceiveAhead) }
 }
 
 pub fn enlist(wire: v1::Enlist) -> Result<coordinator::Request, Malformed> {
@@ -27,11 +34,18 @@ pub fn enlist(wire: v1::Enlist) -> Result<coordinator::Request, Malformed> {
         Marker::Joined => Some(EarlyMarker::Joined),
         Marker::Within => Some(EarlyMarker::Within),
     };
+    let anchor = wire.anchor.map(|wire| anchor(&wire).filter(|_| marker == Some(EarlyMarker::Within)));
+    let anchor = anchor.map(|read| read.ok_or(Malformed::Anchor)).transpose()?;
     Ok(match (marker, wire.dependent) {
-        (Some(marker), dependent) => coordinator::Request::EnlistEarly { id, dependent, resource, marker },
+        (Some(marker), dependent) => coordinator::Request::EnlistEarly { id, dependent, resource, marker, anchor },
         (None, 0) => coordinator::Request::Enlist { id, resource },
         (None, dependent) => coordinator::Request::EnlistAs { id, dependent, resource },
     })
+}
+
+fn anchor(v1::Anchor { slot, token }: &v1::Anchor) -> Option<Anchor> {
+    let number = u128::from_str_radix(token, 16).ok().filter(|number| format!("{number:032x}") == *token)?;
+    Some(Anchor { slot: *slot, token: number })
 }
 
 /// Draws the token's secret, because the state machine has no randomness.
@@ -131,6 +145,7 @@ pub fn encode_response(response: coordinator::Response) -> Wire {
             })
         }
         Response::Closing(within) => Wire::Go(v1::Go { verifies: false, sql: within_sql(&within).closing }),
+        Response::Anchors(all) => Wire::Anchors(v1::Anchors { resources: all.iter().filter_map(anchor_sql).collect() }),
         Response::DatabaseOpen { resource, rolled_back } => Wire::Outcome(encode_open(&resource, rolled_back)),
         Response::Exported(token) => Wire::Exported(v1::Exported { token: token.to_string() }),
         Response::Joined { id, dependent, remaining } => Wire::JoinedTransaction(v1::JoinedTransaction {
@@ -157,9 +172,19 @@ pub fn encode_begun(id: GlobalId, deadline: Timestamp) -> v1::Begun {
     v1::Begun { gtrid: id.to_string(), deadline_ms: deadline.0 }
 }
 
-fn within_sql(Within { id, resource, number }: &Within) -> WithinSql {
+fn within_sql(Within { id, resource, number, anchor }: &Within) -> WithinSql {
     let database = databases::of(resource.kind).expect("a last resource was attached through its database's driver");
-    database.within_sql(resource, *id, *number)
+    database.within_sql(resource, *id, *number, *anchor)
+}
+
+fn anchor_sql(resource: &Resource) -> Option<v1::AnchorSql> {
+    let AnchorSql { set, unset } = databases::of(resource.kind)?.anchor_sql(resource);
+    let digest = sha256(resource.name.as_str().as_bytes());
+    Some(v1::AnchorSql {
+        resource: digest.iter().fold(String::new(), |all, byte| all + &format!("{byte:02x}")),
+        set,
+        unset,
+    })
 }
 
 fn encode_open(resource: &ResourceName, rolled_back: Option<RollbackReason>) -> v1::TransactionOutcome {
@@ -263,6 +288,9 @@ pub fn refusal_code(refused: &coordinator::RequestRefused) -> Code {
         | RequestRefused::SchemaNotForWithin { .. }
         | RequestRefused::JoinedAndWithin { .. }
         | RequestRefused::AfterPrepare { .. }
+        | RequestRefused::CannotFollow { .. }
+        | RequestRefused::NotInChain { .. }
+        | RequestRefused::OutOfTurn { .. }
         | RequestRefused::NotOwner { .. }
         | RequestRefused::LastResourceOfDependent { .. }
         | RequestRefused::OtherParty { .. } => Code::Invalid,

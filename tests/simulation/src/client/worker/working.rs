@@ -128,7 +128,13 @@ impl Worker {
         } else if let Some(marker) = self.job.early {
             self.step = Step::EnlistingDatabase;
             let (id, resource) = (self.attempt().id, names::ledger());
-            self.request_coordinator(coordinator::Request::EnlistEarly { id, dependent: 0, resource, marker });
+            self.request_coordinator(coordinator::Request::EnlistEarly {
+                id,
+                dependent: 0,
+                resource,
+                marker,
+                anchor: None,
+            });
         } else if self.job.commit_mode.database().is_some() {
             self.step = Step::EnlistingDatabase;
             self.request_coordinator(coordinator::Request::Enlist { id: self.attempt().id, resource: names::ledger() });

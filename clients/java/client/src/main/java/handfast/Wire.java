@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: a24097de37b5574a89ed12aaf20d153f36527264803f7e8b4f38dcf03e69e306
+// Digest of its definitions: 0db0d6bb26b3ecfd2aa4ad55f99239af5a24694ce198db0ead192ad419422327
 package handfast;
 
 /** The fields of the protocol's messages, and the values of its enums. */
@@ -102,6 +102,7 @@ final class Wire {
 
     interface Begin {
         Field.Number TIMEOUT_MS = new Field.Number(1);
+        Field.Text AFTER = new Field.Text(2);
     }
 
     interface Receive {
@@ -185,11 +186,17 @@ final class Wire {
         Field.Number REQUEST = new Field.Number(1);
     }
 
+    interface Anchor {
+        Field.Number SLOT = new Field.Number(1);
+        Field.Text TOKEN = new Field.Text(2);
+    }
+
     interface Enlist {
         Field.Text GTRID = new Field.Text(1);
         Field.Text RESOURCE = new Field.Text(2);
         Field.Number DEPENDENT = new Field.Number(3);
         Field.Number MARKER = new Field.Number(4);
+        Field.Message ANCHOR = new Field.Message(5);
     }
 
     interface Resource {
@@ -299,6 +306,8 @@ final class Wire {
         Field.Number MAX = new Field.Number(5);
         Field.Bytes ORDER_KEY = new Field.Bytes(6);
         Field.Flag IN_ORDER = new Field.Flag(7);
+        Field.Number TRANSACTIONS = new Field.Number(8);
+        Field.Number BYTES_MAX = new Field.Number(9);
     }
 
     interface PeekNext {
@@ -645,6 +654,10 @@ final class Wire {
         Field.Number AS_OF_MS = new Field.Number(2);
     }
 
+    interface ReceivedAhead {
+        Field.Message TRANSACTIONS = new Field.Message(1);
+    }
+
     interface Reply {
         Field.Message REFUSAL = new Field.Message(1);
         Field.Message DONE = new Field.Message(2);
@@ -673,6 +686,7 @@ final class Wire {
         Field.Message PUBLIC_QUEUES = new Field.Message(152);
         Field.Message RECIPIENT = new Field.Message(170);
         Field.Message SIGNING_KEYS = new Field.Message(171);
+        Field.Message RECEIVED_AHEAD = new Field.Message(261);
     }
 
     interface ServerFrame {
