@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use handfast_checker::history::Fact;
 use handfast_coordinator::{self as coordinator, EarlyMarker, KnownOutcome, Report, Votes};
+use handfast_protocol::marker::Anchor;
 use handfast_protocol::{ConnectionId, CountedBlame, GlobalId, RequestId};
 use handfast_state_machine::{Event, Refusal, Request, Response};
 
@@ -18,6 +19,8 @@ pub struct Application {
     receives: bool,
     /// `None` if the session is lost. The next transaction opens another.
     connection: Option<ConnectionId>,
+    /// The anchor of its current call of `within` (P137).
+    anchor: Option<Anchor>,
     step: Step,
     awaited: Option<RequestId>,
     response: Option<Result<Response, Refusal>>,
@@ -50,7 +53,8 @@ enum End {
 
 impl Application {
     pub fn new(marker: EarlyMarker, receives: bool, connection: ConnectionId) -> Application {
-        Application { marker, receives, connection: Some(connection), step: Step::Idle, awaited: None, response: None }
+        let connection = Some(connection);
+        Application { marker, receives, connection, anchor: None, step: Step::Idle, awaited: None, response: None }
     }
 
     pub fn is_idle(&self) -> bool {
@@ -85,7 +89,7 @@ impl World {
             Step::Beginning => self.begun(at, response),
             Step::Enlisting(id) if matches!(response, Some(Ok(_))) => self.applications[at].enter(Step::Opening(id)),
             Step::Enlisting(id) => self.applications[at].enter(Step::Ending(id, End::Fail(None))),
-            Step::Opening(id) => match self.database.mark(at, id) {
+            Step::Opening(id) => match self.open(at, id) {
                 Some(true) => self.applications[at].enter(Step::Writing(id, 0)),
                 Some(false) => {
                     self.reached.fenced_out += 1;
@@ -128,6 +132,13 @@ impl World {
     }
 
     fn begin(&mut self, at: usize) {
+        // Older clients set no anchor.
+        let has_anchor = !self.applications[at].receives && self.draw(4) > 0;
+        let anchor = has_anchor.then(|| Anchor { slot: 1, token: self.random.below(u64::MAX).into() });
+        if anchor.is_some_and(|anchor| !self.database.set_anchor(at, Anchor::row(anchor.token))) {
+            return;
+        }
+        self.applications[at].anchor = anchor;
         if self.applications[at].connection.is_none() {
             self.applications[at].connection = Some(self.connect());
         }
@@ -152,12 +163,26 @@ impl World {
                 self.note("driver", Fact::EarlyWork { received: None, rows, sent });
                 (id, work)
             }
-            _ => return self.applications[at].enter(Step::Idle),
+            _ => {
+                if let Some(anchor) = self.applications[at].anchor {
+                    self.database.close(at, Anchor::row(anchor.token));
+                }
+                return self.applications[at].enter(Step::Idle);
+            }
         };
         self.attempts.insert(id, Attempt { work, ..Attempt::default() });
-        let (resource, marker) = (names::ledger(), self.applications[at].marker);
-        let enlist = coordinator::Request::EnlistEarly { id, dependent: 0, resource, marker, anchor: None };
+        let (resource, Application { marker, anchor, .. }) = (names::ledger(), &self.applications[at]);
+        let enlist = coordinator::Request::EnlistEarly { id, dependent: 0, resource, marker: *marker, anchor: *anchor };
         self.request(at, Step::Enlisting(id), Request::Coordinator(enlist));
+    }
+
+    /// Runs the opening SQL.
+    fn open(&mut self, at: usize, id: GlobalId) -> Option<bool> {
+        let Some(anchor) = self.applications[at].anchor.map(|anchor| Anchor::row(anchor.token)) else {
+            return self.database.mark(at, id);
+        };
+        self.attempts.get_mut(&id).expect("it has begun").is_unanchored = !self.database.is_open(anchor);
+        self.database.mark_anchored(at, id, anchor)
     }
 
     fn write(&mut self, at: usize, id: GlobalId, written: usize) {

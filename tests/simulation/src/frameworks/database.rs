@@ -20,7 +20,8 @@ pub struct Database {
 struct Transaction {
     /// The markers, each with the rows of its body.
     markers: Vec<(GlobalId, Vec<OrderRow>)>,
-    /// The markers whose closing SQL has not run.
+    anchors: Vec<GlobalId>,
+    /// The markers and anchors whose closing SQL has not run.
     unclosed: usize,
 }
 
@@ -58,7 +59,8 @@ impl Database {
     }
 
     pub fn is_open(&self, id: GlobalId) -> bool {
-        self.open.values().flat_map(|transaction| &transaction.markers).any(|(marker, _)| *marker == id)
+        let has = |found: &Transaction| found.anchors.contains(&id) || found.markers.iter().any(|(it, _)| *it == id);
+        self.open.values().any(has)
     }
 
     /// Whether a write of this marker row has to wait. SQLite has one lock for all rows.
@@ -80,6 +82,32 @@ impl Database {
         Some(true)
     }
 
+    /// Sets an anchor, unless that waits for a lock. With a guard it is a cursor, and otherwise the row `anchor`.
+    pub fn set_anchor(&mut self, application: usize, anchor: GlobalId) -> bool {
+        if self.is_locked(anchor) && !self.open.contains_key(&application) {
+            return false;
+        }
+        let transaction = self.open.entry(application).or_default();
+        transaction.anchors.push(anchor);
+        transaction.unclosed += 1;
+        true
+    }
+
+    /// Like [`Self::mark`], with the opening SQL for an anchor. At PostgreSQL and SQLite, it inserts nothing unless it
+    /// finds that anchor.
+    pub fn mark_anchored(&mut self, application: usize, id: GlobalId, anchor: GlobalId) -> Option<bool> {
+        let is_found = self.is_open(anchor) || self.live.markers.contains_key(&anchor);
+        if !is_found && self.kind != ResourceKind::MysqlMarker {
+            return Some(true);
+        }
+        let is_marked = self.mark(application, id)?;
+        if is_marked {
+            // The anchor serves as the guard.
+            self.close(application, anchor);
+        }
+        Some(is_marked)
+    }
+
     /// Writes a row beside its marker. If that transaction has ended, the statement fails unnoticed.
     pub fn write(&mut self, row: OrderRow) {
         let mut markers = self.open.values_mut().flat_map(|transaction| &mut transaction.markers);
@@ -98,7 +126,11 @@ impl Database {
     pub fn commit(&mut self, application: usize) -> Vec<GlobalId> {
         let transaction = self.open.remove(&application).filter(|found| found.unclosed == 0 || !self.has_guard());
         let mut stored = Vec::new();
-        for (id, rows) in transaction.unwrap_or_default().markers {
+        let Transaction { markers, anchors, .. } = transaction.unwrap_or_default();
+        if !self.has_guard() {
+            anchors.into_iter().for_each(|id| self.live.apply(&Change::Decide { id, rows: Vec::new() }));
+        }
+        for (id, rows) in markers {
             self.live.apply(&Change::Decide { id, rows });
             stored.push(id);
         }
@@ -143,6 +175,7 @@ impl Database {
                 self.apply_durably(&Change::Fence { id });
                 ResourceResponse::Fenced(self.live.markers[&id])
             }
+            ResourceRequest::ClearMarkers { from, .. } if self.is_locked(*from) => return None,
             ResourceRequest::ClearMarkers { from, through } => {
                 let ids = self.live.markers.range(*from..=*through).map(|(id, _)| *id).collect();
                 self.apply_durably(&Change::Clear { ids });

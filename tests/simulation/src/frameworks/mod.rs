@@ -1,9 +1,10 @@
-//! Simulates applications whose transactions have early markers (P125 to P128). Their frameworks commit, roll back and
-//! swallow errors at any step. Meanwhile applications die, transactions time out, the server's calls are late or fail,
-//! the database loses power, and in half of the runs the server crashes. The checker judges rows and messages (A60).
+//! Simulates applications whose transactions have early markers (P125 to P128, P137). Their frameworks commit, roll
+//! back and swallow errors at any step. Meanwhile applications die, transactions time out, the server's calls are late
+//! or fail, the database loses power, and in half of the runs the server crashes. The checker judges rows and messages
+//! (A60).
 
 mod application;
-mod database;
+pub(crate) mod database;
 pub mod other_server;
 
 use std::collections::BTreeMap;
@@ -43,6 +44,8 @@ pub struct Reached {
     pub fenced_out: usize,
     /// Responses which said that the database's transaction is still open.
     pub told_open: usize,
+    /// Opening statements that have run after the end of their anchor's transaction.
+    pub unanchored: usize,
 }
 
 /// What the simulator knows of a transaction.
@@ -53,6 +56,7 @@ struct Attempt {
     is_prepared: bool,
     told: Option<KnownOutcome>,
     is_of_earlier_epoch: bool,
+    is_unanchored: bool,
 }
 
 struct World {
@@ -319,10 +323,14 @@ impl World {
             if attempt.told.as_ref().is_some_and(|told| (*told == KnownOutcome::Committed) != has_sent) {
                 return Err(Violation { property: "A3", fact: format!("{id} was reported as {:?}", attempt.told) });
             }
+            if has_sent && attempt.is_unanchored {
+                return Err(Violation { property: "A1", fact: format!("{id} has sent although its anchor was gone") });
+            }
         }
         let rows = self.database.rows().map(|row| Row { key: row.order.clone(), by: row.id.to_string(), tokens: 0 });
         let audited = audit(&self.server, self.now, self.history, rows.collect())?;
-        Ok(Reached { sent: audited.sent, dead_letters: audited.dead_letters, ..self.reached })
+        let unanchored = self.attempts.values().filter(|attempt| attempt.is_unanchored).count();
+        Ok(Reached { sent: audited.sent, dead_letters: audited.dead_letters, unanchored, ..self.reached })
     }
 }
 

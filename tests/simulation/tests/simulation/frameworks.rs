@@ -12,7 +12,13 @@ fn a_careless_framework_repeats_no_row_and_loses_no_message() {
     let runs: Vec<Reached> =
         seeds.map(|seed| play(seed).unwrap_or_else(|fault| panic!("seed {seed}: {fault:?}"))).collect();
     let sum = |count: fn(&Reached) -> usize| runs.iter().map(count).sum::<usize>();
-    let sums = [sum(|run| run.sent), sum(|run| run.dead_letters), sum(|run| run.fenced_out), sum(|run| run.told_open)];
+    let sums = [
+        sum(|run| run.sent),
+        sum(|run| run.dead_letters),
+        sum(|run| run.fenced_out),
+        sum(|run| run.told_open),
+        sum(|run| run.unanchored),
+    ];
     println!("{sums:?}");
     assert!(!sums.contains(&0), "a rare state was never reached: {sums:?}");
 }
@@ -47,6 +53,7 @@ fn each_mutant_is_detected() {
         (Mutant::ReturnsWhileOpen, "times"),
         (Mutant::ReturnsStored, "times"),
         (Mutant::ReturnsBeforeInsert, "times"),
+        (Mutant::IgnoresAnchor, "anchor"),
     ];
     for (mutant, fault) in expected {
         choose(Some(mutant));
