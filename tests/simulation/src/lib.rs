@@ -9,6 +9,7 @@
 //! - [`delivery`]: forwarding between two queue managers. [`routing`]: the same over the routers of a directory.
 //! - [`features`]: express sends, joined transactions, replies, signatures, scheduled messages and topics together.
 //! - [`frameworks`]: transactions with early markers, which a careless framework commits.
+//! - [`chains`]: workers that receive and delegate ahead.
 //! - [`outages`]: the failure policy, over hours of outages and bad messages.
 //! - [`throughput`]: simulated crash recoveries per second.
 //! - [`fixture`]: the data directories that upgrade tests keep.
@@ -21,6 +22,7 @@
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 mod batch;
+pub mod chains;
 mod changes;
 mod client;
 pub mod clocks;

@@ -59,7 +59,7 @@ fn shop() -> Resource {
     }
 }
 
-fn require(holds: bool, property: &'static str, fact: impl FnOnce() -> String) -> Result<(), Violation> {
+pub(crate) fn require(holds: bool, property: &'static str, fact: impl FnOnce() -> String) -> Result<(), Violation> {
     if holds { Ok(()) } else { Err(Violation { property, fact: fact() }) }
 }
 

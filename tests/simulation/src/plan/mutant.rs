@@ -66,6 +66,16 @@ pub enum Mutant {
     KeepsMirrors,
     /// Sessions end before their epoch does (P74).
     SessionsEndFirst,
+    /// A worker commits at the database as soon as it has requested the delegation (C4).
+    CommitsBeforeGo,
+    /// A worker starts the next transaction of its chain although the last commit is in doubt (C4).
+    StartsInDoubt,
+    /// A worker starts the next transaction of its chain although the last one has rolled back (C4).
+    SkipsFailure,
+    /// A worker requests a rollback of a commit that is in doubt (P11).
+    RollsBackInDoubt,
+    /// Recovery takes the transactions behind the head of a chain for rolled back, without a fence (C6).
+    FencesOnlyHead,
     /// A mutant of the cores or the log.
     Core(CoreMutant),
 }
@@ -124,5 +134,10 @@ impl Keyword for Mutant {
         ("own-level", Mutant::OwnLevel),
         ("keeps-mirrors", Mutant::KeepsMirrors),
         ("sessions-end-first", Mutant::SessionsEndFirst),
+        ("commits-before-go", Mutant::CommitsBeforeGo),
+        ("starts-in-doubt", Mutant::StartsInDoubt),
+        ("skips-failure", Mutant::SkipsFailure),
+        ("rolls-back-in-doubt", Mutant::RollsBackInDoubt),
+        ("fences-only-head", Mutant::FencesOnlyHead),
     ];
 }

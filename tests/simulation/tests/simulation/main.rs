@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod catches;
+mod chains;
 mod clocks;
 mod cluster;
 mod combined;

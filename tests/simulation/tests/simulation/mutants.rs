@@ -120,7 +120,7 @@ const IN_CLUSTERS: [(&str, &str); 6] = [
     ("outcome-unasked", "A25"),
 ];
 
-/// These mutants are covered by `cluster.rs`, `delivery.rs`, `features.rs`, `frameworks.rs`, `outages.rs`,
+/// These mutants are covered by `chains.rs`, `cluster.rs`, `delivery.rs`, `features.rs`, `frameworks.rs`, `outages.rs`,
 /// `routing.rs`, `catches.rs` and `impostors.rs`.
 const OF_OTHERS: &[&str] = &[
     "prepares-unchecked",
@@ -132,6 +132,21 @@ const OF_OTHERS: &[&str] = &[
     "returns-before-insert",
     "returns-without-coordinator",
     "returns-despite-scans",
+    "ignores-anchor",
+    "reads-past-other-chain",
+    "grows-after-rollback",
+    "commits-out-of-turn",
+    "concludes-chain-unordered",
+    "forgets-chains",
+    "waits-for-commits",
+    "infers-rollback",
+    "blames-followers",
+    "never-recalls",
+    "commits-before-go",
+    "starts-in-doubt",
+    "skips-failure",
+    "rolls-back-in-doubt",
+    "fences-only-head",
     "forgives-prepared",
     "forgives-lost-association",
     "overtakes-command",

@@ -7,7 +7,7 @@ use std::fs;
 use handfast_simulation::plan::Mutant;
 
 /// The rule, the fault that it prevents, and the mutants that cause this fault, or tests as `FILE::FUNCTION`.
-const RULES: [(&str, &str, &[&str]); 142] = [
+const RULES: [(&str, &str, &[&str]); 154] = [
     ("P1", "a delayed message about an old transaction ends a new transaction", &["reuses-transaction-ids"]),
     (
         "P2",
@@ -97,6 +97,26 @@ const RULES: [(&str, &str, &[&str]); 142] = [
         "the program commits and dies, and the message returns at the other server",
         &["returns-without-coordinator", "returns-despite-scans"],
     ),
+    (
+        "P137",
+        "the marker commits with the connection's next transaction, and a message is sent whose row has rolled back",
+        &["ignores-anchor"],
+    ),
+    ("C1", "a message that has returned follows its own successors in the chain", &["grows-after-rollback"]),
+    ("C2", "the second message commits before the first", &["reads-past-other-chain", "passes-locked-key"]),
+    ("C3", "a commit without a database overtakes the sends of its predecessor", &["commits-out-of-turn"]),
+    ("C4", "the second row commits while the first is in doubt or has failed", &["starts-in-doubt", "skips-failure"]),
+    ("C4", "a row is stored, and its message returns", &["commits-before-go", "rolls-back-in-doubt"]),
+    ("C5", "recovery reorders the sends", &["concludes-chain-unordered", "forgets-chains"]),
+    ("C5", "a commit behind a rollback stays in doubt forever", &["waits-for-commits"]),
+    ("C5", "a new leader finds no row, and returns a message whose row is stored", &["clears-markers-early"]),
+    (
+        "C6",
+        "a worker that has lost its session commits a row whose message has returned",
+        &["infers-rollback", "fences-only-head", "looks-without-fence"],
+    ),
+    ("C7", "one crash counts against 64 messages", &["blames-followers"]),
+    ("C8", "a paused worker keeps 64 messages from the others", &["never-recalls"]),
     (
         "P111",
         "after a failover to an asynchronous standby, orders have neither a row nor a message, and nobody is told",

@@ -27,8 +27,8 @@ const DIRECTORIES: [&str; 19] = [
     "trigger/",
 ];
 
-/// The first letters of numbered rules: design decisions, guarantees, and rules of the protocol, of queues and of security.
-const RULE_LETTERS: [char; 5] = ['D', 'G', 'P', 'Q', 'S'];
+/// The first letters of numbered rules: of chains, design decisions, guarantees, the protocol, queues and security.
+const RULE_LETTERS: [char; 6] = ['C', 'D', 'G', 'P', 'Q', 'S'];
 
 /// Relative links of Markdown pages, including their anchors.
 pub fn broken_links(repository: &Repository) -> Vec<String> {
