@@ -50,6 +50,8 @@ limits how long one message's statements may run (default: 60s).
 With `batch` (1 to 1000, default: 1), one transaction takes up to that many waiting messages, which is much faster. They \
 then share now(), SET LOCAL, deferred constraints and NOTIFY. A bad message costs the others no attempt.
 
+With a backlog, a worker begins up to `prefetch` transactions ahead (0 to 64, default: 64). Each still commits by itself.
+
 A single worker preserves message order. In a queue with --order key, several workers preserve the order of each key. \
 [send] passes the key on; key = \":customer\" there sets a new one.
 

@@ -33,16 +33,16 @@ pub fn counts(run: &Run) -> Value {
     summary
 }
 
-fn send(server: &Server, bodies: &[String]) {
+pub fn send(server: &Server, bodies: &[String]) {
     server.run_with(&["send", "orders", "--lines"], bodies.join("\n").as_bytes()).ok();
 }
 
-fn orders(count: u32) -> Vec<String> {
+pub fn orders(count: u32) -> Vec<String> {
     (0..count).map(|id| json!({"id": id, "n": 1}).to_string()).collect()
 }
 
 /// Reads up to 1,000 bodies.
-fn shipments(server: &Server) -> Vec<String> {
+pub fn shipments(server: &Server) -> Vec<String> {
     server.run(&["peek", "shipments", "--count", "1000"]).ok().lines().map(str::to_owned).collect()
 }
 

@@ -2,6 +2,7 @@
 
 mod backup;
 mod batches;
+mod chains;
 mod demo;
 mod failures;
 mod faults;

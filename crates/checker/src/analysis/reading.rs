@@ -42,6 +42,9 @@ impl<'h> Analysis<'h> {
             EventKind::Info(fact) => return self.seen(Seen { moment, process, what: fact }),
             EventKind::Audit(finding) => return self.found(Seen { moment, process, what: finding }),
         };
+        if let (Op::Begin { .. }, Some((since, Op::Receive { .. }))) = (op, invoked.get(&(process, ""))) {
+            self.record(op).first_receive = Some(*since);
+        }
         let since = self.take_invocation(process, op, invoked).unwrap_or(moment);
         self.completed(process, (since, moment), op, result);
     }
@@ -57,8 +60,11 @@ impl<'h> Analysis<'h> {
             (Op::Begin { .. }, Some((_, Op::Begin { .. }))) | (Op::Receive { .. }, Some((_, Op::Receive { .. }))) => {
                 invoked.remove(&(process, "")).map(|(since, _)| since)
             }
-            // The messages of one response share their invocation.
-            (Op::Receive { .. }, _) => Some(self.transactions.get(transaction)?.receives.last()?.invoked),
+            // The messages of one response share their invocation, and so do the transactions that it begins.
+            (Op::Receive { .. }, _) => {
+                let record = self.transactions.get(transaction)?;
+                record.receives.last().map(|receive| receive.invoked).or(record.first_receive)
+            }
             _ => None,
         }
     }

@@ -69,6 +69,8 @@ pub struct TransactionRecord<'h> {
     /// The client that began it; `None` if only servers mention the transaction.
     pub process: Option<&'h str>,
     pub began: Option<Moment>,
+    /// The invocation of the receive that began it, if one did.
+    pub first_receive: Option<Moment>,
     pub sends: Vec<Send<'h>>,
     pub receives: Vec<Receive<'h>>,
     /// The queues from which the transaction tried to receive, successfully or not.

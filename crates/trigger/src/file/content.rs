@@ -17,6 +17,7 @@ pub struct Content {
     pub queue: Option<Spanned<String>>,
     pub timeout: Option<Spanned<String>>,
     pub batch: Option<Spanned<toml::Value>>,
+    pub prefetch: Option<Spanned<toml::Value>>,
     database: Option<Spanned<DatabaseContent>>,
     pub send: Option<Spanned<SendContent>>,
     #[serde(rename = "move")]
@@ -102,7 +103,14 @@ impl Content {
     /// The position of the first value that has not been taken.
     pub fn first_offset(self) -> Option<usize> {
         let rule = self.rules.first().map(|rule| rule.span().start);
-        let settings = [start(&self.timeout), start(&self.batch), start(&self.verify), start(&self.decrypt), rule];
+        let settings = [
+            start(&self.timeout),
+            start(&self.batch),
+            start(&self.prefetch),
+            start(&self.verify),
+            start(&self.decrypt),
+            rule,
+        ];
         let mut rest = self.into_actions();
         let actions = [start(&rest.database), start(&rest.send), start(&rest.move_to), start(&rest.reply)];
         let outside = rest.outside().into_iter().map(|section| start(&section));

@@ -26,6 +26,10 @@ fn only_send_takes_a_list_and_a_path_name_needs_single_quotes() {
     assert!(refusal("queue = 'a'\n[send]\nqueue = 'b,.\\A'").contains("loop forever"));
     assert!(refusal(r#"queue = ".\private$\orders""#).ends_with("in single quotes"));
     assert!(refusal("queue = 'a'\n[database]\nresource = 'b'\nformat = 'csv'").contains("`json` or `xml`"));
+    for depth in ["65", "-1", "1.5", "'8'"] {
+        let refused = refusal(&format!("queue = 'a'\nprefetch = {depth}"));
+        assert!(refused.starts_with("a.toml:2: prefetch must be a whole number from 0 to 64"), "{refused}");
+    }
 }
 
 #[test]
@@ -37,6 +41,7 @@ fn every_part_but_the_queue_may_be_left_out() {
             queue: name("orders"),
             timeout: TIMEOUT_DEFAULT,
             batch: None,
+            prefetch: 64,
             rules: Vec::new(),
             actions: Actions::default(),
             key_files: KeyFiles::default(),

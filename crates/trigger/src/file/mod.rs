@@ -24,6 +24,7 @@ use std::time::Duration;
 
 use handfast_connector::{SettingError, parse_duration_up_to};
 use handfast_protocol::QueueName;
+use handfast_protocol::limits::PREFETCH_MAX;
 use toml::Spanned;
 
 pub use actions::{Actions, Outside, Rule, SendTo};
@@ -54,6 +55,8 @@ pub struct TriggerFile {
     pub timeout: Duration,
     /// The most messages in one transaction. `None` if the file does not say, which means 1.
     pub batch: Option<u16>,
+    /// The most transactions that a worker begins ahead, if its actions allow any.
+    pub prefetch: usize,
     pub rules: Vec<Rule>,
     /// The actions for a message that no rule takes.
     pub actions: Actions,
@@ -148,6 +151,7 @@ impl TriggerFile {
         let file = TriggerFile {
             timeout,
             batch: size.as_ref().map(batch).transpose()?,
+            prefetch: content.prefetch.take().as_ref().map_or(Ok(PREFETCH_MAX), prefetch)?,
             rules: rules.into_iter().map(|rule| Rule::new(rule, context)).collect::<Result<_, _>>()?,
             actions: Actions::new(content.into_actions(), context)?,
             queue: source,
@@ -195,5 +199,12 @@ fn batch(size: &Spanned<toml::Value>) -> Result<u16, SettingError> {
     number.filter(|size| (1..=BATCH_MAX).contains(size)).ok_or_else(|| {
         let advice = "write batch = 100, or remove the line to process one message per transaction";
         SettingError::at(size, format!("batch must be a whole number from 1 to {BATCH_MAX}; {advice}"))
+    })
+}
+
+fn prefetch(depth: &Spanned<toml::Value>) -> Result<usize, SettingError> {
+    let number = depth.get_ref().as_integer().and_then(|depth| usize::try_from(depth).ok());
+    number.filter(|depth| *depth <= PREFETCH_MAX).ok_or_else(|| {
+        SettingError::at(depth, format!("prefetch must be a whole number from 0 to {PREFETCH_MAX}; 0 turns it off"))
     })
 }

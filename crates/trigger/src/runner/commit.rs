@@ -10,6 +10,7 @@ use handfast_protocol::{GlobalId, MessageId};
 
 use crate::runner::counters::count;
 use crate::runner::health::Dependency;
+use crate::runner::limits::COMPLETING_MAX;
 use crate::runner::observer::{Reporter, WorkerStep};
 use crate::runner::workers::{Runner, Worker};
 
@@ -39,14 +40,20 @@ impl Runner {
         batch: &[Received],
     ) -> Result<(), RollbackCause> {
         let committing = Committing { id: transaction.id(), first: batch[0].id, messages: batch.len() as u64 };
-        worker.reporter.report(committing.id, WorkerStep::Commits);
+        if !transaction.may_have_committed() {
+            worker.reporter.report(committing.id, WorkerStep::Commits);
+        }
         let phase_two = match transaction.try_commit_phase_one().await {
             Ok(phase_two) => phase_two,
-            Err(outcome) => return self.conclude(committing, outcome, &worker.reporter).await,
+            Err(outcome) => {
+                worker.has_committed = self.conclude(committing, outcome, &worker.reporter).await?;
+                return Ok(());
+            }
         };
-        worker.finish_commit().await;
+        worker.has_committed = true;
+        worker.finish_commits(COMPLETING_MAX - 1).await;
         let (runner, reporter) = (Arc::clone(self), worker.reporter.clone());
-        worker.phase_two = Some(tokio::spawn(async move {
+        worker.phase_two.push_back(tokio::spawn(async move {
             if let Err(why) = runner.conclude(committing, phase_two.outcome().await, &reporter).await {
                 count(&runner.counters.heuristic);
                 let (subject, id) = (committing.subject(), committing.id);
@@ -58,12 +65,13 @@ impl Runner {
         Ok(())
     }
 
+    /// Returns whether the transaction is known to have committed.
     async fn conclude(
         &self,
         committing: Committing,
         mut outcome: CommitOutcome,
         reporter: &Reporter,
-    ) -> Result<(), RollbackCause> {
+    ) -> Result<bool, RollbackCause> {
         if let CommitOutcome::Unknown(in_doubt) = &outcome {
             outcome = self.learn(in_doubt.clone()).await;
         }
@@ -73,6 +81,7 @@ impl Runner {
             CommitOutcome::Committed => {
                 self.counters.committed.fetch_add(committing.messages, Ordering::Relaxed);
                 self.health.recovered();
+                return Ok(true);
             }
             CommitOutcome::RolledBack { why } => return Err(why),
             CommitOutcome::Heuristic { heuristic, .. } => {
@@ -85,7 +94,7 @@ impl Runner {
                 tracing::error!("{}: the outcome of transaction {id} is not known", committing.subject());
             }
         }
-        Ok(())
+        Ok(false)
     }
 
     /// Polls until the outcome is known or the trigger is stopped.

@@ -109,3 +109,6 @@ pub const BATCH_OVERHEAD_BYTES_MAX: usize = 8 << 20;
 /// A worker returns its messages if there is no memory for their bodies within this time, well before its transaction
 /// would time out.
 pub const MEMORY_WAIT: Duration = Duration::from_secs(10);
+
+/// The commits of one worker that the queues have yet to confirm. In a chain, that takes up to 10 ms.
+pub const COMPLETING_MAX: usize = 256;

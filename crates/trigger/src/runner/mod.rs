@@ -19,6 +19,7 @@ mod advice;
 mod breaker;
 #[cfg(test)]
 mod breaker_test;
+mod chain;
 mod commit;
 mod counters;
 mod error;

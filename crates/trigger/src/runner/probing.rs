@@ -31,7 +31,7 @@ impl Runner {
         if self.is_finished() || self.settings.workers == 1 && !self.hold(worker).await? {
             return Ok(Iteration::Skipped);
         }
-        worker.finish_commit().await;
+        worker.finish_commits(0).await;
         let step = self.breaker().next(Instant::now());
         let found = match step {
             Step::Receive => return Ok(Iteration::Skipped),

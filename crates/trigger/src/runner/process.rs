@@ -34,7 +34,7 @@ impl Runner {
         if std::mem::replace(&mut worker.connection, connection) != connection && worker.is_committing() {
             // The last commit is in doubt at the server, and this batch could overtake its sends.
             release(transaction, &worker.reporter).await;
-            worker.finish_commit().await;
+            worker.finish_commits(0).await;
             return Ok(());
         }
         let fitting = self.suspects().fitting(&ids);
@@ -71,6 +71,10 @@ impl Runner {
                 Ok(()) => return Ok(()),
                 Err(RollbackCause::Statement { .. } | RollbackCause::Send { .. }) => FailureKind::Shortcut.into(),
                 Err(why) => self.rolled_back(&why).into(),
+            },
+            Err(failure) if transaction.may_have_committed() => match self.commit(worker, transaction, batch).await {
+                Ok(()) => return Ok(()),
+                Err(_) => failure,
             },
             Err(failure) => {
                 // If the server does not hear of it, it rolls back on its own.
@@ -115,6 +119,9 @@ impl Runner {
             Err(Failure { kind, .. }) => {
                 // The next attempt is made alone too, and takes no shortcuts.
                 self.suspects().narrow(&[message.id]);
+                if transaction.may_have_committed() {
+                    return self.commit(worker, transaction, batch).await.map_err(|_| kind);
+                }
                 let failure = self.classify_interruption(message, last, kind);
                 return Err(self.give_back(transaction, message, failure, &worker.reporter).await);
             }

@@ -3,7 +3,7 @@
 use std::cell::OnceCell;
 
 use handfast_client::{Received, Transaction};
-use handfast_protocol::QueueName;
+use handfast_protocol::{QueueName, ResourceName};
 use serde_json::value::RawValue;
 
 use crate::parameters::{is_about_signature, looks_like_xml};
@@ -11,6 +11,7 @@ use crate::runner::act::Acted;
 use crate::runner::failure::{Failure, FailureKind};
 use crate::runner::observer::Reporter;
 use crate::runner::opening::{Opened, Opener, require_plaintext};
+use crate::runner::statements::Statements;
 use crate::runner::work::{Plan, Progress, Work};
 use crate::{BodyFormat, Condition, Parameters, Subject, xml_to_json};
 
@@ -66,6 +67,29 @@ impl Routes {
         }
         progress.iter_mut().for_each(|progress| progress.messages = batch.len());
         Ok(acted)
+    }
+
+    /// The database to which transactions can be delegated before their turn. A reply or an outside action needs the
+    /// work to be done first, and a message that is verified or decrypted would be opened twice.
+    pub fn database_of_chains(&self) -> Option<&ResourceName> {
+        let mut databases = self.works().flat_map(|work| &work.database).map(Statements::resource);
+        let is_plain = self.works().all(|work| work.reply.is_none() && work.outside.is_none());
+        let opens = self.opener.verifies() || self.opener.decrypts();
+        databases.next().filter(|first| is_plain && !opens && databases.all(|other| other == *first))
+    }
+
+    /// Does the queue work of a batch and requests its commit. Returns `false`, and does nothing, unless its route has a
+    /// database. A file with both rules and a database has no batches.
+    pub async fn delegate_ahead(
+        &self,
+        transaction: &mut Transaction,
+        batch: &[Received],
+        reporter: &Reporter,
+    ) -> Result<bool, Failure> {
+        match self.choose(&batch[0], None) {
+            Ok(rule) => self.routes[rule].work.delegate_ahead(transaction, batch, reporter).await,
+            Err(_) => Ok(false),
+        }
     }
 
     /// The index of the route that takes a message, if any does.

@@ -143,26 +143,37 @@ impl Statements {
         Ok(())
     }
 
-    /// Runs what [`Self::bind`] has collected. `marks` has an entry for each message.
+    pub async fn join(&self, transaction: &mut Transaction) -> Result<(), Failure> {
+        Ok(self.check(transaction.database(self.resource().as_str()).await?.resource().kind)?)
+    }
+
+    /// Runs what [`Self::bind`] has collected, after [`Self::join`]. `marks` has an entry for each message. If the work
+    /// `is_last`, the database may commit with it.
     pub async fn run(
         &self,
         transaction: &mut Transaction,
         (batch, bound, marks): (&[Received], &[Bound<'_>], &[Option<Mark>]),
-        limit: Limit,
+        (limit, is_last): (Limit, bool),
         progress: &mut Option<Progress>,
     ) -> Result<(), Failure> {
-        let branch = transaction.database(self.resource().as_str()).await?;
-        self.check(branch.resource().kind)?;
         // The limit begins here, so it does not include the wait for a connection or for a turn at a SQLite file.
-        let began = Instant::now();
+        let (began, is_batch, name) = (Instant::now(), marks.len() > 1, self.resource().as_str());
         let time = Time { until: began + limit.span, is_careful: limit.plan.is_careful };
-        let running = if marks.len() > 1 { branch.run_batch(bound, time) } else { branch.run(bound, time) };
-        let (messages, done) = match timeout_at(time.until, running).await {
+        let done = if is_last {
+            timeout_at(time.until, transaction.run_last(bound, is_batch, time)).await
+        } else {
+            let branch = transaction.database(name).await?;
+            timeout_at(time.until, if is_batch { branch.run_batch(bound, time) } else { branch.run(bound, time) }).await
+        };
+        let (messages, done) = match done {
             Ok(Ok(())) => (marks.len(), Ok(())),
             Ok(Err(stopped)) => return Err(self.failure(stopped, batch, marks)),
             Err(_) => {
-                let message = self.locate(branch.finished(), marks).map(|(message, _)| message);
-                (message.unwrap_or(marks.len()), Err(Failure { kind: limit.exceeded(), message }))
+                let message =
+                    self.locate(transaction.database(name).await?.finished(), marks).map(|(message, _)| message);
+                // The time may have gone into the commit, which has a limit of its own when it is a separate step.
+                let kind = if is_last { FailureKind::Shortcut } else { limit.exceeded() };
+                (message.unwrap_or(marks.len()), Err(Failure { kind, message }))
             }
         };
         *progress = Some(Progress { messages, elapsed: began.elapsed() });
@@ -179,7 +190,6 @@ impl Statements {
         limit: Limit,
         progress: &mut Option<Progress>,
     ) -> Result<(), Failure> {
-        self.check(transaction.database(self.resource().as_str()).await?.resource().kind)?;
         let (began, mut first) = (Instant::now(), 0);
         let time = Time { until: began + limit.span, is_careful: limit.plan.is_careful };
         for (index, (request, mark)) in batch.iter().zip(marks).enumerate() {

@@ -65,7 +65,7 @@ impl Work {
         progress: &mut Option<Progress>,
         reporter: &Reporter,
     ) -> Result<Option<Acted>, Failure> {
-        let id = transaction.id();
+        let (id, is_ahead) = (transaction.id(), transaction.is_delegated());
         let fields = self.outside.as_ref().map_or(&[][..], |action| action.fields());
         let of_statements = self.database.iter().flat_map(Statements::parameters);
         let mut parameters = self.targets.send_key.iter().chain(fields).chain(of_statements);
@@ -85,7 +85,9 @@ impl Work {
                 let verified = verified.get(index).map(Box::as_ref);
                 let body =
                     body.or_else(|| verified.map(|_| Parameters::none())).map(|body| body.with_verified(verified));
-                self.targets.add(&mut forwarding, (message, body.as_ref()), id, reporter)?;
+                if !is_ahead {
+                    self.targets.add(&mut forwarding, (message, body.as_ref()), id, reporter)?;
+                }
                 for (field, body) in fields.iter().zip(body.iter().cycle()) {
                     values.push(body.value(field)?.text().to_owned());
                 }
@@ -109,7 +111,7 @@ impl Work {
             return Ok(Some(act(action.as_ref(), &batch[0], &values, plan).await));
         };
         let resource = database.resource();
-        let (mut later, mut is_delegated) = (Some(forwarding), false);
+        let (mut later, mut is_delegated) = ((!is_ahead).then_some(forwarding), is_ahead);
         // A reply needs the rows, so the commit cannot be requested ahead of the statements.
         if let Some(forwarding) = later.take_if(|_| plan.overlaps && self.reply.is_none()) {
             forwarding.run(transaction, true, reporter).await?;
@@ -117,14 +119,21 @@ impl Work {
         }
         let limit = Limit::new(plan, batch.len(), is_delegated);
         let pair = |message| [WorkerStep::Writes { resource, message }, WorkerStep::Wrote { resource, message }];
-        let steps = reporter.steps(batch.iter().map(pair));
+        let mut steps = reporter.steps(batch.iter().map(pair));
         let work = (batch, bound.as_slice(), marks.as_slice());
+        // The wait for a connection leaves time for `go` to arrive.
+        database.join(transaction).await?;
+        let is_last = plan.overlaps && transaction.has_go();
+        if is_last {
+            // The database may commit before it responds.
+            steps.drain(..).chain([WorkerStep::Commits]).for_each(|step| reporter.report(id, step));
+        }
         let running = async {
             match self.reply {
                 Some(wanted) => {
                     database.run_and_reply(transaction, work, (wanted, &self.reply_protection), limit, progress).await
                 }
-                None => database.run(transaction, work, limit, progress).await,
+                None => database.run(transaction, work, (limit, is_last), progress).await,
             }
         };
         reporter.around(id, steps, running).await?;
@@ -132,6 +141,29 @@ impl Work {
             Some(forwarding) => forwarding.run(transaction, plan.overlaps, reporter).await.map(|()| None),
             None => Ok(None),
         }
+    }
+
+    /// Does the part of [`Self::process`] that precedes the statements, if there are any.
+    pub async fn delegate_ahead(
+        &self,
+        transaction: &mut Transaction,
+        batch: &[Received],
+        reporter: &Reporter,
+    ) -> Result<bool, Failure> {
+        let Some(database) = &self.database else { return Ok(false) };
+        let has_key = self.targets.send_key.is_some();
+        let converted = if has_key && self.format == BodyFormat::Xml { self.convert(batch)? } else { Vec::new() };
+        let mut forwarding = self.targets.forwarding();
+        for (index, message) in batch.iter().enumerate() {
+            let json = converted.get(index).map_or(&message.body[..], String::as_bytes);
+            let mut add = || {
+                let body = has_key.then(|| Parameters::parse(json)).transpose()?;
+                self.targets.add(&mut forwarding, (message, body.as_ref()), transaction.id(), reporter)
+            };
+            add().map_err(|kind: FailureKind| kind.at(index))?;
+        }
+        forwarding.run(transaction, true, reporter).await?;
+        if transaction.delegate_ahead(database.resource()).await { Ok(true) } else { Err(FailureKind::Shortcut.into()) }
     }
 
     /// Returns the JSON of each XML body.

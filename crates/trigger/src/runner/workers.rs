@@ -2,12 +2,14 @@
 //! queue is empty. While the server, the database or the destination of an outside action is unavailable, it waits and
 //! retries. This does not count as a failed attempt (P22).
 
+use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use handfast_client::{ExclusiveReader, Handfast};
+use handfast_client::{ExclusiveReader, Handfast, Prefetch};
 use handfast_connector::Backoff;
+use handfast_protocol::limits::PREFETCH_BYTES_MAX;
 use handfast_protocol::{MessageId, Order};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
@@ -48,6 +50,7 @@ pub struct Runner {
     /// The time that the statements or the outside action of one message may take.
     pub(super) timeout: Duration,
     pub(super) max_attempts: u32,
+    prefetch: usize,
     pub(super) order: Order,
     /// The trigger keeps the order of the whole queue.
     pub(super) is_strict: bool,
@@ -82,27 +85,32 @@ pub(super) struct Worker {
     pub is_idle: bool,
     /// The messages that it has rolled back and expects to receive next. They determine how many it asks for.
     pub returned: Vec<MessageId>,
-    /// The task that waits for the queues to complete its last commit.
-    pub phase_two: Option<JoinHandle<()>>,
+    /// The tasks that wait for the queues to complete its last commits, oldest first.
+    pub phase_two: VecDeque<JoinHandle<()>>,
+    /// Its last transaction is known to have committed.
+    pub has_committed: bool,
     /// The connection to the server on which it processed its last batch.
     pub connection: u64,
 }
 
 impl Worker {
     fn new(reporter: Reporter) -> Worker {
-        Worker { reporter, reader: None, is_idle: false, returned: Vec::new(), phase_two: None, connection: 0 }
+        let (returned, phase_two) = (Vec::new(), VecDeque::new());
+        Worker { reporter, reader: None, is_idle: false, returned, phase_two, has_committed: false, connection: 0 }
     }
 
     pub fn is_committing(&self) -> bool {
-        self.phase_two.as_ref().is_some_and(|phase_two| !phase_two.is_finished())
+        self.phase_two.iter().any(|phase_two| !phase_two.is_finished())
     }
 
-    pub async fn finish_commit(&mut self) {
-        if let Some(phase_two) = self.phase_two.take()
-            && let Err(ended) = phase_two.await
-            && let Ok(panic) = ended.try_into_panic()
-        {
-            std::panic::resume_unwind(panic);
+    /// Waits until the queues have completed all but `left` of its commits.
+    pub async fn finish_commits(&mut self, left: usize) {
+        while self.phase_two.len() > left || self.phase_two.front().is_some_and(JoinHandle::is_finished) {
+            if let Err(ended) = self.phase_two.pop_front().expect("it is not empty").await
+                && let Ok(panic) = ended.try_into_panic()
+            {
+                std::panic::resume_unwind(panic);
+            }
         }
     }
 }
@@ -125,7 +133,7 @@ impl Runner {
         observer: Option<Arc<dyn Observer>>,
     ) -> Result<Runner, TriggerError> {
         let source = handfast.queue(file.queue.as_str()).await?;
-        let (timeout, batch) = (file.timeout, file.batch);
+        let (timeout, batch, prefetch) = (file.timeout, file.batch, file.prefetch);
         let could_batch = batch.is_none() && file.obstacle_to_batches().is_none();
         let routes = setup::routes(&handfast, file, &source).await?;
         let memory = Memory::new(routes.works().flat_map(|work| &work.database).map(Statements::size).sum());
@@ -136,6 +144,7 @@ impl Runner {
             routes,
             timeout,
             max_attempts: source.max_attempts,
+            prefetch,
             order: source.settings.order,
             is_strict,
             unbatched_backlog: could_batch.then_some(source.messages),
@@ -182,12 +191,17 @@ impl Runner {
             let reporter = Reporter { observer: runner.observer.clone(), worker: number };
             let mut worker = Worker::new(reporter);
             let working = async move {
-                let ended = runner.worker(&mut worker).await;
+                // All workers together hold no more ahead than one chain may.
+                let bytes_max = PREFETCH_BYTES_MAX / usize::from(runner.settings.workers);
+                let mut chain =
+                    Prefetch::new(&runner.handfast, runner.routes.queue.as_str(), runner.prefetch, bytes_max);
+                let ended = runner.worker(&mut worker, &mut chain).await;
                 if ended.is_err() {
                     // The other workers finish their current messages.
                     runner.stop.send_replace(true);
                 }
-                worker.finish_commit().await;
+                runner.end_chain(&mut chain, 0, &worker.reporter).await;
+                worker.finish_commits(0).await;
                 ended
             };
             workers.spawn(working.in_current_span());
@@ -218,10 +232,10 @@ impl Runner {
         Ok(runner.counters.summary(began.elapsed()))
     }
 
-    async fn worker(self: &Arc<Self>, worker: &mut Worker) -> Result<(), TriggerError> {
+    async fn worker(self: &Arc<Self>, worker: &mut Worker, chain: &mut Prefetch) -> Result<(), TriggerError> {
         let (mut pause, mut outside) = (PAUSE_MIN, Backoff::default());
         while !self.is_finished() {
-            let iteration = self.iteration(worker).await;
+            let iteration = self.iteration(worker, chain).await;
             if self.has_acted.load(Ordering::Relaxed) {
                 self.report_breaker().await;
             }
@@ -277,9 +291,12 @@ impl Runner {
     }
 
     /// Runs one transaction, from the receive to the outcome.
-    async fn iteration(self: &Arc<Self>, worker: &mut Worker) -> Result<Iteration, FailureKind> {
+    async fn iteration(self: &Arc<Self>, worker: &mut Worker, chain: &mut Prefetch) -> Result<Iteration, FailureKind> {
         if !self.breaker().is_closed(Instant::now()) {
             return Box::pin(self.step_of_breaker(worker)).await;
+        }
+        if let Some((transaction, batch)) = self.next_in_chain(worker, chain).await {
+            return self.process_head((worker, chain), transaction, &batch).await.map(|()| Iteration::Done);
         }
         let size = self.pace().size();
         let max = if worker.returned.is_empty() { size } else { self.suspects().fitting(&worker.returned).min(size) };
@@ -291,7 +308,7 @@ impl Runner {
             release(transaction, &worker.reporter).await;
             return Ok(Iteration::Skipped);
         }
-        self.process(worker, transaction, &batch.messages).await.map(|()| Iteration::Done)
+        self.process_head((worker, chain), transaction, &batch.messages).await.map(|()| Iteration::Done)
     }
 
     pub(super) fn breaker(&self) -> MutexGuard<'_, Breaker> {
