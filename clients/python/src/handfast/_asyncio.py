@@ -16,6 +16,7 @@ from . import _temporary as temporary
 from . import _wire as wire
 from ._admin import Setting
 from ._administration import AsyncAdministration
+from ._anchors import Anchor, Anchors
 from ._arguments import as_text
 from ._blame import blame
 from ._blocking import server_url
@@ -49,6 +50,7 @@ class AsyncHandfast(AsyncAdministration):
 
     def __init__(self, url: str | None = None) -> None:
         self._server = Server(server_url(url), Asyncio())
+        self._anchors = Anchors(self._server)
 
     def transaction(self, timeout: float = TIMEOUT) -> AsyncTransaction:
         """Creates a transaction for an `async with` block. The server rolls it back after `timeout` seconds."""
@@ -56,9 +58,14 @@ class AsyncHandfast(AsyncAdministration):
 
     @contextlib.asynccontextmanager
     async def within(self, name: str, execute: Execute, *, timeout: float = TIMEOUT) -> AsyncIterator[AsyncTransaction]:
-        """The asyncio version of `Handfast.within`. What `execute` returns is awaited."""
-        async with self.transaction(timeout) as tx, tx._within(name, execute, ends_with_it=True):
-            yield tx
+        """The asyncio version of `Handfast.within`. What `execute` returns is awaited.
+
+        The messages belong to the transaction that is open when the block is entered, even if another task ends it.
+        """
+        with self._anchors.taken(as_text("the name of the resource", name)) as anchor:
+            async with self.transaction(timeout) as tx, tx._within(name, execute, anchor, ends_with_it=True):
+                self._anchors.note_version(tx._work.version)
+                yield tx
 
     def join_transaction(self, token: str) -> AsyncDependent:
         """Joins another process's transaction in an `async with` block, with a token from its `export()`.
@@ -258,12 +265,14 @@ class AsyncTransaction(AsyncQueueOperations):
 
     def within(self, name: str, execute: Execute) -> AbstractAsyncContextManager[None]:
         """The asyncio version of `Transaction.within`. What `execute` returns is awaited."""
-        return self._within(name, execute, ends_with_it=False)
+        return self._within(name, execute, None, ends_with_it=False)
 
     @contextlib.asynccontextmanager
-    async def _within(self, name: str, execute: Execute, *, ends_with_it: bool) -> AsyncIterator[None]:
+    async def _within(
+        self, name: str, execute: Execute, anchor: Anchor | None, *, ends_with_it: bool
+    ) -> AsyncIterator[None]:
         with self._work.around_within(ends_with_it=ends_with_it):
-            await self._work.enter_within(name, execute)
+            await self._work.enter_within(name, execute, anchor)
             yield
             await self._work.leave_within(execute)
 

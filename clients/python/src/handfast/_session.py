@@ -49,7 +49,7 @@ log = logging.getLogger("handfast")
 A = TypeVar("A", bound=wire.Answer)
 B = TypeVar("B", bound=wire.Answer)
 
-VERSION = 14
+VERSION = 15
 # The first version of the wire that has order keys and `ReceiveMany`.
 KEYS_SINCE = 8
 # The first version that has delivery options, temporary queues, replies and topics.
@@ -58,6 +58,8 @@ DELIVERY_SINCE = 10
 DIRECTORY_SINCE = 12
 # The first version that has early markers and `Blame.OUTAGE`.
 WITHIN_SINCE = 14
+# The first version that has anchors.
+ANCHORS_SINCE = 15
 CLIENT = "handfast-python 0.1.0"
 
 # Programs compare `Refused.code` with the codes of version 3, which this client spoke first.

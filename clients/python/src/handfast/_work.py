@@ -15,6 +15,7 @@ from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, Callable, NamedTuple, Union
 
 from . import _wire as wire
+from ._anchors import Anchor
 from ._arguments import as_batch_size, as_place, as_seconds, as_text, as_wanted_key
 from ._blame import blame, blame_for, causes, is_outage, is_timeout, lacks_privilege
 from ._bodies import PART_BYTES_MAX, ids, stage, whole_body
@@ -26,7 +27,7 @@ from ._orm import MarkedForRollback, Orm, orm_of
 from ._protection import ENCRYPTION
 from ._remote import RemoteBranch
 from ._sends import Outgoing
-from ._session import DELIVERY_SINCE, KEYS_SINCE, WITHIN_SINCE, Server, Session, Withdrawn, log
+from ._session import ANCHORS_SINCE, DELIVERY_SINCE, KEYS_SINCE, WITHIN_SINCE, Server, Session, Withdrawn, log
 from ._within import Execute, Following, run_sql
 from .errors import (
     INVALID,
@@ -398,11 +399,27 @@ class Work:
             if is_first and not ends_with_it and self._ending_kind is Following:
                 self._is_database_open = False
 
-    async def enter_within(self, name: str, execute: Execute) -> None:
+    async def enter_within(self, name: str, execute: Execute, anchor: Anchor | None = None) -> None:
         """Enlists the database and runs the opening SQL, outside of a turn because the hooks of an ORM may send."""
         as_text("the name of the resource", name)
         if not callable(execute):
             raise TypeError("execute must be a function that runs one statement, such as cursor.execute")
+        unset = [anchor.unset] if anchor and anchor.unset else []
+        if anchor:
+            await self._run_opening_sql(name, execute, [anchor.set])
+        try:
+            sql = await self._enlist_within(name, anchor.values if anchor else None)
+        except (Exception, asyncio.CancelledError):
+            with contextlib.suppress(Exception):
+                await run_sql(self._server.io, execute, unset)
+            raise
+        await self._run_opening_sql(name, execute, sql if self.version >= ANCHORS_SINCE else [*unset, *sql])
+        if self._is_ending:
+            # The server may have found no marker and returned the messages, so their rows must not be written.
+            raise _ended_early("within")
+
+    async def _enlist_within(self, name: str, anchor: wire.Anchor | None) -> list[str]:
+        """Returns the opening SQL."""
         async with self._turn():
             if self._within is not None and not self._is_over:
                 raise RolledBack("a transaction can enter within only once; retry the whole transaction", self.id)
@@ -410,13 +427,17 @@ class Work:
             self._within = name
             try:
                 session.require(WITHIN_SINCE, "within")
-                enlisted = await self._enlist(session, name, self._waits_end(), wire.Enlist.WITHIN)
+                anchor = anchor if session.version >= ANCHORS_SINCE else None
+                enlisted = await self._enlist(session, name, self._waits_end(), wire.Enlist.WITHIN, anchor)
             except Refused as error:
                 self._refused_join = error
                 raise
             self._ending_kind, self._is_database_open, self._probe = Following, True, enlisted.probe
+            return enlisted.sql
+
+    async def _run_opening_sql(self, name: str, execute: Execute, sql: list[str]) -> None:
         try:
-            await run_sql(self._server.io, execute, enlisted.sql)
+            await run_sql(self._server.io, execute, sql)
         except Exception as error:
             found = causes(error, self._outer)
             is_down = any(is_outage(cause) or is_timeout(cause) for cause in found)
@@ -424,9 +445,6 @@ class Work:
             if any(map(lacks_privilege, found)):
                 remedy = "; grant the connection's role INSERT on handfast_outcome and SELECT on handfast_resource"
             raise JoinError(f"within could not run its SQL at {name}: {error}{remedy}", is_retryable=is_down) from error
-        if self._is_ending:
-            # The server may have found no marker and returned the messages, so their rows must not be written.
-            raise _ended_early("within")
 
     def _fail_within(self, error: BaseException) -> None:
         """The first exception gives the blame, because a framework may catch it or retry."""
@@ -485,6 +503,11 @@ class Work:
             except BaseException as error:
                 self._fail_unless_refused("an export", error)
                 raise
+
+    @property
+    def version(self) -> int:
+        """The wire version of the transaction's session, or 0 before its first call."""
+        return self._session.version if self._session else 0
 
     @property
     def open_branches(self) -> list[Branch]:
@@ -595,7 +618,7 @@ class Work:
             hides_text=self._has_ciphertext,
             # An error of the opening SQL is none of the message's.
             is_within=self._within is not None and not isinstance(error, JoinError),
-            limits_outages=self._session is not None and self._session.version >= WITHIN_SINCE,
+            limits_outages=self.version >= WITHIN_SINCE,
         )
 
     def adjust_batches(self, outcome: Outcome, *, has_failed: bool) -> None:
@@ -701,14 +724,21 @@ class Work:
         branch = self._remotes[remote]
         return branch.session, wire.Transaction(xid=branch.xid)
 
-    async def _enlist(self, session: Session, name: str, until: float, marker: int = wire.Enlist.LAST) -> Enlisted:
+    async def _enlist(
+        self,
+        session: Session,
+        name: str,
+        until: float,
+        marker: int = wire.Enlist.LAST,
+        anchor: wire.Anchor | None = None,
+    ) -> Enlisted:
         """The coordinator validates each resource against the earlier ones, so a cached one is enlisted first."""
         assert self.id
         if cached := self._cached:
             if (await _enlist(session, wire.Enlist(self.id, cached.name), until)).resource != cached:
                 raise JoinError(f"{cached.name} was registered anew during the transaction", is_retryable=True)
             self._cached = None
-        return await _enlist(session, wire.Enlist(self.id, name, self._dependent, marker), until)
+        return await _enlist(session, wire.Enlist(self.id, name, self._dependent, marker, anchor), until)
 
     def _begun(self, name: wire.Transaction) -> None:
         self._name, self.id = name, name.gtrid or None
