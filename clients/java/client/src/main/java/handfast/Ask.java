@@ -1,7 +1,5 @@
 package handfast;
 
-import java.nio.ByteBuffer;
-
 /** The requests of {@code handfast.proto}: their fields in {@code Request}, and the responses that suit them. */
 enum Ask {
     HELLO(Wire.Request.HELLO, Wire.Reply.WELCOME),
@@ -44,6 +42,7 @@ enum Ask {
     RECEIVE_AT(Wire.Request.RECEIVE_AT, Wire.Reply.RECEIVED),
     CANCEL_MESSAGE(Wire.Request.CANCEL_MESSAGE, Wire.Reply.DONE),
     RECEIVE_MANY(Wire.Request.RECEIVE_MANY, Wire.Reply.RECEIVED_MANY, Wire.Reply.NO_MESSAGE),
+    RECEIVE_AHEAD(Wire.Request.RECEIVE_MANY, Wire.Reply.RECEIVED_AHEAD),
     PEEK_NEXT(Wire.Request.PEEK_NEXT, Wire.Reply.PEEKED),
     CREATE_TEMPORARY_QUEUE(Wire.Request.CREATE_TEMPORARY_QUEUE, Wire.Reply.TEMPORARY_QUEUE),
     SEND_REPLY(Wire.Request.SEND_REPLY, Wire.Reply.SENT),
@@ -63,10 +62,10 @@ enum Ask {
     }
 
     /** Returns the {@code ClientFrames} with this one request. */
-    ByteBuffer frames(long id, Encoder request) {
+    Encoder frames(long id, Encoder request) {
         Encoder frame = new Encoder().number(Wire.ClientFrame.ID, id)
             .message(Wire.ClientFrame.REQUEST, new Encoder().message(field, request));
-        return new Encoder().message(Wire.ClientFrames.FRAMES, frame).delimited();
+        return new Encoder().message(Wire.ClientFrames.FRAMES, frame);
     }
 
     boolean isAnsweredBy(Fields answer) {

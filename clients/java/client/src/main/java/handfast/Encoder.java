@@ -75,6 +75,12 @@ final class Encoder {
         return ByteBuffer.wrap(whole.data, 0, whole.size);
     }
 
+    /** The same for a message that begins with the fields of {@code first}, which may be null. */
+    ByteBuffer delimitedAfter(Encoder first) {
+        return first == null ? delimited() : new Encoder().append(first.data, 0, first.size).append(data, 0, size)
+            .delimited();
+    }
+
     private Encoder put(Field field, long value) {
         return varint((long) field.number() << 3).varint(value);
     }

@@ -19,7 +19,7 @@ import java.util.regex.Pattern;
 
 /** A session with the server, on a connection of its own. One caller at a time uses it. */
 final class Session {
-    static final int VERSION = 14;
+    static final int VERSION = 15;
     /** The first version of the wire that has delivery options. */
     static final int DELIVERY_SINCE = 10;
     /** The first version whose servers leave the random bytes of signatures and encryption out of a send's digest. */
@@ -28,6 +28,8 @@ final class Session {
     static final int DIRECTORY_SINCE = 12;
     /** The first version whose servers check early markers, and know the blame for an outage. */
     static final int WITHIN_SINCE = 14;
+    /** The first version in which a transaction can follow another in a chain. */
+    static final int CHAINS_SINCE = 15;
     /** The first version of the wire that has all that this client sends without {@link #require}. */
     static final int VERSION_MIN = 9;
     /** How long a request that the server answers at once may take. */
@@ -69,6 +71,8 @@ final class Session {
     private long nextId = 1;
     private long heardAt = Clock.now();
     private String replyQueue;
+    /** The {@code ClientFrames} that wait for the next request, or null. */
+    private Encoder deferred;
     private volatile boolean closed;
 
     Session(Server server, Address address, Link link) {
@@ -210,19 +214,28 @@ final class Session {
             throw new UnreachableException("the connection to " + server + " was lost before", null);
         }
         Call call = new Call(ask, nextId++);
-        ByteBuffer frames = ask.frames(call.id, request);
+        ByteBuffer frames = ask.frames(call.id, request).delimitedAfter(deferred);
         if (frames.remaining() > REQUEST_BYTES_MAX) {
             throw new RefusedException(RefusedException.TOO_LARGE, "the request is too large: it has "
                 + frames.remaining() + " bytes, and the limit is " + REQUEST_BYTES_MAX + "; send less at a time");
         }
+        deferred = null;
         unanswered.add(call);
         write(frames);
         return call;
     }
 
+    /** Puts a request ahead of the next one, so that both take one write. */
+    Call startWithNext(Ask ask, Encoder request) {
+        Call call = new Call(ask, nextId++);
+        deferred = ask.frames(call.id, request);
+        unanswered.add(call);
+        return call;
+    }
+
     /** Renews the leases of this session (P23). Any thread may call it. */
     void keepAlive() {
-        write(Ask.KEEP_ALIVE.frames(0, new Encoder()));
+        write(Ask.KEEP_ALIVE.frames(0, new Encoder()).delimited());
     }
 
     private void write(ByteBuffer frames) {

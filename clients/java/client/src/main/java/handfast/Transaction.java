@@ -31,6 +31,14 @@ public final class Transaction extends QueueOperations implements AutoCloseable 
         void run() throws E;
     }
 
+    /**
+     * The result of {@link #commitAndReceive}.
+     *
+     * @param transaction has begun, and must be ended like any other
+     * @param message has been received in that transaction
+     */
+    public record Next(Transaction transaction, Received message) { }
+
     private final Work work;
 
     Transaction(Work work) {
@@ -168,6 +176,19 @@ public final class Transaction extends QueueOperations implements AutoCloseable 
      */
     public void commit() {
         work.commit(false);
+    }
+
+    /**
+     * Commits as {@link #commit} does, and in the same round trip tries to receive the next message of a queue that
+     * this transaction has received from, in a new transaction with the same timeout. That receive never waits, and
+     * is {@linkplain ReceiveOptions#inOrder in order}. If the commit fails, its message returns without blame.
+     *
+     * @return null if the caller has to receive as usual. That does not mean that the queue is empty: the message may
+     *     be large or have failed before, other receives may be waiting, this transaction may have a resource, or the
+     *     server may be too old
+     */
+    public Next commitAndReceive(String queue) {
+        return work.commitAndReceive(QueueNames.one(queue));
     }
 
     /**

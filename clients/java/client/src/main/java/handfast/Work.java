@@ -26,6 +26,8 @@ final class Work {
     private static final long WAIT_MARGIN = 2_000;
     /** The most messages that travel with the commit. */
     private static final int LAST_SENDS_MAX = 1_000;
+    /** A transaction that has been behind its predecessor for longer may have been recalled (C8). */
+    private static final long AHEAD_MS_MAX = 250;
     private static final long BRANCH_TIMEOUT_MAX = 24 * 60 * 60 * 1_000L;
 
     /** Gives the connection of a join. */
@@ -71,6 +73,8 @@ final class Work {
     private volatile Throwable lastFailure;
     private volatile boolean ending;
     private boolean over;
+    /** The next transaction of a chain has taken over the session. */
+    private boolean hasSuccessor;
 
     Work(Server server, long timeoutMs) {
         this(server, timeoutMs, server::session, server::keep);
@@ -142,7 +146,7 @@ final class Work {
         if (answer == null || answer.is(Wire.Reply.NO_MESSAGE)) {
             return List.of();
         }
-        boolean many = answer.is(Wire.Reply.RECEIVED_MANY);
+        boolean many = answer.is(Wire.Reply.RECEIVED_MANY) || answer.is(Wire.ReceivedAhead.TRANSACTIONS);
         if (name == null) {
             Fields begun = answer.message(many ? Wire.ReceivedMany.BEGUN : Wire.Received.BEGUN);
             begun(begun.text(Wire.Begun.GTRID), timeoutMs);
@@ -442,6 +446,56 @@ final class Work {
         }));
     }
 
+    /** Asks for a successor in a chain while this transaction is still active, in one write with its commit. */
+    Transaction.Next commitAndReceive(String queue) {
+        lastTurn();
+        try {
+            if (!canBeFollowed(queue)) {
+                commit(false);
+                return null;
+            }
+            Encoder begin = new Encoder().number(Wire.Begin.TIMEOUT_MS, timeoutMs).text(Wire.Begin.AFTER, id);
+            Session.Call call = session.startWithNext(Ask.RECEIVE_AHEAD, new Encoder()
+                .message(Wire.ReceiveMany.BEGIN, begin).text(Wire.ReceiveMany.QUEUE, queue)
+                .number(Wire.ReceiveMany.TRANSACTIONS, 1).number(Wire.ReceiveMany.MAX, 1)
+                .number(Wire.ReceiveMany.BYTES_MAX, Bodies.PART_BYTES).flag(Wire.ReceiveMany.IN_ORDER, true));
+            Work next = new Work(server, timeoutMs, takeSession, returnSession);
+            next.session = session;
+            hasSuccessor = true;
+            long until = Clock.now() + AHEAD_MS_MAX;
+            Transaction.Next result = null;
+            try {
+                commit(false);
+            } finally {
+                Received message = next.takeAhead(call, queue);
+                if (message != null && steps.hasCommitted() && !session.isClosed() && Clock.now() < until) {
+                    result = new Transaction.Next(new Transaction(next), message);
+                } else {
+                    next.rollBack(() -> Verdict.NONE, false);
+                }
+            }
+            return result;
+        } finally {
+            turn.unlock();
+        }
+    }
+
+    private boolean canBeFollowed(String queue) {
+        return !over && fault == null && dependent == 0 && executor == null && databases.isEmpty() && remotes.isEmpty()
+            && batchSizes.containsKey(queue) && session.version() >= Session.CHAINS_SINCE;
+    }
+
+    /** A failure must not look like one of the commit. If it lasts, the next ordinary receive reports it. */
+    private Received takeAhead(Session.Call call, String queue) {
+        try {
+            List<Fields> begun = session.answer(call, Session.PATIENCE).messages(Wire.ReceivedAhead.TRANSACTIONS);
+            return begun.isEmpty() ? null : take(session, queue, begun.get(0)).get(0);
+        } catch (RequestException error) {
+            Server.LOG.log(System.Logger.Level.DEBUG, "could not receive with the commit", error);
+            return null;
+        }
+    }
+
     /** Returns false if the transaction had ended before. {@code failed}: an error is the reason. */
     boolean rollBack(Supplier<Verdict> verdict, boolean failed) {
         return end(failed, last -> last.rollBack(verdict));
@@ -495,7 +549,9 @@ final class Work {
             } finally {
                 if (session != null) {
                     steps.release();
-                    returnSession.accept(session);
+                    if (!hasSuccessor) {
+                        returnSession.accept(session);
+                    }
                 }
                 if (steps.hasCommitted()) {
                     batchSizes.keySet().forEach(server.batchLimits()::grow);

@@ -102,6 +102,25 @@ class TransactionTest {
     }
 
     @Test
+    void theTransactionThatACommitBeginsIsAnOrdinaryOne() throws Exception {
+        Transaction.Next next = null;
+        // A slow commit returns the message.
+        for (int tries = 0; next == null && tries < 40; tries++) {
+            hf.send(queue, Message.text("order"));
+            Transaction first = hf.begin();
+            first.receive(queue, WAIT);
+            next = first.commitAndReceive(queue);
+        }
+        hf.send(queue, Message.text("last"));
+        try (Transaction tx = next.transaction()) {
+            tx.join("stock", pool("stock"));
+            book(tx.join("ledger", pool("postgres")), next.message().text());
+            assertNull(tx.commitAndReceive(queue));
+        }
+        assertEquals(List.of(List.of("order"), List.of("last")), List.of(ledger.bookings(), server.texts(queue)));
+    }
+
+    @Test
     void aRollbackRollsBackBehindAProxyThatHidesTheDriver() throws Exception {
         try (Connection own = ledger.connect(); Transaction tx = hf.begin()) {
             Connection proxy = (Connection) Proxy.newProxyInstance(getClass().getClassLoader(),

@@ -4,11 +4,13 @@ import handfast.Handfast;
 import handfast.jms.HandfastXAConnectionFactory;
 import jakarta.jms.ConnectionFactory;
 
-/** A Handfast server with its default settings. */
+/** A Handfast server with its default settings. Sessions prefetch, as those of Artemis do, unless -Dprefetch=0. */
 record HandfastBroker(Handfast client, String url) implements Broker {
     @Override
     public ConnectionFactory factory() {
-        return new HandfastXAConnectionFactory(url);
+        HandfastXAConnectionFactory factory = new HandfastXAConnectionFactory(url);
+        factory.setPrefetch(Integer.getInteger("prefetch", 1));
+        return factory;
     }
 
     @Override

@@ -10,8 +10,8 @@ import java.util.concurrent.ExecutionException;
 import java.util.concurrent.FutureTask;
 
 /**
- * The thread that calls the message listeners of one session, one at a time. Nothing is prefetched, so with several
- * listeners it waits on each queue in turn. It is no daemon: a program that only listens keeps running.
+ * The thread that calls the message listeners of one session, one at a time. With several listeners it waits on each
+ * queue in turn. It is no daemon: a program that only listens keeps running.
  */
 final class Dispatcher {
     private static final ThreadLocal<JmsSession> CURRENT = new ThreadLocal<>();

@@ -12,6 +12,7 @@ import jakarta.jms.TopicConnectionFactory;
 import java.io.Serializable;
 import java.util.Arrays;
 import java.util.List;
+import java.util.Objects;
 import javax.naming.Reference;
 import javax.naming.Referenceable;
 
@@ -35,6 +36,7 @@ public class HandfastConnectionFactory
     private volatile String key;
     private volatile String clientId;
     private volatile String[] trustedPackages = {};
+    private volatile int prefetch;
 
     /** Creates a factory for the server in {@code HANDFAST_SERVER}, or else for the local one. */
     public HandfastConnectionFactory() {}
@@ -87,12 +89,37 @@ public class HandfastConnectionFactory
         trustedPackages = names.stream().map(String::strip).filter(name -> !name.isEmpty()).toArray(String[]::new);
     }
 
+    /** Returns the number of messages that a transacted session receives ahead. */
+    public int getPrefetch() {
+        return prefetch;
+    }
+
+    /**
+     * With 1, a transacted session of a new connection receives its next message with each commit, which saves a round
+     * trip. The message returns to its queue unless the consumer asks for it within 250 ms. The default is 0.
+     *
+     * @throws IllegalArgumentException unless the value is 0 or 1
+     */
+    public void setPrefetch(int value) {
+        prefetch = parsePrefetch(value);
+    }
+
+    /** Takes a number or its text, as JNDI has it. Null stands for the default. */
+    static int parsePrefetch(Object value) {
+        return switch (Objects.toString(value, "0").strip()) {
+            case "0" -> 0;
+            case "1" -> 1;
+            default -> throw new IllegalArgumentException("prefetch must be 0 or 1, not '" + value + "'");
+        };
+    }
+
     @Override
     public Reference getReference() {
         Class<?> type = this instanceof HandfastXAConnectionFactory
                 ? HandfastXAConnectionFactory.class : HandfastConnectionFactory.class;
         return HandfastObjectFactory.reference(type,
-                "url", url, "key", key, "clientID", clientId, "trustedPackages", String.join(",", trustedPackages));
+                "url", url, "key", key, "clientID", clientId, "trustedPackages", String.join(",", trustedPackages),
+                "prefetch", Integer.toString(prefetch));
     }
 
     final <C extends JmsConnection> C connect(Constructor<C> constructor, Domain domain, String password)
@@ -104,6 +131,7 @@ public class HandfastConnectionFactory
         Handfast client = Errors.checked(() -> Handfast.connect(url, chosen));
         C connection = constructor.create(client, domain, new TrustedPackages(getTrustedPackages()));
         connection.setOrigin(Arrays.asList(this, url, chosen));
+        connection.setPrefetchMs(prefetch == 0 ? 0 : Prefetch.HOLD_MS);
         try {
             return SessionTransaction.observed(connection, () -> {
                 Errors.runChecked(client::checkConnection);

@@ -72,6 +72,7 @@ public final class HandfastInitialContextFactory implements InitialContextFactor
     private static ConnectionFactory factory(Map<?, ?> entries, String url) {
         HandfastConnectionFactory factory = new HandfastXAConnectionFactory(url);
         factory.setKey((String) entries.get(Context.SECURITY_CREDENTIALS));
+        factory.setPrefetch(HandfastConnectionFactory.parsePrefetch(entries.get("prefetch")));
         if (entries.get("trustedPackages") instanceof String packages) {
             factory.setTrustedPackages(List.of(packages.split(",")));
         }

@@ -40,6 +40,7 @@ public final class HandfastObjectFactory implements ObjectFactory {
         factory.setUrl(value(reference, "url"));
         factory.setKey(value(reference, "key"));
         factory.setClientID(value(reference, "clientID"));
+        factory.setPrefetch(HandfastConnectionFactory.parsePrefetch(value(reference, "prefetch")));
         String packages = value(reference, "trustedPackages");
         if (packages != null) {
             factory.setTrustedPackages(List.of(packages.split(",")));

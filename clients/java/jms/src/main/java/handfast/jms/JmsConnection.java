@@ -42,6 +42,8 @@ class JmsConnection implements QueueConnection, TopicConnection {
     private volatile boolean closed;
     /** Equal for the connections of one factory to one server with one key. */
     private volatile Object origin;
+    /** How long the transacted sessions hold a prefetched message, or 0. */
+    private volatile long prefetchMs;
     private Claim clientIdClaim;
     private Watch watch;
     private boolean used;
@@ -64,6 +66,10 @@ class JmsConnection implements QueueConnection, TopicConnection {
 
     final void setOrigin(Object value) {
         origin = value;
+    }
+
+    final void setPrefetchMs(long value) {
+        prefetchMs = value;
     }
 
     final boolean hasOriginOf(JmsConnection other) {
@@ -110,7 +116,7 @@ class JmsConnection implements QueueConnection, TopicConnection {
         Work work = switch (mode) {
             case Session.AUTO_ACKNOWLEDGE, Session.DUPS_OK_ACKNOWLEDGE -> new Work(client);
             case Session.CLIENT_ACKNOWLEDGE, Session.SESSION_TRANSACTED ->
-                new LocalWork(client, mode == Session.SESSION_TRANSACTED);
+                new LocalWork(client, mode == Session.SESSION_TRANSACTED, prefetchMs);
             default -> throw new JMSException(mode + " is not a session mode; use a constant of Session");
         };
         return register(new JmsSession(this, served, mode, work));
@@ -259,6 +265,7 @@ class JmsConnection implements QueueConnection, TopicConnection {
         }
         setStarted(false);
         sessions.forEach(session -> session.turns().awaitAll());
+        sessions.forEach(session -> session.work().releasePrefetched());
     }
 
     private void setStarted(boolean value) throws JMSException {

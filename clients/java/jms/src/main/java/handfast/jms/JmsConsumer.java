@@ -188,6 +188,7 @@ final class JmsConsumer implements QueueReceiver, TopicSubscriber {
         session.turns().finish(this);
         if (first) {
             session.forget(this);
+            session.work().releasePrefetched();
             source.release().run();
         }
     }

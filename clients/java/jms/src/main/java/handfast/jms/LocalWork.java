@@ -25,6 +25,7 @@ final class LocalWork extends Work {
     private static final Duration WAIT_MAX = Duration.ofSeconds(1);
 
     private final boolean transacted;
+    private final Prefetch prefetch;
     private final ReentrantLock lock = new ReentrantLock(true);
     /** The number of calls that are about to take the lock from a receive. */
     private final AtomicInteger urgent = new AtomicInteger();
@@ -38,9 +39,10 @@ final class LocalWork extends Work {
     /** Why work has been lost since the last commit or rollback. Later work must then not commit without it. */
     private RuntimeException lost;
 
-    LocalWork(Handfast client, boolean transacted) {
+    LocalWork(Handfast client, boolean transacted, long prefetchMs) {
         super(client);
         this.transacted = transacted;
+        prefetch = new Prefetch(transacted ? prefetchMs : 0);
     }
 
     private Transaction transaction() {
@@ -58,8 +60,12 @@ final class LocalWork extends Work {
             if (urgent.get() > 0) {
                 return null;
             }
+            Transaction.Next next = prefetch.take(source);
+            if (next != null) {
+                transaction = next.transaction();
+            }
             ReceiveOptions options = source.options(wait.compareTo(WAIT_MAX) < 0 ? wait : WAIT_MAX, stop);
-            Received received = transaction().receive(source.queue(), options);
+            Received received = next == null ? transaction().receive(source.queue(), options) : next.message();
             if (received == null) {
                 return null;
             }
@@ -76,6 +82,11 @@ final class LocalWork extends Work {
             waiting = null;
             lock.unlock();
         }
+    }
+
+    @Override
+    void releasePrefetched() {
+        prefetch.release();
     }
 
     @Override
@@ -100,6 +111,9 @@ final class LocalWork extends Work {
         }
         lockUrgently();
         try {
+            if (!hasReceived) {
+                prefetch.release();
+            }
             transaction().sendWithCommit(queue, message);
             if (timed) {
                 transaction.flush();
@@ -122,6 +136,7 @@ final class LocalWork extends Work {
             if (lost != null) {
                 throw lost;
             }
+            prefetch.release();
             hasWork = true;
             isWithin = true;
             awaitsPrepare = true;
@@ -161,7 +176,7 @@ final class LocalWork extends Work {
                 throw Errors.linked(new TransactionRolledBackException("rolled back: " + cause.getMessage()), cause);
             }
             if (hasWork) {
-                Errors.runChecked(transaction::commit);
+                Errors.runChecked(() -> prefetch.commit(transaction));
             }
         } finally {
             discard();
@@ -193,6 +208,7 @@ final class LocalWork extends Work {
 
     @Override
     void close() {
+        prefetch.release();
         try {
             rollback("the JMS session was closed");
         } catch (JMSException error) {

@@ -68,6 +68,11 @@ class Work {
         // No message waits for its acknowledgment.
     }
 
+    /** Returns a message that has been received for a consumer, which has not asked for it yet. */
+    void releasePrefetched() {
+        // Only a commit prefetches.
+    }
+
     void close() {
         // Nothing outlasts a call.
     }

@@ -183,6 +183,7 @@ class MessageTest {
         factory.setKey("k");
         factory.setClientID("c");
         factory.setTrustedPackages(List.of("a", "b"));
+        factory.setPrefetch(1);
         for (Referenceable original : List.of(factory, new HandfastQueue("q"), new HandfastTopic("t"))) {
             Object restored = new HandfastObjectFactory().getObjectInstance(original.getReference(), null, null, null);
             Object copy = new JmsObjectMessage((Serializable) restored).getObject();
@@ -197,5 +198,20 @@ class MessageTest {
         assertEquals(factory.getUrl(), ((HandfastConnectionFactory) context.lookup("ConnectionFactory")).getUrl());
         assertThrows(NameNotFoundException.class, () -> context.lookup("jms/out"));
         context.close();
+    }
+
+    @Test
+    void prefetchIsZeroOrOne() throws Exception {
+        HandfastConnectionFactory factory = new HandfastConnectionFactory();
+        assertThrows(IllegalArgumentException.class, () -> factory.setPrefetch(-1));
+        assertThrows(IllegalArgumentException.class, () -> factory.setPrefetch(2));
+        assertEquals(0, factory.getPrefetch());
+        assertEquals(1, withPrefetch("1 ").getPrefetch());
+        assertThrows(IllegalArgumentException.class, () -> withPrefetch("true"));
+    }
+
+    private static HandfastConnectionFactory withPrefetch(String value) throws Exception {
+        return (HandfastConnectionFactory) new HandfastInitialContextFactory()
+                .getInitialContext(new Hashtable<>(Map.of("prefetch", value))).lookup("ConnectionFactory");
     }
 }

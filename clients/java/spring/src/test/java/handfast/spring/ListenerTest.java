@@ -664,6 +664,24 @@ class ListenerTest {
     }
 
     @Test
+    void theOptionToPrefetchLeavesAListenerAtomic() throws Exception {
+        HandfastConnectionFactory jms = new HandfastConnectionFactory(server.url());
+        jms.setPrefetch(1);
+        List<String> later = List.of("1", "2", "3");
+        var factory = new HandfastListenerContainerFactory(jms, "shop", manager, jdbc.getDataSource());
+        Stored stored = deliver(factory, (message, session) -> {
+            if (DELIVERIES.incrementAndGet() == 1) {
+                String own = ((jakarta.jms.Queue) message.getJMSDestination()).getQueueName();
+                later.forEach(text -> hf.send(own, Message.text(text)));
+            } else {
+                jdbc.update("insert into booking values (?)", message.getBody(String.class));
+            }
+        });
+        assertEquals(new Stored(later, NOTHING, NOTHING), stored);
+        assertEquals(4, DELIVERIES.get());
+    }
+
+    @Test
     void anObservedListenerCommitsAndItsSendsAreObserved() throws Exception {
         List<String> observed = new CopyOnWriteArrayList<>();
         ObservationRegistry registry = ObservationRegistry.create();
