@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
-import { connect as dial, createServer, type AddressInfo } from "node:net";
+import { connect as dial, createServer, type AddressInfo, type Socket } from "node:net";
 import { after, beforeEach, test, type TestContext } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import { promisify } from "node:util";
@@ -14,7 +14,9 @@ import createKnex from "knex";
 import mysql from "mysql2/promise";
 import pg from "pg";
 import Cursor from "pg-cursor";
-import { connect, PrivateKey, RefusalCode, RolledBack, type Received, type Transaction } from "../src/index.js";
+import { Turns } from "../src/concurrency.js";
+import { connect, EndedByProgram, PrivateKey, RefusalCode, RolledBack } from "../src/index.js";
+import type { Received, Transaction } from "../src/index.js";
 import { close, execute, open, type Connection } from "./databases.js";
 import { eventually, startServers } from "./servers.js";
 
@@ -422,10 +424,102 @@ test("within names a missing privilege, and can overlap with another on its conn
   // Both savepoints are set before either is released.
   let [sets, go] = [0, (): void => undefined];
   const both = new Promise<void>((resolve) => { go = resolve; });
-  const run = (sql: string) => db.query(sql).then(() => { if (++sets === 2) { go(); } return both; });
+  const meet = () => { if (++sets === 2) { go(); } return both; };
+  const run = (sql: string) => db.query(sql).then(sql.startsWith("SAVEPOINT") ? meet : undefined);
   const calls = [1, 2].map(() => hf.within("mariadb", run, () => 0));
   assert.deepEqual(await Promise.all(calls), [0, 0]);
   await db.query("rollback");
+});
+
+/** Opens a connection whose statements run in the order of their calls. */
+async function openInTurns(t: TestContext, url: string): Promise<(sql: string) => Promise<void>> {
+  const [db, turns] = [await open(url), new Turns()];
+  t.after(() => close(db));
+  return (sql) => turns.run(() => execute(db, sql));
+}
+
+/** Returns the texts behind the order, once no transaction can add one. */
+async function sentTexts(): Promise<string[]> {
+  await eventually(() => servers.run("transaction", "list", "--output", "json").trim() === "[]");
+  return (await hf.peek(queue)).slice(1).map(({ text }) => text);
+}
+
+for (const [name, url] of Object.entries(databases)) {
+  test(`a client's within that a rollback overtakes sends nothing, and later ones work, at ${name}`, async (t) => {
+    const [client, run] = [await connect(servers.url), await openInTurns(t, url)];
+    t.after(() => client.close());
+    const send = (text: string) => client.within(name, run, (tx) => tx.send(queue, text));
+    for (const rollback of [["rollback to savepoint s"], ["rollback", "begin"]]) {
+      await Promise.all(["begin", "savepoint s"].map(run));
+      const overtaken = send("rolled back").catch((error: unknown) => error);
+      await Promise.all([...rollback, INSERT].map(run));
+      await Promise.all([overtaken, ...["1", "2", "3"].map(send)]);
+      await run("commit");
+      assert((await overtaken) instanceof EndedByProgram);
+    }
+    assert.deepEqual(await sentTexts(), ["1", "2", "3", "1", "2", "3"]);
+    await assertStored(Array.from({ length: 7 }, () => [0, 0]), 2);
+  });
+}
+
+test("a client learns of a resource that is registered after its connect", async (t) => {
+  const run = await openInTurns(t, databases.postgres);
+  await run("begin");
+  await eventually(async () => {
+    const noted = t.mock.fn(run);
+    const call = hf.within("postgres", noted, () => 0);
+    const isAnchored = noted.mock.callCount() === 1;
+    await call;
+    return isAnchored;
+  });
+});
+
+test("a client's within that cannot reach the server removes its anchor, and the database commits", async (t) => {
+  const sockets: Socket[] = [];
+  const proxy = createServer((near) => {
+    const far = dial(Number(new URL(servers.url).port), "127.0.0.1");
+    sockets.push(near, far);
+    near.pipe(far).pipe(near);
+  });
+  await once(proxy.listen(0, "127.0.0.1"), "listening");
+  const client = await connect(`http://127.0.0.1:${(proxy.address() as AddressInfo).port}`);
+  t.after(() => client.close());
+  proxy.close();
+  sockets.forEach((socket) => socket.destroy());
+  for (const [name, url] of Object.entries(databases)) {
+    const run = await openInTurns(t, url);
+    await Promise.all(["begin", INSERT].map(run));
+    const noted = t.mock.fn(run);
+    await assert.rejects(client.within(name, noted, () => 0), { name: /Lost|Unreachable/ });
+    assert(noted.mock.callCount() > 0);
+    await run("commit");
+  }
+  await assertStored([[0, 0]], 3);
+});
+
+test("a program that gives up on within during the prepare gets its message back", async (t) => {
+  for (const [name, url] of Object.entries(databases)) {
+    const run = await openInTurns(t, url);
+    const tx = hf.begin();
+    assert(await tx.receive(queue));
+    await run("begin");
+    // The server's check comes after the database's rollback, and its answer after the call of `rollback`.
+    let ended: Promise<void> | undefined;
+    const body = () => run("rollback").then(() => void (ended = setImmediate().then(() => tx.rollback())));
+    await assert.rejects(tx.within(name, run, body));
+    await ended;
+    await assertStored([[0, 0]], 0);
+  }
+});
+
+test("a rollback between the prepare and the closing SQL of PostgreSQL returns the message", async (t) => {
+  const run = await openInTurns(t, databases.postgres);
+  let hasWorked = false;
+  const overtaken = (sql: string) => (hasWorked ? run("rollback").then(() => run(sql)) : run(sql));
+  await run("begin");
+  const failed = withOrder((tx) => tx.within("postgres", overtaken, () => run(INSERT).then(() => (hasWorked = true))));
+  await assert.rejects(failed, { name: "RolledBack" });
+  await assertStored([[0, 1]], 0);
 });
 
 test("a refused connection before the join counts nothing, and a second join counts", async () => {

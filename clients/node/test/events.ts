@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { after, beforeEach, describe, test } from "node:test";
 import pg from "pg";
-import { connect, Unknown, type Execute, type Received, type Transaction } from "../src/index.js";
+import { connect, Handfast, Unknown, type Execute, type Received, type Transaction } from "../src/index.js";
 import { eventually, startServers } from "./servers.js";
 
 /** An open transaction of the framework. */
@@ -33,7 +33,7 @@ const TABLES = `
 
 const servers = await startServers({ hasMariadb: false });
 export const url = servers.databases.postgres;
-export const hf = await connect(servers.url);
+export const hf = new Handfast(servers.url);
 const pool = new pg.Pool({ connectionString: url });
 after(async () => {
   await Promise.allSettled([hf.close(), pool.end()]);
@@ -41,8 +41,8 @@ after(async () => {
 });
 await pool.query(TABLES);
 servers.run("resource", "add", "shop", "--database", url);
-await Promise.all(["orders", "shipments"].map((queue) => hf.createQueue(queue, { retry: 1 })));
 await eventually(() => !/"attached": ?false/.test(servers.run("resource", "list", "--output", "json")));
+await Promise.all(["orders", "shipments"].map((queue) => hf.createQueue(queue, { retry: 1 })));
 
 const NOTHING = { counts: [] as number[][], rows: [] as string[], shipments: [] as string[], dead: [] as string[] };
 const DONE = { rows: ["lamp"], shipments: ["lamp"] };

@@ -1,7 +1,8 @@
 // The address of a server or cluster, the key for it, and the session that all calls of a client share.
-import { Calls } from "../concurrency.js";
+import { Calls, ignore } from "../concurrency.js";
 import { HandfastError, Lost, Refused, RequestError, textOf, Unreachable } from "../errors.js";
 import { RefusalCode, type Reply } from "../generated/wire.js";
+import { Anchors } from "../transactions/anchors.js";
 import { BatchLimits } from "../transactions/batches.js";
 import { parseLocation, type Address } from "./addresses.js";
 import { Members } from "./members.js";
@@ -19,6 +20,7 @@ export class Server {
   /** The shared session, and those of exclusive readers. */
   readonly sessions = new Set<Session>();
   readonly batchLimits = new BatchLimits();
+  readonly anchors = new Anchors();
   /** What `close` waits for. */
   readonly calls = new Calls();
   readonly #closing = new AbortController();
@@ -59,7 +61,7 @@ export class Server {
     if (this.#shared?.isClosed === false) {
       return this.#shared;
     }
-    this.#connecting ??= this.connect()
+    this.#connecting ??= this.#connectShared()
       .then((session) => (this.#shared = session))
       .finally(() => (this.#connecting = undefined));
     return this.#connecting;
@@ -67,6 +69,13 @@ export class Server {
 
   async ask<Name extends keyof Reply>(ask: Ask, name: Name, milliseconds?: number): Promise<Answer<Name>> {
     return (await this.session()).ask(ask, name, milliseconds);
+  }
+
+  /** Asks for the anchors in the background. Without a session, the next one does that. */
+  refreshAnchors(): void {
+    if (this.#shared) {
+      this.anchors.load(this.#shared).catch(ignore);
+    }
   }
 
   /** Opens a session that is not shared. */
@@ -103,6 +112,18 @@ export class Server {
       session.close();
     }
     await Promise.all([...this.#others.values()].map((other) => other.close()));
+  }
+
+  async #connectShared(): Promise<Session> {
+    const session = await this.connect();
+    await this.anchors.load(session).catch((cause: unknown) => {
+      // A refusal concerns only `within`, which works without anchors.
+      if (!(cause instanceof Refused)) {
+        session.close();
+        throw cause instanceof Lost ? new Unreachable(cause.message, { cause }) : cause;
+      }
+    });
+    return session;
   }
 
   async #open(address: Address, key: string, limits: Limits): Promise<Session> {

@@ -86,6 +86,9 @@ export class Ending {
       reply = await session.exchange({ commit: { gtrid, prepared, messages } }, ANSWERED_WITHIN);
     } catch (error) {
       if (isRefused(error, RefusalCode.MARKER_ABSENT)) {
+        // A program that has rolled the database back may end the transaction before the probe decides the blame. The
+        // server would take a rollback without blame as a rejection (P129).
+        within.blame = blame(BlameKind.OUTAGE, "the transaction was rolled back during its prepare");
         return undefined;
       }
       if (error instanceof RequestError && !error.mayHaveHappened) {

@@ -218,12 +218,21 @@ export function transactWithin<T>(
 ): Promise<T> {
   return server.call(async () => {
     const work = workOf(server, options);
+    asFunction("body", body);
+    const anchor = server.anchors.set(asText("name", name), asFunction("execute", execute));
+    if (!anchor) {
+      server.refreshAnchors();
+    }
     let result: T;
     try {
-      result = await work.within(name, execute, body, new Transaction(work), true);
+      result = await work.within(name, execute, body, new Transaction(work), true, anchor);
     } catch (error) {
+      // The resource may have been registered anew, with other statements.
+      server.refreshAnchors();
       await work.abandon(error);
       throw error;
+    } finally {
+      anchor?.release();
     }
     await work.leave();
     return result;

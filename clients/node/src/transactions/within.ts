@@ -3,6 +3,7 @@
 import { faultOf, isApparentOutage, lacksPrivilege, type Database } from "../databases/faults.js";
 import { EndedByProgram, JoinError, RolledBack, textOf } from "../errors.js";
 import { BlameKind, type Blame } from "../generated/wire.js";
+import type { Anchor } from "./anchors.js";
 import { blame, causesOf } from "./blame.js";
 
 /** Runs one SQL statement without parameters in the framework's open transaction. */
@@ -31,11 +32,13 @@ export class Within {
     readonly name: string,
     private readonly execute: Execute,
     readonly endsAhead: boolean,
+    readonly anchor: Anchor | undefined,
   ) {}
 
   /** Runs the opening SQL. No message is the cause of its failure. */
   async open(statements: string[]): Promise<void> {
     try {
+      await this.anchor?.setting;
       const before = releases;
       for (const sql of statements) {
         await (sql.startsWith("RELEASE ") ? this.#release(sql, before) : this.#run([sql]));
@@ -56,8 +59,10 @@ export class Within {
       throw await this.#withoutMarker(id);
     }
     await this.#run(statements).catch(async (cause: unknown) => {
-      // A timeout says nothing about the marker row, which the server has just found open.
-      throw causesOf(cause).some(isApparentOutage) ? this.#failure(id, cause) : await this.#withoutMarker(id, cause);
+      // The server has found the marker row open after the body, so all of the body was in its transaction. Only at
+      // SQLite can another writer's lock look the same, and a timeout says nothing about that.
+      const mayBeAbsent = this.database !== "postgres" && !causesOf(cause).some(isApparentOutage);
+      throw mayBeAbsent ? await this.#withoutMarker(id, cause) : this.#failure(id, cause);
     });
   }
 

@@ -6,7 +6,7 @@ import { PART_BYTES, readBody, stage } from "../bodies.js";
 import { Calls, ignore, millisecondsUntil, now, throwIfAborted, Turns, unlessAborted, within } from "../concurrency.js";
 import type { Signals } from "../concurrency.js";
 import type { Server } from "../connection/server.js";
-import { EARLY_MARKER_SINCE, OUTAGE_SINCE, type Session } from "../connection/session.js";
+import { ANCHORS_SINCE, EARLY_MARKER_SINCE, OUTAGE_SINCE, type Session } from "../connection/session.js";
 import { isEncrypted } from "../crypto/protection.js";
 import { Joining, type Branch } from "../databases/branch.js";
 import { databaseOf } from "../databases/faults.js";
@@ -20,6 +20,7 @@ import { asQueue, asQueues } from "../names.js";
 import { idsOf, onlyId, Outgoing, PROTECT_OPTIONS, SCHEDULE_OPTIONS, SEND_OPTIONS } from "../outgoing.js";
 import type { ProtectOptions, ScheduleOptions, SendOptions } from "../outgoing.js";
 import { asPlace, asReceived, Received } from "../received.js";
+import type { Anchor } from "./anchors.js";
 import { blame, blameFor, NO_BLAME } from "./blame.js";
 import { Ending } from "./ending.js";
 import { RemoteBranch } from "./remote.js";
@@ -44,6 +45,7 @@ const NOT_RETURNED = "within had not returned at the commit; await it, and commi
 const TIMED_OUT = "it has timed out";
 
 type Remote = string | undefined;
+type Enlisted = Required<wire.Enlisted>;
 
 /** Where a call goes, and the transaction's name there. */
 interface Target {
@@ -279,6 +281,7 @@ export class Work {
     body: (tx: Handle) => T | PromiseLike<T>,
     tx: Handle,
     endsAhead: boolean,
+    anchor?: Anchor,
   ): Promise<T> {
     try {
       if (this.#within && !this.#ending) {
@@ -286,7 +289,8 @@ export class Work {
         throw new RolledBack(`a transaction can run within only once; ${remedy}`, this.id, { retryable: true });
       }
       asFunction("body", body);
-      const part = (this.#within ??= new Within(asText("name", name), asFunction("execute", execute), endsAhead));
+      this.#within ??= new Within(asText("name", name), asFunction("execute", execute), endsAhead, anchor);
+      const part = this.#within;
       await part.open(await this.call(() => this.#enlistWithin(part)));
       // A rollback during the opening SQL may have found no marker row, and returned the messages.
       await this.#enter();
@@ -294,7 +298,11 @@ export class Work {
       if (this.#isBusy) {
         throw new RolledBack(`rolled back: ${NOT_AWAITED}`, this.id);
       }
-      await part.close(this.id ?? "", await this.call(() => this.#prepare(part)));
+      const closing = await this.call(() => this.#prepare(part));
+      // A program that has ended this transaction may be using the connection for other work.
+      if (!this.#ending) {
+        await part.close(this.id ?? "", closing);
+      }
       if (this.#ending) {
         throw new HandfastError(HAS_ENDED);
       }
@@ -394,11 +402,20 @@ export class Work {
   /** Returns the opening SQL. */
   #enlistWithin(part: Within): Promise<string[]> {
     return this.#turns.run(async () => {
-      const { session } = await this.#target(undefined);
-      const { resource, sql, probe } = await this.#enlist(session, part.name, EnlistMarker.WITHIN);
-      part.probe = probe;
-      part.database = databaseOf(resource.kind);
-      return sql;
+      let isAnchored = false;
+      try {
+        const { session } = await this.#target(undefined);
+        const anchor = session.welcome.version >= ANCHORS_SINCE ? part.anchor?.values : undefined;
+        const { resource, sql, probe } = await this.#enlist(session, part.name, EnlistMarker.WITHIN, anchor);
+        isAnchored = anchor !== undefined;
+        part.probe = probe;
+        part.database = databaseOf(resource.kind);
+        return sql;
+      } finally {
+        if (!isAnchored) {
+          await part.anchor?.unset();
+        }
+      }
     });
   }
 
@@ -566,8 +583,8 @@ export class Work {
     return { session: branch.session, transaction: { xid: branch.xid } };
   }
 
-  async #enlist(session: Session, name: string, marker?: number): Promise<Required<wire.Enlisted>> {
-    const enlist = { gtrid: this.id ?? "", resource: name, dependent: this.#dependent, marker };
+  async #enlist(session: Session, name: string, marker?: number, anchor?: wire.Anchor): Promise<Enlisted> {
+    const enlist = { gtrid: this.id ?? "", resource: name, dependent: this.#dependent, marker, anchor };
     const late = (): Error => new JoinError(`${name} takes no more transactions for now`, { retryable: true });
     try {
       if (marker === EnlistMarker.WITHIN) {

@@ -48,11 +48,9 @@ function sendingSubscriber(hf: Handfast): EntitySubscriberInterface<{ body: stri
       started.set(queryRunner, [...take(queryRunner), send]);
       return send;
     },
-    async beforeTransactionCommit({ queryRunner }) {
-      await Promise.all(started.get(queryRunner) ?? []);
-      started.delete(queryRunner);
-    },
-    beforeTransactionRollback: ({ queryRunner }) => Promise.allSettled(take(queryRunner)),
+    beforeTransactionStart: ({ queryRunner }) => Promise.allSettled(started.get(queryRunner) ?? []),
+    beforeTransactionCommit: ({ queryRunner }) => Promise.all(take(queryRunner)),
+    afterTransactionRollback: ({ queryRunner }) => void take(queryRunner),
   };
 }
 
@@ -69,8 +67,11 @@ test("the guide's subscriber sends for just the stored rows, whatever another su
   dataSource.subscribers.push(sendingSubscriber(hf), validator);
   await assert.rejects(dataSource.manager.insert(Booking, { body: "alone" }), /in a transaction/);
   await dataSource.transaction(async (manager) => {
-    await assert.rejects(manager.transaction((inner) => inner.save(Booking, [{ body: "lamp" }, { body: "invalid" }])));
-    await assert.rejects(manager.save(Booking, { body: "invalid" }));
+    for (let round = 0; round < 2; round++) {
+      const both = [{ body: "lamp" }, { body: "invalid" }];
+      await assert.rejects(manager.transaction((inner) => inner.save(Booking, both)));
+      await assert.rejects(manager.save(Booking, { body: "invalid" }));
+    }
   });
-  await assertStored({ rows: ["invalid"], shipments: ["invalid"] });
+  await assertStored({ rows: ["invalid", "invalid"], shipments: ["invalid", "invalid"] });
 });
