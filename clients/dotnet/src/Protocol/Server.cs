@@ -43,6 +43,7 @@ internal sealed class Server
         this.key = key;
         Members = new(addresses, isPinned: fingerprint.Length > 0);
         trust = addresses[0].IsTls ? new(fingerprint) : null;
+        Anchors = new(this);
     }
 
     public bool IsClosed => closing.IsCancellationRequested;
@@ -53,6 +54,8 @@ internal sealed class Server
     public Members Members { get; }
 
     public BatchLimits BatchLimits { get; } = new();
+
+    public Anchors Anchors { get; }
 
     /// <summary>
     /// The sessions of temporary queues and exclusive readers, which end when the client is disposed.
@@ -77,7 +80,20 @@ internal sealed class Server
             }
             Members.NoteLoss();
         }
-        return await ConnectAsync(token).ConfigureAwait(false);
+        var opened = await ConnectAsync(token).ConfigureAwait(false);
+        try
+        {
+            await Anchors.LoadAsync(opened).ConfigureAwait(false);
+        }
+        catch (RefusedException)
+        {
+            // This concerns only WithinAsync, which works without anchors.
+        }
+        catch (ConnectionLostException error)
+        {
+            throw new UnreachableException(error.Message, error);
+        }
+        return opened;
     }
 
     public void Keep(Session session)

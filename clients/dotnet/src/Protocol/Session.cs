@@ -17,6 +17,9 @@ internal sealed class Session : IDisposable
     /// <summary>The first version that has early markers, the blame for outages, and receives in order.</summary>
     public const int WithinSince = 14;
 
+    /// <summary>The first version that has anchors.</summary>
+    public const int AnchorsSince = 15;
+
     /// <summary>How long a request that the server answers at once may take.</summary>
     public const long AnsweredWithin = 60_000;
 
@@ -25,7 +28,7 @@ internal sealed class Session : IDisposable
     /// </summary>
     public const long Patience = 15_000;
 
-    private const int VersionMax = 14;
+    private const int VersionMax = 15;
 
     /// <summary>
     /// The first version of the wire that has all that this client sends without <see cref="Require"/>.

@@ -4,9 +4,15 @@ namespace Handfast;
 /// A database transaction that a framework begins and commits, and within which a Handfast transaction runs. The
 /// client only runs the server's statements in it. They insert the marker row first, and the server reads its fate.
 /// </summary>
-internal sealed class Enclosure(string resource, string probe)
+internal sealed class Enclosure(string resource, string kind, string probe)
 {
     public string Resource => resource;
+
+    /// <summary>
+    /// Whether the marker row may have been absent although the prepare has succeeded. At SQLite, another writer's lock
+    /// makes it look open, and only the closing statement tells the difference.
+    /// </summary>
+    public bool MaySeemOpen => kind != "postgres-marker";
 
     /// <summary>The server's statement that shows whether the program's connection works.</summary>
     public string Probe => probe;

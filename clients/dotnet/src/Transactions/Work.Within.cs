@@ -9,9 +9,9 @@ internal sealed partial class Work
     private Enclosure? enclosure;
 
     public async Task<T> WithinAsync<T>(
-        string resource, Func<string, Task> execute, Func<Task<T>> body, CancellationToken token)
+        string resource, Func<string, Task> execute, Func<Task<T>> body, CancellationToken token, Anchor? anchor = null)
     {
-        await OpenAsync(resource, enlisted => Enclosure.RunAsync(execute, enlisted.OpeningSql), token)
+        await OpenAsync(resource, enlisted => Enclosure.RunAsync(execute, enlisted.OpeningSql), token, anchor)
             .ConfigureAwait(false);
         var result = default(T)!;
         await DoomOnErrorAsync(async () => result = await body().ConfigureAwait(false)).ConfigureAwait(false);
@@ -23,10 +23,11 @@ internal sealed partial class Work
     public async Task<T> OnlyWithinAsync<T>(
         string resource, Func<string, Task> execute, Func<Task<T>> body, CancellationToken token)
     {
+        using var anchor = server.Anchors.Set(resource, execute);
         T result;
         try
         {
-            result = await WithinAsync(resource, execute, body, token).ConfigureAwait(false);
+            result = await WithinAsync(resource, execute, body, token, anchor).ConfigureAwait(false);
         }
         catch (Exception error)
         {
@@ -35,6 +36,8 @@ internal sealed partial class Work
                 steps.IsAhead = true;
                 return steps.RollBackAsync(() => Judge(error));
             }).ConfigureAwait(false);
+            // The resource may have been registered anew, with other statements.
+            RefreshAnchors();
             throw;
         }
         await EndAsync(isFailure: false, steps =>
@@ -42,14 +45,30 @@ internal sealed partial class Work
             steps.IsAhead = true;
             return Task.CompletedTask;
         }).ConfigureAwait(false);
+        if (anchor is null)
+        {
+            RefreshAnchors();
+        }
         return result;
     }
 
     /// <summary>Enlists the resource, and lets <paramref name="open"/> run the opening statements.</summary>
-    public Task OpenAsync(string resource, Func<Enlisted, Task> open, CancellationToken token) =>
+    public Task OpenAsync(string resource, Func<Enlisted, Task> open, CancellationToken token, Anchor? anchor = null) =>
         DoomOnErrorAsync(async () =>
         {
-            var enlisted = await InTurnAsync(stop => EncloseAsync(resource, stop), token).ConfigureAwait(false);
+            Enlisted? enlisted = null;
+            try
+            {
+                enlisted = await InTurnAsync(stop => EncloseAsync(resource, anchor, stop), token).ConfigureAwait(false);
+            }
+            finally
+            {
+                if (anchor is not null && (enlisted is null || session!.Version < Session.AnchorsSince))
+                {
+                    await anchor.UnsetAsync().ConfigureAwait(false);
+                }
+            }
+            await (anchor?.Setting ?? Task.CompletedTask).ConfigureAwait(false);
             await open(enlisted).ConfigureAwait(false);
             // A rollback during the insert may have found no marker row, and returned the messages.
             await InTurnAsync(EnterAsync, token).ConfigureAwait(false);
@@ -73,16 +92,17 @@ internal sealed partial class Work
         {
             throw await MarkerAbsentAsync(probe, error).ConfigureAwait(false);
         }
+        await CheckNotEndedAsync().ConfigureAwait(false);
         try
         {
             await Enclosure.RunAsync(execute, closing).ConfigureAwait(false);
         }
-        catch (Exception error)
-            when (Verdict.Causes(error).Any(each => each is OperationCanceledException or TimeoutException))
+        catch (Exception error) when (!enclosure!.MaySeemOpen
+            || Verdict.Causes(error).Any(each => each is OperationCanceledException or TimeoutException))
         {
-            // This says nothing about the marker row, which the server has just found open.
-            enclosure!.Verdict = Verdict.Of(error, [], 0, hasCiphertext);
-            var text = $"a statement at {enclosure.Resource} was cancelled or has timed out: {error.Message}";
+            // The server has found the marker row open after the body, so all of the body was in its transaction.
+            enclosure.Verdict = Verdict.Of(error, [], 0, hasCiphertext);
+            var text = $"a statement at {enclosure.Resource} has failed after the prepare: {error.Message}";
             throw new RolledBackException(text, Id, Verdict.IsOutage(error), error);
         }
         catch (Exception error)
@@ -96,7 +116,7 @@ internal sealed partial class Work
         }).ConfigureAwait(false);
     });
 
-    private async Task<Enlisted> EncloseAsync(string resource, CancellationToken stop)
+    private async Task<Enlisted> EncloseAsync(string resource, Anchor? anchor, CancellationToken stop)
     {
         if (!isOver && resource.Equals(enclosure?.Resource, StringComparison.OrdinalIgnoreCase))
         {
@@ -105,14 +125,31 @@ internal sealed partial class Work
             throw new RolledBackException(Text, Id, isRetryable: true, fault?.Error);
         }
         (await EnterAsync(stop).ConfigureAwait(false)).Require(Session.WithinSince, "a framework's transaction");
-        var enlisted = await EnlistAtCoordinatorAsync(resource, Wire.EnlistMarker.Within, stop).ConfigureAwait(false);
-        enclosure = new(resource, enlisted.Answer.Text(Wire.Enlisted.Probe));
+        var enlisted = await EnlistAtCoordinatorAsync(resource, Wire.EnlistMarker.Within, stop, anchor)
+            .ConfigureAwait(false);
+        enclosure = new(resource, enlisted.Kind, enlisted.Answer.Text(Wire.Enlisted.Probe));
         return enlisted;
     }
+
+    /// <summary>Asks in the background, on the session that has just become idle.</summary>
+    private void RefreshAnchors()
+    {
+        if (session is { IsClosed: false, Version: >= Session.AnchorsSince })
+        {
+            _ = server.Anchors.RefreshAsync();
+        }
+    }
+
+    /// <summary>
+    /// Lets an end go first that has waited for the prepare. Its program has given up this call, has probably rolled
+    /// the database back, and may be using the connection for other work.
+    /// </summary>
+    private Task<bool> CheckNotEndedAsync() => InLastTurnAsync(() => isOver ? throw HasEnded() : Task.FromResult(true));
 
     /// <summary>If the connection still works, statements after a hidden rollback have committed alone.</summary>
     private async Task<RolledBackException> MarkerAbsentAsync(Func<string, Task> probe, Exception cause)
     {
+        await CheckNotEndedAsync().ConfigureAwait(false);
         var ended = $"the transaction at {enclosure!.Resource} has ended before Handfast could prepare";
         try
         {

@@ -360,13 +360,15 @@ internal sealed partial class Work(
         return MustSucceedAsync("a send", session!.AskAsync(Ask.Send, request));
     }
 
-    private async Task<Enlisted> EnlistAtCoordinatorAsync(string resource, int marker, CancellationToken stop)
+    private async Task<Enlisted> EnlistAtCoordinatorAsync(
+        string resource, int marker, CancellationToken stop, Anchor? anchor = null)
     {
         var (own, _) = await BeginAsync(null, stop).ConfigureAwait(false);
         var checksMarkers = own.Version >= Session.WithinSince;
         var request = new Proto().Text(Wire.Enlist.Gtrid, Id).Text(Wire.Enlist.Resource, resource)
             .Number(Wire.Enlist.Dependent, dependent)
-            .Number(Wire.Enlist.Marker, checksMarkers ? marker : Wire.EnlistMarker.Last);
+            .Number(Wire.Enlist.Marker, checksMarkers ? marker : Wire.EnlistMarker.Last)
+            .Message(Wire.Enlist.Anchor, own.Version >= Session.AnchorsSince ? anchor?.Encode() : null);
         try
         {
             var enlist = own.AskUntilAsync(Ask.Enlist, request, Math.Max(WaitMargin, WaitsEnd - Clock.Now), stop);

@@ -1,0 +1,152 @@
+using System.Data.Common;
+
+namespace Handfast.Tests;
+
+/// <summary>A program that rolls its database transaction back while <c>WithinAsync</c> is still running.</summary>
+internal static class WithinDatabaseTests
+{
+    private const string Insert = "insert into booking values ('order')";
+
+    private static TestServer Server => TestServer.Shared;
+
+    private static IEnumerable<TestDatabase> Databases =>
+        new[] { TestDatabase.Sqlite(), TestDatabase.Postgres, TestDatabase.Mariadb }.OfType<TestDatabase>();
+
+    [Test]
+    public static async Task AClientsCallThatARollbackOvertakesSendsNothingAndLaterOnesWork()
+    {
+        string[][] rollbacks = [["rollback to savepoint s"], ["rollback", "begin"]];
+        foreach (var (database, rollback) in Databases.SelectMany(_ => rollbacks, (one, other) => (one, other)))
+        {
+            var queue = Server.NewQueue();
+            using var client = await HandfastClient.ConnectAsync(Server.Url);
+            using var db = new Framework(database);
+            var rolledBack = new TaskCompletionSource();
+            Task overtaken;
+            lock (db)
+            {
+                db.Run("begin", "savepoint s");
+                overtaken = Send("rolled back", rolledBack.Task);
+                db.Run([.. rollback, Insert]);
+            }
+            rolledBack.SetResult();
+            await Send("3", Send("2", Send("1", Assert.ThrowsAsync<RolledBackException>(() => overtaken))));
+            db.Run("commit");
+            await Assert.EventuallyAsync(async () => (await Server.TextsAsync(queue)).Contains("3"));
+            Assert.Equal(["1", "2", "3"], await Server.TextsAsync(queue));
+            Assert.Equal(["order"], database.Bodies());
+
+            Task Send(string text, Task earlier) => client.WithinAsync(database.Name, db.ExecuteAsync, async tx =>
+            {
+                await tx.SendAsync(queue, text);
+                await earlier;
+            });
+        }
+    }
+
+    [Test]
+    public static async Task AClientLearnsOfALaterResourceAndRemovesTheAnchorOfAFailedCall()
+    {
+        using var client = await HandfastClient.ConnectAsync(Server.Url);
+        foreach (var database in Databases)
+        {
+            using var db = new Framework(database);
+            db.Run("begin", Insert);
+            await client.WithinAsync(database.Name, db.ExecuteAsync, _ => Task.CompletedTask);
+            // A cancelled call fails before its begin, so only its anchor runs a statement.
+            await Assert.EventuallyAsync(async () =>
+            {
+                var before = db.Statements;
+                await Assert.ThrowsAsync<OperationCanceledException>(() =>
+                    client.WithinAsync(database.Name, db.ExecuteAsync, _ => Task.CompletedTask, null, new(true)));
+                return db.Statements > before;
+            });
+            db.Run("commit");
+            Assert.Equal(["order"], database.Bodies());
+        }
+    }
+
+    [Test]
+    public static async Task AProgramThatGivesUpDuringThePrepareGetsItsMessageBack()
+    {
+        foreach (var database in Databases)
+        {
+            var queue = Server.NewQueue("order");
+            using var db = new Framework(database);
+            await using var tx = Server.Client.Begin();
+            await tx.ReceiveAsync(queue);
+            db.Run("begin");
+            var (started, worked) = (new Signal(), new TaskCompletionSource());
+            var within = tx.WithinAsync(database.Name, db.ExecuteAsync, () =>
+            {
+                db.Run(Insert);
+                started.Set();
+                return worked.Task;
+            });
+            await started.WaitAsync(Clock.Forever, default);
+            Server.Signal("STOP");
+            worked.SetResult();
+            db.Run("rollback");
+            var (ended, before) = (tx.RollbackAsync(), db.Statements);
+            Server.Signal("CONT");
+            await ended;
+            await Assert.ThrowsAsync<Exception>(() => within);
+            Assert.Equal(["order"], await Server.TextsAsync(queue));
+            Assert.Equal(before, db.Statements);
+        }
+    }
+
+    [Test(Nightly = "it needs PostgreSQL")]
+    public static async Task ARollbackBetweenThePrepareAndTheClosingSqlReturnsTheMessage()
+    {
+        if (TestDatabase.Postgres is not { } database)
+        {
+            return;
+        }
+        var queue = Server.NewQueue("order");
+        using var db = new Framework(database);
+        string[] first = [];
+        await Assert.ThrowsAsync<RolledBackException>(() => Server.Client.RunAsync(async tx =>
+        {
+            await tx.ReceiveAsync(queue);
+            db.Run("begin");
+            await tx.WithinAsync(
+                database.Name,
+                sql => Task.Run(() => db.Run([.. first, sql])),
+                () => Task.FromResult(first = ["rollback"]));
+        }));
+        Assert.Equal(["order"], await Server.TextsAsync(queue));
+    }
+
+    /// <summary>A connection to an empty table. Its threads take turns by locking it.</summary>
+    private sealed class Framework : IDisposable
+    {
+        private readonly DbConnection connection;
+
+        public Framework(TestDatabase database)
+        {
+            connection = database.Open();
+            connection.Execute("delete from booking");
+        }
+
+        /// <summary>The number of statements that Handfast has run.</summary>
+        public int Statements { get; private set; }
+
+        public void Run(params string[] statements)
+        {
+            lock (this)
+            {
+                Array.ForEach(statements, sql => connection.Execute(sql));
+            }
+        }
+
+        public Task ExecuteAsync(string sql)
+        {
+            Statements++;
+            Run(sql);
+            return Task.CompletedTask;
+        }
+
+        public void Dispose() => connection.Dispose();
+    }
+}
