@@ -1,11 +1,13 @@
 """Compares a worker with a PostgreSQL table queue (`SKIP LOCKED`): receive a message, insert a row, send a message.
 
 Run it with `HANDFAST_PROGRAM=... PYTHONPATH=../conformance python tests/benchmark.py`. Both sides use one thread and
-the same database. They alternate in runs of about a second, and each figure is the median of these runs.
+the same database. They alternate in runs of about a second, and each figure is the median of these runs. The option
+`--prefetch` sets that of the handler.
 """
 
 from __future__ import annotations
 
+import argparse
 import statistics
 import tempfile
 import time
@@ -34,7 +36,7 @@ class Run(NamedTuple):
 
 
 class Stopwatch:
-    """Starts at the end of a run's first transaction, which also connects, and stops at the end of its last."""
+    """Runs from a point in a run's first transaction, which also connects, to the same point in its last."""
 
     def __init__(self) -> None:
         self._laps: list[tuple[float, float]] = []
@@ -66,11 +68,11 @@ def table_queue(url: str, count: int, batch: int) -> Run:
     return watch.result(count)
 
 
-def handfast_queue(server: PrivateServer, url: str, count: int, batch: int) -> Run:
+def handfast_queue(server: PrivateServer, url: str, count: int, batch: int, prefetch: int) -> Run:
     orders, shipments = (f"{name}-{uuid.uuid4()}" for name in ("orders", "shipments"))
     worker, watch, done = Worker(server.url), Stopwatch(), 0
 
-    @worker.handler(orders, batch=batch, join={"ledger": lambda: psycopg.connect(url)})
+    @worker.handler(orders, batch=batch, prefetch=prefetch, join={"ledger": lambda: psycopg.connect(url)})
     def book(tx: handfast.Transaction, messages: list[handfast.Received], db: psycopg.Connection[Any]) -> None:
         nonlocal done
         bodies = [message.text for message in messages]
@@ -80,7 +82,6 @@ def handfast_queue(server: PrivateServer, url: str, count: int, batch: int) -> R
         else:
             tx.send_many(shipments, bodies)
         if done in (0, count):
-            tx.commit()
             watch.lap()
         if done == count:
             worker.stop()
@@ -108,6 +109,9 @@ def summary(runs: list[Run]) -> str:
 
 
 def main() -> None:
+    parser = argparse.ArgumentParser()
+    parser.add_argument("--prefetch", type=int, default=32, help="0 turns it off; the default is 32")
+    prefetch = parser.parse_args().prefetch
     with private_servers.postgres() as url, tempfile.TemporaryDirectory() as path, PrivateServer(path) as server:
         with psycopg.connect(url) as db:
             db.execute("create table booking (body text)")
@@ -119,7 +123,7 @@ def main() -> None:
             until = time.monotonic() + 30
             while len(ours) < RUNS and time.monotonic() < until:
                 tables.append(table_queue(url, count, batch))
-                ours.append(handfast_queue(server, url, count, batch))
+                ours.append(handfast_queue(server, url, count, batch, prefetch))
             ratios = [our.rate / table.rate for our, table in zip(ours, tables)]
             print(f"batches of {batch}: table queue {summary(tables)}, Handfast {summary(ours)}")
             print(f"  ratio {statistics.median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f}, {len(ours)} runs)")

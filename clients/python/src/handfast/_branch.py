@@ -103,6 +103,10 @@ class Joining:
         return self.resource.name
 
     @property
+    def is_last(self) -> bool:
+        return self.resource.kind.endswith("-marker")
+
+    @property
     def resource_id(self) -> str:
         return str(uuid.UUID(bytes=self.resource.resource_id))
 
@@ -144,7 +148,7 @@ class Branch(ABC):
         self.joining = joining
         self.io = joining.io
         self.name = joining.name
-        self.is_last = joining.resource.kind.endswith("-marker")
+        self.is_last = joining.is_last
         """Its commit is the decision of the whole transaction (P11)."""
         self.is_ended = False
         """Handfast has committed, prepared or rolled back there, and the connection is the program's again."""

@@ -58,8 +58,8 @@ DELIVERY_SINCE = 10
 DIRECTORY_SINCE = 12
 # The first version that has early markers and `Blame.OUTAGE`.
 WITHIN_SINCE = 14
-# The first version that has anchors.
-ANCHORS_SINCE = 15
+# The first version that has anchors and chains.
+ANCHORS_SINCE = CHAINS_SINCE = 15
 CLIENT = "handfast-python 0.1.0"
 
 # Programs compare `Refused.code` with the codes of version 3, which this client spoke first.
@@ -288,7 +288,7 @@ class Session:
         self.owner = server.io.owner()
         self.welcome = wire.Welcome()
         self.give_back: Callable[[], None] | None = None
-        """Set by an exclusive reader or a request, which lends its session to one transaction at a time."""
+        """Set by an exclusive reader, a request or a chain, which lends its session to one transaction at a time."""
         self.reply_queue = ""
         """The temporary queue for the replies to this session's requests, once it has one."""
         self._stream = stream

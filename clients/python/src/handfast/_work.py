@@ -211,6 +211,12 @@ class Work:
         if answer.begun:
             self._begun(wire.Transaction(answer.begun.gtrid))
         batch = [answer] if isinstance(answer, wire.Received) else answer.messages
+        return await self._hold(session, ask.queue, batch, remote)
+
+    async def _hold(
+        self, session: Session, queue: str, batch: list[wire.Received], remote: str | None
+    ) -> list[Received]:
+        """Notes the messages that the server has locked for this transaction, and fetches their large bodies."""
         for each in batch:
             self._held[remote, each.queue, each.id] = each.key
             if each.properties and each.properties.extension:
@@ -220,7 +226,7 @@ class Work:
         if self._is_ending:
             raise Withdrawn  # The commit would remove the messages before the caller has worked on them.
         self._received_bytes += sum(len(each.body) for each in batch)
-        self._batch_sizes[ask.queue] = max(len(batch), self._batch_sizes.get(ask.queue, 0))
+        self._batch_sizes[queue] = max(len(batch), self._batch_sizes.get(queue, 0))
         return [received(each) for each in batch]
 
     async def _receive_failed(self, session: Session, ask: Receive, error: BaseException) -> BaseException:

@@ -47,19 +47,20 @@ class Worker:
         join: Mapping[str, Callable[[], Any]] | None = None,
         timeout: float = 60.0,
         isolation: Isolation | None = None,
+        prefetch: int = 0,
     ) -> Callable[[_F], _F]:
         """Registers `function(tx, message, *connections)`. Returning commits `tx`, and an exception rolls it back.
 
         The function runs in `concurrency` threads, or in as many tasks if it is `async`. With `batch`, it gets a list
         of up to so many messages. `join` maps the name of each database to a function that opens a connection, which
         the worker joins to the transaction with `isolation`, and passes on. `timeout` is that of the transaction, in
-        seconds.
+        seconds. With `prefetch`, each thread or task receives for up to so many transactions ahead, at most 64.
         """
         if callable(queue):
             raise TypeError('handler needs the name of a queue, as in @worker.handler("orders")')
 
         def register(function: _F) -> _F:
-            handler = Handler(function, queue, concurrency, batch, join or {}, timeout, isolation)
+            handler = Handler(function, queue, concurrency, batch, join or {}, timeout, isolation, prefetch)
             if handler.queue in self._handlers:
                 raise ValueError(f"queue {handler.queue} has a handler already")
             self._handlers[handler.queue] = handler

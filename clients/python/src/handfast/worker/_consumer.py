@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import inspect
 import logging
 import random
@@ -23,7 +24,9 @@ from .._work import Work, handled
 from ..errors import HandfastError, NoMessage
 from ..messages import Received
 from . import _django
+from ._chain import Chain
 from ._handler import Handler, Reject
+from ._work import HandlerWork
 
 log = logging.getLogger("handfast.worker")
 
@@ -40,13 +43,15 @@ POLL = 0.05
 
 @dataclass
 class Shared:
-    """The state that the consumers of a worker share. Each field is only assigned, so threads need no lock."""
+    """The state that the consumers of a worker share. Each change is atomic, so threads need no lock."""
 
     until_empty: bool
     is_stopping: bool = False
     error: BaseException | None = None
     last_end: object = field(default_factory=object)
     """Replaced whenever a transaction with messages ends, which may have made other messages available."""
+    unchained: set[Handler] = field(default_factory=set)
+    """The handlers that have done something which rules out `prefetch`."""
 
 
 class Consumer(ABC):
@@ -62,6 +67,8 @@ class Consumer(ABC):
         self._shared = shared
         self._connections: dict[str, Any] = {}
         self._resources: dict[str, Resource] = {}
+        self._chain = Chain(handler)
+        self._started_at = 0.0
         self._is_given_up = False
         # The last transaction that has committed ahead, until the server is known to have its report.
         self._unconfirmed: Work | None = None
@@ -75,7 +82,7 @@ class Consumer(ABC):
         self._is_given_up = True
 
     @abstractmethod
-    async def _transact(self, work: Work) -> None:
+    async def _transact(self, work: HandlerWork) -> None:
         """Calls `_process` inside the transaction's block."""
 
     @abstractmethod
@@ -92,6 +99,10 @@ class Consumer(ABC):
     @property
     def _is_wanted(self) -> bool:
         return not self._shared.is_stopping and not self._is_given_up
+
+    @property
+    def _is_prefetching(self) -> bool:
+        return self.handler.prefetch > 0 and self.handler not in self._shared.unchained
 
     async def _consume(self) -> None:
         failures = 0
@@ -114,13 +125,14 @@ class Consumer(ABC):
             if self._is_wanted:
                 self._shared.error = error
         finally:
+            await self._chain.end()
             await self._disconnect()
             if self._shared.is_stopping:
                 self._server.close()  # A thread that has hung may outlive its worker.
 
     async def _attempt(self) -> Exception | None:
         """Runs one transaction. Returns its failure if that counted against no message, and so would recur at once."""
-        work = self.work = Work(self._server, self.handler.timeout, self._take_session)
+        work = self.work = HandlerWork(self._server, self.handler.timeout, self._take_session, self._chain)
         self.messages = []
         # With `until_empty`, the sent messages must be visible before the other consumers look for them.
         work.commits_ahead = not self._shared.until_empty
@@ -130,6 +142,7 @@ class Consumer(ABC):
             await self._transact(work)
         except Exception as error:
             self.deadline = float("inf")
+            await self._chain.end()
             # The application or an outage may have left a connection in any state.
             await self._disconnect()
             if self.messages and work.outcome and work.outcome.state == "committed":
@@ -142,6 +155,7 @@ class Consumer(ABC):
         finally:
             if work.unconfirmed_on:
                 self._unconfirmed = work
+            await self._adjust_chain(work)
             if self.messages:
                 self._shared.last_end = object()
                 # A session would give the next message its cached objects, and commit what this one has left in it.
@@ -152,6 +166,16 @@ class Consumer(ABC):
             return HandfastError("the handler has not committed, and has given no reason")
         log.warning("%s was rolled back by its handler", self.subject)
         return None
+
+    async def _adjust_chain(self, work: HandlerWork) -> None:
+        if work.obstacle and self._is_prefetching:
+            self._shared.unchained.add(self.handler)
+            log.warning("prefetch is off for %s, because its handler %s", self.handler.queue, work.obstacle)
+        if self._is_prefetching and self.messages and work.outcome and work.outcome.state == "committed":
+            self._chain.depth.note_commit(time.monotonic() - self._started_at)
+        else:
+            self._chain.depth.reset()
+            await self._chain.end()
 
     async def _take_session(self) -> Session:
         """A session keeps the order of its requests. On another, the sends could overtake those of the last commit."""
@@ -164,17 +188,28 @@ class Consumer(ABC):
         self._unconfirmed = None
         return await self._server.session()
 
-    async def _process(self, tx: Transaction | AsyncTransaction) -> None:
-        handler, last_end = self.handler, self._shared.last_end
-        wait = WAIT_UNTIL_EMPTY if self._shared.until_empty else WAIT
-        try:
-            self.messages = await self._result(tx.receive_many(handler.queue, handler.batch or 1, wait))
-        except NoMessage:
-            self.empty_after, self._unconfirmed = last_end, None
-            return
+    async def _receive(self, work: HandlerWork) -> list[Received]:
+        handler, began = self.handler, time.monotonic()
+        if follower := await self._chain.next():
+            return await work.start(handler.queue, follower)
+        wait, messages = WAIT_UNTIL_EMPTY if self._shared.until_empty else WAIT, []
+        with contextlib.suppress(NoMessage):
+            messages = await work.receive_many(handler.queue, handler.batch or 1, wait, None)
         self._unconfirmed = None
-        self.empty_after, self.deadline = None, time.monotonic() + handler.timeout + GRACE
+        self._chain.depth.note_wait(time.monotonic() - began)
+        return messages
+
+    async def _process(self, work: HandlerWork, tx: Transaction | AsyncTransaction) -> None:
+        handler, last_end = self.handler, self._shared.last_end
+        self.messages = await self._receive(work)
+        if not self.messages:
+            self.empty_after = last_end
+            return
+        self._started_at = time.monotonic()
+        self.empty_after, self.deadline = None, self._started_at + handler.timeout + GRACE
         try:
+            if self._is_prefetching:
+                await work.extend_chain()
             for name in handler.join:
                 await self._result(tx.join(name, self._connections[name], isolation=handler.isolation))
             await self._call(tx, self.messages[0] if handler.batch is None else list(self.messages))
@@ -249,10 +284,10 @@ class ThreadConsumer(Consumer):
     def is_alive(self) -> bool:
         return self._thread.is_alive()
 
-    async def _transact(self, work: Work) -> None:
+    async def _transact(self, work: HandlerWork) -> None:
         try:
             with Transaction(work) as tx:
-                await self._process(tx)
+                await self._process(work, tx)
         finally:
             _django.close_broken_and_pooled()
 
@@ -276,10 +311,10 @@ class TaskConsumer(Consumer):
         super().give_up()
         self._task.cancel()
 
-    async def _transact(self, work: Work) -> None:
+    async def _transact(self, work: HandlerWork) -> None:
         try:
             async with AsyncTransaction(work) as tx:
-                await self._process(tx)
+                await self._process(work, tx)
         except Exception as error:
             if any(is_of(cause, ["django"], "Error") for cause in causes(error, None)):
                 await _django.close_broken_of_async_queries()

@@ -10,6 +10,7 @@ from typing import Any, Callable
 from .._arguments import as_batch_size, as_count, as_seconds, as_text
 from .._branch import Isolation, as_level
 from .._names import as_queue
+from ._depth import PREFETCH_MAX
 
 CONCURRENCY_MAX = 1_000
 
@@ -31,11 +32,13 @@ class Handler:
         join: Mapping[str, Callable[[], Any]],
         timeout: float,
         isolation: Isolation | None,
+        prefetch: int,
     ) -> None:
         self.function = function
         self.queue = as_queue("queue", queue)
         self.concurrency = as_count("concurrency", concurrency, "threads or tasks", 1, CONCURRENCY_MAX)
         self.batch = None if batch is None else as_batch_size(batch, "batch")
+        self.prefetch = as_count("prefetch", prefetch, "transactions", 0, PREFETCH_MAX)
         self.join = _as_join(join)
         self.timeout = as_seconds("timeout", timeout)
         if self.timeout < 0.001:

@@ -1,0 +1,95 @@
+"""The transaction of a handler, which may be part of a chain."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable
+from typing import Callable
+
+from .. import _wire as wire
+from .._branch import Joining
+from .._ending import Ending
+from .._session import Server, Session
+from .._work import Enlisted, Receive, Work
+from ..messages import Received
+from ._chain import Chain, Follower
+from ._depth import timeout_ahead
+
+
+class HandlerWork(Work):
+    """Before it does what no transaction of a chain may do, it rolls back its followers and notes the `obstacle`."""
+
+    def __init__(
+        self, server: Server, timeout: float, take_session: Callable[[], Awaitable[Session]], chain: Chain
+    ) -> None:
+        super().__init__(server, timeout, take_session)
+        self.obstacle = ""
+        """What the handler has done that rules out `prefetch`."""
+        self._chain = chain
+        self._is_committed_by_handler = False
+
+    async def start(self, queue: str, follower: Follower) -> list[Received]:
+        """Takes the place of the first receive."""
+        async with self._turn():
+            session = self._session = self._chain.session
+            assert session
+            self._begun(wire.Transaction(follower.id))
+            self._deadline = follower.asked_at + timeout_ahead(self._timeout)
+            try:
+                return await self._hold(session, queue, follower.messages, None)
+            except BaseException as error:
+                self._fail("a receive", error)
+                raise
+
+    async def extend_chain(self) -> None:
+        assert self._session
+        assert self.id
+        await self._chain.extend(self._session, self.id)
+
+    async def _leave_chain(self, obstacle: str) -> None:
+        """The caller has the turn."""
+        self.obstacle = self.obstacle or obstacle
+        await self._chain.leave_current()
+
+    async def _receive(self, session: Session, ask: Receive | wire.ReceiveAt, remote: str | None) -> list[Received]:
+        if self.id:
+            await self._leave_chain("receives more messages")
+        return await super()._receive(session, ask, remote)
+
+    async def _joining(self, session: Session, name: str, known: wire.Resource | None) -> Joining:
+        if name != self._chain.resource:
+            await self._leave_chain("joins a second database" if self._chain.resource else "")
+        joining = await super()._joining(session, name, known)
+        if joining.is_last:
+            self._chain.resource = name
+        else:
+            await self._leave_chain("joins a two-phase database")
+        return joining
+
+    async def _enlist(
+        self,
+        session: Session,
+        name: str,
+        until: float,
+        marker: int = wire.Enlist.LAST,
+        anchor: wire.Anchor | None = None,
+    ) -> Enlisted:
+        if marker != wire.Enlist.JOINED:
+            await self._leave_chain("uses within" if marker == wire.Enlist.WITHIN else f"enlists {name}")
+        return await super()._enlist(session, name, until, marker, anchor)
+
+    async def export(self) -> str:
+        async with self._turn():
+            await self._enter()
+            await self._leave_chain("exports its transaction")
+        return await super().export()
+
+    async def commit(self) -> None:
+        self._is_committed_by_handler = True
+        await super().commit()
+
+    async def _commit(self, ending: Ending) -> None:
+        if self._is_committed_by_handler:
+            # The first follower would be blamed for a timeout or a crash in the rest of the handler.
+            self.obstacle = self.obstacle or "calls commit()"
+            await self._chain.roll_back_followers()
+        await super()._commit(ending)
