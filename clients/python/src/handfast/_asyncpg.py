@@ -46,6 +46,10 @@ class AsyncpgBranch(PostgresBranch):
         self._transaction = self._connection.transaction()
         return await self._attempt(self._transaction.start)
 
+    def _take_over(self, previous: AsyncpgBranch) -> None:
+        super()._take_over(previous)
+        self._transaction = previous._transaction
+
     async def _leave(self) -> None:
         # The owner of an adopted transaction ends it.
         transaction, self._transaction = self._transaction, None

@@ -9,6 +9,7 @@ import time
 import uuid
 import weakref
 from abc import ABC, abstractmethod
+from collections.abc import Awaitable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Callable, Literal, NamedTuple, Union, get_args
 
@@ -82,6 +83,21 @@ class Decision(NamedTuple):
 
 
 @dataclass
+class OwnConnection:
+    """A worker's own connection, which nobody else uses between its transactions."""
+
+    is_followed: Callable[[], Awaitable[bool]]
+    """Whether the next transaction has its messages, and will start as soon as this one has committed."""
+    begun_by: Branch | None = None
+    """The branch whose commit has begun the database's transaction for the next one."""
+
+    async def roll_back_unused(self) -> None:
+        branch, self.begun_by = self.begun_by, None
+        if branch:
+            await branch.roll_back()
+
+
+@dataclass
 class Joining:
     """A transaction that joins a database."""
 
@@ -97,6 +113,7 @@ class Joining:
     """The server expects the marker row before the work."""
     is_marked: bool = False
     """The early marker row has been inserted."""
+    own: OwnConnection | None = None
 
     @property
     def name(self) -> str:
@@ -180,13 +197,16 @@ class Branch(ABC):
         self.is_adopted = await self.check()
         if self.is_adopted and not may_adopt:
             raise self.joining.transaction_is_open()
-        _users[self._key] = self
+        self._claim()
         try:
             await self.begin()
         except BaseException as error:
             await clean_up(self.io, error, self.end_by_rollback())
             raise
         self._is_joined = True
+
+    def _claim(self) -> None:
+        _users[self._key] = self
 
     async def mark_early(self) -> None:
         """Inserts the early marker row into the open transaction, which need not have joined yet."""

@@ -7,6 +7,9 @@ the transaction is guaranteed to roll back (P6).
 
 A join with an isolation level sets a guard, which makes any other COMMIT fail. It is removed after the marker row.
 
+On a worker's own connection, the commit omits the first three statements, which `_examine` has just run. In a chain it
+also begins the next transaction, so that the next join sends nothing.
+
 The drivers' `tpc_prepare()` is not used because they would then expect a `tpc_commit()`, whereas the coordinator
 commits the prepared transaction.
 """
@@ -17,7 +20,7 @@ import re
 import time
 from abc import abstractmethod
 from collections.abc import Sequence
-from typing import NamedTuple
+from typing import Any, NamedTuple
 from urllib.parse import unquote
 
 from ._blame import (
@@ -46,8 +49,14 @@ GUARD_ERROR = RECIPE.text("join", "guard").split("'")[1]
 
 # Two settings of the session tell whether the program has committed. The first names the transaction that joined last,
 # because a pooler changes the sessions. The second is turned on inside the transaction, and so stays on after a commit.
+# A transaction that its predecessor's commit has begun keeps the first setting, and inverts the second.
 JOINED, WITNESS = "handfast.joined", "handfast.committed"
 
+# For so many seconds, each commit of a chain may begin the next transaction. A session that is never idle reports no
+# statistics to autovacuum, and never returns to its pooler.
+BEGINS_NEXT_FOR = 1.0
+
+BEGIN = RECIPE.text("transaction", "begin").split("; ")
 DEFERRED = RECIPE.text("transaction", "deferred")
 CONDITIONS = {name: RECIPE.text("condition", name) for name in ("is_begun", "is_flushed")}
 
@@ -115,6 +124,8 @@ class PostgresBranch(Branch):
         self._own_user: Step = []
         self._reopen = ["BEGIN"] if self.tracks_transaction else []
         self._unguard = [RECIPE.text("join", "unguard")] if joining.level else []
+        # The values of the two settings inside the transaction, and the time at which the database was identified.
+        self._noted, self._witness, self._identified_at = joining.gtrid, "on", time.monotonic()
 
     @abstractmethod
     def _is_idle(self) -> bool:
@@ -135,27 +146,47 @@ class PostgresBranch(Branch):
     async def _leave(self) -> None:
         """Ends what `_enter` began. Closes the connection if that fails."""
 
+    async def start(self, *, may_adopt: bool) -> None:
+        own = self.joining.own
+        if own and (previous := own.begun_by):
+            if previous.joining.resource == self.joining.resource and await self.check():
+                own.begun_by = None
+                self._take_over(previous)
+                return
+            await own.roll_back_unused()
+        await super().start(may_adopt=may_adopt)
+
+    def _take_over(self, previous: Any) -> None:
+        """Joins the transaction that the commit of `previous` has begun, in a session that is identified (P3)."""
+        self._noted, self._witness = previous._noted, _inverted(previous._witness)
+        self._identified_at, self._own_user = previous._identified_at, previous._own_user
+        self._claim()
+        self._is_joined = True
+
+    def _isolate(self) -> list[str]:
+        level = self.joining.level or (None if self.is_adopted else self._isolation_level())
+        return [RECIPE.text("join", "isolate", level=level)] if level else []
+
+    def _guard_and_witness(self, witness: str) -> list[str]:
+        return [*([RECIPE.text("join", "guard")] if self.joining.level else []), f"SET {WITNESS} = '{witness}'"]
+
     async def begin(self) -> None:
         if not self.is_adopted and (error := await self._enter()):
             raise self._unusable(error)
-        begin, gtrid = RECIPE.text("transaction", "begin").split("; "), _literal(self.joining.gtrid)
-        level = self.joining.level or (None if self.is_adopted else self._isolation_level())
-        isolate = [RECIPE.text("join", "isolate", level=level)] if level else []
+        gtrid, isolate = _literal(self._noted), self._isolate()
         if self.is_adopted:
             # Any rollback removes this note too.
-            first, then = [*isolate, self._identify()], [f"SET {JOINED} = {gtrid}", *begin[1:]]
+            first, then = [*isolate, self._identify()], [f"SET {JOINED} = {gtrid}", *BEGIN[1:]]
         else:
             notes = {JOINED: gtrid, WITNESS: "'off'"}
             note = ", ".join(f"pg_catalog.set_config('{name}', {value}, false)" for name, value in notes.items())
             if self.tracks_transaction:
                 # asyncpg prepares and caches a query that returns rows, so its text has to be constant.
-                first, then = [self._identify()], [f"SELECT {note}", "COMMIT", *begin]
+                first, then = [self._identify()], [f"SELECT {note}", "COMMIT", *BEGIN]
             else:
-                first, then = ["BEGIN", f"{self._identify()}, {note}"], ["COMMIT", *begin]
+                first, then = ["BEGIN", f"{self._identify()}, {note}"], ["COMMIT", *BEGIN]
             then += isolate
-        if self.joining.level:
-            then.append(RECIPE.text("join", "guard"))
-        run = await self._run(first, [*then, f"SET {WITNESS} = 'on'"])
+        run = await self._run(first, [*then, *self._guard_and_witness(self._witness)])
         if run.rows:
             self._check(run.row)
         elif run.error and run.error.code in ("42P01", "3F000"):  # There is no such table or schema.
@@ -249,12 +280,20 @@ class PostgresBranch(Branch):
         return Failure(ENDED)
 
     async def commit(self) -> Decision:
-        commit = RECIPE.text("transaction", "commit")
-        run = await self._run([DEFERRED, *self._own_user, self._mark()], [*self._unguard, commit, *self._reopen])
+        commit, own = RECIPE.text("transaction", "commit"), self.joining.own
+        mark = [self._mark()] if own else [DEFERRED, *self._own_user, self._mark()]
+        begins_next = own and time.monotonic() - self._identified_at < BEGINS_NEXT_FOR and await own.is_followed()
+        then = self._reopen
+        if begins_next:
+            then = [*BEGIN, *self._isolate(), *self._guard_and_witness(_inverted(self._witness))]
+        run = await self._run(mark, [*self._unguard, commit, *then])
         error = run.error
         if error is None:
             if len(run.rows) == 2 and run.rows[0] == 1:
-                await self._leave()
+                if own and begins_next:
+                    own.begun_by = self
+                else:
+                    await self._leave()
                 self.is_ended = True
                 return Decision(True)
         elif not run.rows and error.is_of_statement:
@@ -280,7 +319,7 @@ class PostgresBranch(Branch):
             return False
         if self._is_joined and not self._is_proved:
             # A pooler changes or resets the session only after the end of the transaction, which may have committed.
-            self.was_ended |= run.row[1] == "on" if run.row[0] == self.joining.gtrid else not self.is_adopted
+            self.was_ended |= run.row[1] == self._witness if run.row[0] == self._noted else not self.is_adopted
         await self._leave()
         return True
 
@@ -318,6 +357,10 @@ def user_of(address: str) -> str | None:
     settings = re.findall(r"(\w+)\s*=\s*(?:'((?:\\.|[^'\\])*)'|((?:\\.|\S)*))", address)
     user = {name: quoted or bare for name, quoted, bare in settings}.get("user", "")
     return re.sub(r"\\(.)", r"\1", user) or None
+
+
+def _inverted(witness: str) -> str:
+    return "off" if witness == "on" else "on"
 
 
 def _literal(text: str | None) -> str:

@@ -63,6 +63,10 @@ class Psycopg2Branch(PostgresBranch):
 
         return await self.io.call(enter)
 
+    def _take_over(self, previous: Psycopg2Branch) -> None:
+        super()._take_over(previous)
+        self._had_autocommit = previous._had_autocommit
+
     async def _leave(self) -> None:
         def leave() -> None:
             try:

@@ -19,7 +19,7 @@ from ._anchors import Anchor
 from ._arguments import as_batch_size, as_place, as_seconds, as_text, as_wanted_key
 from ._blame import blame, blame_for, causes, is_outage, is_timeout, lacks_privilege
 from ._bodies import PART_BYTES_MAX, ids, stage, whole_body
-from ._branch import EARLY_KINDS, Branch, Joining, as_level, branch_on, join
+from ._branch import EARLY_KINDS, Branch, Joining, OwnConnection, as_level, branch_on, join
 from ._ending import COMMITTED, EARLY_COMMIT_SINCE, Ending, tell_rollback
 from ._io import Owner, clean_up, run
 from ._names import as_queue
@@ -113,6 +113,8 @@ class Work:
         """The commit returns when the last resource has committed, and the queues follow."""
         self.known_resources: dict[str, wire.Resource] = {}
         """Last resources by name, which a worker keeps for its next transaction. They can join without a request."""
+        self.own_connections: dict[str, OwnConnection] = {}
+        """The connections that a worker joins, by resource."""
         self.is_counted = False
         """The rollback has counted against the received messages."""
         self.orms: list[Orm] = []
@@ -352,6 +354,7 @@ class Work:
                 joining = await self._joining(session, name, known)
                 joining.level = level
                 orm = orm_of(connection, self)
+                joining.own = None if orm else self.own_connections.get(name)
                 self._branches[name] = await (orm.join(joining) if orm else join(joining, connection))
                 self._cached = known
                 if joining.has_early_marker:

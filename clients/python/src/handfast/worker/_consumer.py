@@ -16,6 +16,7 @@ from typing import Any, Callable
 from .._asyncio import AsyncTransaction
 from .._blame import causes, is_of
 from .._blocking import Transaction
+from .._branch import OwnConnection
 from .._ending import ask_outcome
 from .._io import run
 from .._session import Server, Session
@@ -66,6 +67,7 @@ class Consumer(ABC):
         self._server = server
         self._shared = shared
         self._connections: dict[str, Any] = {}
+        self._own: dict[str, OwnConnection] = {}
         self._resources: dict[str, Resource] = {}
         self._chain = Chain(handler)
         self._started_at = 0.0
@@ -136,7 +138,7 @@ class Consumer(ABC):
         self.messages = []
         # With `until_empty`, the sent messages must be visible before the other consumers look for them.
         work.commits_ahead = not self._shared.until_empty
-        work.known_resources = self._resources
+        work.known_resources, work.own_connections = self._resources, self._own
         try:
             await self._connect()
             await self._transact(work)
@@ -192,6 +194,8 @@ class Consumer(ABC):
         handler, began = self.handler, time.monotonic()
         if follower := await self._chain.next():
             return await work.start(handler.queue, follower)
+        for own in self._own.values():
+            await own.roll_back_unused()
         wait, messages = WAIT_UNTIL_EMPTY if self._shared.until_empty else WAIT, []
         with contextlib.suppress(NoMessage):
             messages = await work.receive_many(handler.queue, handler.batch or 1, wait, None)
@@ -241,11 +245,13 @@ class Consumer(ABC):
             if name not in self._connections:
                 self.deadline = time.monotonic() + self.handler.timeout + GRACE
                 self._connections[name] = await self._result(connect())
+                self._own[name] = OwnConnection(self._chain.has_follower)
                 self.deadline = float("inf")
 
     async def _disconnect(self, is_meant: Callable[[Any], bool] = lambda _: True) -> None:
         for name in [name for name, connection in self._connections.items() if is_meant(connection)]:
             connection = self._connections.pop(name)
+            del self._own[name]
             try:
                 pool = getattr(connection, "_pool", None) or getattr(self.handler.join[name], "__self__", None)
                 if getattr(pool, "close_returns", False):
