@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Security.Cryptography;
+using System.Text;
 
 namespace Handfast;
 
@@ -31,9 +32,12 @@ internal sealed class Anchors(Server server)
     }
 
     /// <summary>Starts the statement that sets an anchor, unless the resource is not in the list.</summary>
-    public Anchor? Set(string resource, Func<string, Task> execute) =>
-        resources.Find(each => resource.Equals(each.Text(Wire.AnchorSql.Resource), StringComparison.OrdinalIgnoreCase))
-            is { } sql ? new(sql, execute) : null;
+    public Anchor? Set(string resource, Func<string, Task> execute)
+    {
+        var digest = Bytes.Hex(Bytes.Sha256(Encoding.UTF8.GetBytes(resource)));
+        var sql = resources.Find(each => each.Text(Wire.AnchorSql.Resource) == digest);
+        return sql is null ? null : new(sql, execute);
+    }
 }
 
 /// <summary>

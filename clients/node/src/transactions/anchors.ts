@@ -1,6 +1,6 @@
 // Ties a client's `within` to the database transaction that is open at the call (P137). Its marker row needs two round
 // trips first, and the program may roll back meanwhile. An anchor needs none, and the marker row counts only with it.
-import { randomBytes } from "node:crypto";
+import { createHash, randomBytes } from "node:crypto";
 import { ignore } from "../concurrency.js";
 import { ANCHORS_SINCE, PATIENCE, type Session } from "../connection/session.js";
 import type * as wire from "../generated/wire.js";
@@ -20,7 +20,8 @@ export class Anchors {
 
   /** Starts the statement that sets an anchor, unless the resource is not in the list. */
   set(name: string, execute: Execute): Anchor | undefined {
-    const sql = this.#resources.find(({ resource }) => resource.toLowerCase() === name.toLowerCase());
+    const digest = createHash("sha256").update(name).digest("hex");
+    const sql = this.#resources.find(({ resource }) => resource === digest);
     return sql && new Anchor(sql, execute);
   }
 }

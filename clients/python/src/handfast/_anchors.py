@@ -7,6 +7,7 @@ next transaction. So an anchor, which needs no transaction ID, is set first, and
 from __future__ import annotations
 
 import contextlib
+import hashlib
 import itertools
 import secrets
 import threading
@@ -19,8 +20,10 @@ from ._io import run
 from ._session import ANCHORS_SINCE, Server, log
 from .errors import EndedByProgram, JoinError, RequestError
 
-# The seconds for which one client may block its event loops, in total, while it waits for the anchors' SQL.
+# The seconds for which the first call for a resource may block its event loop while it waits for the anchors' SQL.
 BLOCKS_FOR = 2.0
+# The seconds after which a resource that was not listed is asked for again, in the background.
+ASKS_AGAIN_AFTER = 10.0
 
 # The token of each running call of this process, by its slot. `setdefault` is atomic, so threads need no lock.
 _slots: dict[int, str] = {}
@@ -33,10 +36,10 @@ class Anchor(NamedTuple):
 
 
 class Anchors:
-    """The anchors' SQL at one server, by resource.
+    """The anchors' SQL at one server, by the digest of the resource's name.
 
     A client connects on first use, which may be `within`. Awaiting the list then would let other tasks run before the
-    anchor is set. So a thread asks for it, and a call that finds no entry blocks until the answer is there.
+    anchor is set. So a thread asks for it, and the first call for a resource blocks until the answer is there.
     """
 
     def __init__(self, server: Server) -> None:
@@ -44,7 +47,7 @@ class Anchors:
         self._sql: dict[str, wire.AnchorSql] = {}
         self._is_supported = True
         self._asking: threading.Thread | None = None
-        self._blocked = 0.0
+        self._asked_at: dict[str, float] = {}
 
     def __reduce__(self) -> tuple[object, ...]:
         return Anchors, (self._server,)
@@ -73,11 +76,13 @@ class Anchors:
             self._sql = {}
 
     def _find(self, name: str) -> wire.AnchorSql | None:
-        if name not in self._sql and self._is_supported:
-            began = time.monotonic()
-            self._ask().join(max(0, BLOCKS_FOR - self._blocked))
-            self._blocked += time.monotonic() - began
-        return self._sql.get(name)
+        digest = hashlib.sha256(name.encode(errors="replace")).hexdigest()
+        if digest not in self._sql and self._is_supported:
+            now, before = time.monotonic(), self._asked_at.get(digest)
+            if before is None or now - before > ASKS_AGAIN_AFTER:
+                self._asked_at[digest] = now
+                self._ask().join(BLOCKS_FOR if before is None else 0)
+        return self._sql.get(digest)
 
     def _ask(self) -> threading.Thread:
         asking = self._asking
