@@ -426,9 +426,10 @@ test("within names a missing privilege, and can overlap with another on its conn
   const both = new Promise<void>((resolve) => { go = resolve; });
   const meet = () => { if (++sets === 2) { go(); } return both; };
   const run = (sql: string) => db.query(sql).then(sql.startsWith("SAVEPOINT") ? meet : undefined);
-  const calls = [1, 2].map(() => hf.within("mariadb", run, () => 0));
-  assert.deepEqual(await Promise.all(calls), [0, 0]);
+  const two = [hf.begin(), hf.begin()];
+  assert.deepEqual(await Promise.all(two.map((tx) => tx.within("mariadb", run, () => 0))), [0, 0]);
   await db.query("rollback");
+  await Promise.all(two.map((tx) => tx.rollback()));
 });
 
 /** Opens a connection whose statements run in the order of their calls. */
@@ -461,6 +462,18 @@ for (const [name, url] of Object.entries(databases)) {
     await assertStored(Array.from({ length: 7 }, () => [0, 0]), 2);
   });
 }
+
+test("a client's within drops no savepoint that other code sets between its statements", async (t) => {
+  const [client, run] = [await connect(servers.url), await openInTurns(t, databases.mariadb)];
+  t.after(() => client.close());
+  let count = 0;
+  await run("begin");
+  await client.within("mariadb", (sql) => run(sql).then(() => run(`savepoint s${++count}`)), () => 0);
+  for (; count > 0; count--) {
+    await run(`release savepoint s${count}`);
+  }
+  await run("commit");
+});
 
 test("a client learns of a resource that is registered after its connect", async (t) => {
   const run = await openInTurns(t, databases.postgres);

@@ -87,8 +87,8 @@ impl Database for Mysql {
         Ok(Box::new(MysqlAdmin::connect(address, within).await?))
     }
 
-    fn within_sql(&self, resource: &Resource, id: GlobalId, _number: u32, _: Option<Anchor>) -> WithinSql {
-        coordinator::within_sql(resource, id)
+    fn within_sql(&self, resource: &Resource, id: GlobalId, _number: u32, anchor: Option<Anchor>) -> WithinSql {
+        coordinator::within_sql(resource, id, anchor.is_some())
     }
 
     fn anchor_sql(&self, resource: &Resource) -> AnchorSql {

@@ -10,12 +10,14 @@ use super::failure::Failure;
 use super::session::Session;
 use crate::tables::Tables;
 
-/// Outside a transaction, the savepoint is gone before its release, so the marker is not inserted.
-pub fn within_sql(resource: &Resource, id: GlobalId) -> WithinSql {
+/// Outside a transaction, the savepoint is gone before its release, so the marker is not inserted. An anchored call
+/// does without: it may run beside other code of the application, whose later savepoints the release would drop.
+pub fn within_sql(resource: &Resource, id: GlobalId, is_anchored: bool) -> WithinSql {
     let tables = Tables::of(resource);
     let gtrid = format!("X'{}'", id.to_gtrid());
     let insert = insert_marker((&tables.outcome, &tables.resource), resource, &gtrid, "", None);
-    let opening = vec!["SAVEPOINT handfast".to_owned(), "RELEASE SAVEPOINT handfast".to_owned(), insert];
+    let test: &[&str] = if is_anchored { &[] } else { &["SAVEPOINT handfast", "RELEASE SAVEPOINT handfast"] };
+    let opening = test.iter().map(ToString::to_string).chain([insert]).collect();
     // MariaDB's ODBC driver refuses a statement as short as `DO 1`.
     WithinSql { opening, closing: Vec::new(), probe: "DO TRUE" }
 }
