@@ -475,6 +475,18 @@ test("a client's within drops no savepoint that other code sets between its stat
   await run("commit");
 });
 
+test("a rollback to a savepoint that a deadlock has dropped counts against no message", async (t) => {
+  const run = await openInTurns(t, databases.mariadb);
+  await run("begin");
+  const nested = async () => {
+    await run("savepoint sp1");
+    await run("rollback"); // As MariaDB does to the victim of a deadlock.
+    await run("rollback to savepoint sp1");
+  };
+  await assert.rejects(withOrder((tx) => tx.within("mariadb", run, nested)), /SAVEPOINT sp1 does not exist/);
+  await assertStored([[0, 0]], 0);
+});
+
 test("a client learns of a resource that is registered after its connect", async (t) => {
   const run = await openInTurns(t, databases.postgres);
   await run("begin");

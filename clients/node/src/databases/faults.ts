@@ -20,6 +20,9 @@ export interface Fault {
 export const POSTGRES_MISUSE = ["25000", "25001", "25P01", "25P02", "2D"];
 const POSTGRES_SESSION_LIMITS = ["25P03", "25P04"];
 const MYSQL_SESSION_LIMITS = [1153, 4031];
+const MYSQL_DEADLOCK = 1213;
+/** A deadlock drops all savepoints, and an ORM may report its failed rollback to one instead of the deadlock. */
+const LOST_SAVEPOINT = /SAVEPOINT (?!handfast)\S+ does not exist$/;
 /** Refusals of a login that the recipe lists otherwise or not at all. */
 const MYSQL_LOGIN = [1044, 1049, 1130, 1698, 1862, 3118, 4151];
 /** better-sqlite3 gives the names of result codes. Their numbers are the positions in this list. */
@@ -69,7 +72,7 @@ export function lacksPrivilege(error: unknown): boolean {
 
 /** Returns undefined unless a database has reported the error. */
 export function faultOf(error: unknown): Fault | undefined {
-  const { code, errno, severity, routine, sqlState, originalCode } = (error ?? {}) as Record<string, unknown>;
+  const { code, errno, message, severity, routine, sqlState, originalCode } = (error ?? {}) as Record<string, unknown>;
   if (typeof originalCode === "string") {
     return prismaFault(originalCode);
   }
@@ -77,7 +80,7 @@ export function faultOf(error: unknown): Fault | undefined {
     return postgresFault(code, String(routine));
   }
   if (typeof errno === "number" && typeof sqlState === "string") {
-    return mysqlFault(errno);
+    return mysqlFault(LOST_SAVEPOINT.test(String(message)) ? MYSQL_DEADLOCK : errno);
   }
   return typeof code === "string" && code.startsWith("SQLITE_") ? sqliteFault(code) : undefined;
 }

@@ -266,7 +266,8 @@ export class Ending {
     const { id } = this.parts;
     if (this.#answer?.rowsStored) {
       const effect = "Its rows are stored, nothing was sent, and received messages are dead-lettered";
-      const remedy = this.parts.within ? "commit only after within has returned, and never if it throws" : LEAVE_IT;
+      const order = "commit only after within has returned, and never if it throws; do not run its SQL on a pool";
+      const remedy = this.parts.within ? order : LEAVE_IT;
       return new EndedByProgram(`the program has committed the database alone. ${effect}; ${remedy}`, id, { cause });
     }
     const text = `rolled back: ${reason}${this.#isOpen ? `; ${STILL_OPEN}` : ""}`;

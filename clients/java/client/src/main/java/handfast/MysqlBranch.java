@@ -316,11 +316,16 @@ final class MysqlBranch extends DatabaseBranch {
     }
 
     static boolean refusesValues(SQLException error) {
-        return isOwn(error) && !isDisconnect(error) && !is(error, NOT_THE_MESSAGES);
+        return isOwn(error) && !isDisconnect(error) && !is(error, NOT_THE_MESSAGES) && !isLostSavepoint(error);
     }
 
     static boolean isOutage(SQLException error) {
-        return isOwn(error) && (is(error, OUTAGES) || LOGIN.contains(error.getErrorCode()));
+        return isOwn(error) && (is(error, OUTAGES) || LOGIN.contains(error.getErrorCode()) || isLostSavepoint(error));
+    }
+
+    /** A deadlock drops all savepoints, and a framework may report its failed rollback to one instead. */
+    private static boolean isLostSavepoint(SQLException error) {
+        return String.valueOf(error.getMessage()).matches(".*SAVEPOINT (?!handfast)\\S+ does not exist");
     }
 
     static boolean isTimeout(SQLException error) {
