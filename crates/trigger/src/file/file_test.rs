@@ -73,7 +73,7 @@ fn errors_name_their_line() {
     let table = [
         (
             "queue = 'orders'\n\nqueu = 'a'",
-            "a.toml:3: unknown field `queu`, expected one of `queue`, `timeout`, `batch`, `database`, `send`, `move`",
+            "a.toml:3: unknown field `queu`, expected one of `queue`, `timeout`, `batch`, `prefetch`, `database`, `send`",
         ),
         ("queue = 'a'\n[send]\nto = 'b'", "a.toml:3: unknown field `to`, expected one of `queue`, `key`, `sign`"),
         ("queue = 'a'\n[decrypt]\nkeys = []", "a.toml:3: the list has no key"),
