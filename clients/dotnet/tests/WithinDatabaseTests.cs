@@ -16,10 +16,15 @@ internal static class WithinDatabaseTests
     public static async Task AClientsCallThatARollbackOvertakesSendsNothingAndLaterOnesWork()
     {
         string[][] rollbacks = [["rollback to savepoint s"], ["rollback", "begin"]];
-        foreach (var (database, rollback) in Databases.SelectMany(_ => rollbacks, (one, other) => (one, other)))
+        bool[] both = [false, true];
+        var cases = from database in Databases
+                    from rollback in rollbacks
+                    from isConnected in both
+                    select (database, rollback, isConnected);
+        foreach (var (database, rollback, isConnected) in cases)
         {
             var queue = Server.NewQueue();
-            using var client = await HandfastClient.ConnectAsync(Server.Url);
+            using var client = isConnected ? await HandfastClient.ConnectAsync(Server.Url) : new(Server.Url);
             using var db = new Framework(database);
             var rolledBack = new TaskCompletionSource();
             Task overtaken;
@@ -45,22 +50,22 @@ internal static class WithinDatabaseTests
     }
 
     [Test]
-    public static async Task AClientLearnsOfALaterResourceAndRemovesTheAnchorOfAFailedCall()
+    public static async Task AClientRemovesTheAnchorOfAFailedCall()
     {
-        using var client = await HandfastClient.ConnectAsync(Server.Url);
         foreach (var database in Databases)
         {
+            using var client = new HandfastClient(Server.Url);
             using var db = new Framework(database);
             db.Run("begin", Insert);
-            await client.WithinAsync(database.Name, db.ExecuteAsync, _ => Task.CompletedTask);
-            // A cancelled call fails before its begin, so only its anchor runs a statement.
-            await Assert.EventuallyAsync(async () =>
+            // The first cancelled call has the default anchor, and the second has the server's.
+            for (var round = 0; round < 2; round++)
             {
                 var before = db.Statements;
                 await Assert.ThrowsAsync<OperationCanceledException>(() =>
                     client.WithinAsync(database.Name, db.ExecuteAsync, _ => Task.CompletedTask, null, new(true)));
-                return db.Statements > before;
-            });
+                Assert.True(db.Statements > before);
+                await client.WithinAsync(database.Name, db.ExecuteAsync, _ => Task.CompletedTask);
+            }
             db.Run("commit");
             Assert.Equal(["order"], database.Bodies());
         }

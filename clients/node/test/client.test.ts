@@ -15,7 +15,7 @@ import mysql from "mysql2/promise";
 import pg from "pg";
 import Cursor from "pg-cursor";
 import { Turns } from "../src/concurrency.js";
-import { connect, EndedByProgram, PrivateKey, RefusalCode, RolledBack } from "../src/index.js";
+import { connect, EndedByProgram, Handfast, PrivateKey, RefusalCode, RolledBack } from "../src/index.js";
 import type { Received, Transaction } from "../src/index.js";
 import { close, execute, open, type Connection } from "./databases.js";
 import { eventually, startServers } from "./servers.js";
@@ -447,7 +447,8 @@ async function sentTexts(): Promise<string[]> {
 
 for (const [name, url] of Object.entries(databases)) {
   test(`a client's within that a rollback overtakes sends nothing, and later ones work, at ${name}`, async (t) => {
-    const [client, run] = [await connect(servers.url), await openInTurns(t, url)];
+    // The first call is made before the client has connected.
+    const [client, run] = [new Handfast(servers.url), await openInTurns(t, url)];
     t.after(() => client.close());
     const send = (text: string) => client.within(name, run, (tx) => tx.send(queue, text));
     for (const rollback of [["rollback to savepoint s"], ["rollback", "begin"]]) {
@@ -487,16 +488,33 @@ test("a rollback to a savepoint that a deadlock has dropped counts against no me
   await assertStored([[0, 0]], 0);
 });
 
-test("a client learns of a resource that is registered after its connect", async (t) => {
-  const run = await openInTurns(t, databases.postgres);
-  await run("begin");
-  await eventually(async () => {
-    const noted = t.mock.fn(run);
-    const call = hf.within("postgres", noted, () => 0);
-    const isAnchored = noted.mock.callCount() === 1;
-    await call;
-    return isAnchored;
-  });
+test("a client's within is anchored at a PostgreSQL without PL/pgSQL that was registered later", async (t) => {
+  await pool.query("create database plain");
+  const url = databases.postgres.replace(/postgres$/, "plain");
+  const run = await openInTurns(t, url);
+  await run("drop extension plpgsql");
+  servers.run("resource", "add", "plain", "--database", url);
+  await eventually(() => !/"attached": ?false/.test(servers.run("resource", "list", "--output", "json")));
+  const send = (text: string) => hf.within("plain", run, (tx) => tx.send(queue, text));
+  for (const text of ["1", "2"]) {
+    await run("begin");
+    await Promise.all([assert.rejects(send("rolled back"), EndedByProgram), run("rollback"), run("begin")]);
+    await send(text);
+    await run("commit");
+  }
+  assert.deepEqual(await sentTexts(), ["1", "2"]);
+});
+
+test("a client's first within works on a connection to MariaDB that uses another database", async (t) => {
+  const run = await openInTurns(t, databases.mariadb);
+  for (const change of ["create database other", "create table handfast_outcome like shop.handfast_outcome"]) {
+    const client = new Handfast(servers.url);
+    t.after(() => client.close());
+    await Promise.all([change, "use other", "begin"].map(run));
+    await client.within("mariadb", run, (tx) => tx.send(queue, "sent"));
+    await run("commit");
+  }
+  assert.deepEqual(await sentTexts(), ["sent", "sent"]);
 });
 
 test("a client's within that cannot reach the server removes its anchor, and the database commits", async (t) => {
@@ -508,15 +526,18 @@ test("a client's within that cannot reach the server removes its anchor, and the
   });
   await once(proxy.listen(0, "127.0.0.1"), "listening");
   const client = await connect(`http://127.0.0.1:${(proxy.address() as AddressInfo).port}`);
-  t.after(() => client.close());
+  const unconnected = new Handfast(`http://127.0.0.1:${(proxy.address() as AddressInfo).port}`);
+  t.after(() => Promise.all([client.close(), unconnected.close()]));
   proxy.close();
   sockets.forEach((socket) => socket.destroy());
   for (const [name, url] of Object.entries(databases)) {
     const run = await openInTurns(t, url);
     await Promise.all(["begin", INSERT].map(run));
-    const noted = t.mock.fn(run);
-    await assert.rejects(client.within(name, noted, () => 0), { name: /Lost|Unreachable/ });
-    assert(noted.mock.callCount() > 0);
+    for (const each of [client, unconnected]) {
+      const noted = t.mock.fn(run);
+      await assert.rejects(each.within(name, noted, () => 0), { name: /Lost|Unreachable/ });
+      assert(noted.mock.callCount() > 0);
+    }
     await run("commit");
   }
   await assertStored([[0, 0]], 3);

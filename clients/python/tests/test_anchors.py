@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import signal
 from collections.abc import Awaitable
 from typing import Any, Callable
 
 import psycopg
 import pytest
-from conftest import Database, Databases, left
+from conftest import Database, Databases, Kind, left
 from private_servers import Handfast
 from proxy import ANY
 from server_fixtures import Proxies
@@ -20,8 +21,7 @@ Program = Callable[[handfast.AsyncHandfast, Any], Awaitable[None]]
 
 
 @pytest.fixture
-def shop(databases: Databases, monkeypatch: pytest.MonkeyPatch) -> Database:
-    monkeypatch.setattr("handfast._anchors.BLOCKS_FOR", 60)
+def shop(databases: Databases) -> Database:
     return databases("postgres")
 
 
@@ -62,6 +62,49 @@ def test_the_rest_of_a_failed_gather_sends_nothing_with_the_next_transaction(
 
     run(server.url, shop, program)
     assert (hf.receive(queue, wait=30).text, left(hf, queue), shop.bodies()) == ("next", [], ["next"])
+
+
+@pytest.mark.parametrize(
+    ("kind", "is_old"), [("postgres", False), ("mariadb", False), ("sqlite", False), ("sqlite", True)]
+)
+def test_a_first_call_is_anchored_before_the_server_responds(
+    server: Handfast,
+    hf: handfast.Handfast,
+    queue: str,
+    databases: Databases,
+    monkeypatch: pytest.MonkeyPatch,
+    kind: Kind,
+    is_old: bool,
+) -> None:
+    async def call(client: handfast.AsyncHandfast, body: str) -> None:
+        async with client.within(database.name, db.cursor().execute) as tx:
+            await tx.send(queue, body)
+
+    async def main() -> None:
+        async with handfast.AsyncHandfast(server.url) as client:
+            db.cursor().execute(database.insert, ["undone"])
+            assert server._process
+            server._process.send_signal(signal.SIGSTOP)
+            try:
+                sending = asyncio.ensure_future(call(client, "undone"))
+                await asyncio.sleep(0)
+                db.rollback()
+            finally:
+                server._process.send_signal(signal.SIGCONT)
+            with pytest.raises(handfast.EndedByProgram):
+                await sending
+            db.commit()
+        # At SQLite, this call has to begin the transaction.
+        async with handfast.AsyncHandfast(server.url) as client:
+            await call(client, "next")
+            db.commit()
+
+    if is_old:
+        monkeypatch.setattr("handfast._anchors.IS_SQLITE3_OLD", True)
+    database = databases(kind)
+    with contextlib.closing(database.connect()) as db:
+        asyncio.run(main())
+    assert (hf.receive(queue, wait=30).text, left(hf, queue)) == ("next", [])
 
 
 def test_concurrent_calls_share_a_transaction(

@@ -87,7 +87,7 @@ internal sealed class Server
         }
         catch (RefusedException)
         {
-            // This concerns only WithinAsync, which works without anchors.
+            // This concerns only WithinAsync, which has a default anchor.
         }
         catch (ConnectionLostException error)
         {

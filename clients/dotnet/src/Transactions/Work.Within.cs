@@ -11,12 +11,14 @@ internal sealed partial class Work
     public async Task<T> WithinAsync<T>(
         string resource, Func<string, Task> execute, Func<Task<T>> body, CancellationToken token, Anchor? anchor = null)
     {
-        await OpenAsync(resource, enlisted => Enclosure.RunAsync(execute, enlisted.OpeningSql), token, anchor)
-            .ConfigureAwait(false);
+        await OpenAsync(resource, Open, token, anchor).ConfigureAwait(false);
         var result = default(T)!;
         await DoomOnErrorAsync(async () => result = await body().ConfigureAwait(false)).ConfigureAwait(false);
-        await PrepareAsync(execute, execute).ConfigureAwait(false);
+        await PrepareAsync(execute, execute, anchor).ConfigureAwait(false);
         return result;
+
+        Task Open(Enlisted enlisted) => anchor?.OpenAsync(enlisted, isNamed: session!.Version >= Session.AnchorsSince)
+            ?? Enclosure.RunAsync(execute, enlisted.OpeningSql);
     }
 
     /// <summary>The same as the whole transaction, whose end waits for no outcome.</summary>
@@ -45,10 +47,6 @@ internal sealed partial class Work
             steps.IsAhead = true;
             return Task.CompletedTask;
         }).ConfigureAwait(false);
-        if (anchor is null)
-        {
-            RefreshAnchors();
-        }
         return result;
     }
 
@@ -56,19 +54,16 @@ internal sealed partial class Work
     public Task OpenAsync(string resource, Func<Enlisted, Task> open, CancellationToken token, Anchor? anchor = null) =>
         DoomOnErrorAsync(async () =>
         {
-            Enlisted? enlisted = null;
+            Enlisted enlisted;
             try
             {
                 enlisted = await InTurnAsync(stop => EncloseAsync(resource, anchor, stop), token).ConfigureAwait(false);
             }
-            finally
+            catch (Exception) when (anchor is not null)
             {
-                if (anchor is not null && (enlisted is null || session!.Version < Session.AnchorsSince))
-                {
-                    await anchor.UnsetAsync().ConfigureAwait(false);
-                }
+                await anchor.UnsetAsync().ConfigureAwait(false);
+                throw;
             }
-            await (anchor?.Setting ?? Task.CompletedTask).ConfigureAwait(false);
             await open(enlisted).ConfigureAwait(false);
             // A rollback during the insert may have found no marker row, and returned the messages.
             await InTurnAsync(EnterAsync, token).ConfigureAwait(false);
@@ -77,7 +72,9 @@ internal sealed partial class Work
     /// <summary>Hands the decision to the database's transaction.</summary>
     /// <param name="execute">Runs the closing statements.</param>
     /// <param name="probe">Runs a statement on the program's connection if the marker row is missing.</param>
-    public Task PrepareAsync(Func<string, Task> execute, Func<string, Task> probe) => DoomOnErrorAsync(async () =>
+    /// <param name="anchor">The anchor of a client's call.</param>
+    public Task PrepareAsync(
+        Func<string, Task> execute, Func<string, Task> probe, Anchor? anchor = null) => DoomOnErrorAsync(async () =>
     {
         List<string> closing;
         try
@@ -95,7 +92,7 @@ internal sealed partial class Work
         await CheckNotEndedAsync().ConfigureAwait(false);
         try
         {
-            await Enclosure.RunAsync(execute, closing).ConfigureAwait(false);
+            await Enclosure.RunAsync(execute, anchor?.Closing(closing) ?? closing).ConfigureAwait(false);
         }
         catch (Exception error) when (!enclosure!.MaySeemOpen
             || Verdict.Causes(error).Any(each => each is OperationCanceledException or TimeoutException))
@@ -128,6 +125,10 @@ internal sealed partial class Work
         var enlisted = await EnlistAtCoordinatorAsync(resource, Wire.EnlistMarker.Within, stop, anchor)
             .ConfigureAwait(false);
         enclosure = new(resource, enlisted.Kind, enlisted.Answer.Text(Wire.Enlisted.Probe));
+        if (anchor is not null)
+        {
+            await server.Anchors.LearnAsync(session!, resource).ConfigureAwait(false);
+        }
         return enlisted;
     }
 

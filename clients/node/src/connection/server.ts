@@ -117,7 +117,7 @@ export class Server {
   async #connectShared(): Promise<Session> {
     const session = await this.connect();
     await this.anchors.load(session).catch((cause: unknown) => {
-      // A refusal concerns only `within`, which works without anchors.
+      // A refusal concerns only `within`, which has a default anchor.
       if (!(cause instanceof Refused)) {
         session.close();
         throw cause instanceof Lost ? new Unreachable(cause.message, { cause }) : cause;

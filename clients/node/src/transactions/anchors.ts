@@ -3,26 +3,56 @@
 import { createHash, randomBytes } from "node:crypto";
 import { ignore } from "../concurrency.js";
 import { ANCHORS_SINCE, PATIENCE, type Session } from "../connection/session.js";
+import { databaseOf, faultOf, type Database } from "../databases/faults.js";
 import type * as wire from "../generated/wire.js";
+import { causesOf } from "./blame.js";
 import type { Execute } from "./within.js";
+
+const KEY = `X'${"00".repeat(24)}{token}'`;
+/** The default anchor is a cursor at PostgreSQL, which nests comments, and a row at the databases that do not. */
+const SET =
+  `/* /* */ INSERT INTO handfast_outcome (gtrid, outcome) VALUES (${KEY}, 'committed') -- */ ` +
+  "DECLARE handfast_anchor_{slot} CURSOR WITH HOLD FOR " +
+  "SELECT pg_catalog.current_setting('commit before Handfast has prepared, commit only after within')";
+const CLOSE = "CLOSE handfast_anchor_{slot}";
+/** Spares the connection's next transaction, but needs PL/pgSQL. Elsewhere it is a harmless syntax error. */
+const CLOSE_IF_OPEN = `DO U&'BEGIN EXECUTE ''${CLOSE}''!003B EXCEPTION WHEN invalid_cursor_name THEN END' UESCAPE '!'`;
+/** MySQL's errors if the connection's default database is not the resource's. They leave the transaction intact. */
+const MYSQL_ELSEWHERE = ["1044", "1046", "1049", "1142", "1146"];
 
 /** The slots of the running calls. Several clients may share a connection to a database. */
 const slots = new Set<number>();
 
 /** The server's latest statements for anchors. They are kept while the client reconnects. */
 export class Anchors {
+  /** The resources that the list has lacked after their enlist, such as a PostgreSQL without PL/pgSQL. */
+  readonly unlisted = new Set<string>();
   #resources: wire.AnchorSql[] = [];
+  #isSupported = true;
 
   async load(session: Session): Promise<void> {
-    const isKnown = session.welcome.version >= ANCHORS_SINCE;
-    this.#resources = isKnown ? (await session.ask({ listAnchors: {} }, "anchors", PATIENCE)).resources : [];
+    this.#isSupported = session.welcome.version >= ANCHORS_SINCE;
+    this.#resources = this.#isSupported ? (await session.ask({ listAnchors: {} }, "anchors", PATIENCE)).resources : [];
   }
 
-  /** Starts the statement that sets an anchor, unless the resource is not in the list. */
-  set(name: string, execute: Execute): Anchor | undefined {
+  /** Asks again for a resource that has been enlisted, unless that has been done or the list has it. */
+  async learn(session: Session, name: string): Promise<void> {
+    if (!this.find(name) && !this.unlisted.has(name)) {
+      await this.load(session).catch(ignore);
+      if (!this.find(name)) {
+        this.unlisted.add(name);
+      }
+    }
+  }
+
+  find(name: string): wire.AnchorSql | undefined {
     const digest = createHash("sha256").update(name).digest("hex");
-    const sql = this.#resources.find(({ resource }) => resource === digest);
-    return sql && new Anchor(sql, execute);
+    return this.#resources.find(({ resource }) => resource === digest);
+  }
+
+  /** Starts the statement that sets an anchor, unless the server is known to be too old. */
+  set(name: string, execute: Execute): Anchor | undefined {
+    return this.#isSupported ? new Anchor(this, name, execute) : undefined;
   }
 }
 
@@ -31,24 +61,60 @@ export class Anchor {
     slot: 1,
     token: Date.now().toString(16).padStart(16, "0") + randomBytes(8).toString("hex"),
   };
-  /** The result of the statement that sets the anchor. */
-  readonly setting: Promise<void>;
+  /** The server's statements. Without them, this is the default anchor. */
+  readonly #listed: wire.AnchorSql | undefined;
+  readonly #setting: Promise<void>;
+  #database: Database | undefined;
+  #schema = "";
+  /** Whether the enlist has named this anchor. */
+  #isNamed = false;
 
   constructor(
-    private readonly sql: wire.AnchorSql,
+    private readonly anchors: Anchors,
+    private readonly name: string,
     private readonly execute: Execute,
   ) {
     while (slots.has(this.values.slot)) {
       this.values.slot++;
     }
     slots.add(this.values.slot);
-    this.setting = this.#run(sql.set);
-    this.setting.catch(ignore);
+    this.#listed = anchors.find(name);
+    this.#setting = this.#run(this.#listed?.set ?? SET);
+    this.#setting.catch(ignore);
+  }
+
+  async noteEnlisted(session: Session, { kind, schema }: wire.Resource): Promise<void> {
+    [this.#database, this.#schema] = [databaseOf(kind), schema];
+    this.#isNamed = session.welcome.version >= ANCHORS_SINCE;
+    await this.anchors.learn(session, this.name);
+  }
+
+  /** Completes the server's opening SQL. It throws if the anchor has failed, unless that was harmless. */
+  async opening(statements: string[]): Promise<string[]> {
+    let late = !this.#listed && this.#database === "mysql" ? this.#setIfElsewhere : undefined;
+    await this.#setting.catch((error: unknown) => {
+      const isElsewhere = causesOf(error).some((cause) => MYSQL_ELSEWHERE.includes(faultOf(cause)?.code ?? ""));
+      if (this.#listed || (this.#database && !isElsewhere)) {
+        throw error;
+      }
+      late ??= this.anchors.find(this.name)?.set;
+    });
+    if (!this.#isNamed) {
+      return this.#database === "postgres" ? [...statements, this.#fill(CLOSE)] : statements;
+    }
+    return late ? [this.#fill(late), ...statements] : statements;
+  }
+
+  /** The server's closing SQL needs PL/pgSQL, which a PostgreSQL that is not listed may lack. */
+  closing(statements: string[]): string[] {
+    const isPlain = this.#isNamed && this.#database === "postgres" && !this.anchors.find(this.name);
+    return isPlain ? [this.#fill(CLOSE)] : statements;
   }
 
   /** Removes an anchor that the server will not use, because at PostgreSQL it would refuse the commit. */
   async unset(): Promise<void> {
-    await this.setting.then(() => this.#run(this.sql.unset)).catch(ignore);
+    const template = this.#listed?.unset ?? (this.anchors.unlisted.has(this.name) ? CLOSE : CLOSE_IF_OPEN);
+    await this.#setting.then(() => this.#run(template)).catch(ignore);
   }
 
   /** Frees the slot. No statement of the call may follow. */
@@ -56,10 +122,21 @@ export class Anchor {
     slots.delete(this.values.slot);
   }
 
+  /** In another default database, the default anchor has failed, or is a row that the server does not see. */
+  get #setIfElsewhere(): string {
+    const name = this.#schema.slice(1, -1).replaceAll("``", "`").replaceAll("'", "''");
+    const row = `SELECT ${KEY}, 'committed' FROM DUAL WHERE NOT (DATABASE() <=> '${name}')`;
+    return `INSERT INTO ${this.#schema}.handfast_outcome (gtrid, outcome) ${row}`;
+  }
+
+  #fill(template: string): string {
+    return template.replaceAll("{slot}", String(this.values.slot)).replaceAll("{token}", this.values.token);
+  }
+
   async #run(template: string): Promise<void> {
-    const { execute, values } = this;
+    const { execute } = this;
     if (template) {
-      await execute(template.replaceAll("{slot}", String(values.slot)).replaceAll("{token}", values.token));
+      await execute(this.#fill(template));
     }
   }
 }

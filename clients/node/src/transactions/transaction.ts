@@ -220,9 +220,6 @@ export function transactWithin<T>(
     const work = workOf(server, options);
     asFunction("body", body);
     const anchor = server.anchors.set(asText("name", name), asFunction("execute", execute));
-    if (!anchor) {
-      server.refreshAnchors();
-    }
     let result: T;
     try {
       result = await work.within(name, execute, body, new Transaction(work), true, anchor);

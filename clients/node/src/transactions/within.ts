@@ -38,9 +38,9 @@ export class Within {
   /** Runs the opening SQL. No message is the cause of its failure. */
   async open(statements: string[]): Promise<void> {
     try {
-      await this.anchor?.setting;
+      const opening = (await this.anchor?.opening(statements)) ?? statements;
       const before = releases;
-      for (const sql of statements) {
+      for (const sql of opening) {
         await (sql.startsWith("RELEASE ") ? this.#release(sql, before) : this.#run([sql]));
       }
     } catch (cause) {
@@ -58,7 +58,7 @@ export class Within {
     if (!statements) {
       throw await this.#withoutMarker(id);
     }
-    await this.#run(statements).catch(async (cause: unknown) => {
+    await this.#run(this.anchor?.closing(statements) ?? statements).catch(async (cause: unknown) => {
       // The server has found the marker row open after the body, so all of the body was in its transaction. Only at
       // SQLite can another writer's lock look the same, and a timeout says nothing about that.
       const mayBeAbsent = this.database !== "postgres" && !causesOf(cause).some(isApparentOutage);

@@ -402,19 +402,17 @@ export class Work {
   /** Returns the opening SQL. */
   #enlistWithin(part: Within): Promise<string[]> {
     return this.#turns.run(async () => {
-      let isAnchored = false;
       try {
         const { session } = await this.#target(undefined);
         const anchor = session.welcome.version >= ANCHORS_SINCE ? part.anchor?.values : undefined;
         const { resource, sql, probe } = await this.#enlist(session, part.name, EnlistMarker.WITHIN, anchor);
-        isAnchored = anchor !== undefined;
+        await part.anchor?.noteEnlisted(session, resource);
         part.probe = probe;
         part.database = databaseOf(resource.kind);
         return sql;
-      } finally {
-        if (!isAnchored) {
-          await part.anchor?.unset();
-        }
+      } catch (error) {
+        await part.anchor?.unset();
+        throw error;
       }
     });
   }

@@ -10,94 +10,163 @@ import contextlib
 import hashlib
 import itertools
 import secrets
-import threading
+import sys
 import time
-from collections.abc import Iterator
-from typing import NamedTuple
+from collections.abc import AsyncIterator
 
 from . import _wire as wire
-from ._io import run
-from ._session import ANCHORS_SINCE, Server, log
-from .errors import EndedByProgram, JoinError, RequestError
+from ._blame import causes
+from ._ending import ASKED_FOR
+from ._io import Io
+from ._session import ANCHORS_SINCE, Server, Session
+from ._within import Execute, run_sql
+from .errors import EndedByProgram, JoinError, Refused, RequestError
 
-# The seconds for which the first call for a resource may block its event loop while it waits for the anchors' SQL.
-BLOCKS_FOR = 2.0
-# The seconds after which a resource that was not listed is asked for again, in the background.
-ASKS_AGAIN_AFTER = 10.0
+KEY = "X'" + "00" * 24 + "{token}'"
+INSERT = "INSERT INTO handfast_outcome (gtrid, outcome)"
+# The default anchor is a cursor at PostgreSQL, which nests comments, and a row at the databases that do not.
+SET = (
+    f"/* /* */ {INSERT} VALUES ({KEY}, 'committed') -- */ "
+    "DECLARE handfast_anchor_{slot} CURSOR WITH HOLD FOR "
+    "SELECT pg_catalog.current_setting('commit before Handfast has prepared, commit only after within')"
+)
+CLOSE = "CLOSE handfast_anchor_{slot}"
+# Spares the connection's next transaction, but needs PL/pgSQL. Elsewhere it is a harmless syntax error.
+CLOSE_IF_OPEN = f"DO U&'BEGIN EXECUTE ''{CLOSE}''!003B EXCEPTION WHEN invalid_cursor_name THEN END' UESCAPE '!'"
+# MySQL's errors if the connection's default database is not the resource's. They leave the transaction intact.
+MYSQL_ELSEWHERE = (1044, 1046, 1049, 1142, 1146)
+
+# Before Python 3.11, sqlite3 begins no transaction for an INSERT behind a comment.
+IS_SQLITE3_OLD = sys.version_info < (3, 11)
+
+POSTGRES, MYSQL, SQLITE = "postgres-marker", "mysql-marker", "sqlite-marker"
 
 # The token of each running call of this process, by its slot. `setdefault` is atomic, so threads need no lock.
 _slots: dict[int, str] = {}
 
 
-class Anchor(NamedTuple):
-    values: wire.Anchor
-    set: str
-    unset: str
-
-
 class Anchors:
-    """The anchors' SQL at one server, by the digest of the resource's name.
-
-    A client connects on first use, which may be `within`. Awaiting the list then would let other tasks run before the
-    anchor is set. So a thread asks for it, and the first call for a resource blocks until the answer is there.
-    """
+    """The anchors' SQL at one server. A client connects on first use, so its first call has the default anchor."""
 
     def __init__(self, server: Server) -> None:
         self._server = server
         self._sql: dict[str, wire.AnchorSql] = {}
-        self._is_supported = True
-        self._asking: threading.Thread | None = None
-        self._asked_at: dict[str, float] = {}
+        self.is_supported = True
+        # The resources that the list has lacked at their enlist, such as a PostgreSQL without PL/pgSQL.
+        self.unlisted: set[str] = set()
 
     def __reduce__(self) -> tuple[object, ...]:
         return Anchors, (self._server,)
 
-    @contextlib.contextmanager
-    def taken(self, name: str) -> Iterator[Anchor | None]:
-        """Gives an anchor for one call of `within`, or `None` if the server has named none for this resource."""
-        sql = self._find(name)
-        if sql is None:
-            yield None
-            return
-        token = f"{time.time_ns() // 1_000_000:016x}{secrets.token_hex(8)}"
+    @contextlib.asynccontextmanager
+    async def taken(self, name: str) -> AsyncIterator[Anchor]:
+        """Gives an anchor for one call of `within`, without yielding to another task."""
+        token = _new_token()
         slot = next(slot for slot in itertools.count(1) if _slots.setdefault(slot, token) is token)
+        anchor = Anchor(self, name, wire.Anchor(slot, token))
         try:
-            filled = (each.replace("{slot}", str(slot)).replace("{token}", token) for each in (sql.set, sql.unset))
-            yield Anchor(wire.Anchor(slot, token), *filled)
+            yield anchor
         except (JoinError, EndedByProgram):
-            self._ask()  # The resource may have been registered anew.
+            if anchor.listed:
+                # The resource may have been registered anew.
+                with contextlib.suppress(RequestError):
+                    await self.load(self._server)
             raise
         finally:
             del _slots[slot]
 
-    def note_version(self, version: int) -> None:
-        self._is_supported = version >= ANCHORS_SINCE
-        if not self._is_supported:
-            self._sql = {}
+    def find(self, name: str) -> wire.AnchorSql | None:
+        return self._sql.get(hashlib.sha256(name.encode(errors="replace")).hexdigest())
 
-    def _find(self, name: str) -> wire.AnchorSql | None:
-        digest = hashlib.sha256(name.encode(errors="replace")).hexdigest()
-        if digest not in self._sql and self._is_supported:
-            now, before = time.monotonic(), self._asked_at.get(digest)
-            if before is None or now - before > ASKS_AGAIN_AFTER:
-                self._asked_at[digest] = now
-                self._ask().join(BLOCKS_FOR if before is None else 0)
-        return self._sql.get(digest)
+    async def load(self, source: Server | Session) -> None:
+        with contextlib.suppress(Refused):
+            listed = await source.ask(wire.ListAnchors(), wire.Anchors, ASKED_FOR)
+            self._sql = {each.resource: each for each in listed.resources}
 
-    def _ask(self) -> threading.Thread:
-        asking = self._asking
-        if asking is None or not asking.is_alive():
-            asking = threading.Thread(target=self._list, name="handfast-anchors", daemon=True)
-            asking.start()
-            self._asking = asking
-        return asking
 
-    def _list(self) -> None:
+class Anchor:
+    """The anchor of one call. It has no statement if the server was too old at the previous call."""
+
+    def __init__(self, anchors: Anchors, name: str, values: wire.Anchor) -> None:
+        self._anchors, self._name, self._values = anchors, name, values
+        self.listed = anchors.find(name) if anchors.is_supported else None
+        self._setting = [self._fill(self.listed.set if self.listed else SET)] if anchors.is_supported else []
+        self._failure: Exception | None = None
+        self._resource = wire.Resource()
+        self._is_named = False
+        self._renewal: list[str] = []
+
+    async def set(self, io: Io, execute: Execute) -> None:
+        """A failure of the default anchor is kept until the kind of the database is known."""
         try:
-            with contextlib.closing(run(self._server.blocking().connect())) as session:
-                self.note_version(session.version)
-                if self._is_supported:
-                    listed = run(session.ask(wire.ListAnchors(), wire.Anchors))
-                    self._sql = {each.resource: each for each in listed.resources}
-        except RequestError as error:
-            log.debug("asking for the anchors failed: %s", error)
+            await run_sql(io, execute, self._setting)
+        except Exception as error:
+            if self.listed:
+                raise
+            self._failure = error
+
+    async def values_for(self, session: Session) -> wire.Anchor | None:
+        """Returns what the enlist names, after fetching the list if that may have the resource by now."""
+        anchors = self._anchors
+        anchors.is_supported = session.version >= ANCHORS_SINCE
+        self._is_named = anchors.is_supported and bool(self._setting)
+        if not self._is_named:
+            return None
+        if not anchors.find(self._name) and self._name not in anchors.unlisted:
+            await anchors.load(session)
+        found = anchors.find(self._name)
+        if IS_SQLITE3_OLD and not self.listed and found and found.set.startswith(INSERT):
+            # The default anchor may have committed by itself at SQLite. A copy replaces it, unless it has rolled back.
+            first = self._fill(KEY)
+            self._values = wire.Anchor(self._values.slot, _new_token())
+            self._renewal = [self._fill(f"{INSERT} SELECT {KEY}, outcome FROM handfast_outcome WHERE gtrid = {first}")]
+        return self._values
+
+    def note_enlisted(self, resource: wire.Resource) -> None:
+        self._resource = resource
+        if self._is_named and not self._anchors.find(self._name):
+            self._anchors.unlisted.add(self._name)
+
+    def opening(self, sql: list[str], outer: BaseException | None) -> list[str]:
+        """Completes the server's opening SQL. It raises the failure of the default anchor, unless that was harmless."""
+        kind = self._resource.kind
+        if self._failure and kind in (POSTGRES, MYSQL, SQLITE) and not _is_elsewhere(self._failure, outer):
+            raise self._failure
+        if not self._is_named:
+            return [*sql, self._fill(CLOSE)] if self._setting and kind == POSTGRES else sql
+        if kind == MYSQL and not self.listed:
+            return [self._set_if_elsewhere(), *sql]
+        found = self._anchors.find(self._name)
+        return [self._fill(found.set), *sql] if self._failure and found else [*self._renewal, *sql]
+
+    def closing(self, sql: list[str]) -> list[str]:
+        """The server's closing SQL needs PL/pgSQL, which a PostgreSQL that is not listed may lack."""
+        is_plain = self._is_named and self._resource.kind == POSTGRES and not self._anchors.find(self._name)
+        return [self._fill(CLOSE)] if is_plain else sql
+
+    async def unset(self, io: Io, execute: Execute) -> None:
+        """Removes an anchor that the server will not use, because at PostgreSQL it would refuse the commit."""
+        default = CLOSE if self._name in self._anchors.unlisted else CLOSE_IF_OPEN
+        template = self.listed.unset if self.listed else default
+        if template and self._setting and not self._failure:
+            with contextlib.suppress(Exception):
+                await run_sql(io, execute, [self._fill(template)])
+
+    def _set_if_elsewhere(self) -> str:
+        """In another default database, the default anchor has failed, or is a row that the server does not see."""
+        schema = self._resource.schema
+        name = schema[1:-1].replace("``", "`").replace("'", "''")
+        row = f"SELECT {self._fill(KEY)}, 'committed' FROM DUAL WHERE NOT (DATABASE() <=> '{name}')"
+        return f"INSERT INTO {schema}.handfast_outcome (gtrid, outcome) {row}"
+
+    def _fill(self, template: str) -> str:
+        return template.replace("{slot}", str(self._values.slot)).replace("{token}", self._values.token)
+
+
+def _new_token() -> str:
+    return f"{time.time_ns() // 1_000_000:016x}{secrets.token_hex(8)}"
+
+
+def _is_elsewhere(error: Exception, outer: BaseException | None) -> bool:
+    """The error of a driver for MySQL has its number as the first argument."""
+    return any(cause.args and cause.args[0] in MYSQL_ELSEWHERE for cause in causes(error, outer))

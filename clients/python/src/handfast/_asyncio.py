@@ -62,10 +62,12 @@ class AsyncHandfast(AsyncAdministration):
 
         The messages belong to the transaction that is open when the block is entered, even if another task ends it.
         """
-        with self._anchors.taken(as_text("the name of the resource", name)) as anchor:
-            async with self.transaction(timeout) as tx, tx._within(name, execute, anchor, ends_with_it=True):
-                self._anchors.note_version(tx._work.version)
-                yield tx
+        async with (
+            self._anchors.taken(as_text("the name of the resource", name)) as anchor,
+            self.transaction(timeout) as tx,
+            tx._within(name, execute, anchor, ends_with_it=True),
+        ):
+            yield tx
 
     def join_transaction(self, token: str) -> AsyncDependent:
         """Joins another process's transaction in an `async with` block, with a token from its `export()`.
@@ -274,7 +276,7 @@ class AsyncTransaction(AsyncQueueOperations):
         with self._work.around_within(ends_with_it=ends_with_it):
             await self._work.enter_within(name, execute, anchor)
             yield
-            await self._work.leave_within(execute)
+            await self._work.leave_within(execute, anchor)
 
     @noted
     async def enlist(self, name: str) -> str:

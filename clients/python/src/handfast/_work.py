@@ -27,7 +27,7 @@ from ._orm import MarkedForRollback, Orm, orm_of
 from ._protection import ENCRYPTION
 from ._remote import RemoteBranch
 from ._sends import Outgoing
-from ._session import ANCHORS_SINCE, DELIVERY_SINCE, KEYS_SINCE, WITHIN_SINCE, Server, Session, Withdrawn, log
+from ._session import DELIVERY_SINCE, KEYS_SINCE, WITHIN_SINCE, Server, Session, Withdrawn, log
 from ._within import Execute, Following, run_sql
 from .errors import (
     INVALID,
@@ -413,21 +413,23 @@ class Work:
         as_text("the name of the resource", name)
         if not callable(execute):
             raise TypeError("execute must be a function that runs one statement, such as cursor.execute")
-        unset = [anchor.unset] if anchor and anchor.unset else []
+        io = self._server.io
         if anchor:
-            await self._run_opening_sql(name, execute, [anchor.set])
+            with self._opening(name):
+                await anchor.set(io, execute)
         try:
-            sql = await self._enlist_within(name, anchor.values if anchor else None)
+            sql = await self._enlist_within(name, anchor)
         except (Exception, asyncio.CancelledError):
-            with contextlib.suppress(Exception):
-                await run_sql(self._server.io, execute, unset)
+            if anchor:
+                await anchor.unset(io, execute)
             raise
-        await self._run_opening_sql(name, execute, sql if self.version >= ANCHORS_SINCE else [*unset, *sql])
+        with self._opening(name):
+            await run_sql(io, execute, anchor.opening(sql, self._outer) if anchor else sql)
         if self._is_ending:
             # The server may have found no marker and returned the messages, so their rows must not be written.
             raise _ended_early("within")
 
-    async def _enlist_within(self, name: str, anchor: wire.Anchor | None) -> list[str]:
+    async def _enlist_within(self, name: str, anchor: Anchor | None) -> list[str]:
         """Returns the opening SQL."""
         async with self._turn():
             if self._within is not None and not self._is_over:
@@ -436,17 +438,21 @@ class Work:
             self._within = name
             try:
                 session.require(WITHIN_SINCE, "within")
-                anchor = anchor if session.version >= ANCHORS_SINCE else None
-                enlisted = await self._enlist(session, name, self._waits_end(), wire.Enlist.WITHIN, anchor)
+                values = await anchor.values_for(session) if anchor else None
+                enlisted = await self._enlist(session, name, self._waits_end(), wire.Enlist.WITHIN, values)
             except Refused as error:
                 self._refused_join = error
                 raise
             self._ending_kind, self._is_database_open, self._probe = Following, True, enlisted.probe
+            if anchor:
+                anchor.note_enlisted(enlisted.resource)
             return enlisted.sql
 
-    async def _run_opening_sql(self, name: str, execute: Execute, sql: list[str]) -> None:
+    @contextlib.contextmanager
+    def _opening(self, name: str) -> Iterator[None]:
+        """Turns a failure of the opening SQL into a `JoinError`."""
         try:
-            await run_sql(self._server.io, execute, sql)
+            yield
         except Exception as error:
             found = causes(error, self._outer)
             is_down = any(is_outage(cause) or is_timeout(cause) for cause in found)
@@ -464,7 +470,7 @@ class Work:
         failure.__cause__ = error
         self._fail("within", failure)
 
-    async def leave_within(self, execute: Execute) -> None:
+    async def leave_within(self, execute: Execute, anchor: Anchor | None = None) -> None:
         """Prepares the transaction and runs the closing SQL."""
         if self._fault is None and not self._is_over:
             for orm in self.orms:
@@ -479,7 +485,7 @@ class Work:
             assert isinstance(ending, Following)
             self._following = ending
             sql = await ending.prepare(self._last_sends)
-        await ending.close_database(execute, sql, self._probe)
+        await ending.close_database(execute, anchor.closing(sql) if anchor and sql else sql, self._probe)
 
     async def enlist(self, name: str) -> str:
         as_text("the name of the resource", name)
