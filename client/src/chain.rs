@@ -109,7 +109,7 @@ impl Chain {
         let id = transaction.id();
         self.completing.push_back(transaction.commit_phase_one().await?);
         if let Some((_, started)) = self.head.take_if(|(head, _)| *head == id) {
-            self.prefetch.lock().await.committed(started);
+            self.prefetch.lock().await.committed(1, started);
         }
         Ok(())
     }

@@ -67,6 +67,8 @@ pub(crate) struct Ending {
     pub request: Option<CommitRequest>,
     /// The last resource may have committed together with its statements.
     pub may_have_committed: bool,
+    /// What the last resource has done with the transaction in a pipeline.
+    pub decision: Option<Box<Decision>>,
     pub within: Option<Within>,
     /// Wakes the caller when the last resource has committed.
     pub decided: Option<oneshot::Sender<()>>,
@@ -79,6 +81,12 @@ impl Ending {
         }
         if let Some(within) = self.within.take() {
             return self.commit_within(&within).await;
+        }
+        if let Some(decision) = self.decision.take() {
+            let resource = self.joining.as_ref().expect("a pipeline takes delegated transactions").name.clone();
+            let outcome = self.conclude(resource, *decision).await;
+            reach(CrashPoint::ClientEnded);
+            return outcome;
         }
         match self.failure.take() {
             // The statements were cancelled, and the commit with them, unless that was too late.
@@ -314,14 +322,19 @@ impl Ending {
     }
 
     /// Commits at the last resource after `go`.
-    async fn decide(mut self, last: Box<dyn LastResource>, go: v1::Go) -> CommitOutcome {
-        // From here on, the decision says what the database has done.
-        (self.joining, self.may_have_committed) = (None, false);
+    async fn decide(self, last: Box<dyn LastResource>, go: v1::Go) -> CommitOutcome {
         let resource = last.resource().name.clone();
         let decision = match last.commit().await {
             Decision::Committed if go.verifies => Decision::Uncertain { error: None },
             decision => decision,
         };
+        self.conclude(resource, decision).await
+    }
+
+    /// Tells the coordinator the decision of the last resource.
+    async fn conclude(mut self, resource: ResourceName, decision: Decision) -> CommitOutcome {
+        // From here on, the decision says what the database has done.
+        (self.joining, self.may_have_committed) = (None, false);
         if let Decision::RolledBack(failure) = decision {
             return self.fail(failure).await;
         }

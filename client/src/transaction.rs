@@ -12,7 +12,7 @@ use std::time::Duration;
 
 #[cfg(any(feature = "mysql", feature = "postgres", feature = "sqlite"))]
 use handfast_db::Lent;
-use handfast_db::{BranchFailure, DatabaseBranch, RollbackCause};
+use handfast_db::{BranchFailure, DatabaseBranch, Decision, RollbackCause};
 #[cfg(feature = "mysql")]
 use handfast_db_mysql::{LentConn, MysqlBranch};
 #[cfg(feature = "postgres")]
@@ -73,6 +73,8 @@ pub struct Transaction {
     commit_request: Option<CommitRequest>,
     /// The last resource may have committed together with its statements, so only its marker row can tell (P11).
     may_have_committed: bool,
+    /// What the last resource has done with it in a pipeline.
+    decision: Option<Box<Decision>>,
     within: Option<Within>,
     counts_cuts: bool,
     counts_attempts: bool,
@@ -160,6 +162,7 @@ impl Transaction {
             last_sends,
             commit_request,
             may_have_committed: false,
+            decision: None,
             within: None,
             counts_cuts,
             counts_attempts,
@@ -608,6 +611,7 @@ impl Transaction {
             hides_errors: self.hides_errors,
             request: self.commit_request.take(),
             may_have_committed: self.may_have_committed,
+            decision: self.decision.take(),
             within: self.within.take(),
             decided: None,
         }

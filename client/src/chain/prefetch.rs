@@ -66,9 +66,10 @@ impl Prefetch {
         self.stale_at().is_some_and(|at| at <= Instant::now())
     }
 
-    /// Notes that the head has committed. Its work began at `started`.
-    pub fn committed(&mut self, started: Instant) {
-        self.depth.committed(started.elapsed());
+    /// Notes that the first `count` transactions have committed. Their work began at `started`.
+    pub fn committed(&mut self, count: usize, started: Instant) {
+        let each = started.elapsed() / count as u32;
+        (0..count).for_each(|_| self.depth.committed(each));
     }
 
     /// Whether [`Self::ask`] would send a request, if the server has chains.

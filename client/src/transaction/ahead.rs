@@ -2,8 +2,10 @@
 //! commits it at the database together with its statements.
 
 use handfast_crash_points::{CrashPoint, reach};
-use handfast_db::{Bound, Stopped, Time};
-use handfast_protocol::{MessageId, ResourceName};
+use handfast_db::{Bound, Decision, PipelinedCommits, Stopped, Time};
+use handfast_drivers::databases;
+use handfast_protocol::{MessageId, ResourceKind, ResourceName};
+use tokio::time::Instant;
 
 use super::Transaction;
 use crate::branch::Branch;
@@ -61,5 +63,48 @@ impl Transaction {
         self.own.leave();
         self.may_have_committed = done.is_ok();
         done
+    }
+
+    /// Whether [`Self::pipeline`] may take it. Only at PostgreSQL does an error stop the statements that follow.
+    #[doc(hidden)]
+    pub fn can_pipeline(&mut self) -> bool {
+        let is_postgres = self.joining.as_ref().is_some_and(|last| last.kind == ResourceKind::PostgresMarker);
+        is_postgres && self.branches.is_empty() && self.has_go()
+    }
+
+    /// Takes the first of these transactions, for which [`Self::can_pipeline`] must hold, as described at
+    /// [`ConnectionPool::pipeline`](handfast_db::ConnectionPool::pipeline). Returns their number, and a future that runs
+    /// them and tells whether all have committed. The commit of each then only reports its decision.
+    #[doc(hidden)]
+    pub fn pipeline<'a>(
+        transactions: Vec<(&'a mut Transaction, Vec<Bound<'a>>)>,
+        until: Instant,
+    ) -> Option<(usize, impl Future<Output = bool> + 'a)> {
+        let first = &transactions.first()?.0;
+        let resource = first.joining.clone()?;
+        let pool = first.pool.connection_pool(databases::of(resource.kind)?, &resource.name);
+        let (mut taken, mut work) = (Vec::new(), Vec::new());
+        for (transaction, bound) in transactions {
+            assert!(transaction.can_pipeline(), "a database commits only after go (P11)");
+            if transaction.joining.as_ref() != Some(&resource) {
+                break;
+            }
+            work.push((transaction.id, bound));
+            taken.push(transaction);
+        }
+        let PipelinedCommits { count, decisions } = pool.pipeline(&resource, work, until)?;
+        let running = async move {
+            reach(CrashPoint::ClientGo);
+            for transaction in &mut taken[..count] {
+                (transaction.may_have_committed, transaction.counts_attempts) = (true, false);
+            }
+            let decisions = decisions.await;
+            let have_committed = decisions.iter().all(|decision| matches!(decision, Decision::Committed));
+            for (transaction, decision) in taken.into_iter().zip(decisions) {
+                transaction.decision = Some(Box::new(decision));
+            }
+            have_committed
+        };
+        Some((count, running))
     }
 }

@@ -55,3 +55,6 @@ pub const WRITE_BYTES_MIN: usize = 2 << 10;
 
 /// No further bytes are taken from the driver while this many wait for the socket.
 pub const WRITE_BYTES_MAX: usize = 64 << 10;
+
+/// PostgreSQL ignores a cancellation that arrives between two statements, so that of a pipeline is repeated.
+pub const CANCEL_REPEATED_AFTER: Duration = Duration::from_millis(100);

@@ -9,6 +9,7 @@
 
 use std::any::Any;
 use std::fmt::Debug;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -32,6 +33,26 @@ pub trait ConnectionPool: Debug + Send + Sync {
 
     /// Whether the database accepts a new connection.
     async fn is_healthy(&self, resource: &Arc<Resource>) -> bool;
+
+    /// Takes as many of the first transactions as can share one round trip, if that is more than one. The database runs
+    /// and commits each only after its predecessor has committed (C4). All must have the coordinator's `go`. What is
+    /// still running at `until` is cancelled.
+    fn pipeline<'a>(
+        self: Arc<Self>,
+        _resource: &Resource,
+        _transactions: Vec<(GlobalId, Vec<Bound<'a>>)>,
+        _until: Instant,
+    ) -> Option<PipelinedCommits<'a>> {
+        None
+    }
+}
+
+/// The transactions that [`ConnectionPool::pipeline`] has taken.
+#[expect(missing_debug_implementations, reason = "a future does not implement Debug")]
+pub struct PipelinedCommits<'a> {
+    pub count: usize,
+    /// Sends them, and gives the decision of each. None blames a message.
+    pub decisions: Pin<Box<dyn Future<Output = Vec<Decision>> + Send + 'a>>,
 }
 
 /// A transaction that joins a database.

@@ -53,10 +53,11 @@ fn each_message_keeps_its_place_at_mariadb() {
 fn a_slow_head_gives_back_its_followers_and_is_not_committed_after_its_timeout() {
     let (server, database) = postgres::with_ledger(&[], "create table line (at serial, id int); create sequence tries");
     send(&server, &orders(120));
-    let sleep = "select pg_sleep(case when :id <> 60 then 0 when nextval('tries') = 1 then 60 else 0 end)";
+    let sleep = "select pg_sleep(case when :id <> 60 then 0 when nextval('tries') <= 2 then 60 else 0 end)";
     write(&server, "timeout = '4s'", &["insert into line (id) values (:id)", sleep], SEND);
     let trigger = Running::start(&mut server.command(&["trigger", "run", "trigger.toml", "--until-empty"]));
     until("the slow order has begun", || database.psql("select is_called from tries").unwrap() == "t");
+    until("its predecessors have been sent on", || server.queue("shipments")["messages"] == 60);
     until("the trigger holds only that order", || {
         let queue = server.queue("orders");
         queue["locked"].as_u64().unwrap().max(queue["in_doubt"].as_u64().unwrap()) <= 1

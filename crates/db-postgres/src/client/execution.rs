@@ -26,9 +26,9 @@ pub(super) struct Execution<'a> {
 /// Handfast's own statements, prepared one by one, because a pipeline takes no simple query.
 #[derive(Debug)]
 pub(super) struct OwnStatements {
-    begin: Vec<Statement>,
+    pub begin: Vec<Statement>,
     /// The statements of [`super::end`]. Only the marker row's has a parameter.
-    end: Vec<Statement>,
+    pub end: Vec<Statement>,
 }
 
 impl OwnStatements {

@@ -9,6 +9,7 @@ mod fault;
 mod pipeline;
 #[cfg(test)]
 mod pipeline_test;
+mod pipelined_commits;
 mod pool;
 mod statement_errors;
 

@@ -21,6 +21,7 @@ use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
+use super::pipelined_commits::tests::letters;
 use crate::Postgres;
 use crate::connect::config_of;
 
@@ -30,6 +31,7 @@ const LONG: Duration = Duration::from_secs(60);
 const SCHEMA: &str =
     "create table line (id int primary key, code int unique deferrable initially deferred, data bytea)";
 const INSERT: &str = "insert into line (id) values (:id)";
+const INSERT_CODE: &str = "insert into line (id, code) values (:id, :code)";
 const WAITING: &str = "from pg_stat_activity where wait_event_type = 'Lock'";
 
 struct World {
@@ -115,6 +117,23 @@ impl World {
     async fn commit(&mut self, texts: &[&str], messages: &[String]) {
         let decision = self.transact(texts, messages).await;
         assert!(matches!(decision, Ok(Decision::Committed)), "{decision:?}");
+    }
+
+    /// Inserts a line for each `[id, code]`, in transactions that share a round trip. Returns a letter for each decision.
+    async fn pipeline(&mut self, lines: &[[u32; 2]], within: Duration) -> String {
+        // A connection takes a pipeline once it has prepared the statements.
+        let fresh = 1000 + self.sequence;
+        self.commit(&[INSERT_CODE], &[format!(r#"{{"id": {fresh}, "code": {fresh}}}"#)]).await;
+        let statement = &Statement::parse(Dialect::Postgres, INSERT_CODE).unwrap();
+        let lines: Vec<_> =
+            lines.iter().map(|line| line.map(|n| serde_json::value::to_raw_value(&n).unwrap())).collect();
+        let transactions = lines.iter().map(|line| {
+            self.sequence += 1;
+            let values = line.iter().map(|value| Value::new(value).unwrap()).collect();
+            (IDENTITY.id(self.sequence), vec![Bound { statement, values }])
+        });
+        let pipeline = Arc::clone(&self.pool).pipeline(&self.resource, transactions.collect(), Instant::now() + within);
+        letters(&pipeline.unwrap().decisions.await)
     }
 
     async fn until(&self, condition: &str) {
@@ -222,6 +241,23 @@ async fn a_transaction_takes_one_round_trip_with_one_sync() {
     taken();
     world.commit(&echo, &large).await;
     assert_eq!(taken().matches('S').count(), 10);
+}
+
+#[tokio::test]
+async fn c4_transactions_that_share_a_round_trip_stop_at_the_first_that_does_not_commit() {
+    let mut world = World::new().await;
+    assert_eq!(world.pipeline(&[[1, 1], [2, 2], [3, 3]], LONG).await, "CCC");
+    // The statement fails, and then the deferred constraint.
+    assert_eq!(world.pipeline(&[[4, 4], [1, 5], [6, 6]], LONG).await, "CRR");
+    assert_eq!(world.pipeline(&[[7, 7], [8, 1], [9, 9]], LONG).await, "CRR");
+    let fenced = IDENTITY.id(world.sequence + 3).to_gtrid();
+    world.sql(&format!("insert into handfast_outcome (gtrid, outcome) values ('\\x{fenced}', 'rolled_back')"));
+    assert_eq!(world.pipeline(&[[10, 10], [11, 11], [12, 12]], LONG).await, "C?R");
+    let stored = "select string_agg(id::text, ' ' order by id), count(distinct xmin::text) from line where id < 1000";
+    assert_eq!(world.sql(stored), "1 2 3 4 7 10|6");
+
+    world.block();
+    assert_eq!(world.pipeline(&[[0, 0], [13, 13]], Duration::from_millis(50)).await, "RR");
 }
 
 #[tokio::test]

@@ -4,14 +4,15 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use async_trait::async_trait;
-use handfast_db::{ConnectionPool, DatabaseBranch, IdleConnections, JoinError, Joining};
-use handfast_protocol::Resource;
+use handfast_db::{Bound, ConnectionPool, DatabaseBranch, IdleConnections, JoinError, Joining, PipelinedCommits};
+use handfast_protocol::{GlobalId, Resource};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tokio_postgres::Client;
 
 use super::branch::PostgresBranch;
 use super::connection::PostgresConnection;
+use super::pipelined_commits::Commits;
 use crate::limits::SYNCED_AFTER_CANCEL;
 use crate::values::Queries;
 
@@ -49,6 +50,21 @@ impl ConnectionPool for PostgresPool {
     async fn is_healthy(&self, resource: &Arc<Resource>) -> bool {
         // Close the connection immediately, because every failed message may cause this check.
         PostgresConnection::connect(resource).await.is_ok()
+    }
+
+    fn pipeline<'a>(
+        self: Arc<Self>,
+        resource: &Resource,
+        transactions: Vec<(GlobalId, Vec<Bound<'a>>)>,
+        until: Instant,
+    ) -> Option<PipelinedCommits<'a>> {
+        let connection = self.idle.take(resource)?;
+        let commits = Commits::fitting(&connection, &self.queries, transactions);
+        if commits.count() < 2 {
+            self.idle.put(connection);
+            return None;
+        }
+        Some(PipelinedCommits { count: commits.count(), decisions: Box::pin(commits.run(self, connection, until)) })
     }
 }
 

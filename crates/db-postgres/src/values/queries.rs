@@ -28,9 +28,7 @@ impl Queries {
     /// The returned flag is true if the query was cached for an earlier message, in which case the tables may have
     /// changed since.
     pub async fn find(&self, branch: &mut PostgresBranch, bound: &Bound<'_>) -> (Arc<Query>, bool) {
-        let places = bound.statement.places.iter();
-        let literals: Vec<_> =
-            places.map(|place| Literal::of(&bound.values[place.parameter], &place.context)).collect();
+        let literals = literals(bound);
         if let Some(known) = self.known(&bound.statement.sql, &literals) {
             return (known, true);
         }
@@ -43,6 +41,11 @@ impl Queries {
             Some(query) => (self.keep(bound, query, literals), false),
             None => (Arc::new(query(Form::Inferred)), false),
         }
+    }
+
+    /// Returns the query if [`Self::find`] has chosen it for an earlier message.
+    pub fn cached(&self, bound: &Bound<'_>) -> Option<Arc<Query>> {
+        self.known(&bound.statement.sql, &literals(bound))
     }
 
     /// Forgets all queries, so that each is chosen anew.
@@ -68,4 +71,8 @@ impl Queries {
     fn cache(&self) -> MutexGuard<'_, Cache> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn literals(bound: &Bound<'_>) -> Vec<Literal> {
+    bound.statement.places.iter().map(|place| Literal::of(&bound.values[place.parameter], &place.context)).collect()
 }

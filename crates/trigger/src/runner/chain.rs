@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use handfast_client::{Follower, Prefetch, ReceiveOptions, Received, Transaction};
-use handfast_protocol::MessageId;
+use handfast_protocol::{GlobalId, MessageId};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::runner::failure::FailureKind;
@@ -15,21 +15,27 @@ use crate::runner::receive::release;
 use crate::runner::workers::{Runner, Worker};
 
 impl Runner {
-    /// Returns the next transaction of the chain, if it may be started. All that precede it have committed.
-    pub(super) async fn next_in_chain(
-        &self,
-        worker: &Worker,
-        chain: &mut Prefetch,
-    ) -> Option<(Transaction, Vec<Received>)> {
+    /// Ends the chain unless its next transaction may be started. All that precede that one have committed.
+    pub(super) async fn advance_chain(&self, worker: &Worker, chain: &mut Prefetch) {
         let waits = chain.followers.is_empty();
         self.take_response(chain, waits, &worker.reporter).await;
         let is_reader = worker.reader.as_ref().is_none_or(|reader| reader.check().is_ok());
-        if chain.is_stale() || !is_reader || !self.can_chain(&chain.followers.front()?.transaction) {
-            self.end_chain(chain, 0, &worker.reporter).await;
-            return None;
+        let can_go_on = chain.followers.front().is_none_or(|next| self.can_chain(&next.transaction));
+        if chain.is_stale() || !is_reader || !can_go_on {
+            return self.end_chain(chain, 0, &worker.reporter).await;
         }
         self.delegate_followers(chain, &worker.reporter).await;
-        chain.start_next()
+    }
+
+    /// Asks for more transactions if that is due. `last` is the last one that has been taken from the chain.
+    pub(super) async fn ask_ahead(&self, chain: &mut Prefetch, last: GlobalId, reporter: &Reporter) {
+        if chain.wants_more() {
+            let options = ReceiveOptions::new().max(self.pace().size()).timeout(self.timeout + END_WITHIN);
+            reporter.receiving(&self.routes.queue, Receiving::Asks);
+            if !chain.ask(last, &options).await {
+                reporter.receiving(&self.routes.queue, Receiving::NoMessage);
+            }
+        }
     }
 
     /// Processes the head of a chain, while the server extends that. Unless the head commits, the chain ends.
@@ -40,12 +46,8 @@ impl Runner {
         batch: &[Received],
     ) -> Result<(), FailureKind> {
         let (started, reporter) = (Instant::now(), worker.reporter.clone());
-        if chain.wants_more() && worker.returned.is_empty() && self.can_chain(&transaction) {
-            let options = ReceiveOptions::new().max(self.pace().size()).timeout(self.timeout + END_WITHIN);
-            reporter.receiving(&self.routes.queue, Receiving::Asks);
-            if !chain.ask(transaction.id(), &options).await {
-                reporter.receiving(&self.routes.queue, Receiving::NoMessage);
-            }
+        if worker.returned.is_empty() && self.can_chain(&transaction) {
+            self.ask_ahead(chain, transaction.id(), &reporter).await;
         }
         worker.has_committed = false;
         let done = {
@@ -60,7 +62,7 @@ impl Runner {
             }
         };
         if worker.has_committed {
-            chain.committed(started);
+            chain.committed(1, started);
         } else {
             self.end_chain(chain, 0, &reporter).await;
         }
@@ -78,7 +80,7 @@ impl Runner {
         self.routes.database_of_chains().is_some_and(|database| transaction.can_delegate_ahead(database))
     }
 
-    async fn take_response(&self, chain: &mut Prefetch, waits: bool, reporter: &Reporter) {
+    pub(super) async fn take_response(&self, chain: &mut Prefetch, waits: bool, reporter: &Reporter) {
         let queue = &self.routes.queue;
         // A server that does not respond must not keep the trigger from stopping.
         let given_up = async {
@@ -107,7 +109,7 @@ impl Runner {
     }
 
     /// Delegates in the chain's order (C3), up to the first transaction that has to take its steps one by one.
-    async fn delegate_followers(&self, chain: &mut Prefetch, reporter: &Reporter) {
+    pub(super) async fn delegate_followers(&self, chain: &mut Prefetch, reporter: &Reporter) {
         let first = chain.followers.partition_point(|follower| follower.transaction.is_delegated());
         for index in first..chain.followers.len() {
             let Follower { transaction, messages, .. } = &mut chain.followers[index];

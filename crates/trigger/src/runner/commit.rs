@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use handfast_client::{CommitOutcome, InDoubt, KnownOutcome, Received, RollbackCause, Transaction};
+use handfast_client::{CommitOutcome, InDoubt, KnownOutcome, PhaseTwo, Received, RollbackCause, Transaction};
 use handfast_protocol::{GlobalId, MessageId};
 
 use crate::runner::counters::count;
@@ -16,13 +16,17 @@ use crate::runner::workers::{Runner, Worker};
 
 /// What the log and the counters need to know of a transaction.
 #[derive(Debug, Clone, Copy)]
-struct Committing {
+pub(super) struct Committing {
     id: GlobalId,
-    first: MessageId,
+    pub first: MessageId,
     messages: u64,
 }
 
 impl Committing {
+    pub fn new(transaction: &Transaction, batch: &[Received]) -> Committing {
+        Committing { id: transaction.id(), first: batch[0].id, messages: batch.len() as u64 }
+    }
+
     fn subject(self) -> String {
         match self.messages {
             1 => format!("message {}", self.first),
@@ -39,11 +43,21 @@ impl Runner {
         transaction: Transaction,
         batch: &[Received],
     ) -> Result<(), RollbackCause> {
-        let committing = Committing { id: transaction.id(), first: batch[0].id, messages: batch.len() as u64 };
+        let committing = Committing::new(&transaction, batch);
         if !transaction.may_have_committed() {
             worker.reporter.report(committing.id, WorkerStep::Commits);
         }
-        let phase_two = match transaction.try_commit_phase_one().await {
+        self.complete(worker, committing, transaction.try_commit_phase_one().await).await
+    }
+
+    /// Handles the result of [`Transaction::try_commit_phase_one`]. Fails only if the transaction has rolled back.
+    pub(super) async fn complete(
+        self: &Arc<Self>,
+        worker: &mut Worker,
+        committing: Committing,
+        phase_one: Result<PhaseTwo, CommitOutcome>,
+    ) -> Result<(), RollbackCause> {
+        let phase_two = match phase_one {
             Ok(phase_two) => phase_two,
             Err(outcome) => {
                 worker.has_committed = self.conclude(committing, outcome, &worker.reporter).await?;

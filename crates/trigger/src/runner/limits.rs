@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use handfast_protocol::limits::{CHUNK_BYTES_MAX, EXTENSION_BYTES_MAX};
+use handfast_protocol::limits::{CHUNK_BYTES_MAX, EXTENSION_BYTES_MAX, PREFETCH_MAX};
 
 /// The maximum number of workers. Each holds a transaction and a database connection, and PostgreSQL allows 100
 /// connections by default.
@@ -112,3 +112,9 @@ pub const MEMORY_WAIT: Duration = Duration::from_secs(10);
 
 /// The commits of one worker that the queues have yet to confirm. In a chain, that takes up to 10 ms.
 pub const COMPLETING_MAX: usize = 256;
+
+/// The most transactions that share a round trip to the database. The other half of a chain is prepared meanwhile.
+pub const PIPELINED_MAX: usize = PREFETCH_MAX / 2;
+
+/// Their statements are cancelled after this time, so that a slow one does not delay the sends of its predecessors (C9).
+pub const PIPELINE_WITHIN: Duration = Duration::from_millis(250);

@@ -8,6 +8,7 @@
 //! setup                     checks the file against the server
 //! workers                   the loop of each worker
 //! receive, process, commit  the three stages of its transactions
+//! chain, pipeline           transactions that are received ahead, and those that share a round trip
 //! routes                    `opening`, and the rule that takes each message
 //! work                      what that rule does: `statements`, `reply`, `forward`, then `act`
 //! pace, suspects, memory    how many messages a transaction takes
@@ -33,6 +34,7 @@ mod memory;
 mod observer;
 mod opening;
 mod pace;
+mod pipeline;
 mod probing;
 mod process;
 mod receive;

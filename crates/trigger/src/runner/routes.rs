@@ -86,10 +86,15 @@ impl Routes {
         batch: &[Received],
         reporter: &Reporter,
     ) -> Result<bool, Failure> {
-        match self.choose(&batch[0], None) {
-            Ok(rule) => self.routes[rule].work.delegate_ahead(transaction, batch, reporter).await,
-            Err(_) => Ok(false),
+        match self.work_in_chain(&batch[0]) {
+            Some(work) => work.delegate_ahead(transaction, batch, reporter).await,
+            None => Ok(false),
         }
+    }
+
+    /// The actions for a message of a chain, which need not be opened.
+    pub fn work_in_chain(&self, message: &Received) -> Option<&Work> {
+        Some(&self.routes[self.choose(message, None).ok()?].work)
     }
 
     /// The index of the route that takes a message, if any does.

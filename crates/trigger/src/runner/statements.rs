@@ -212,7 +212,7 @@ impl Statements {
     }
 
     /// Rejects a statement that can never succeed on this kind of resource. The kind can change while the trigger runs.
-    fn check(&self, kind: ResourceKind) -> Result<(), FailureKind> {
+    pub fn check(&self, kind: ResourceKind) -> Result<(), FailureKind> {
         self.obstacles.iter().try_for_each(|(index, obstacle)| match obstacle {
             Obstacle::NoPrepare(_) if kind.is_last_resource() => Ok(()),
             _ => Err(FailureKind::Fatal(self.database.refused(*index, obstacle.to_string()).into())),

@@ -167,7 +167,7 @@ impl Work {
     }
 
     /// Returns the JSON of each XML body.
-    fn convert(&self, batch: &[Received]) -> Result<Vec<String>, Failure> {
+    pub fn convert(&self, batch: &[Received]) -> Result<Vec<String>, Failure> {
         // The error goes to the server, which must not see plaintext (S24).
         let reported = |error: XmlError| if self.decrypts { error.without_cause() } else { error };
         let json = |message: &Received| -> Result<String, FailureKind> {

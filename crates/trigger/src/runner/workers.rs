@@ -91,12 +91,15 @@ pub(super) struct Worker {
     pub has_committed: bool,
     /// The connection to the server on which it processed its last batch.
     pub connection: u64,
+    /// The number of transactions in its last pipeline.
+    pub pipelined: usize,
 }
 
 impl Worker {
     fn new(reporter: Reporter) -> Worker {
         let (returned, phase_two) = (Vec::new(), VecDeque::new());
-        Worker { reporter, reader: None, is_idle: false, returned, phase_two, has_committed: false, connection: 0 }
+        let (is_idle, has_committed) = (false, false);
+        Worker { reporter, reader: None, is_idle, returned, phase_two, has_committed, connection: 0, pipelined: 0 }
     }
 
     pub fn is_committing(&self) -> bool {
@@ -295,7 +298,11 @@ impl Runner {
         if !self.breaker().is_closed(Instant::now()) {
             return Box::pin(self.step_of_breaker(worker)).await;
         }
-        if let Some((transaction, batch)) = self.next_in_chain(worker, chain).await {
+        self.advance_chain(worker, chain).await;
+        if chain.followers.len() > 1 && Box::pin(self.process_pipelined(worker, chain)).await {
+            return Ok(Iteration::Done);
+        }
+        if let Some((transaction, batch)) = chain.start_next() {
             return self.process_head((worker, chain), transaction, &batch).await.map(|()| Iteration::Done);
         }
         let size = self.pace().size();

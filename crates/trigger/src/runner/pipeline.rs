@@ -1,0 +1,139 @@
+//! Sends the first transactions of a chain to the database in one round trip, while the server extends the chain. The
+//! database runs each only after its predecessor has committed (C4). A failure counts against no message: the first
+//! transaction that has rolled back runs again alone, and then shows the cause.
+
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use handfast_client::{Follower, Prefetch, Received, Transaction};
+use handfast_db::Bound;
+use handfast_protocol::{GlobalId, ResourceKind};
+use tokio::time::Instant;
+
+use crate::runner::commit::Committing;
+use crate::runner::limits::{PIPELINE_WITHIN, PIPELINED_MAX};
+use crate::runner::observer::{Reporter, WorkerStep};
+use crate::runner::opening::require_plaintext;
+use crate::runner::statements::{Mark, Statements};
+use crate::runner::workers::{Runner, Worker};
+use crate::{BodyFormat, Parameters};
+
+/// What the values of a message's statements borrow from.
+#[derive(Debug)]
+struct Input<'a> {
+    id: GlobalId,
+    message: &'a Received,
+    statements: &'a Statements,
+    mark: Option<Mark>,
+    /// The JSON of an XML body.
+    converted: Option<String>,
+}
+
+impl Input<'_> {
+    fn bind(&self) -> Option<Vec<Bound<'_>>> {
+        let (mut body, mut bound) = (None, Vec::new());
+        if self.statements.parameters().next().is_some() {
+            require_plaintext(self.message).ok()?;
+            let json = self.converted.as_ref().map_or(&self.message.body[..], String::as_bytes);
+            body = Some(Parameters::parse(json).ok()?);
+        }
+        self.statements.bind(body, self.mark.as_ref(), &mut bound).ok()?;
+        Some(bound)
+    }
+
+    /// The database may commit before it responds, so all steps are reported ahead.
+    fn report(&self, reporter: &Reporter) {
+        let (resource, message) = (self.statements.resource(), self.message);
+        for step in [WorkerStep::Writes { resource, message }, WorkerStep::Wrote { resource, message }] {
+            reporter.report(self.id, step);
+        }
+        reporter.report(self.id, WorkerStep::Commits);
+    }
+}
+
+impl Runner {
+    /// Returns `false`, and leaves the chain as it is, if its first transaction has to be processed alone.
+    pub(super) async fn process_pipelined(self: &Arc<Self>, worker: &mut Worker, chain: &mut Prefetch) -> bool {
+        let ready = self.count_ready(worker, chain);
+        if ready < 2 {
+            return false;
+        }
+        let (started, reporter) = (Instant::now(), worker.reporter.clone());
+        let mut taken: Vec<Follower> = chain.followers.drain(..ready).collect();
+        let (count, have_committed) = self.run_pipeline(&mut taken, chain, &reporter).await.unwrap_or_default();
+        taken.drain(count..).rev().for_each(|unsent| chain.followers.push_front(unsent));
+        worker.pipelined = count;
+        if count == 0 {
+            return false;
+        }
+        // All reports are queued before the session writes any, so that they share one write.
+        let reports = join_all(taken.into_iter().map(async |Follower { transaction, messages, .. }| {
+            (Committing::new(&transaction, &messages), transaction.try_commit_phase_one().await)
+        }));
+        let reports = if have_committed {
+            chain.committed(count, started);
+            reports.await
+        } else {
+            tokio::join!(reports, self.end_chain(chain, 0, &reporter)).0
+        };
+        let mut failed = None;
+        for (committing, phase_one) in reports {
+            if self.complete(worker, committing, phase_one).await.is_err() {
+                failed.get_or_insert(committing.first);
+            }
+        }
+        self.suspects().narrow(failed.as_slice());
+        true
+    }
+
+    /// Counts the first transactions that have `go`, and one message that is expected to succeed quickly. Their number
+    /// doubles with each pipeline, so little is bound in vain if the database takes none.
+    fn count_ready(&self, worker: &Worker, chain: &mut Prefetch) -> usize {
+        let is_usual = worker.returned.is_empty() && worker.connection == self.handfast.connection_number();
+        if !is_usual || !self.pace().is_quick() {
+            return 0;
+        }
+        let is_ready = |Follower { transaction, messages, .. }: &mut Follower| {
+            matches!(&messages[..], [message] if message.attempts == 0 && !self.suspects().has_any(&[message.id]))
+                && transaction.can_pipeline()
+        };
+        let most = (2 * worker.pipelined).clamp(2, PIPELINED_MAX);
+        chain.followers.iter_mut().take(most).map(is_ready).take_while(|is_ready| *is_ready).count()
+    }
+
+    /// Returns how many of the transactions were sent, and whether those have all committed.
+    async fn run_pipeline(
+        &self,
+        taken: &mut [Follower],
+        chain: &mut Prefetch,
+        reporter: &Reporter,
+    ) -> Option<(usize, bool)> {
+        let last = taken.last()?.transaction.id();
+        let (transactions, inputs): (Vec<_>, Vec<_>) = taken
+            .iter_mut()
+            .map_while(|Follower { transaction, messages, .. }| {
+                self.input(transaction.id(), &messages[0], reporter).map(|input| (transaction, input))
+            })
+            .unzip();
+        let bound = transactions.into_iter().zip(inputs.iter().map_while(Input::bind)).collect();
+        let (count, running) = Transaction::pipeline(bound, Instant::now() + PIPELINE_WITHIN.min(self.timeout))?;
+        inputs[..count].iter().for_each(|input| input.report(reporter));
+        let extending = async {
+            // The database gets its first statements before the server's responses are handled.
+            tokio::task::yield_now().await;
+            self.ask_ahead(chain, last, reporter).await;
+            self.take_response(chain, true, reporter).await;
+            self.delegate_followers(chain, reporter).await;
+        };
+        Some((count, tokio::join!(running, extending).0))
+    }
+
+    fn input<'a>(&'a self, id: GlobalId, message: &'a Received, reporter: &Reporter) -> Option<Input<'a>> {
+        let (work, batch) = (self.routes.work_in_chain(message)?, std::slice::from_ref(message));
+        let statements = work.database.as_ref().filter(|found| found.check(ResourceKind::PostgresMarker).is_ok())?;
+        let converts = work.format == BodyFormat::Xml && statements.parameters().next().is_some();
+        let converted = if converts { work.convert(batch).ok()?.pop() } else { None };
+        let mark = statements.marks(id, batch, reporter).ok()?.pop()?;
+        Some(Input { id, message, statements, mark, converted })
+    }
+}
