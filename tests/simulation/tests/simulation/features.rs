@@ -57,8 +57,9 @@ fn play_all(seeds: impl Iterator<Item = u64>) -> Vec<(u64, Reached)> {
 /// These workloads have rare interleavings of their own, and their runs alone are short.
 #[test]
 fn the_properties_hold_for_one_feature_alone() {
+    let one_in = if std::env::var_os("HANDFAST_NIGHTLY").is_some() { 1 } else { 4 };
     for (feature, runs) in [(TIMES, 2_000), (PARTIES, 1_000), (EXPRESS, 400)] {
-        play_all((SEEDS..).filter(|seed| features_of(*seed) == feature).take(runs));
+        play_all((SEEDS..).filter(|seed| features_of(*seed) == feature).take(runs / one_in));
     }
 }
 

@@ -9,11 +9,12 @@ use handfast_simulation::swarm::{self, Swarm};
 use handfast_simulation::trial::try_plan;
 
 /// The seeds of one round, and those with clusters, whose runs take longer.
-const SEEDS: u64 = 2_000;
-const CLUSTER_SEEDS: u64 = 400;
+const SEEDS: u64 = 500;
+const CLUSTER_SEEDS: u64 = 100;
 /// `.ci/run` ends after the first round in which the seeds have done enough.
-const ROUNDS_MAX: u64 = 3;
+const ROUNDS_MAX: u64 = 12;
 const NIGHTLY_SEEDS: u64 = 20_000;
+const NIGHTLY_ROUNDS_MAX: u64 = 3;
 
 /// The average number of received messages for each seed.
 const MESSAGES: u64 = 50;
@@ -25,7 +26,8 @@ fn random_seeds_pass() {
     let is_nightly = std::env::var_os("HANDFAST_NIGHTLY").is_some();
     let (seeds, cluster_seeds) = if is_nightly { (NIGHTLY_SEEDS, NIGHTLY_SEEDS) } else { (SEEDS, CLUSTER_SEEDS) };
     let (mut all, mut messages, mut never) = (Probes::default(), 0, Vec::new());
-    for round in 0..ROUNDS_MAX {
+    let rounds = if is_nightly { NIGHTLY_ROUNDS_MAX } else { ROUNDS_MAX };
+    for round in 0..rounds {
         let Swarm { probes, throughput } = run(round * seeds..(round + 1) * seeds, swarm::plan);
         let of_clusters = run(round * cluster_seeds..(round + 1) * cluster_seeds, swarm::cluster).probes;
         println!("{probes}\n{throughput}\n{of_clusters}");
@@ -38,7 +40,7 @@ fn random_seeds_pass() {
         }
     }
     assert!(never.is_empty(), "never reached: {never:?}");
-    panic!("{messages} messages are too few for {} seeds", ROUNDS_MAX * seeds);
+    panic!("{messages} messages are too few for {} seeds", rounds * seeds);
 }
 
 /// Every property must be checked often enough, including those that need rare events. The exceptions need an earlier
