@@ -6,6 +6,8 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.locks.ReentrantLock;
 import javax.transaction.xa.XAException;
 import javax.transaction.xa.XAResource;
@@ -31,7 +33,11 @@ final class BranchResource implements XAResource {
         ROLLED_BACK
     }
 
-    private record Association(BranchId xid, SharedBranch branch, Thread starter) { }
+    /** {@code workers} are the threads that have used the session in it. */
+    private record Association(BranchId xid, SharedBranch branch, Thread starter, Set<Thread> workers) { }
+
+    /** What runs around each call that can change the association. */
+    private record Observer(Runnable before, Runnable after) { }
 
     private final Server server;
     /** Serializes the changes of the association. */
@@ -46,8 +52,9 @@ final class BranchResource implements XAResource {
         }
     });
     private volatile Association current;
-    /** An association that another thread has ended, and whose starter may still believe that it works in it. */
+    /** An association that another thread than its starter has ended. Its threads may believe that they work in it. */
     private volatile Association endedElsewhere;
+    private volatile Observer observer = new Observer(() -> { }, () -> { });
     private volatile int timeoutSeconds;
     private volatile boolean closed;
 
@@ -61,14 +68,14 @@ final class BranchResource implements XAResource {
         }
         Association association = current;
         if (association != null) {
+            association.workers.add(Thread.currentThread());
             return association.branch.work();
         }
         Association ended = endedElsewhere;
-        if (ended != null && ended.starter == Thread.currentThread()) {
+        if (refusesThisThread(ended)) {
             // After a rollback, the thread may go on in its transaction and repeat the call. Otherwise the application
             // may have moved the transaction to the other thread.
-            State state = states.get(ended.xid);
-            if (state == State.ENDED || state == State.SUSPENDED) {
+            if (mayCommit(ended)) {
                 endedElsewhere = null;
             }
             throw new RolledBackException("the transaction manager has ended this thread's branch, probably at its "
@@ -78,11 +85,34 @@ final class BranchResource implements XAResource {
     }
 
     boolean isInBranch() {
-        if (current != null) {
-            return true;
-        }
-        Association ended = endedElsewhere;
-        return ended != null && ended.starter == Thread.currentThread();
+        return current != null || refusesThisThread(endedElsewhere);
+    }
+
+    /** A thread that has never worked in the branch may have borrowed the session from a pool since. */
+    private boolean refusesThisThread(Association ended) {
+        Thread thread = Thread.currentThread();
+        return ended != null && (ended.starter == thread || ended.workers.contains(thread) && !mayCommit(ended));
+    }
+
+    private boolean mayCommit(Association ended) {
+        State state = states.get(ended.xid);
+        return state == State.ENDED || state == State.SUSPENDED;
+    }
+
+    void observeBoundaries(Runnable before, Runnable after) {
+        observer = new Observer(before, after);
+    }
+
+    private Observer beginChange() {
+        Observer notified = observer;
+        notified.before.run();
+        lock.lock();
+        return notified;
+    }
+
+    private void finishChange(Observer notified) {
+        lock.unlock();
+        notified.after.run();
     }
 
     void close() {
@@ -93,7 +123,7 @@ final class BranchResource implements XAResource {
     public void start(Xid given, int flags) throws XAException {
         BranchId xid = checked(given);
         checkFlags(flags == TMNOFLAGS || flags == TMJOIN || flags == TMRESUME, flags);
-        lock.lock();
+        Observer notified = beginChange();
         try {
             if (closed) {
                 throw error(XAException.XAER_RMFAIL, "this XA session is closed");
@@ -108,11 +138,11 @@ final class BranchResource implements XAResource {
             SharedBranch branch = SharedBranch.enter(server, xid, flags != TMNOFLAGS, timeoutMs);
             states.remove(xid);
             endedElsewhere = null;
-            current = new Association(xid, branch, Thread.currentThread());
+            current = new Association(xid, branch, Thread.currentThread(), ConcurrentHashMap.newKeySet());
         } catch (RequestException failure) {
             throw error(failure);
         } finally {
-            lock.unlock();
+            finishChange(notified);
         }
     }
 
@@ -120,7 +150,7 @@ final class BranchResource implements XAResource {
     public void end(Xid given, int flags) throws XAException {
         BranchId xid = checked(given);
         checkFlags(flags == TMSUCCESS || flags == TMFAIL || flags == TMSUSPEND, flags);
-        lock.lock();
+        Observer notified = beginChange();
         try {
             Association association = dissociate(xid);
             if (association == null) {
@@ -131,7 +161,7 @@ final class BranchResource implements XAResource {
                 endAssociation(association, flags == TMSUSPEND ? State.SUSPENDED : State.ENDED);
             }
         } finally {
-            lock.unlock();
+            finishChange(notified);
         }
     }
 
@@ -142,6 +172,7 @@ final class BranchResource implements XAResource {
             return null;
         }
         if (association.starter != Thread.currentThread()) {
+            association.workers.remove(Thread.currentThread());
             endedElsewhere = association;
         }
         current = null;
@@ -252,6 +283,11 @@ final class BranchResource implements XAResource {
                 states.put(xid, abort(xid));
                 throw error(XAException.XA_RBROLLBACK, failure);
             }
+            if (before != null && failure instanceof UnreachableException) {
+                // The server rolls back at its restart or at the timeout. Managers report XAER_RMFAIL as heuristic.
+                states.put(xid, State.FAILED);
+                throw error(XAException.XA_RBCOMMFAIL, failure);
+            }
             if (before != null && !failure.mayHaveHappened()) {
                 states.put(xid, before);
             }
@@ -262,14 +298,14 @@ final class BranchResource implements XAResource {
     @Override
     public void rollback(Xid given) throws XAException {
         BranchId xid = checked(given);
-        lock.lock();
+        Observer notified = beginChange();
         try {
             Association association = dissociate(xid);
             if (association != null) {
                 fail(association);
             }
         } finally {
-            lock.unlock();
+            finishChange(notified);
         }
         State state = states.get(xid);
         if (state != State.ROLLED_BACK) {

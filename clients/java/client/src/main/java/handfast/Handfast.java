@@ -1,6 +1,7 @@
 package handfast;
 
 import java.time.Duration;
+import java.time.Instant;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
@@ -297,6 +298,11 @@ public final class Handfast implements AutoCloseable {
     /** Returns a queue or topic. The server refuses an unknown one with {@link RefusedException#QUEUE_NOT_FOUND}. */
     public QueueInfo queue(String name) {
         return server.with(session -> QueueInfo.show(session, QueueNames.one(name)));
+    }
+
+    /** Returns when a queue was created, which tells it from an earlier one of the same name. */
+    public Instant queueCreatedAt(String name) {
+        return server.with(session -> QueueInfo.createdAt(session, QueueNames.one(name)));
     }
 
     /** Returns the queues and topics that the user may see. */

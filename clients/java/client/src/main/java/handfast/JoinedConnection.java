@@ -21,6 +21,8 @@ final class JoinedConnection implements InvocationHandler {
     private final Object target;
     private final Consumer<SQLException> failures;
     private Connection wrapper;
+    /** Null for a statement. */
+    private Consumer<SQLException> rollbacks;
 
     private JoinedConnection(DatabaseBranch branch, Object target, Consumer<SQLException> failures) {
         this.branch = branch;
@@ -28,9 +30,13 @@ final class JoinedConnection implements InvocationHandler {
         this.failures = failures;
     }
 
-    /** {@code failures} gets each exception, and null for each statement that succeeds. */
-    static Connection wrap(DatabaseBranch branch, Consumer<SQLException> failures) {
+    /**
+     * {@code failures} gets each exception, and null for each statement that succeeds. {@code rollbacks} gets each
+     * refusal of a rollback.
+     */
+    static Connection wrap(DatabaseBranch branch, Consumer<SQLException> failures, Consumer<SQLException> rollbacks) {
         JoinedConnection handler = new JoinedConnection(branch, branch.connection, failures);
+        handler.rollbacks = rollbacks;
         handler.wrapper = (Connection) handler.proxy(Connection.class);
         return handler.wrapper;
     }
@@ -57,8 +63,12 @@ final class JoinedConnection implements InvocationHandler {
                 "the transaction that " + branch.name() + " had joined has ended; join it again", INVALID_STATE);
         }
         if ("commit".equals(name) || "rollback".equals(name) && arguments == null) {
-            throw new SQLException(branch.name() + " has joined a Handfast transaction; call " + name
+            SQLException refusal = new SQLException(branch.name() + " has joined a Handfast transaction; call " + name
                 + "() on that, or use within if a framework ends the database's transaction", INVALID_TERMINATION);
+            if ("rollback".equals(name)) {
+                rollbacks.accept(refusal);
+            }
+            throw refusal;
         }
         if ("getAutoCommit".equals(name)) {
             return false;

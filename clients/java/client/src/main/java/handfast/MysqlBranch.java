@@ -12,6 +12,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.WeakHashMap;
+import java.util.regex.Pattern;
 
 /**
  * A MariaDB or MySQL branch, with the driver of either. Its end checks that the open transaction is the one that was
@@ -36,6 +37,9 @@ final class MysqlBranch extends DatabaseBranch {
     private static final Set<Integer> SESSION_LIMITS = Set.of(1153, 4031);
     private static final int DENIED = 1142;
     private static final int NO_TABLE = 1146;
+    /** The error for a savepoint, a function or a procedure. */
+    private static final int DOES_NOT_EXIST = 1305;
+    private static final Pattern PROGRAMS_SAVEPOINT = Pattern.compile("SAVEPOINT (?!handfast)");
     private static final Set<Integer> NO_SUCH_XID = Set.of(1397, 1400);
     private static final int IN_TRANSACTION = 1568;
     /** The database closes a session that is idle for the transaction's timeout and so many seconds more. */
@@ -325,7 +329,8 @@ final class MysqlBranch extends DatabaseBranch {
 
     /** A deadlock drops all savepoints, and a framework may report its failed rollback to one instead. */
     private static boolean isLostSavepoint(SQLException error) {
-        return String.valueOf(error.getMessage()).matches(".*SAVEPOINT (?!handfast)\\S+ does not exist");
+        return error.getErrorCode() == DOES_NOT_EXIST
+            && PROGRAMS_SAVEPOINT.matcher(String.valueOf(error.getMessage())).find();
     }
 
     static boolean isTimeout(SQLException error) {

@@ -1,5 +1,6 @@
 package handfast;
 
+import java.time.Instant;
 import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -39,8 +40,16 @@ public record QueueInfo(String name, long messages, long bytes, long locked, lon
     }
 
     static QueueInfo show(Session session, String name) {
-        return of(session.ask(Ask.SHOW_QUEUE, new Encoder().explicitText(Wire.ShowQueue.NAME, name))
-            .message(Wire.Queues.QUEUES));
+        return of(ask(session, name));
+    }
+
+    static Instant createdAt(Session session, String name) {
+        return Instant.ofEpochMilli(ask(session, name).number(Wire.Queue.CREATED_AT_MS));
+    }
+
+    private static Fields ask(Session session, String name) {
+        return session.ask(Ask.SHOW_QUEUE, new Encoder().explicitText(Wire.ShowQueue.NAME, name))
+            .message(Wire.Queues.QUEUES);
     }
 
     static QueueInfo of(Fields queue) {

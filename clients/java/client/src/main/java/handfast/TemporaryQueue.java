@@ -9,6 +9,7 @@ import java.util.Map;
 public final class TemporaryQueue implements AutoCloseable {
     private final Session session;
     private final String name;
+    private boolean closed;
 
     TemporaryQueue(Server server, Map<String, String> settings) {
         session = server.session();
@@ -31,10 +32,17 @@ public final class TemporaryQueue implements AutoCloseable {
         return name;
     }
 
+    /** Returns false once the queue is closed, or its connection is known to be lost. It makes no request. */
+    public synchronized boolean isOpen() {
+        return !closed && session.isFit();
+    }
+
     /** Deletes the queue with its messages. */
     @Override
-    public void close() {
-        if (session.server().owners().remove(session)) {
+    public synchronized void close() {
+        // After the first close, the session may own another queue.
+        if (!closed && session.server().owners().remove(session)) {
+            closed = true;
             try {
                 session.ask(Ask.DELETE_QUEUE, new Encoder().text(Wire.DeleteQueue.NAME, name), Session.PATIENCE);
                 session.server().keep(session);

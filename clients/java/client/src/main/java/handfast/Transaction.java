@@ -115,7 +115,7 @@ public final class Transaction extends QueueOperations implements AutoCloseable 
      * until this one has ended. Its settings are restored then. If a framework commits, use {@link #within} instead.
      *
      * @return the connection for the work, which refuses {@code commit} and {@code rollback}, and ignores {@code close}
-     *     and {@code setAutoCommit}
+     *     and {@code setAutoCommit}. After a refused {@code rollback}, this transaction can only be rolled back
      */
     public Connection join(String resource, Connection connection) {
         Objects.requireNonNull(connection, "connection");

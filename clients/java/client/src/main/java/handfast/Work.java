@@ -45,7 +45,8 @@ final class Work {
     private final long timeoutMs;
     private final Supplier<Session> takeSession;
     private final Consumer<Session> returnSession;
-    private final ReentrantLock turn = new ReentrantLock();
+    /** It is fair, so that a thread that receives in a loop lets other calls in. */
+    private final ReentrantLock turn = new ReentrantLock(true);
     private final Map<String, DatabaseBranch> databases = new LinkedHashMap<>();
     private final Map<String, RemoteBranch> remotes = new ConcurrentHashMap<>();
     /** The most messages that one receive has returned, by queue. */
@@ -237,9 +238,18 @@ final class Work {
                 Enlisted enlisted = enlisted(enlistAtCoordinator(resource, Wire.EnlistMarker.JOINED));
                 DatabaseBranch branch = DatabaseBranch.join(enlisted, lender, borrowed, isolation);
                 databases.put(resource, branch);
-                return JoinedConnection.wrap(branch, failure -> lastFailure = failure);
+                return JoinedConnection.wrap(branch, failure -> lastFailure = failure,
+                    refusal -> failJoined(resource, refusal));
             });
         });
+    }
+
+    /** The program has tried to undo its rows, so they must not commit. A failed statement keeps the blame. */
+    private void failJoined(String resource, SQLException refusal) {
+        Throwable cause = lastFailure;
+        turn.lock();
+        fail("the work at " + resource, cause == null ? refusal : cause);
+        turn.unlock();
     }
 
     String enlist(String resource) {

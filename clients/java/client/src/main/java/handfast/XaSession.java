@@ -1,5 +1,6 @@
 package handfast;
 
+import java.util.Objects;
 import javax.transaction.xa.XAResource;
 
 /**
@@ -27,11 +28,20 @@ public final class XaSession extends QueueOperations implements AutoCloseable {
 
     /**
      * Returns whether the calling thread's next operation belongs to a branch. This includes a branch that the manager
-     * has ended from another thread after its timeout. Until the session's next branch, this thread's operations then
-     * throw a {@link RolledBackException}.
+     * has ended from another thread after its timeout, if the calling thread has started it or worked in it. Until the
+     * session's next branch, this thread's operations then throw a {@link RolledBackException}.
      */
     public boolean isInBranch() {
         return resource.isInBranch();
+    }
+
+    /**
+     * Has the manager's thread run {@code before} and {@code after} around each {@code start}, {@code end} and
+     * {@code rollback} of the resource, also one that fails. It is meant for listener containers, whose waiting receive
+     * must not outlast a branch. Neither action may throw. A further call replaces both.
+     */
+    public void observeBoundaries(Runnable before, Runnable after) {
+        resource.observeBoundaries(Objects.requireNonNull(before, "before"), Objects.requireNonNull(after, "after"));
     }
 
     /**

@@ -32,6 +32,7 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.postgresql.ds.PGSimpleDataSource;
 
@@ -84,7 +85,6 @@ class TransactionTest {
             Connection db = tx.join("ledger", connection);
             TestDatabase.book(db, tx.receive(queue, WAIT).text());
             assertThrows(SQLException.class, db::commit);
-            assertThrows(SQLException.class, db::rollback);
             Statement statement = db.createStatement();
             assertSame(db, statement.getConnection());
             db.setAutoCommit(true);
@@ -99,6 +99,45 @@ class TransactionTest {
         }
         assertEquals(List.of("order"), ledger.bookings());
         assertEquals(List.of(), server.texts(queue));
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {false, true})
+    void aRefusedRollbackKeepsTheTransactionFromCommitting(boolean afterBadValue) throws Exception {
+        try (Transaction tx = hf.begin()) {
+            Connection db = tx.join("ledger", pool("postgres"));
+            book(db, tx.receive(queue, WAIT).text());
+            if (afterBadValue) {
+                assertThrows(SQLException.class, () -> book(db, "bad"));
+            }
+            assertThrows(SQLException.class, db::rollback);
+            assertThrows(RolledBackException.class, tx::commit);
+        }
+        assertEquals(List.of(), ledger.bookings());
+        assertEquals(List.of(afterBadValue ? List.of(1, 0) : List.of(0, 1)), counts());
+    }
+
+    @ParameterizedTest
+    @CsvSource({"1305, (conn=5) SAVEPOINT SAVEPOINT_1 does not exist, NONE",
+        "1305, SAVEPOINT before booking does not exist, NONE",
+        "1305, SAVEPOINT handfast_begun does not exist, MESSAGE",
+        "1305, FUNCTION shop.tax does not exist, MESSAGE",
+        "1644, no such item: SAVEPOINT x does not exist, MESSAGE"})
+    void aSavepointThatMariadbHasDroppedIsAConflict(int number, String text, Blame blame) {
+        SQLException error = new SQLException(text, "42000", number);
+        error.setStackTrace(new StackTraceElement[] {new StackTraceElement("org.mariadb.jdbc.Statement", "", "", 1)});
+        assertEquals(blame, Verdict.of(new IllegalStateException(error), true, List.of(), 0, false).blame());
+    }
+
+    @Test
+    void aSecondCloseLeavesTheNextTemporaryQueueAlone() {
+        TemporaryQueue first = hf.createTemporaryQueue();
+        first.close();
+        try (TemporaryQueue second = hf.createTemporaryQueue()) {
+            first.close();
+            assertEquals(List.of(false, true), List.of(first.isOpen(), second.isOpen()));
+            assertTrue(hf.queue(second.name()).temporary());
+        }
     }
 
     @Test

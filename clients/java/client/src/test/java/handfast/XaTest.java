@@ -167,6 +167,10 @@ class XaTest {
         prepare();
         Xid ended = TestXid.fresh();
         Xid active = TestXid.fresh();
+        Xid unsent = TestXid.fresh();
+        resource.start(unsent, XAResource.TMNOFLAGS);
+        session.send(queue, Message.text("never"));
+        resource.end(unsent, XAResource.TMSUCCESS);
         resource.start(ended, XAResource.TMNOFLAGS);
         session.send(queue, Message.text("never"));
         resource.end(ended, XAResource.TMSUCCESS);
@@ -174,6 +178,8 @@ class XaTest {
         server.child().close();
         try {
             assertCode(XAException.XA_RBCOMMFAIL, () -> resource.end(active, XAResource.TMSUCCESS));
+            assertCode(XAException.XA_RBCOMMFAIL, () -> resource.commit(unsent, true));
+            assertCode(XAException.XAER_RMFAIL, () -> resource.commit(xid, true));
             assertCode(XAException.XAER_RMFAIL, () -> resource.start(TestXid.fresh(), XAResource.TMNOFLAGS));
             assertCode(XAException.XAER_RMFAIL, () -> resource.recover(XAResource.TMSTARTRSCAN));
         } finally {
