@@ -46,6 +46,11 @@ final class Claim {
         return find(queues.stream().filter(queue -> !queue.name().equals(marker.name())).toList(), type).isPresent();
     }
 
+    /** Returns false once the claim has been released, or has ended with its connection. */
+    boolean isHeld() {
+        return marker.isOpen();
+    }
+
     void release() {
         marker.close();
     }

@@ -34,6 +34,8 @@ final class Destinations {
     private final Set<String> deleted = Collections.synchronizedSet(new LinkedHashSet<>());
     /** The names that have been checked for sending, and whether each is a topic. */
     private final Map<String, Boolean> known = new ConcurrentHashMap<>();
+    /** The topics that have been named as queues, and have had a subscriber. */
+    private final Set<String> subscribed = ConcurrentHashMap.newKeySet();
     private volatile boolean closed;
 
     Destinations(Handfast client, Set<JmsSession> sessions, Deletions deletions) {
@@ -123,6 +125,24 @@ final class Destinations {
             }
         }
         return topic;
+    }
+
+    /**
+     * Refuses a send to a queue that is really a topic and would drop the message. Once that topic has had a
+     * subscriber, the program is taken to publish on purpose. Follows {@link #checkForSending}.
+     */
+    void checkNotDropped(Destination destination) throws JMSException {
+        List<String> names = QueueNames.all(givenName(destination));
+        String name = names.get(0);
+        if (isTopic(destination) || names.size() > 1 || !known.getOrDefault(name, false) || subscribed.contains(name)) {
+            return;
+        }
+        if (Errors.checked(() -> client.subscriptions(name)).stream().noneMatch(
+                each -> each.topic().equalsIgnoreCase(name))) {
+            throw new InvalidDestinationException(name + " is a topic without subscribers, which would drop the "
+                    + "message; name it with createTopic, or send to a queue");
+        }
+        subscribed.add(name);
     }
 
     /** Returns null if the destination cannot be inspected. */

@@ -1,5 +1,6 @@
 package handfast.jms;
 
+import jakarta.jms.InvalidDestinationException;
 import jakarta.jms.JMSException;
 import jakarta.jms.MessageListener;
 import java.util.HashSet;
@@ -87,7 +88,7 @@ final class Dispatcher {
 
     /** Returns whether there was a message. A failure is reported once, and the consumer is tried again. */
     private boolean serve(JmsConsumer consumer, boolean idle) throws InterruptedException {
-        try (Turns.Turn turn = session.turns().take(consumer, Deadline.never(), false)) {
+        try (Turns.Turn turn = session.turns().takeForListener(consumer)) {
             MessageListener listener = consumer.listener();
             if (turn == null || listener == null) {
                 return false;
@@ -105,6 +106,9 @@ final class Dispatcher {
         } catch (JMSException error) {
             if (!Thread.interrupted() && failing.add(consumer)) {
                 session.connection().reportListenerFailure(error);
+            } else if (error.getCause() instanceof InvalidDestinationException) {
+                // The gap in a subscription follows the lost connection that has been reported.
+                Errors.LOG.log(System.Logger.Level.WARNING, error.getMessage());
             }
             return false;
         }

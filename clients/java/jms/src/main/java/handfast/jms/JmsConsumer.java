@@ -66,6 +66,7 @@ final class JmsConsumer implements QueueReceiver, TopicSubscriber {
     /** Returns null if there is no message, which may be before the deadline. */
     Delivery take(Deadline deadline, Stop stop) throws JMSException {
         try {
+            source.check().run();
             return session.work().receive(source, deadline.left(), stop);
         } catch (InvalidDestinationException gone) {
             if (source.renewal() == null) {
@@ -120,7 +121,7 @@ final class JmsConsumer implements QueueReceiver, TopicSubscriber {
             delivery.release();
             throw unreadable;
         }
-        delivery.acknowledge();
+        session.work().acknowledge(delivery);
         return result;
     }
 
@@ -189,6 +190,7 @@ final class JmsConsumer implements QueueReceiver, TopicSubscriber {
         if (first) {
             session.forget(this);
             session.work().releasePrefetched();
+            session.work().acknowledgeDeferred();
             source.release().run();
         }
     }

@@ -13,6 +13,9 @@ import jakarta.jms.TopicPublisher;
 
 /** A producer of the classic API, for queues and topics. */
 final class JmsProducer implements QueueSender, TopicPublisher {
+    /** The native client keeps no larger body for the commit. */
+    private static final int SMALL_BYTES_MAX = 256 << 10;
+
     private final JmsSession session;
     /** Null if each send names its destination. */
     private final Destination destination;
@@ -81,6 +84,7 @@ final class JmsProducer implements QueueSender, TopicPublisher {
         JmsConnection connection = session.connection();
         String queue = Destinations.givenName(to);
         boolean copied = connection.destinations().checkForSending(to);
+        connection.destinations().checkNotDropped(to);
         JmsMessage own = ForeignMessages.adopt(message);
         Work work = SessionTransaction.workOfSend(session, own.getJMSReplyTo());
         connection.destinations().prepareForReplies(own.getJMSReplyTo());
@@ -92,7 +96,8 @@ final class JmsProducer implements QueueSender, TopicPublisher {
         if (own != message) {
             envelope.stamp(message, to, id, now);
         }
-        handfast.Message encoded = Errors.checked(() -> MessageMapping.encode(own, envelope));
+        MessageMapping.Encoded mapped = Errors.checked(() -> MessageMapping.encode(own, envelope));
+        handfast.Message encoded = mapped.message();
 
         AsyncSends async = session.asyncSends();
         if (listener != null && !work.sendsInTransaction()) {
@@ -100,7 +105,8 @@ final class JmsProducer implements QueueSender, TopicPublisher {
             return;
         }
         async.awaitSent();
-        String assigned = work.send(queue, encoded, envelope.isTimed());
+        String assigned = mapped.bodyBytes() > SMALL_BYTES_MAX
+                ? work.sendLarge(queue, encoded) : work.send(queue, encoded, envelope.isTimed());
         if (id == null) {
             message.setJMSMessageID(CorrelationIds.ID + assigned);
         }

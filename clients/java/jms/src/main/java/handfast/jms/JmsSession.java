@@ -322,7 +322,7 @@ class JmsSession implements QueueSession, TopicSession {
         if (!Destinations.isTopic(destination)) {
             return consumer(destination, selector, connection.destinations().source(destination, selector));
         }
-        refuseNoLocal(noLocal);
+        refuseNoLocal(destination, noLocal);
         return consumer(destination, selector, connection.subscriptions().unnamed((Topic) destination, selector));
     }
 
@@ -368,7 +368,7 @@ class JmsSession implements QueueSession, TopicSession {
     public JmsConsumer createDurableConsumer(Topic topic, String name, String selector, boolean noLocal)
             throws JMSException {
         check(Domain.TOPICS);
-        refuseNoLocal(noLocal);
+        refuseNoLocal(topic, noLocal);
         return subscriber(Subscriptions.Kind.DURABLE, topic, name, selector);
     }
 
@@ -415,8 +415,9 @@ class JmsSession implements QueueSession, TopicSession {
         return consumer;
     }
 
-    private static void refuseNoLocal(boolean noLocal) throws JMSException {
+    private void refuseNoLocal(Destination topic, boolean noLocal) throws JMSException {
         if (noLocal) {
+            connection.destinations().checkForReceiving(topic);
             throw Errors.unsupported("noLocal", "put the sender in a property, and skip your own messages");
         }
     }

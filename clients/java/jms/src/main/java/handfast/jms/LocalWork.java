@@ -5,6 +5,7 @@ import handfast.Handfast;
 import handfast.HandfastException;
 import handfast.ReceiveOptions;
 import handfast.Received;
+import handfast.RefusedException;
 import handfast.SqlExecutor;
 import handfast.Stop;
 import handfast.Transaction;
@@ -121,6 +122,38 @@ final class LocalWork extends Work {
             hasWork = true;
             return null;
         } catch (HandfastException error) {
+            throw lose(error);
+        } catch (IllegalStateException prepared) {
+            throw Errors.translate(prepared);
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    /** A refusal for its size leaves the transaction usable, so that the program can send something else. */
+    @Override
+    String sendLarge(String queue, handfast.Message message) throws JMSException {
+        if (!transacted) {
+            return super.sendLarge(queue, message);
+        }
+        lockUrgently();
+        boolean isFlushed = false;
+        try {
+            if (!hasReceived) {
+                prefetch.release();
+            }
+            transaction().flush();
+            isFlushed = true;
+            transaction.send(queue, message);
+            hasWork = true;
+            return null;
+        } catch (HandfastException error) {
+            if (isFlushed && Errors.isRefusal(error, RefusedException.TOO_LARGE)) {
+                throw Errors.translate(error);
+            }
+            if (isWithin && lost == null) {
+                lost = error;
+            }
             throw lose(error);
         } catch (IllegalStateException prepared) {
             throw Errors.translate(prepared);

@@ -11,12 +11,16 @@ import java.util.Arrays;
 import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.Map;
+import java.util.Set;
 
 /**
  * Maps JMS messages to native ones and back. A header field goes to its native property, and what has none or does
  * not fit goes to the JSON header {@code handfast-jms}. Reading never fails, whatever a native sender has written.
  */
 final class MessageMapping {
+    /** A native message, and the size of its body. */
+    record Encoded(handfast.Message message, int bodyBytes) {}
+
     static final String RESERVED = "handfast-";
     static final String GROUP_ID = "JMSXGroupID";
     static final String DELIVERY_COUNT = "JMSXDeliveryCount";
@@ -27,6 +31,15 @@ final class MessageMapping {
     private static final String SENDER = RESERVED + "sender";
     private static final String SIGNATURE = RESERVED + "signature";
     private static final String ENCRYPTION = RESERVED + "encryption";
+    /** In {@link #FIELDS}, the {@link Surrogates} of the text, and with a name behind it those of a property. */
+    private static final String SURROGATES = "surrogates:";
+    private static final String ORIGINAL_QUEUE = "JMS_Handfast_OriginalQueue";
+    private static final String DEAD_REASON = "JMS_Handfast_DeadLetterReason";
+    private static final String DEAD_ERROR = "JMS_Handfast_DeadLetterError";
+    private static final String DEAD_TIME = "JMS_Handfast_DeadLetterTime";
+    /** The properties that only the provider sets. They are not sent, and no header stands for them. */
+    private static final Set<String> PROVIDED =
+            Set.of(DELIVERY_COUNT, USER_ID, ORIGINAL_QUEUE, DEAD_REASON, DEAD_ERROR, DEAD_TIME);
     private static final int LABEL_MAX = 249;
     private static final int[] NATIVE_PRIORITY = {0, 0, 1, 2, 3, 4, 5, 6, 7, 7};
     private static final int[] JMS_PRIORITY = {0, 2, 3, 4, 5, 6, 7, 9};
@@ -39,11 +52,11 @@ final class MessageMapping {
     }
 
     /** The message's JMSMessageID travels with it. If that is null, receivers see the id that the server assigns. */
-    static handfast.Message encode(JmsMessage message, Envelope envelope) throws JMSException {
+    static Encoded encode(JmsMessage message, Envelope envelope) throws JMSException {
         Map<String, String> headers = new LinkedHashMap<>();
         String key = encodeProperties(message, headers);
-        handfast.Message result = handfast.Message.bytes(BodyMapping.encode(message, headers))
-                .withPriority(NATIVE_PRIORITY[envelope.priority()]);
+        byte[] body = BodyMapping.encode(message, headers);
+        handfast.Message result = handfast.Message.bytes(body).withPriority(NATIVE_PRIORITY[envelope.priority()]);
         Map<String, Object> fields = new LinkedHashMap<>();
         fields.put("timestamp", message.getJMSTimestamp());
         if (message.getJMSMessageID() != null) {
@@ -68,10 +81,14 @@ final class MessageMapping {
             result = result.withTimeToBeReceived(Duration.ofMillis(left));
         }
         result = encodeApplicationFields(message, result, fields);
+        if (message instanceof JmsTextMessage text && text.getText() != null) {
+            Surrogates.find(text.getText()).ifPresent(found -> fields.put(SURROGATES, found));
+        }
+        headers.forEach((name, text) -> Surrogates.find(text).ifPresent(found -> fields.put(SURROGATES + name, found)));
         headers.put(FIELDS, FlatJson.write(fields));
         Map<String, byte[]> encoded = new LinkedHashMap<>();
         headers.forEach((name, value) -> encoded.put(name, value.getBytes(UTF_8)));
-        return result.withHeaders(encoded).withKey(key);
+        return new Encoded(result.withHeaders(encoded).withKey(key), body.length);
     }
 
     /** Returns the order key, or null. */
@@ -84,7 +101,7 @@ final class MessageMapping {
             String text = type.format(property.getValue());
             if (name.equals(GROUP_ID) && !text.isEmpty()) {
                 key = text;
-            } else if (!name.equals(DELIVERY_COUNT) && !name.equals(USER_ID)) {
+            } else if (!PROVIDED.contains(name)) {
                 headers.put(name, text);
                 if (type != ValueType.STRING) {
                     types.put(name, type.toString());
@@ -132,6 +149,10 @@ final class MessageMapping {
         received.headers().forEach((name, value) -> headers.put(name, new String(value, UTF_8)));
         JmsMessage message = BodyMapping.decode(received.body(), headers, connection.trusted());
         Map<String, String> fields = object(headers.get(FIELDS));
+        if (message instanceof JmsTextMessage text && fields.containsKey(SURROGATES) && text.getText() != null) {
+            message = new JmsTextMessage(Surrogates.restore(text.getText(), fields.get(SURROGATES)));
+        }
+        headers.replaceAll((name, text) -> Surrogates.restore(text, fields.get(SURROGATES + name)));
 
         message.setJMSDestination(from);
         message.setJMSMessageID(fields.getOrDefault("id", CorrelationIds.ID + received.id()));
@@ -176,7 +197,7 @@ final class MessageMapping {
         Map<String, Object> properties = message.properties();
         Map<String, String> types = object(headers.get(TYPES));
         headers.forEach((name, text) -> {
-            if (!name.isEmpty() && !isReserved(name) && !name.equals(USER_ID)) {
+            if (!name.isEmpty() && !isReserved(name) && !PROVIDED.contains(name)) {
                 properties.put(name, typed(text, types.get(name)));
             }
         });
@@ -185,6 +206,13 @@ final class MessageMapping {
         }
         if (headers.containsKey(SENDER)) {
             properties.put(USER_ID, headers.get(SENDER));
+        }
+        Received.DeadLetter dead = received.deadLetter();
+        if (dead != null) {
+            properties.put(ORIGINAL_QUEUE, dead.queue());
+            properties.put(DEAD_REASON, dead.reason());
+            properties.put(DEAD_ERROR, dead.error());
+            properties.put(DEAD_TIME, dead.diedAt() == null ? 0 : dead.diedAt().toEpochMilli());
         }
     }
 

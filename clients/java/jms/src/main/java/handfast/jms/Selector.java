@@ -62,6 +62,9 @@ final class Selector {
             if (term.value().startsWith("=") && !isType) {
                 throw refused(selector, "a subscription cannot filter by a text that begins with =");
             }
+            if (term.value().isEmpty() && isType) {
+                throw refused(selector, "a subscription cannot tell an empty JMSType from none");
+            }
             conditions.add((isType ? "label" : term.name()) + "=" + term.value());
         }
         if (conditions.size() > TERMS_MAX) {

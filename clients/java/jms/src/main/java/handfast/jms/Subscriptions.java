@@ -26,6 +26,7 @@ final class Subscriptions {
     /** The kinds of named subscription. */
     enum Kind { DURABLE, SHARED_DURABLE, SHARED }
 
+    private static final String ORDER = "order";
     private static final int NAME_MAX = 124;
     private static final int HASH_DIGITS = 12;
     /** How long another consumer may take to subscribe the queue that it has created. */
@@ -74,7 +75,7 @@ final class Subscriptions {
         handfast.TemporaryQueue queue = Errors.checked(() -> client.createTemporaryQueue(Map.of()));
         try {
             client.subscribe(topic, queue.name(), conditions.toArray(String[]::new));
-            return new Source(queue.name(), null, () -> deletions.delete(queue),
+            return new Source(queue.name(), null, () -> deletions.delete(queue), () -> {},
                     () -> subscribeTemporary(topic, conditions));
         } catch (HandfastException error) {
             queue.close();
@@ -92,12 +93,19 @@ final class Subscriptions {
         }
         Identity identity = new Identity(kind != Kind.SHARED, clientId, checkName(name));
         List<String> conditions = Selector.conditions(selector);
-        destinations.checkForReceiving(topic);
+        QueueInfo info = destinations.checkForReceiving(topic);
+        // The one consumer of an unshared subscription gets all messages in order anyway.
+        String order = info == null || kind == Kind.DURABLE ? null : info.settings().get(ORDER);
         synchronized (identity.lock()) {
             Claim claim = Errors.checked(() -> Claim.make(client, identity.claimType()));
             try {
-                String queue = Errors.checked(() -> open(kind, identity, claim, topicName, conditions));
-                return new Source(queue, null, identity.durable() ? claim::release : leave(identity, claim, queue));
+                String queue = Errors.checked(() -> open(kind, identity, claim, topicName, conditions, order));
+                if (identity.durable()) {
+                    return new Source(queue, null, claim::release);
+                }
+                SharedClaim shared = Errors.checked(() -> new SharedClaim(client, claim, identity.claimType(), queue));
+                return new Source(queue, null, leave(identity, shared, queue), shared::keep,
+                        () -> named(kind, topic, clientId, name, selector));
             } catch (JMSException error) {
                 claim.release();
                 throw error;
@@ -105,7 +113,8 @@ final class Subscriptions {
         }
     }
 
-    private String open(Kind kind, Identity identity, Claim claim, String topic, List<String> conditions)
+    /** {@code order} is the setting that the queue is to have, or null. */
+    private String open(Kind kind, Identity identity, Claim claim, String topic, List<String> conditions, String order)
             throws JMSException {
         String sharing = kind == Kind.DURABLE ? "unshared " : "shared ";
         String label = sharing + Texts.hash(topic.toLowerCase(Locale.ROOT), FlatJson.write(conditions));
@@ -126,7 +135,8 @@ final class Subscriptions {
             throw new IllegalStateException(subscription + " has consumers with another topic or selector");
         }
         // A subscription that is not durable, and has neither consumer nor transaction, was left by a killed process.
-        boolean left = existing != null && !identity.durable() && existing.locked() + existing.inDoubt() == 0;
+        boolean left = existing != null && !identity.durable()
+                && existing.locked() + existing.inDoubt() + existing.waitingReceives() == 0;
         boolean unfinished = existing != null && subscribed == null && existing.messages() == 0;
         if (!claim.isContested() && (left || unfinished || !oldLabel.equals(label))) {
             if (identity.durable() && !topic.contains("@")) {
@@ -138,10 +148,23 @@ final class Subscriptions {
             existing = null;
         }
         if (existing == null) {
-            return create(identity, topic, label, conditions);
+            return create(identity, topic, label, conditions, order);
+        }
+        if (subscribed != null && order != null && !subscribed.settings().containsKey(ORDER)) {
+            setOrder(subscribed.name(), order);
         }
         return subscribed != null ? subscribed.name()
                 : awaitSubscribed(existing.name(), topic, claim.isContested() ? SUBSCRIBED_WITHIN_MS : 0);
+    }
+
+    /** The server changes the order only of an empty queue. */
+    private void setOrder(String queue, String order) {
+        try {
+            client.setQueue(queue, Map.of(ORDER, order));
+        } catch (RefusedException error) {
+            Errors.LOG.log(System.Logger.Level.WARNING, queue + " lacks the --order " + order + " of its topic, so "
+                    + "use one consumer until it has that setting: " + error.getMessage());
+        }
     }
 
     private boolean isSubscribed(String queue, String topic) {
@@ -166,13 +189,16 @@ final class Subscriptions {
     }
 
     /** Names the queue TOPIC.CLIENT.NAME, with a hash at the end if that is not possible or is taken. */
-    private String create(Identity identity, String topic, String label, List<String> conditions) throws JMSException {
+    private String create(Identity identity, String topic, String label, List<String> conditions, String order)
+            throws JMSException {
+        Map<String, String> wanted = order == null ? Map.of("type", identity.queueType(), "label", label)
+                : Map.of("type", identity.queueType(), "label", label, ORDER, order);
         String plain = topic + "." + (identity.clientId() == null ? "" : identity.clientId() + ".") + identity.name();
         String allowed = Texts.truncate(NOT_IN_NAMES.matcher(plain).replaceAll("_"), NAME_MAX - HASH_DIGITS - 1);
         String hashed = allowed + "." + identity.hash().substring(0, HASH_DIGITS);
         for (String queue : identity.durable() && allowed.equals(plain) ? List.of(plain, hashed) : List.of(hashed)) {
             try {
-                client.createQueue(queue, Map.of("type", identity.queueType(), "label", label));
+                client.createQueue(queue, wanted);
                 client.subscribe(topic, queue, conditions.toArray(String[]::new));
                 return queue;
             } catch (RefusedException error) {
@@ -202,7 +228,7 @@ final class Subscriptions {
     }
 
     /** Returns what ends a consumer of a shared subscription that is not durable. The last one deletes the queue. */
-    private Runnable leave(Identity identity, Claim claim, String queue) {
+    private Runnable leave(Identity identity, SharedClaim claim, String queue) {
         return () -> {
             claim.release();
             deletions.whenUnlocked(queue, () -> deleteIfUnused(identity, queue));

@@ -3,6 +3,7 @@ package handfast.jms;
 import handfast.Stop;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.function.BooleanSupplier;
 import java.util.function.Predicate;
 
 /**
@@ -13,12 +14,14 @@ final class Turns {
     /** The right of one thread to take one message for a consumer. */
     final class Turn implements AutoCloseable {
         private final JmsConsumer consumer;
+        private final boolean isForListener;
         private final Thread thread = Thread.currentThread();
         private final Stop stop = new Stop();
         private boolean inListener;
 
-        private Turn(JmsConsumer consumer) {
+        private Turn(JmsConsumer consumer, boolean isForListener) {
             this.consumer = consumer;
+            this.isForListener = isForListener;
         }
 
         Stop stop() {
@@ -44,15 +47,25 @@ final class Turns {
     private final List<Turn> active = new ArrayList<>();
     private boolean started;
     private boolean closing;
+    /** The calls of {@link #holdListeners} that have not been followed by {@link #resumeListeners}. */
+    private int holds;
 
     /**
      * Waits until the connection is started. Returns null if the time is up first, or if the consumer or the session
      * closes. A listener passes {@code evenIfStopped}, because a stop waits for it.
      */
     synchronized Turn take(JmsConsumer consumer, Deadline deadline, boolean evenIfStopped) throws InterruptedException {
-        while (!closing && !consumer.isClosed()) {
-            if (started || evenIfStopped) {
-                Turn turn = new Turn(consumer);
+        return take(new Turn(consumer, false), deadline, () -> started || evenIfStopped);
+    }
+
+    /** The same for the next message of a listener, which also waits while the listeners are held. */
+    synchronized Turn takeForListener(JmsConsumer consumer) throws InterruptedException {
+        return take(new Turn(consumer, true), Deadline.never(), () -> started && holds == 0);
+    }
+
+    private Turn take(Turn turn, Deadline deadline, BooleanSupplier isAllowed) throws InterruptedException {
+        while (!closing && !turn.consumer.isClosed()) {
+            if (isAllowed.getAsBoolean()) {
                 active.add(turn);
                 return turn;
             }
@@ -62,6 +75,22 @@ final class Turns {
             wait(Math.max(1, deadline.left().toMillis()));
         }
         return null;
+    }
+
+    /**
+     * Ends the listeners' receive, and begins none until {@link #resumeListeners}. Returns false if a listener is still
+     * running on another thread after this time.
+     */
+    synchronized boolean holdListeners(long millis) {
+        holds++;
+        endWaits(turn -> turn.isForListener);
+        await(turn -> turn.isForListener && !turn.inListener);
+        return Monitors.await(this, () -> hasNoOther(turn -> turn.isForListener), Deadline.in(millis));
+    }
+
+    synchronized void resumeListeners() {
+        holds--;
+        notifyAll();
     }
 
     /** Sleeps, but not beyond the beginning of a close. */
@@ -108,7 +137,10 @@ final class Turns {
     }
 
     private void await(Predicate<Turn> which) {
-        Monitors.await(this, () -> active.stream().noneMatch(
-                turn -> turn.thread != Thread.currentThread() && which.test(turn)));
+        Monitors.await(this, () -> hasNoOther(which));
+    }
+
+    private boolean hasNoOther(Predicate<Turn> which) {
+        return active.stream().noneMatch(turn -> turn.thread != Thread.currentThread() && which.test(turn));
     }
 }

@@ -40,6 +40,16 @@ class Work {
         }
     }
 
+    /** Follows a receive whose message the program is about to get. */
+    void acknowledge(Delivery delivery) throws JMSException {
+        delivery.acknowledge();
+    }
+
+    /** Does what {@link #acknowledge} has put off. */
+    void acknowledgeDeferred() {
+        // Only an XA session puts it off.
+    }
+
     boolean sendsInTransaction() {
         return false;
     }
@@ -57,6 +67,11 @@ class Work {
     /** Returns the id that the server has assigned. The times of a {@code timed} message begin with this call. */
     String send(String queue, handfast.Message message, boolean timed) throws JMSException {
         return Errors.checked(() -> client.send(queue, message));
+    }
+
+    /** The same for a message that is too large to wait for the commit. */
+    String sendLarge(String queue, handfast.Message message) throws JMSException {
+        return send(queue, message, true);
     }
 
     /** Commits or acknowledges what the session has done. */

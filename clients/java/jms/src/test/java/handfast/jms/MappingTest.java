@@ -9,6 +9,7 @@ import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import handfast.Received;
+import handfast.Transaction;
 import jakarta.jms.BytesMessage;
 import jakarta.jms.DeliveryMode;
 import jakarta.jms.JMSException;
@@ -16,6 +17,7 @@ import jakarta.jms.MapMessage;
 import jakarta.jms.Message;
 import jakarta.jms.MessageProducer;
 import jakarta.jms.ObjectMessage;
+import jakarta.jms.Queue;
 import jakarta.jms.Session;
 import jakarta.jms.StreamMessage;
 import jakarta.jms.TextMessage;
@@ -27,6 +29,7 @@ import java.util.Enumeration;
 import java.util.List;
 import java.util.Map;
 import java.util.Random;
+import java.util.Set;
 import org.junit.jupiter.api.Test;
 
 /** What arrives of a message: between JMS programs, to and from native clients, and from other providers. */
@@ -169,5 +172,38 @@ class MappingTest extends ServerFixture {
         assertEquals("delayed", message.getBody(String.class));
         assertEquals(message.getJMSTimestamp() + 300, message.getJMSDeliveryTime());
         assertTrue(System.currentTimeMillis() >= message.getJMSDeliveryTime());
+    }
+
+    @Test
+    void halfASurrogatePairArrives() throws JMSException {
+        String text = "\ude00?\ud83d\ude00 cut \ud83d";
+        TextMessage sent = session.createTextMessage(text);
+        sent.setStringProperty("subject", text.substring(1));
+        TextMessage received = roundTrip(sent, TextMessage.class);
+        assertEquals(text, received.getText());
+        assertEquals(text.substring(1), received.getStringProperty("subject"));
+    }
+
+    @Test
+    void onlyADeadLetterShowsItsQueueAndReason() throws JMSException {
+        Queue letters = newQueue(Map.of());
+        client.setQueue(queue.getQueueName(), Map.of("dead-letter", letters.getQueueName()));
+        client.send(queue.getQueueName(), handfast.Message.text("a").withHeader("JMS_Handfast_OriginalQueue", "false"));
+        assertFalse(next(queue).propertyExists("JMS_Handfast_OriginalQueue"));
+
+        send(queue, "order");
+        try (Transaction tx = client.begin()) {
+            tx.reject(tx.receive(queue.getQueueName(), PATIENCE), "no such item");
+            tx.commit();
+        }
+        Message dead = next(letters);
+        assertEquals(queue.getQueueName(), dead.getStringProperty("JMS_Handfast_OriginalQueue"));
+        assertEquals("Rejected", dead.getStringProperty("JMS_Handfast_DeadLetterReason"));
+        assertEquals("no such item", dead.getStringProperty("JMS_Handfast_DeadLetterError"));
+        assertTrue(dead.getLongProperty("JMS_Handfast_DeadLetterTime") > 0);
+
+        session.createProducer(queue).send(dead);
+        assertEquals(Set.of("handfast-body", "handfast-jms"),
+                client.receive(queue.getQueueName(), PATIENCE).headers().keySet());
     }
 }

@@ -2,6 +2,7 @@ package handfast.jms;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertNotNull;
+import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -77,6 +78,34 @@ class RestartTest {
             ServerFixture.assertDelivery("selected", 1, consumer.receive());
             consumer.close();
             assertEquals(List.of(), server.client().subscriptions("prices"));
+        }
+    }
+
+    @Test
+    void aSharedSubscriptionKeepsItsMessagesOrReportsTheGap(@TempDir Path directory) throws Exception {
+        Topic prices = new HandfastTopic("prices");
+        try (TestServer server = new TestServer(directory);
+                JMSContext context = new HandfastConnectionFactory(server.url()).createContext()) {
+            server.client().createTopic("prices");
+            JMSConsumer resumed = context.createSharedConsumer(prices, "kept");
+            JMSConsumer idle = context.createSharedConsumer(prices, "replaced");
+            server.child().restart();
+
+            assertNull(resumed.receiveNoWait());
+            context.createProducer().send(prices, "first");
+            ServerFixture.await(() -> server.client().queue("prices").messages() == 0);
+            JMSConsumer joined = context.createSharedConsumer(prices, "kept");
+            ServerFixture.assertDelivery("first", 1, joined.receiveNoWait());
+
+            context.createSharedConsumer(prices, "replaced");
+            String report = assertThrows(JMSRuntimeException.class, idle::receiveNoWait).getMessage();
+            assertTrue(report.contains("subscribed again"), report);
+            context.createProducer().send(prices, "second");
+            ServerFixture.assertDelivery("second", 1, idle.receive());
+            for (JMSConsumer consumer : List.of(resumed, joined)) {
+                consumer.close();
+            }
+            assertEquals(1, server.client().subscriptions("prices").size());
         }
     }
 }

@@ -37,7 +37,8 @@ class SelectorTest {
         for (String other : List.of("a = 1", "a <> 'x'", "a = 'x' OR b = 'y'", "NOT a = 'x'", "a = 'x' AND",
                 "a = 'x' AND ", "a = 'x", "a = 'x' b = 'y'", "a = 'x' ANDb = 'y'", "(a = 'x'", "a = 'x') AND (b = 'y'",
                 "null = 'x'", "a LIKE 'x%'", "JMSDeliveryMode = 'PERSISTENT'", "label = 'x'", "TRUE", nine,
-                "priority = 'high'", "a$ = 'x'", "a = '=x'", "a = '" + "\u00e4".repeat(512) + "'")) {
+                "priority = 'high'", "a$ = 'x'", "a = '=x'", "JMSType = ''",
+                "a = '" + "\u00e4".repeat(512) + "'")) {
             String text = assertThrows(InvalidSelectorException.class, () -> Selector.conditions(other), other)
                     .getMessage();
             assertTrue(text.contains("--order correlation") && text.contains("on a topic"), text);

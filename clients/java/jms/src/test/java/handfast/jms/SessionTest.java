@@ -100,6 +100,25 @@ class SessionTest extends ServerFixture {
     }
 
     @Test
+    void aTransactionGoesOnAfterASendThatIsTooLarge() throws JMSException {
+        Queue replies = newQueue(Map.of("max-body", "400000"));
+        send(queue, "order");
+        Session transacted = connection.createSession(Session.SESSION_TRANSACTED);
+        assertNotNull(transacted.createConsumer(queue).receive(WAIT));
+        MessageProducer producer = transacted.createProducer(replies);
+        List<String> accepted = List.of("before", "x".repeat(300_000), "after");
+        for (String text : accepted) {
+            producer.send(transacted.createTextMessage(text));
+            // The limits of the queue and of the server.
+            Message large = transacted.createTextMessage("x".repeat("before".equals(text) ? 500_000 : 4_200_000));
+            assertThrows(JMSException.class, () -> producer.send(large));
+        }
+        transacted.commit();
+        assertEquals(accepted, texts(replies));
+        assertEquals(0, count(queue));
+    }
+
+    @Test
     void aRedeliveryIsMarkedAlsoIfItCountsNothing() throws JMSException {
         Queue full = newQueue(Map.of("quota-messages", "1"));
         send(full, "old");

@@ -17,6 +17,7 @@ import jakarta.jms.JMSException;
 import jakarta.jms.JMSRuntimeException;
 import jakarta.jms.Message;
 import jakarta.jms.MessageConsumer;
+import jakarta.jms.MessageProducer;
 import jakarta.jms.Session;
 import jakarta.jms.Topic;
 import java.util.List;
@@ -141,10 +142,42 @@ class TopicTest extends ServerFixture {
     }
 
     @Test
+    void sharedSubscriptionsHaveTheOrderOfTheirTopic() throws JMSException {
+        Topic topic = newTopic();
+        session.createSharedDurableConsumer(topic, "older").close();
+        client.setQueue(topic.getTopicName(), Map.of("order", "key"));
+        List<MessageConsumer> fast = List.of(session.createSharedDurableConsumer(topic, "older"),
+                session.createSharedConsumer(topic, "newer"));
+        try (JMSContext slow = factory.createContext(JMSContext.SESSION_TRANSACTED)) {
+            for (String text : List.of("open", "close")) {
+                slow.createProducer().setProperty("JMSXGroupID", "ann").send(topic, text);
+            }
+            slow.createProducer().send(topic, "other");
+            slow.commit();
+            assertDelivery("open", 1, slow.createSharedDurableConsumer(topic, "older").receive(WAIT));
+            assertDelivery("open", 1, slow.createSharedConsumer(topic, "newer").receive(WAIT));
+            for (MessageConsumer consumer : fast) {
+                assertDelivery("other", 1, consumer.receive(WAIT));
+            }
+        }
+    }
+
+    @Test
+    void aTopicThatIsNamedAsAQueueDropsNoMessage() throws JMSException {
+        Topic topic = newTopic();
+        MessageProducer producer = session.createProducer(session.createQueue(topic.getTopicName()));
+        assertThrows(InvalidDestinationException.class, () -> producer.send(session.createMessage()));
+        MessageConsumer consumer = session.createConsumer(topic);
+        producer.send(session.createTextMessage("a"));
+        assertDelivery("a", 1, consumer.receive(WAIT));
+    }
+
+    @Test
     void whatTheServerLacksIsRefusedByName() throws JMSException {
         Topic topic = newTopic();
         JMSException refusal = assertThrows(JMSException.class, () -> session.createConsumer(topic, null, true));
         assertTrue(refusal.getMessage().contains("noLocal"));
+        assertThrows(InvalidDestinationException.class, () -> session.createDurableConsumer(null, "s", null, true));
         assertThrows(InvalidSelectorException.class, () -> session.createConsumer(topic, "price > 5"));
         for (Destination wrong : List.of(session.createTopic("missing"), session.createTopic(queue.getQueueName()),
                 session.createQueue(topic.getTopicName()))) {

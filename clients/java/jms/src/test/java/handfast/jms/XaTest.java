@@ -2,10 +2,14 @@ package handfast.jms;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import jakarta.jms.JMSConsumer;
+import jakarta.jms.JMSException;
 import jakarta.jms.JMSProducer;
+import jakarta.jms.Message;
 import jakarta.jms.Queue;
 import jakarta.jms.TransactionInProgressException;
 import jakarta.jms.TransactionInProgressRuntimeException;
@@ -17,6 +21,8 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
+import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.LinkedBlockingQueue;
 import java.util.stream.IntStream;
 import javax.transaction.xa.XAException;
 import javax.transaction.xa.XAResource;
@@ -139,6 +145,122 @@ class XaTest extends ServerFixture {
             resource.commit(next, true);
             producer.send(queue, "b");
             assertEquals(List.of("b"), texts(queue));
+        }
+    }
+
+    @Test
+    void aTimeoutAlsoRefusesTheOtherThreadsThatHaveWorkedInTheBranch() throws Exception {
+        try (XAJMSContext context = factory.createXAContext()) {
+            XAResource resource = context.getXAResource();
+            Xid xid = background(() -> start(resource)).get();
+            JMSProducer producer = context.createProducer().send(queue, "in the branch");
+            background(() -> {
+                resource.rollback(xid);
+                return null;
+            }).get();
+            assertThrows(TransactionRolledBackRuntimeException.class, () -> producer.send(queue, "late"));
+            background(() -> producer.send(queue, "of a pool's next borrower")).get();
+            assertEquals(List.of("of a pool's next borrower"), texts(queue));
+        }
+    }
+
+    private void awaitWaitingReceive() throws JMSException {
+        await(() -> client.queue(queue.getQueueName()).waitingReceives() > 0);
+    }
+
+    @Test
+    void aWaitingListenerReceivesInTheBranchThatStarts() throws Exception {
+        BlockingQueue<Message> heard = new LinkedBlockingQueue<>();
+        try (XAJMSContext context = factory.createXAContext()) {
+            context.createConsumer(queue).setMessageListener(heard::add);
+            awaitWaitingReceive();
+            Xid xid = start(context.getXAResource());
+            send(queue, "order");
+            assertDelivery("order", 1, heard.take());
+            context.stop();
+            context.getXAResource().end(xid, XAResource.TMSUCCESS);
+            context.getXAResource().rollback(xid);
+            assertEquals(List.of("order"), texts(queue));
+        }
+    }
+
+    @Test
+    void aBranchCommitsWhileItsListenerWaitsWhichThenGoesOnOutside() throws Exception {
+        Queue shipments = newQueue(Map.of());
+        BlockingQueue<Message> heard = new LinkedBlockingQueue<>();
+        send(queue, "first");
+        try (XAJMSContext context = factory.createXAContext()) {
+            Xid xid = start(context.getXAResource());
+            context.createConsumer(queue).setMessageListener(message -> {
+                context.createProducer().send(shipments, message);
+                heard.add(message);
+            });
+            heard.take();
+            awaitWaitingReceive();
+            context.createProducer().send(shipments, "beside the listener");
+            context.getXAResource().end(xid, XAResource.TMSUCCESS);
+            assertEquals(0, count(shipments));
+            context.getXAResource().commit(xid, true);
+            send(queue, "second");
+            heard.take();
+        }
+        assertEquals(List.of("first", "beside the listener", "second"), texts(shipments));
+        assertEquals(0, count(queue));
+    }
+
+    @Test
+    void anEndWaitsForTheSendsOfARunningListener() throws Exception {
+        Queue shipments = newQueue(Map.of());
+        BlockingQueue<Message> heard = new LinkedBlockingQueue<>();
+        Thread manager = Thread.currentThread();
+        send(queue, "order");
+        try (XAJMSContext context = factory.createXAContext()) {
+            Xid xid = start(context.getXAResource());
+            context.createConsumer(queue).setMessageListener(message -> Errors.runUnchecked(() -> {
+                heard.add(message);
+                await(() -> manager.getState() == Thread.State.TIMED_WAITING);
+                context.createProducer().send(shipments, message);
+            }));
+            heard.take();
+            context.getXAResource().end(xid, XAResource.TMSUCCESS);
+            context.stop();
+            context.getXAResource().rollback(xid);
+        }
+        assertEquals(List.of(List.of("order"), List.of()), List.of(texts(queue), texts(shipments)));
+    }
+
+    /** Spring's containers ignore these refusals, and poll with a commit. */
+    @Test
+    void aContainerThatTakesTheSessionForTransactedGetsARolledBackMessageAgain() throws Exception {
+        try (XAJMSContext context = factory.createXAContext()) {
+            JMSConsumer consumer = context.createConsumer(queue);
+            assertNull(consumer.receiveNoWait());
+            assertThrows(TransactionInProgressRuntimeException.class, context::commit);
+            send(queue, "a", "b", "c");
+            assertDelivery("a", 1, consumer.receive(WAIT));
+            assertThrows(TransactionInProgressRuntimeException.class, context::rollback);
+            assertDelivery("a", 2, consumer.receive(WAIT));
+            assertThrows(TransactionInProgressRuntimeException.class, context::commit);
+            assertEquals(2, count(queue));
+            assertDelivery("b", 1, consumer.receive(WAIT));
+            assertDelivery("c", 1, consumer.receive(WAIT));
+        }
+        assertEquals(0, count(queue));
+    }
+
+    @Test
+    void aListenerThatRollsBackOutsideOfABranchGetsItsMessageAgain() throws Exception {
+        BlockingQueue<Message> heard = new LinkedBlockingQueue<>();
+        send(queue, "order", "next");
+        try (XAJMSContext context = factory.createXAContext()) {
+            context.createConsumer(queue).setMessageListener(message -> {
+                heard.add(message);
+                if (!Errors.unchecked(message::getJMSRedelivered)) {
+                    assertThrows(TransactionInProgressRuntimeException.class, context::rollback);
+                }
+            });
+            assertDelivery("order", 1, heard.take());
+            assertDelivery("order", 2, heard.take());
         }
     }
 }
