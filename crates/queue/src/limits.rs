@@ -36,6 +36,10 @@ pub const RECENT_MESSAGES_MAX: usize = 16_384;
 /// inline bodies.
 pub const READ_ALONG: usize = 64;
 
+/// The number of order keys that are cached, and of the followers that are cached for each: about 5 MB at these limits.
+pub const CACHED_KEYS_MAX: usize = 16_384;
+pub const CACHED_FOLLOWERS_MAX: usize = 16;
+
 /// The limits on one step of a purge or a delete. The step stops at this many messages, or once it has read the maximum
 /// number of bytes.
 pub const SWEEP_MESSAGES_MAX: u32 = 1_000;

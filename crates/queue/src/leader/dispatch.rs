@@ -155,7 +155,7 @@ impl Manager {
             let entry = self.ready.edit(queue, |window| window.take(&key)).expect("the first entry is there");
             let found = match search.order.is_keyed() {
                 _ if self.passed.contains(&key) => None,
-                true => self.examine_first(cx, key, search)?,
+                true => self.examine_first(cx, key, entry, search)?,
                 false => self.examine(cx, key, entry, search)?,
             };
             if found.is_some() {
@@ -262,9 +262,7 @@ impl Manager {
                 self.ready.edit(queue, |window| window.pass(key));
                 continue;
             }
-            let reading = Reading { message, status };
-            let keep = reading.bytes() <= self.ready.free_bytes();
-            let entry = if keep { WindowEntry::Read(Box::new(reading)) } else { WindowEntry::Unread };
+            let entry = self.ready.entry_for(message, status);
             self.ready.edit(queue, |window| window.append(key, entry));
         }
         Ok(true)

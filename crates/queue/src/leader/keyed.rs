@@ -2,7 +2,8 @@
 //!
 //! The state says which message is the first of its key (Q16), and any receive may take that one. The branch that has it
 //! may go on with its followers. The window holds every free first message up to its frontier. It may also hold
-//! followers that have just arrived or were returned, so each entry is checked against the state before its dispatch.
+//! followers that have just arrived or were returned, so an entry is checked against the state before its dispatch,
+//! unless a refill has read it as a first message.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,10 +13,11 @@ use handfast_store::{Overlay, StoreError};
 use super::branch::BranchId;
 use super::context::StepContext;
 use super::dispatch::{Found, Search};
+use super::queues::scan;
 use super::waiting::WaitId;
 use super::window::{Window, WindowEntry};
 use super::{Manager, RequestRefused};
-use crate::{KeyHash, MessageKey, QueueId, QueueKey};
+use crate::{KeyHash, MessageKey, QueueId, QueueKey, StoredMessage};
 
 /// The keys that one branch holds in one queue.
 #[derive(Debug, Clone, Default)]
@@ -162,12 +164,15 @@ impl Manager {
         &mut self,
         cx: &mut StepContext<'_>,
         place: MessageKey,
+        entry: WindowEntry,
         search: &mut Search,
     ) -> Result<Option<Found>, StoreError> {
-        if !cx.state.is_first(cx.store, &place)? && !is(Mutant::PassesLockedKey) {
-            return Ok(None);
-        }
-        let found = self.examine(cx, place, WindowEntry::Unread, search)?;
+        let entry = match entry {
+            WindowEntry::Read(_) => entry,
+            _ if cx.state.is_first(cx.store, &place)? || is(Mutant::PassesLockedKey) => WindowEntry::Unread,
+            _ => return Ok(None),
+        };
+        let found = self.examine(cx, place, entry, search)?;
         let is_held = |hash| cx.state.key_holder(&QueueKey { queue: place.queue, hash }).is_some();
         Ok(found.filter(|(_, reading)| !reading.message.key_hash(search.order).is_some_and(is_held)))
     }
@@ -183,13 +188,19 @@ impl Manager {
         if found.is_empty() {
             self.ready.edit(search.queue, Window::reach_end);
         }
-        for place in &found {
-            if self.is_free(cx, place) {
-                self.ready.edit(search.queue, |window| window.append(*place, WindowEntry::Unread));
-            } else {
-                search.skipped += 1;
-                self.ready.edit(search.queue, |window| window.pass(*place));
-            }
+        let free: Vec<MessageKey> = found.iter().copied().filter(|place| self.is_free(cx, place)).collect();
+        search.skipped += found.len() - free.len();
+        let mut messages = scan_if_dense(cx, &free)?.into_iter().peekable();
+        for place in free {
+            while messages.next_if(|(other, _)| *other < place).is_some() {}
+            let entry = match messages.next_if(|(other, _)| *other == place) {
+                Some((_, message)) => self.ready.entry_for(message, cx.state.status(cx.store, &place)?),
+                None => WindowEntry::Unread,
+            };
+            self.ready.edit(search.queue, |window| window.append(place, entry));
+        }
+        if let Some(last) = found.last() {
+            self.ready.edit(search.queue, |window| window.pass(*last));
         }
         Ok(!found.is_empty())
     }
@@ -218,4 +229,16 @@ impl Manager {
             self.end_waits(cx, queue, |waiter| waiter.key.is_some(), &refused);
         }
     }
+}
+
+/// Reads the messages from the first of `places` on, if at least half of those up to the last are wanted. One scan then
+/// costs less than a lookup for each. It may end early, and it returns the messages between `places` too.
+fn scan_if_dense(cx: &StepContext<'_>, places: &[MessageKey]) -> Result<Vec<(MessageKey, StoredMessage)>, StoreError> {
+    let [first, .., last] = places else { return Ok(Vec::new()) };
+    let span = last.sequence - first.sequence + 1;
+    if span > 2 * places.len() as u64 {
+        return Ok(Vec::new());
+    }
+    let before = first.sequence.checked_sub(1).map(|sequence| MessageKey { sequence, ..*first });
+    scan(cx, first.queue, before, span as usize)
 }

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Sizes;
 use super::limits::WINDOWS_MAX;
-use super::window::{Window, WindowEntry};
-use crate::{MessageKey, QueueId};
+use super::window::{Reading, Window, WindowEntry};
+use crate::{MessageKey, QueueId, Status, StoredMessage};
 
 #[derive(Debug, Clone)]
 pub(super) struct Ready {
@@ -57,9 +57,11 @@ impl Ready {
         self.touch(key.queue, |window| window.insert(key, entry));
     }
 
-    /// Returns how many more bytes of messages the windows may cache.
-    pub fn free_bytes(&self) -> usize {
-        self.sizes.ready_bytes_max.saturating_sub(self.cached)
+    /// Returns the entry for a message that a refill has read. It keeps the message if the windows have room for it.
+    pub fn entry_for(&self, message: StoredMessage, status: Status) -> WindowEntry {
+        let reading = Reading { message, status };
+        let fits = self.cached + reading.bytes() <= self.sizes.ready_bytes_max;
+        if fits { WindowEntry::Read(Box::new(reading)) } else { WindowEntry::Unread }
     }
 
     /// Marks the window as evictable, because no receive is waiting on the queue.

@@ -57,8 +57,8 @@ pub enum Invariant {
     Idempotency,
     /// I16: both queues of a subscription exist and are not being deleted.
     Subscriptions,
-    /// I12: the state in memory equals one that is opened from the store, and its recent messages equal those in the
-    /// store.
+    /// I12: the state in memory equals one that is opened from the store, and its cached messages and keys equal
+    /// those in the store.
     Mirror,
 }
 
@@ -129,6 +129,13 @@ impl State {
             let found = contents.messages.get(&cached.key).map(|message| self.removable(&cached.key, message));
             let fact = || format!("known as {cached:?}, and in the store as {found:?}");
             hold(found.as_ref() == Some(&cached), Invariant::Mirror, fact)?;
+        }
+        for (key, cached) in self.key_lists.cached() {
+            let record = contents.keys.records.get(key);
+            let followers = contents.keys.followers.range((*key, 0)..(*key, u64::MAX)).map(|(_, sequence)| *sequence);
+            let followers: Vec<u64> = followers.take(cached.followers.len()).collect();
+            let fact = || format!("{key:?} is cached as {cached:?}, and in the store as {record:?} with {followers:?}");
+            hold(record == Some(&cached.record) && cached.followers == followers, Invariant::Mirror, fact)?;
         }
         let opened = State { level: self.level, ..State::open(store)? };
         hold(opened == *self, Invariant::Mirror, || format!("the store opens as {opened:?}, and in memory is {self:?}"))

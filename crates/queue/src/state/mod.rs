@@ -24,6 +24,7 @@ mod held_keys;
 mod idempotency;
 mod invariants;
 mod journals;
+mod key_lists;
 mod keys;
 mod machines;
 mod masking;
@@ -83,6 +84,7 @@ use generated::Generated;
 use groups::Groups;
 use held_keys::HeldKeys;
 use idempotency::IdempotencyKeys;
+use key_lists::KeyLists;
 use outgoing::OutgoingQueues;
 use producers::Producers;
 use queues::Queues;
@@ -101,6 +103,7 @@ pub struct State {
     staging: Staging,
     producers: Producers,
     groups: Groups,
+    key_lists: KeyLists,
     held_keys: HeldKeys,
     generated: Generated,
     /// Collected during a log entry, and taken by [`State::finish`].
@@ -140,6 +143,7 @@ impl State {
             staging,
             producers,
             groups,
+            key_lists: KeyLists::new(),
             held_keys: HeldKeys::open(&overlay)?,
             generated: Generated::open(&overlay)?,
             promoted: Promoted::default(),

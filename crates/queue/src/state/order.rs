@@ -1,5 +1,5 @@
 //! Order per key: the indexes that say which message is the first of its key. Locks do not change them (Q16), so
-//! rollbacks, restarts and prepared branches need no code here, and a key takes no memory.
+//! rollbacks, restarts and prepared branches need no code here, and memory does not grow with the keys.
 //!
 //! A key has a record with its first message, and a `Follower` entry for each later one. A first message is in the
 //! `First` index, from which the leader dispatches. While it has a retry delay it is in the time index instead, and its
@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use handfast_protocol::{Order, Priority, Timestamp};
 use handfast_store::{Overlay, Store, StoreError};
 
+use super::key_lists::Removed;
 use super::keys::Key;
 use super::messages::{RemovableMessage, time_of};
 use super::{Settled, State, records};
@@ -60,15 +61,10 @@ impl State {
         place: MessageKey,
         hash: Option<KeyHash>,
     ) -> Result<(), StoreError> {
-        if let Some(hash) = hash {
-            let key = QueueKey { queue: place.queue, hash };
-            let empty = KeyRecord { first: place.sequence, messages: 0 };
-            let KeyRecord { first, messages } = key_record(overlay, key)?.unwrap_or(empty);
-            put_key_record(overlay, key, first, messages + 1);
-            if messages > 0 {
-                records::put(overlay, &Key::Follower(key, place.sequence), codec::presence());
-                return Ok(());
-            }
+        if let Some(hash) = hash
+            && !self.key_lists.push(overlay, QueueKey { queue: place.queue, hash }, place.sequence)?
+        {
+            return Ok(());
         }
         self.list_first(overlay, place, Timestamp::default());
         Ok(())
@@ -83,22 +79,14 @@ impl State {
     ) -> Result<(), StoreError> {
         let place = message.key;
         if let Some(hash) = message.key_hash {
-            let key = QueueKey { queue: place.queue, hash };
-            let missing = || records::gone(&Key::Front(key));
-            let KeyRecord { first, messages } = key_record(overlay, key)?.ok_or_else(missing)?;
-            if first != place.sequence {
-                records::delete(overlay, &Key::Follower(key, place.sequence));
-                put_key_record(overlay, key, first, messages - 1);
-                return Ok(());
-            }
-            if messages == 1 {
-                records::delete(overlay, &Key::Front(key));
-            } else {
-                let next = follower(overlay, key, first)?.ok_or_else(missing)?;
-                records::delete(overlay, &Key::Follower(key, next.sequence));
-                put_key_record(overlay, key, next.sequence, messages - 1);
-                let not_before = self.read_status(overlay, &next)?.not_before;
-                self.list_first(overlay, next, not_before);
+            match self.key_lists.remove(overlay, QueueKey { queue: place.queue, hash }, place.sequence)? {
+                Removed::Follower => return Ok(()),
+                Removed::First(None) => {}
+                Removed::First(Some(next)) => {
+                    let next = MessageKey::keyed(place.queue, next);
+                    let not_before = self.read_status(overlay, &next)?.not_before;
+                    self.list_first(overlay, next, not_before);
+                }
             }
         }
         let not_before = self.read_status(overlay, &place)?.not_before;
@@ -119,7 +107,7 @@ impl State {
         }
         let message = records::must_get(overlay, &Key::Message(place), codec::decode_message)?;
         if let Some(hash) = message.key_hash(self.order_of(place.queue)) {
-            let record = key_record(overlay, QueueKey { queue: place.queue, hash })?;
+            let record = self.key_lists.record(overlay, QueueKey { queue: place.queue, hash })?;
             if record.is_none_or(|record| record.first != place.sequence) {
                 return Ok(());
             }
@@ -179,13 +167,13 @@ impl State {
     ) -> Result<bool, StoreError> {
         let Some(hash) = message.key_hash(self.order_of(place.queue)) else { return Ok(false) };
         let key = QueueKey { queue: place.queue, hash };
-        let is_behind = key_record(overlay, key)?.is_some_and(|record| record.first != place.sequence);
+        let is_behind = self.key_lists.record(overlay, key)?.is_some_and(|record| record.first != place.sequence);
         Ok(is_behind || self.key_holder(&key).is_some())
     }
 
     /// Reports the first message of a key that is no longer held.
     pub(super) fn announce_key(&mut self, overlay: &Overlay<'_>, key: QueueKey) -> Result<(), StoreError> {
-        let first = key_record(overlay, key)?.map(|record| MessageKey::keyed(key.queue, record.first));
+        let first = self.key_lists.record(overlay, key)?.map(|record| MessageKey::keyed(key.queue, record.first));
         self.promoted.first.extend(first);
         Ok(())
     }
@@ -204,12 +192,18 @@ impl State {
     /// Returns `None` if the key has no messages.
     pub fn key_front(&self, store: &dyn Store, key: QueueKey) -> Result<Option<KeyFront>, StoreError> {
         let front = |KeyRecord { first, messages }| KeyFront { first: MessageKey::keyed(key.queue, first), messages };
-        Ok(key_record(&Overlay::new(store), key)?.map(front))
+        Ok(self.key_lists.record(&Overlay::new(store), key)?.map(front))
     }
 
     /// Returns the message of `key` that follows the one with the sequence `after`.
     pub fn next_of_key(&self, store: &dyn Store, key: QueueKey, after: u64) -> Result<Option<MessageKey>, StoreError> {
-        follower(&Overlay::new(store), key, after)
+        let next = self.key_lists.follower(&Overlay::new(store), key, after)?;
+        Ok(next.map(|sequence| MessageKey::keyed(key.queue, sequence)))
+    }
+
+    /// Lowers the number of cached keys, so that a short test evicts some. It changes no result.
+    pub fn limit_cached_keys(&mut self, keys: usize) {
+        self.key_lists.limit_cache(keys);
     }
 
     /// Whether the message is the first of its key and has no retry delay.
@@ -260,21 +254,4 @@ impl State {
             .filter_map(|(key, _)| if let Key::Status(place) = key { Some(place) } else { None })
             .collect())
     }
-}
-
-fn key_record(overlay: &Overlay<'_>, key: QueueKey) -> Result<Option<KeyRecord>, StoreError> {
-    records::get(overlay, &Key::Front(key), |bytes| codec::decode_key_record(bytes))
-}
-
-fn put_key_record(overlay: &mut Overlay<'_>, key: QueueKey, first: u64, messages: u64) {
-    records::put(overlay, &Key::Front(key), codec::encode_key_record(&KeyRecord { first, messages }));
-}
-
-/// The search starts behind a message that exists, so it never reads the deleted entries of a busy key.
-fn follower(overlay: &Overlay<'_>, key: QueueKey, after: u64) -> Result<Option<MessageKey>, StoreError> {
-    let found = records::range(overlay, &Key::Follower(key, after + 1), &Key::Follower(key, u64::MAX), 1)?;
-    Ok(match found.first() {
-        Some((Key::Follower(_, sequence), _)) => Some(MessageKey::keyed(key.queue, *sequence)),
-        _ => None,
-    })
 }

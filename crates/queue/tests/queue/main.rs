@@ -4,3 +4,4 @@
 
 mod leader;
 mod state;
+mod watched;

@@ -11,11 +11,14 @@ use handfast_protocol::{Caller, ConnectionId, Order, Properties, QueueName, Requ
 use handfast_queue::leader::{
     Action, Batch, Deliver, Event, Manager, NewBody, NewMessage, Received, Request, Response, Sizes,
 };
-use handfast_queue::{Blame, Command, MessageKey, QueueId, SettingsInForce, StoredMessage};
+use handfast_queue::limits::{CACHED_FOLLOWERS_MAX, CACHED_KEYS_MAX};
+use handfast_queue::{Blame, Command, MessageKey, QueueId, SettingsInForce, StoredMessage, Work};
+use handfast_store::Overlay;
 use proptest::prelude::*;
 
 use crate::leader::script::xid;
 use crate::leader::world::{MANAGER_ID, World};
+use crate::watched::Watched;
 
 #[derive(Debug, Clone)]
 enum Op {
@@ -58,6 +61,7 @@ fn ops() -> impl Strategy<Value = Vec<Op>> {
 struct Oracle {
     world: World,
     queue: QueueId,
+    cached_keys: usize,
     requests: u64,
     /// The current transaction of each worker. A worker takes a new xid when its branch has ended.
     xids: [Xid; BRANCHES],
@@ -72,14 +76,15 @@ fn orders() -> QueueName {
 }
 
 impl Oracle {
-    fn new() -> Oracle {
+    fn new(cached_keys: usize) -> Oracle {
         let mut world = World::new();
         let settings = SettingsInForce::allowing(3, 3).changed(&Settings::new().order(Order::Key)).unwrap();
         let create = Command::CreateQueue { name: orders(), settings: Arc::new(settings), principal: String::new() };
         world.apply_command(create).unwrap();
         let queue = world.state.queue_named(&orders()).unwrap().id;
         let xids = ["a", "b", "c"].map(xid);
-        let mut oracle = Oracle { world, queue, requests: 0, xids, waiting: BTreeMap::new(), held: BTreeMap::new() };
+        let mut oracle =
+            Oracle { world, queue, cached_keys, requests: 0, xids, waiting: BTreeMap::new(), held: BTreeMap::new() };
         oracle.crash();
         oracle
     }
@@ -88,6 +93,7 @@ impl Oracle {
     fn crash(&mut self) {
         self.waiting.clear();
         self.world.crash();
+        self.world.state.limit_cached_keys(self.cached_keys);
         self.world.manager =
             Manager::new(MANAGER_ID, self.world.epoch, Sizes { ready_keys_max: 2, ..Sizes::default() });
     }
@@ -231,9 +237,52 @@ impl Oracle {
 
 proptest! {
     #[test]
-    fn each_key_keeps_its_order_and_none_stands_still(ops in ops()) {
-        let mut oracle = Oracle::new();
+    fn each_key_keeps_its_order_and_none_stands_still(ops in ops(), cached_keys in 1..6usize) {
+        let mut oracle = Oracle::new(cached_keys);
         ops.into_iter().for_each(|op| oracle.run(op));
         oracle.drain();
     }
+}
+
+/// A new leader with the default sizes, over a queue whose messages take turns among the keys.
+fn backlog(keys: u8, each: usize) -> Oracle {
+    let mut oracle = Oracle::new(CACHED_KEYS_MAX);
+    oracle.world.checks = false;
+    for key in (0..each).flat_map(|_| 0..keys) {
+        oracle.run(Op::Send { key: Some(key), lives: None, after: None });
+    }
+    oracle.run(Op::Apply(usize::MAX));
+    oracle.world.crash();
+    oracle
+}
+
+#[test]
+fn commits_read_the_followers_of_a_key_ahead() {
+    let mut oracle = backlog(3, 2 + 2 * CACHED_FOLLOWERS_MAX);
+    let places: Vec<MessageKey> = oracle.messages().into_iter().map(|(place, _)| place).collect();
+    let World { store, state, now, .. } = &mut oracle.world;
+    let watched = Watched::new(store);
+    let commit = Command::Commit { xid: xid("a"), work: Work { receives: places, ..Work::default() }, hold: false };
+    state.apply(&mut Overlay::new(&watched), *now, commit).unwrap().unwrap();
+    assert_eq!(watched.reads(), (3, 3 * 3), "for each key its record, its first follower, and twice the next ones");
+}
+
+#[test]
+fn a_refill_reads_neighbouring_first_messages_in_one_scan() {
+    let mut oracle = backlog(50, 2);
+    let (World { store, state, manager, now, .. }, mut out) = (&mut oracle.world, Vec::new());
+    let mut reads = Vec::new();
+    for number in 0..50 {
+        let (xid, watched) = (xid(&format!("t{number}")), Watched::new(store));
+        let start = Request::Start { xid: xid.clone(), timeout: Duration::from_secs(3600) };
+        for request in [start, Request::ReceiveMany { xid, queue: orders(), wait: Duration::ZERO, batch: Batch::of(1) }]
+        {
+            let caller = Caller::administrator(RequestId(number), ConnectionId(1));
+            manager.step(state, &watched, *now, Event::Request { caller, request }, &mut out).unwrap();
+        }
+        let Some(Action::Response { response: Ok(Response::ReceivedMany(batch)), .. }) = out.pop() else { panic!() };
+        assert_eq!(batch[0].key.sequence, number);
+        reads.push(watched.reads());
+    }
+    assert_eq!(reads[1..], [(0, 0); 49]);
 }

@@ -1,0 +1,151 @@
+//! The messages of each order key, in order. This is the only module that writes `Front` and `Follower` records.
+//!
+//! Finding a follower in the store opens an iterator, which costs more than the rest of a receive. So the keys in use
+//! are cached with their next followers. Every change goes to both the overlay and the cache.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, VecDeque};
+
+use handfast_protocol::Aside;
+use handfast_store::{Overlay, StoreError};
+
+use super::keys::Key;
+use super::records;
+use crate::QueueKey;
+use crate::codec::{self, KeyRecord};
+use crate::limits::{CACHED_FOLLOWERS_MAX, CACHED_KEYS_MAX};
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct KeyLists {
+    /// Contains only keys that have messages. It is cleared when it is full.
+    cache: Aside<BTreeMap<QueueKey, CachedKey>>,
+    cached_max: Aside<usize>,
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct CachedKey {
+    pub record: KeyRecord,
+    /// Invariant: a prefix of the sequences of the key's followers.
+    pub followers: VecDeque<u64>,
+}
+
+/// The place that a removed message had in its key.
+pub(super) enum Removed {
+    Follower,
+    /// With the sequence of the message that is first now, if any.
+    First(Option<u64>),
+}
+
+impl CachedKey {
+    fn new(record: KeyRecord) -> CachedKey {
+        CachedKey { record, followers: VecDeque::new() }
+    }
+
+    fn has_all_followers(&self) -> bool {
+        self.followers.len() as u64 + 1 == self.record.messages
+    }
+}
+
+impl KeyLists {
+    pub fn new() -> KeyLists {
+        KeyLists { cache: Aside::default(), cached_max: Aside(CACHED_KEYS_MAX) }
+    }
+
+    pub fn limit_cache(&mut self, keys: usize) {
+        self.cached_max.0 = keys.min(CACHED_KEYS_MAX);
+    }
+
+    pub fn cached(&self) -> &BTreeMap<QueueKey, CachedKey> {
+        &self.cache.0
+    }
+
+    /// Returns `None` if the key has no messages.
+    pub fn record(&self, overlay: &Overlay<'_>, key: QueueKey) -> Result<Option<KeyRecord>, StoreError> {
+        self.cached().get(&key).map_or_else(|| read_record(overlay, key), |cached| Ok(Some(cached.record)))
+    }
+
+    /// Returns the sequence of the key's next follower after the sequence `after`.
+    pub fn follower(&self, overlay: &Overlay<'_>, key: QueueKey, after: u64) -> Result<Option<u64>, StoreError> {
+        if let Some(cached) = self.cached().get(&key) {
+            let next = cached.followers.iter().copied().find(|sequence| *sequence > after);
+            if next.is_some() || cached.has_all_followers() {
+                return Ok(next);
+            }
+        }
+        Ok(read_followers(overlay, key, after, 1)?.pop_front())
+    }
+
+    /// Adds a message to the end of its key. Returns whether it is the key's first message.
+    pub fn push(&mut self, overlay: &mut Overlay<'_>, key: QueueKey, sequence: u64) -> Result<bool, StoreError> {
+        let Some(cached) = self.load(overlay, key)? else {
+            let record = KeyRecord { first: sequence, messages: 1 };
+            put_record(overlay, key, &record);
+            self.cache.0.insert(key, CachedKey::new(record));
+            return Ok(true);
+        };
+        if cached.has_all_followers() && cached.followers.len() < CACHED_FOLLOWERS_MAX {
+            cached.followers.push_back(sequence);
+        }
+        cached.record.messages += 1;
+        put_record(overlay, key, &cached.record);
+        records::put(overlay, &Key::Follower(key, sequence), codec::presence());
+        Ok(false)
+    }
+
+    /// The message must be in the key.
+    pub fn remove(&mut self, overlay: &mut Overlay<'_>, key: QueueKey, sequence: u64) -> Result<Removed, StoreError> {
+        // If more keys are in use than the cache holds, followers that are read ahead would be evicted unused.
+        let read_ahead = if self.cached().contains_key(&key) { CACHED_FOLLOWERS_MAX } else { 1 };
+        let missing = || records::gone(&Key::Front(key));
+        let CachedKey { record, followers } = self.load(overlay, key)?.ok_or_else(missing)?;
+        record.messages -= 1;
+        if record.first != sequence {
+            followers.retain(|follower| *follower != sequence);
+            records::delete(overlay, &Key::Follower(key, sequence));
+            put_record(overlay, key, record);
+            return Ok(Removed::Follower);
+        }
+        if record.messages == 0 {
+            records::delete(overlay, &Key::Front(key));
+            self.cache.0.remove(&key);
+            return Ok(Removed::First(None));
+        }
+        if followers.is_empty() {
+            *followers = read_followers(overlay, key, sequence, record.messages.min(read_ahead as u64) as usize)?;
+        }
+        record.first = followers.pop_front().ok_or_else(missing)?;
+        records::delete(overlay, &Key::Follower(key, record.first));
+        put_record(overlay, key, record);
+        Ok(Removed::First(Some(record.first)))
+    }
+
+    /// Makes room for the key in the cache, and caches it unless it has no messages.
+    fn load(&mut self, overlay: &Overlay<'_>, key: QueueKey) -> Result<Option<&mut CachedKey>, StoreError> {
+        let cache = &mut self.cache.0;
+        if cache.len() >= self.cached_max.0 && !cache.contains_key(&key) {
+            cache.clear();
+        }
+        Ok(match cache.entry(key) {
+            Entry::Occupied(cached) => Some(cached.into_mut()),
+            Entry::Vacant(room) => read_record(overlay, key)?.map(|record| room.insert(CachedKey::new(record))),
+        })
+    }
+}
+
+fn read_record(overlay: &Overlay<'_>, key: QueueKey) -> Result<Option<KeyRecord>, StoreError> {
+    records::get(overlay, &Key::Front(key), |bytes| codec::decode_key_record(bytes))
+}
+
+fn put_record(overlay: &mut Overlay<'_>, key: QueueKey, record: &KeyRecord) {
+    records::put(overlay, &Key::Front(key), codec::encode_key_record(record));
+}
+
+/// The search starts behind a message that exists, so it never reads the deleted entries of a busy key.
+fn read_followers(overlay: &Overlay<'_>, key: QueueKey, after: u64, limit: usize) -> Result<VecDeque<u64>, StoreError> {
+    let found = records::range(overlay, &Key::Follower(key, after + 1), &Key::Follower(key, u64::MAX), limit)?;
+    let sequence_of = |(key, _): &(Key, _)| match key {
+        Key::Follower(_, sequence) => *sequence,
+        _ => unreachable!("the range holds only keys of its kind"),
+    };
+    Ok(found.iter().map(sequence_of).collect())
+}
