@@ -10,7 +10,7 @@ use super::branch::{BranchId, envelope_bytes};
 use super::context::StepContext;
 use super::dispatch::{Found, Search};
 use super::limits::RECEIVE_BYTES;
-use super::window::Reading;
+use super::window::{Reading, Window};
 use super::{Manager, Received};
 use crate::limits::{BODY_PART_BYTES, INLINE_BODY_BYTES_MAX};
 use crate::{KeyHash, MessageKey};
@@ -56,7 +56,9 @@ impl Manager {
         limits: BatchLimits,
         first: Found,
     ) -> Result<(Vec<Received>, usize), StoreError> {
-        let (mut batch, mut bytes, mut next) = (Vec::new(), 0, first);
+        let ready = self.ready.get(search.queue).filter(|_| only.is_none()).map_or(0, Window::ready);
+        let (mut batch, mut bytes, mut next) =
+            (Vec::with_capacity((1 + ready).min(limits.messages as usize)), 0, first);
         let is_alone = self.has_failed(&next.0, &next.1);
         loop {
             let (key, reading) = next;

@@ -416,7 +416,8 @@ pub(super) fn scan(
     after: Option<MessageKey>,
     limit: usize,
 ) -> Result<Vec<(MessageKey, StoredMessage)>, StoreError> {
-    let mut found = Vec::new();
+    let messages = cx.state.queue(queue).map_or(0, |record| record.messages);
+    let mut found = Vec::with_capacity(messages.min(limit as u64) as usize);
     cx.state.scan(cx.store, queue, after, limit, REFILL_BYTES_MAX, &mut |key, message| {
         found.push((key, message));
         ControlFlow::Continue(())

@@ -168,6 +168,11 @@ impl Window {
         self.entries.first_key_value().map(|(key, _)| *key)
     }
 
+    /// The number of entries that are not delayed.
+    pub fn ready(&self) -> usize {
+        self.entries.len()
+    }
+
     pub fn first_delayed(&self) -> Option<(MessageKey, Timestamp)> {
         self.delayed.first_key_value().map(|(key, until)| (*key, *until))
     }

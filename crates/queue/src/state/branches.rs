@@ -9,6 +9,7 @@ use handfast_store::{Overlay, StoreError};
 
 use super::keys::{Key, KeyKind};
 use super::records;
+use super::runs::{Runs, keys_of, runs_of};
 use crate::codec::{self, BranchRecord, Run};
 use crate::{Load, Loads, MessageKey, QueueId, StageId, Work};
 
@@ -31,15 +32,15 @@ pub struct PreparedBranch {
 pub(super) struct PreparedBranches {
     prepared: BTreeMap<Xid, PreparedBranch>,
     /// Invariant: exactly the receives of all prepared branches.
-    locks: BTreeMap<MessageKey, Xid>,
+    locks: Runs,
     /// Invariant: for each queue, exactly the prepared branches that send to it.
     senders: BTreeMap<QueueId, BTreeSet<Xid>>,
     /// Invariant: for each queue, the total load that prepared branches send to it (Q2).
     promised: Loads,
     /// Invariant: exactly the stages of all prepared branches.
     stages: BTreeSet<StageId>,
-    /// The runs of committed sends that wait for their release, by their first message (P10).
-    held: BTreeMap<MessageKey, (u64, Xid)>,
+    /// The runs of committed sends that wait for their release (P10).
+    held: Runs,
     /// Invariant: exactly the runs in `held`.
     holders: BTreeMap<Xid, Vec<Run>>,
     /// Invariant: per queue, its locks and held messages; no zeros.
@@ -115,21 +116,12 @@ impl PreparedBranches {
 
     /// The branch that holds the message: a prepared one that received it, or the sender of a held send.
     pub(super) fn holder(&self, key: &MessageKey) -> Option<&Xid> {
-        if let Some(xid) = self.locks.get(key) {
-            return Some(xid);
-        }
-        let (first, (count, xid)) = self.held.range(..=key).next_back()?;
-        let same_level = first.queue == key.queue && first.priority_level == key.priority_level;
-        (same_level && key.sequence - first.sequence < *count).then_some(xid)
+        self.locks.holder(key).or_else(|| self.held.holder(key))
     }
 
     /// Returns at least the first `limit` messages with a holder in the priority level of `from`, starting there.
     pub(super) fn held_from(&self, from: MessageKey, limit: usize) -> BTreeSet<MessageKey> {
-        let (start, end) = (MessageKey { sequence: 0, ..from }, MessageKey { sequence: u64::MAX, ..from });
-        let runs = self.held.range(start..end);
-        let sent = runs.flat_map(|(first, (count, _))| first.sequence.max(from.sequence)..first.sequence + count);
-        let received = self.locks.range(from..=end).map(|(key, _)| *key).take(limit);
-        received.chain(sent.take(limit).map(|sequence| MessageKey { sequence, ..from })).collect()
+        self.locks.keys_from(from).take(limit).chain(self.held.keys_from(from).take(limit)).collect()
     }
 
     pub(super) fn promised(&self) -> &Loads {
@@ -142,18 +134,16 @@ impl PreparedBranches {
 
     /// A branch that keeps `queue` from being deleted: it received from it, sends to it, or holds sends in it.
     pub(super) fn blocking_delete_of(&self, queue: QueueId) -> Option<&Xid> {
-        let first = MessageKey { queue, priority_level: 0, sequence: 0 };
-        let locker = self.locks.range(first..).next().filter(|(key, _)| key.queue == queue).map(|(_, xid)| xid);
-        let holder = || self.held.range(first..).next().filter(|(key, _)| key.queue == queue).map(|(_, (_, xid))| xid);
-        locker.or_else(holder).or_else(|| self.senders.get(&queue)?.first())
+        let holder = self.locks.first_holder(queue).or_else(|| self.held.first_holder(queue));
+        holder.or_else(|| self.senders.get(&queue)?.first())
     }
 
     /// The caller has checked that the xid is unused and that the received messages are unlocked.
     pub(super) fn prepare(&mut self, xid: Xid, branch: PreparedBranch) {
-        for key in &branch.receives {
-            let before = self.locks.insert(*key, xid.clone());
-            assert!(before.is_none(), "a message has one holder");
-            *self.in_doubt.entry(key.queue).or_default() += 1;
+        for run in runs_of(&branch.receives) {
+            assert!(!self.locks.overlaps(&run), "a message has one holder");
+            self.locks.insert(&run, xid.clone());
+            *self.in_doubt.entry(run.first.queue).or_default() += run.count;
         }
         for (queue, load) in branch.targets.iter() {
             self.senders.entry(queue).or_default().insert(xid.clone());
@@ -175,9 +165,9 @@ impl PreparedBranches {
         if let Some(stage) = branch.stage {
             self.stages.remove(&stage);
         }
-        for key in &branch.receives {
-            self.locks.remove(key);
-            self.clear_doubt(key.queue, 1);
+        for run in runs_of(&branch.receives) {
+            self.locks.remove(&run);
+            self.clear_doubt(run.first.queue, run.count);
         }
         for (queue, load) in branch.targets.iter() {
             self.promised.take(queue, load);
@@ -204,7 +194,7 @@ impl PreparedBranches {
 
     fn add_held(&mut self, xid: &Xid, runs: Vec<Run>) {
         for run in &runs {
-            self.held.insert(run.first, (run.count, xid.clone()));
+            self.held.insert(run, xid.clone());
             *self.in_doubt.entry(run.first.queue).or_default() += run.count;
         }
         self.holders.entry(xid.clone()).or_default().extend(runs);
@@ -217,7 +207,7 @@ impl PreparedBranches {
         };
         records::delete(overlay, &Key::Held(xid.clone()));
         for run in &runs {
-            self.held.remove(&run.first);
+            self.held.remove(run);
             self.clear_doubt(run.first.queue, run.count);
         }
         let mut keys = keys_of(&runs);
@@ -233,27 +223,4 @@ impl PreparedBranches {
             self.in_doubt.insert(queue, left);
         }
     }
-}
-
-/// Compresses a transaction's sorted keys into runs. Its sequences are consecutive within each queue and priority
-/// level, so a few runs suffice.
-fn runs_of(keys: &[MessageKey]) -> Vec<Run> {
-    let mut runs: Vec<Run> = Vec::new();
-    for key in keys {
-        match runs.last_mut() {
-            Some(run) if (MessageKey { sequence: run.first.sequence + run.count, ..run.first }) == *key => {
-                run.count += 1
-            }
-            Some(_) | None => runs.push(Run { first: *key, count: 1 }),
-        }
-    }
-    runs
-}
-
-fn keys_of(runs: &[Run]) -> Vec<MessageKey> {
-    let keys = |run: &Run| {
-        let Run { first, count } = *run;
-        (0..count).map(move |at| MessageKey { sequence: first.sequence + at, ..first })
-    };
-    runs.iter().flat_map(keys).collect()
 }

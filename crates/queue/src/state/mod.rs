@@ -43,6 +43,7 @@ mod return_queues;
 mod returned_letters;
 mod returns;
 mod reverse_scan;
+mod runs;
 mod scheduled;
 mod staging;
 mod subscriptions;

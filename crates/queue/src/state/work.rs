@@ -87,10 +87,16 @@ impl State {
         keys: &[MessageKey],
         moved: &BTreeSet<MessageKey>,
     ) -> Result<Result<Vec<RemovableMessage>, Refused>, StoreError> {
-        let (mut named, mut received) = (BTreeSet::new(), Vec::with_capacity(keys.len()));
+        let mut named = keys.to_vec();
+        named.sort_unstable();
+        named.dedup();
+        if named.len() < keys.len() {
+            return Ok(Err(Refused::Conflict));
+        }
+        let mut received = Vec::with_capacity(keys.len());
         for key in keys {
             let free = self.branches.holder(key).is_none() && self.queues.open_for_use(key.queue).is_some();
-            if !free || !named.insert(*key) {
+            if !free {
                 return Ok(Err(Refused::Conflict));
             }
             match self.read_removable(overlay, key)? {
@@ -99,7 +105,7 @@ impl State {
                 None => return Ok(Err(Refused::Conflict)),
             }
         }
-        let all_received = moved.is_subset(&named);
+        let all_received = moved.iter().all(|key| named.binary_search(key).is_ok());
         Ok(if all_received { Ok(received) } else { Err(Refused::Conflict) })
     }
 
