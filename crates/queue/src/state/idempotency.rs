@@ -26,8 +26,11 @@ pub(super) struct IdempotencyKeys {
 
 /// Whether a send is the first with its idempotency key, or a retry.
 enum IdempotentSend {
-    /// With the digest of its messages.
-    First(u64),
+    /// With the digest of its messages, and the time of the expired send whose record it replaces.
+    First {
+        digest: u64,
+        replaces: Option<Timestamp>,
+    },
     Repeated(Vec<MessageId>),
 }
 
@@ -46,13 +49,18 @@ impl IdempotencyKeys {
         self.count
     }
 
-    fn remember(&mut self, overlay: &mut Overlay<'_>, id: &ProducerName, first: &FirstSend) -> Result<(), StoreError> {
-        let key = Key::Idempotency(id.clone());
-        if let Some(before) = records::get(overlay, &key, |bytes| codec::decode_first_send(bytes))? {
-            records::delete(overlay, &Key::IdempotencyTime(before.sent_at, id.clone()));
+    fn remember(
+        &mut self,
+        overlay: &mut Overlay<'_>,
+        id: &ProducerName,
+        first: &FirstSend,
+        replaces: Option<Timestamp>,
+    ) -> Result<(), StoreError> {
+        if let Some(sent_at) = replaces {
+            records::delete(overlay, &Key::IdempotencyTime(sent_at, id.clone()));
             self.count -= 1;
         }
-        records::put(overlay, &key, codec::encode_first_send(first));
+        records::put(overlay, &Key::Idempotency(id.clone()), codec::encode_first_send(first));
         records::put(overlay, &Key::IdempotencyTime(first.sent_at, id.clone()), codec::presence());
         self.count += 1;
         self.oldest.0 = self.oldest.0.min(first.sent_at);
@@ -60,11 +68,14 @@ impl IdempotencyKeys {
     }
 
     fn forget_old(&mut self, overlay: &mut Overlay<'_>, now: Timestamp) -> Result<(), StoreError> {
+        if self.keeps_all(now) {
+            return Ok(());
+        }
         let from = self.oldest.0.0.to_be_bytes();
         for (key, _) in records::from(overlay, KeyKind::IdempotencyTime, &from, IDEMPOTENCY_EVICTION_BATCH)? {
             let Key::IdempotencyTime(sent_at, id) = &key else { unreachable!("the range holds only keys of its kind") };
             self.oldest.0 = *sent_at;
-            if self.count <= IDEMPOTENCY_KEYS_MAX && sent_at.after(IDEMPOTENCY_KEY_TTL) > now {
+            if self.keeps_all(now) {
                 break;
             }
             records::delete(overlay, &Key::Idempotency(id.clone()));
@@ -72,6 +83,11 @@ impl IdempotencyKeys {
             self.count -= 1;
         }
         Ok(())
+    }
+
+    /// Whether no key needs to be evicted.
+    fn keeps_all(&self, now: Timestamp) -> bool {
+        self.count <= IDEMPOTENCY_KEYS_MAX && self.oldest.0.after(IDEMPOTENCY_KEY_TTL) > now
     }
 }
 
@@ -133,10 +149,12 @@ impl State {
         if let Err(refused) = self.staging.validate_bodies(sends) {
             return Ok(Err(refused));
         }
-        let Some(first) = first_send(overlay, &once.id, sent_at(sends))? else {
+        let own = read_send(overlay, once.id.clone())?;
+        let replaces = own.as_ref().map(|own| own.sent_at);
+        let Some(first) = first_send_given(overlay, &once.id, own, sent_at(sends))? else {
             let validated = self.validate_targets(sends);
             return match validated {
-                Ok(()) => Ok(Ok(IdempotentSend::First(digest(overlay, self.level, once, sends)?))),
+                Ok(()) => Ok(Ok(IdempotentSend::First { digest: digest(overlay, self.level, once, sends)?, replaces })),
                 Err(refused) => Ok(Err(refused)),
             };
         };
@@ -153,26 +171,39 @@ impl State {
         once: &Once,
         sends: Vec<OutgoingMessage>,
     ) -> Result<Result<Done, Refused>, StoreError> {
-        let digest = match self.validate_idempotent_send(overlay, once, &sends)? {
-            Ok(IdempotentSend::First(digest)) => digest,
+        let (digest, replaces) = match self.validate_idempotent_send(overlay, once, &sends)? {
+            Ok(IdempotentSend::First { digest, replaces }) => (digest, replaces),
             Ok(IdempotentSend::Repeated(ids)) => return Ok(Ok(Done::Repeated(ids))),
             Err(refused) => return Ok(Err(refused)),
         };
         let sent_at = sends.first().map_or(now, |send| send.sent_at);
         let first = FirstSend { sent_at, digest, ids: id_runs(&sends) };
-        self.once.remember(overlay, &once.id, &first)?;
+        self.once.remember(overlay, &once.id, &first, replaces)?;
         Ok(Ok(Done::Sent(self.place_sends(overlay, now, sends.into_iter())?)))
     }
 }
 
 /// The first send with this key, unless it has expired. A key that predates user accounts is shared by all users (S11).
 fn first_send(overlay: &Overlay<'_>, id: &ProducerName, now: Timestamp) -> Result<Option<FirstSend>, StoreError> {
-    let find = |id: ProducerName| records::get(overlay, &Key::Idempotency(id), |bytes| codec::decode_first_send(bytes));
-    let found = match (find(id.clone())?, id.unowned()) {
-        (None, Some(of_everybody)) => find(of_everybody)?,
+    first_send_given(overlay, id, read_send(overlay, id.clone())?, now)
+}
+
+/// Like [`first_send`], given the record of exactly this key.
+fn first_send_given(
+    overlay: &Overlay<'_>,
+    id: &ProducerName,
+    own: Option<FirstSend>,
+    now: Timestamp,
+) -> Result<Option<FirstSend>, StoreError> {
+    let found = match (own, id.unowned()) {
+        (None, Some(of_everybody)) => read_send(overlay, of_everybody)?,
         (found, _) => found,
     };
     Ok(found.filter(|first| first.sent_at.after(IDEMPOTENCY_KEY_TTL) > now))
+}
+
+fn read_send(overlay: &Overlay<'_>, id: ProducerName) -> Result<Option<FirstSend>, StoreError> {
+    records::get(overlay, &Key::Idempotency(id), |bytes| codec::decode_first_send(bytes))
 }
 
 /// The leader gives all messages of one send the same time.

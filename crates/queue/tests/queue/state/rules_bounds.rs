@@ -1,6 +1,5 @@
 //! Tests of the numbered protocol rules for producers, staged work, purges, deletes and limits.
 
-use std::cell::RefCell;
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
@@ -9,17 +8,18 @@ use handfast_protocol::{
 };
 use handfast_queue::command::RemovalFate;
 use handfast_queue::limits::{
-    BODY_PART_BYTES, EMPTY_RANGES_MAX, INLINE_BODY_BYTES_MAX, PREPARED_INLINE_BYTES_MAX, PRODUCER_WINDOW,
-    PRODUCERS_MAX, READ_ALONG, SWEEP_MESSAGES_MAX,
+    BODY_PART_BYTES, EMPTY_RANGES_MAX, IDEMPOTENCY_KEY_TTL, INLINE_BODY_BYTES_MAX, PREPARED_INLINE_BYTES_MAX,
+    PRODUCER_WINDOW, PRODUCERS_MAX, READ_ALONG, SWEEP_MESSAGES_MAX,
 };
 use handfast_queue::state::ProducerPlace;
 use handfast_queue::state::State;
 use handfast_queue::{
-    Body, BodyId, Command, Done, MessageKey, OutgoingMessage, QueueId, Refused, StageId, StoredMessage, Work,
+    Body, BodyId, Command, Done, MessageKey, Once, OutgoingMessage, QueueId, Refused, StageId, StoredMessage, Work,
 };
-use handfast_store::{Family, MemStore, Overlay, ScanCallback, Store, StoreError, Write, WriteBatch};
+use handfast_store::{Family, Overlay, Write};
 
 use crate::state::world::{Entry, World, apart, dump, id, message, receives, sends, small, xid};
+use crate::watched::Watched;
 
 fn produce(sequence: u64, sends: Vec<OutgoingMessage>) -> Command {
     produce_marked(10 * (sequence + sends.len() as u64), sequence, sends)
@@ -324,31 +324,6 @@ fn p27_an_empty_queue_goes_with_its_first_sweep() {
     assert_eq!(dump(&world.store).len(), before.len(), "only the next queue id is another");
 }
 
-/// A store that records which ranges of `Messages` were scanned.
-struct Watched<'a> {
-    store: &'a MemStore,
-    scanned: RefCell<Vec<(Vec<u8>, Vec<u8>)>>,
-}
-
-impl Store for Watched<'_> {
-    fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        self.store.get(family, key)
-    }
-
-    fn scan(&self, family: Family, start: &[u8], end: &[u8], visit: &mut ScanCallback<'_>) -> Result<(), StoreError> {
-        self.scanned.borrow_mut().push((start.to_vec(), end.to_vec()));
-        self.store.scan(family, start, end, visit)
-    }
-
-    fn write(&mut self, _: WriteBatch) -> Result<(), StoreError> {
-        unreachable!("only read")
-    }
-
-    fn flush(&mut self) -> Result<(), StoreError> {
-        unreachable!("only read")
-    }
-}
-
 #[test]
 fn a_scan_skips_deleted_ranges() {
     let mut world = World::new();
@@ -361,7 +336,7 @@ fn a_scan_skips_deleted_ranges() {
     for some in taken.chunks(97) {
         world.apply(Command::Commit { xid: xid(1), work: receives(some.to_vec()), hold: false }).unwrap();
     }
-    let watched = Watched { store: &world.store, scanned: RefCell::default() };
+    let watched = Watched::new(&world.store);
     let mut found = Vec::new();
     let mut visit = |key: MessageKey, _| {
         found.push(key.sequence);
@@ -380,7 +355,7 @@ fn uncached_receives_read_ahead() {
     let mut world = World::new();
     let orders = world.queue("orders");
     let keys = world.send(batch(orders, 0..1_000));
-    let watched = Watched { store: &world.store, scanned: RefCell::default() };
+    let watched = Watched::new(&world.store);
     let mut overlay = Overlay::new(&watched);
     let mut state = State::open(&world.store).unwrap();
     for some in keys.chunks(10) {
@@ -388,6 +363,31 @@ fn uncached_receives_read_ahead() {
         assert_eq!(state.apply(&mut overlay, Timestamp(0), commit).unwrap(), Ok(Done::Committed(vec![])));
     }
     assert_eq!(watched.scanned.borrow().len(), 1_000_usize.div_ceil(READ_ALONG));
+}
+
+fn send_once(queue: QueueId, name: &str, ordinal: u64, sent_at: Timestamp) -> Command {
+    let once = Once { id: ProducerName::new(name).unwrap(), digest: 0 };
+    Command::SendOnce { once, sends: vec![OutgoingMessage { sent_at, ..small(queue, ordinal) }] }
+}
+
+#[test]
+fn q20_an_idempotent_send_scans_for_old_keys_only_when_one_may_have_expired() {
+    let mut world = World::new();
+    let orders = world.queue("orders");
+    let start = Timestamp(5_000).after(IDEMPOTENCY_KEY_TTL);
+    let expiry = start.after(IDEMPOTENCY_KEY_TTL);
+    world.apply(send_once(orders, "a", 0, start)).unwrap();
+    world.apply(send_once(orders, "b", 1, start)).unwrap();
+
+    let (watched, mut state) = (Watched::new(&world.store), world.state.clone());
+    let send = send_once(orders, "c", 2, Timestamp(expiry.0 - 1));
+    state.apply(&mut Overlay::new(&watched), world.now, send).unwrap().unwrap();
+    assert_eq!(watched.reads(), (1, 0));
+
+    // This send replaces its own expired key, and evicts the other.
+    assert!(matches!(world.apply(send_once(orders, "a", 3, expiry)), Ok(Done::Sent(_))));
+    assert_eq!(world.apply(send_once(orders, "a", 4, expiry)), Ok(Done::Repeated(vec![id(3)])));
+    assert!(!world.state.was_sent(&world.store, &ProducerName::new("b").unwrap(), start).unwrap());
 }
 
 #[test]
