@@ -17,6 +17,8 @@ pub struct Pipeline<'a, T> {
     client: &'a Client,
     shares_sync: bool,
     responses: Vec<BoxFuture<'a, Result<T, Error>>>,
+    /// The number of statements that the driver has had a turn to write.
+    written: usize,
     has_failed: bool,
 }
 
@@ -27,12 +29,18 @@ impl<'a, T: Send + 'a> Pipeline<'a, T> {
             // The driver queues a request when its future is first polled.
             client.batch_execute(OPEN).now_or_never();
         }
-        Pipeline { client, shares_sync, responses: Vec::new(), has_failed: false }
+        Pipeline { client, shares_sync, responses: Vec::new(), written: 0, has_failed: false }
     }
 
     /// Queues a call of the driver that executes one statement with one request. PostgreSQL never learns of a statement
     /// that the driver refuses, and would commit the others. So nothing is queued after such a statement (P6).
     pub async fn push(&mut self, request: impl Future<Output = Result<T, Error>> + Send + 'a) {
+        self.queue(request);
+        self.write_if_due().await;
+    }
+
+    /// Like [`Self::push`], but nothing is written before [`Self::write_if_due`] or [`Self::finish`].
+    pub(super) fn queue(&mut self, request: impl Future<Output = Result<T, Error>> + Send + 'a) {
         if self.has_failed {
             return;
         }
@@ -42,7 +50,12 @@ impl<'a, T: Send + 'a> Pipeline<'a, T> {
             response = ready(result).boxed();
         }
         self.responses.push(response);
-        if self.responses.len().is_multiple_of(STATEMENTS_PER_WRITE) {
+    }
+
+    /// Lets the driver write if enough statements are queued.
+    pub(super) async fn write_if_due(&mut self) {
+        if self.responses.len() >= self.written + STATEMENTS_PER_WRITE {
+            self.written = self.responses.len();
             tokio::task::yield_now().await;
         }
     }

@@ -103,14 +103,16 @@ impl<'a> Commits<'a> {
         let mut pipeline = Pipeline::new(client, true);
         for (Commit { work, .. }, gtrid) in self.0.iter().zip(&gtrids) {
             for statement in &own.begin {
-                pipeline.push(client.execute(statement, &[])).await;
+                pipeline.queue(client.execute(statement, &[]));
             }
             for (statement, query, bound) in work {
-                pipeline.push(client.execute_raw(statement, query.values(&bound.values))).await;
+                pipeline.queue(client.execute_raw(statement, query.values(&bound.values)));
             }
             for statement in &own.end {
-                pipeline.push(client.execute_raw(statement, vec![&gtrid[..]; statement.params().len()])).await;
+                pipeline.queue(client.execute_raw(statement, vec![&gtrid[..]; statement.params().len()]));
             }
+            // A write ends with a COMMIT, so that a process that is paused after it holds no locks.
+            pipeline.write_if_due().await;
         }
         pipeline.finish(|count| rows.push(count)).await
     }

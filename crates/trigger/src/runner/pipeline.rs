@@ -15,6 +15,7 @@ use crate::runner::limits::{PIPELINE_WITHIN, PIPELINED_MAX};
 use crate::runner::observer::{Reporter, WorkerStep};
 use crate::runner::opening::require_plaintext;
 use crate::runner::statements::{Mark, Statements};
+use crate::runner::work::Progress;
 use crate::runner::workers::{Runner, Worker};
 use crate::{BodyFormat, Parameters};
 
@@ -72,6 +73,8 @@ impl Runner {
         }));
         let reports = if have_committed {
             chain.committed(count, started);
+            let each = Progress { messages: 1, elapsed: started.elapsed() / count as u32 };
+            self.pace().measured(each, Instant::now().into_std());
             reports.await
         } else {
             tokio::join!(reports, self.end_chain(chain, 0, &reporter)).0
