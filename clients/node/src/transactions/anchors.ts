@@ -20,6 +20,12 @@ const CLOSE_IF_OPEN = `DO U&'BEGIN EXECUTE ''${CLOSE}''!003B EXCEPTION WHEN inva
 /** MySQL's errors if the connection's default database is not the resource's. They leave the transaction intact. */
 const MYSQL_ELSEWHERE = ["1044", "1046", "1049", "1142", "1146"];
 
+function isElsewhere(error: unknown): boolean {
+  // Prisma without a driver adapter keeps only the number, as `meta.code`.
+  const { code } = (error ?? {}) as Record<string, unknown>;
+  return MYSQL_ELSEWHERE.includes(faultOf(error)?.code ?? String(code));
+}
+
 /** The slots of the running calls. Several clients may share a connection to a database. */
 const slots = new Set<number>();
 
@@ -93,8 +99,7 @@ export class Anchor {
   async opening(statements: string[]): Promise<string[]> {
     let late = !this.#listed && this.#database === "mysql" ? this.#setIfElsewhere : undefined;
     await this.#setting.catch((error: unknown) => {
-      const isElsewhere = causesOf(error).some((cause) => MYSQL_ELSEWHERE.includes(faultOf(cause)?.code ?? ""));
-      if (this.#listed || (this.#database && !isElsewhere)) {
+      if (this.#listed || (this.#database && !causesOf(error).some(isElsewhere))) {
         throw error;
       }
       late ??= this.anchors.find(this.name)?.set;

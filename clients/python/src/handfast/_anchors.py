@@ -168,5 +168,6 @@ def _new_token() -> str:
 
 
 def _is_elsewhere(error: Exception, outer: BaseException | None) -> bool:
-    """The error of a driver for MySQL has its number as the first argument."""
-    return any(cause.args and cause.args[0] in MYSQL_ELSEWHERE for cause in causes(error, outer))
+    """The error of a driver for MySQL has its number as `errno` or as the first argument."""
+    numbers = (number for cause in causes(error, outer) for number in (getattr(cause, "errno", None), *cause.args[:1]))
+    return any(number in MYSQL_ELSEWHERE for number in numbers)
