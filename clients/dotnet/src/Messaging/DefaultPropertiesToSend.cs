@@ -40,5 +40,5 @@ public class DefaultPropertiesToSend
         set => model.TransactionStatusQueue = value;
     }
 
-    internal Message Wrap(object body, IMessageFormatter? formatter) => model.CopyWith(body, formatter);
+    internal Message Wrap(object? body, IMessageFormatter formatter) => model.CopyWith(body, formatter);
 }

@@ -1,10 +1,23 @@
 using System.Net;
+using System.Runtime.CompilerServices;
 
 namespace Handfast.Messaging;
 
 /// <summary>What the own server and its directory know about machines. No directory counts as an empty one.</summary>
 internal static class Machines
 {
+    private static readonly ConditionalWeakTable<HandfastClient, string> OwnNames = new();
+
+    /// <summary>
+    /// A name of the own server that also works on other hosts: that in its directory, or else the host of its URL if
+    /// the server takes that for itself. The last resort is this host's name, which is a local server's default name.
+    /// </summary>
+    public static string OwnName => OwnNames.GetValue(HandfastSettings.Client, client =>
+    {
+        var address = Errors.Run(() => client.Server.WithAsync(each => Task.FromResult(each.Address), default));
+        return NameInDirectory(OwnId) ?? (!address.IsLocal && IsOwn(address.Host) ? address.Host : Dns.GetHostName());
+    });
+
     private static Guid OwnId => Errors.Run(() => HandfastSettings.Client.GetManagerIdAsync());
 
     /// <summary>Returns the name of the remote that a machine stands for, or null for the own server.</summary>
@@ -38,15 +51,20 @@ internal static class Machines
         }
     }
 
+    /// <summary>Fails as a send to the queue would.</summary>
+    public static void CheckSend(string name)
+    {
+        var room = new Proto().Text(Wire.AskRoom.Queue, name);
+        Errors.Run(() => HandfastSettings.Client.Server.AskAsync(Ask.AskRoom, room, default));
+    }
+
     public static Guid IdOf(string machineName) => RemoteOf(machineName) is not { } remote
         ? OwnId
         : All().Where(machine => machine.Name == remote).Select(machine => (Guid?)machine.Id).FirstOrDefault()
             ?? throw new MessageQueueException(
                 MessageQueueErrorCode.MachineNotFound, $"the server's directory has no machine {remote}");
 
-    public static string NameOf(Guid id) => id == OwnId
-        ? Dns.GetHostName()
-        : All().Where(machine => machine.Id == id).Select(machine => machine.Name).FirstOrDefault() ?? id.ToString();
+    public static string NameOf(Guid id) => id == OwnId ? Dns.GetHostName() : NameInDirectory(id) ?? id.ToString();
 
     public static bool IsOnOtherMachine(QueuePath location) => QueuePath.Split(location.Name).Remote is { } remote
         && All().Any(machine => machine.Name == remote && machine.Id != OwnId);
@@ -59,6 +77,21 @@ internal static class Machines
 
     public static IReadOnlyList<PublicQueue> PublicQueues(string? machine, string text) =>
         FromDirectory(client => client.FindQueuesAsync(new() { Machine = machine, Text = text }));
+
+    private static string? NameInDirectory(Guid id) =>
+        All().Where(machine => machine.Id == id).Select(machine => machine.Name).FirstOrDefault();
+
+    private static bool IsOwn(string host)
+    {
+        try
+        {
+            return RemoteOf(host) is null;
+        }
+        catch (MessageQueueException error) when (error.InnerException is QueueNameException)
+        {
+            return false;
+        }
+    }
 
     private static IReadOnlyList<(string Name, Guid Id)> All() => FromDirectory<(string, Guid)>(async client =>
     {

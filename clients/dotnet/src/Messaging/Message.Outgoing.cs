@@ -9,6 +9,7 @@ public partial class Message
     private const string BodyTypeHeader = "msmq.body-type";
     private const string ExtensionHeader = "msmq.extension";
     private const string AcknowledgeHeader = "msmq.acknowledge";
+    private const string AdministrationHeader = "msmq.administration-queue";
 
     internal void SetId(string handfastId) => Id = MessageId.ToMsmq(handfastId);
 
@@ -19,26 +20,33 @@ public partial class Message
             throw Errors.Unsupported("Handfast takes no certificate, signature or symmetric key with a message; "
                 + "set HandfastSettings.SigningKey, and UseAuthentication or UseEncryption");
         }
-        var acknowledge = EventsOf(AcknowledgeType);
+        var types = EventsOf(AcknowledgeType) != 0 && HasLostAdministrationQueue(destination) ? 0 : AcknowledgeType;
+        var acknowledge = EventsOf(types);
         var message = new OutgoingMessage(Serialize())
         {
             Label = Label,
             CorrelationId = correlationId,
-            Priority = (int)Priority,
+            Priority = (int)(priority ?? MessagePriority.Normal),
             Key = received?.Key,
             ResponseQueue = ResponseQueue?.Location.Name,
-            TimeToBeReceived = LimitOf(TimeToBeReceived),
-            TimeToReachQueue = LimitOf(TimeToReachQueue),
+            TimeToBeReceived = LimitOf(timeToBeReceived),
+            TimeToReachQueue = LimitOf(timeToReachQueue),
             DropExpired = !UseDeadLetterQueue,
             DeadLetterAtSource = UseDeadLetterQueue,
             Journal = UseJournalQueue,
             Acknowledge = acknowledge,
             AcknowledgeTo = acknowledge == 0 ? null : AdministrationQueueName(),
-            TraceTo = UseTracing && destination.Destination.Contains("@") ? ReportQueueName() : null,
+            TraceTo = UseTracing && IsRemote(destination.Destination) ? ReportQueueName() : null,
             SignWith = UseAuthentication ? SigningKey() : null,
             EncryptTo = UseEncryption ? RecipientOf(destination.Name) : null,
         };
-        AddHeaders(message.Headers, TypesOf(acknowledge));
+        AddHeaders(message.Headers, types == TypesOf(acknowledge) ? 0 : types);
+        // At another server, the name would stand for another queue.
+        if (acknowledge == 0 && !IsRemote(destination.Destination)
+            && AdministrationQueue?.Location.NameIfValid is { } name)
+        {
+            message.Headers[AdministrationHeader] = Bytes.Of(name);
+        }
         return message;
     }
 
@@ -52,7 +60,9 @@ public partial class Message
         | (events.HasFlag(Acknowledge.Receive) ? AcknowledgeTypes.PositiveReceive : 0)
         | (events.HasFlag(Acknowledge.Failures) ? AcknowledgeTypes.NotAcknowledgeReceive : 0);
 
-    private static TimeSpan? LimitOf(TimeSpan time) => time == InfiniteTimeout ? null : time;
+    private static TimeSpan? LimitOf(TimeSpan? time) => time == InfiniteTimeout ? null : time;
+
+    private static bool IsRemote(string name) => name.Contains("@");
 
     private static string? ReportQueueName()
     {
@@ -64,7 +74,8 @@ public partial class Message
         return null;
     }
 
-    private static PublicKey RecipientOf(string queue)
+    /// <summary>Returns null for a queue without a recipient, if the program has not asked for encryption.</summary>
+    private PublicKey? RecipientOf(string queue)
     {
         try
         {
@@ -72,7 +83,12 @@ public partial class Message
         }
         catch (MessageQueueException error) when (error.InnerException is BadEncryptionException cause)
         {
-            throw new MessageQueueException(MessageQueueErrorCode.PublicKeyDoesNotExist, cause.Message, cause);
+            if (useEncryption is not null)
+            {
+                throw new MessageQueueException(MessageQueueErrorCode.PublicKeyDoesNotExist, cause.Message, cause);
+            }
+            Errors.Warn($"a message that was encrypted is sent on in plain text, because {cause.Message}");
+            return null;
         }
     }
 
@@ -80,7 +96,7 @@ public partial class Message
     {
         if (body is { } content)
         {
-            Formatter.Write(this, content);
+            (Formatter ??= new XmlMessageFormatter()).Write(this, content);
             body = content;
         }
         return BodyBytes();
@@ -89,12 +105,44 @@ public partial class Message
     private string AdministrationQueueName() => AdministrationQueue?.Location.Name ?? throw new MessageQueueException(
         MessageQueueErrorCode.InsufficientProperties, "a message with an AcknowledgeType needs an AdministrationQueue");
 
-    private PrivateKey SigningKey() =>
-        SecurityContext?.Key ?? HandfastSettings.SigningKey ?? throw new MessageQueueException(
+    /// <summary>Whether a received message asks for acknowledgments that this send cannot ask for again.</summary>
+    private bool HasLostAdministrationQueue(QueuePath destination)
+    {
+        var name = AdministrationQueueName();
+        if (name != received?.AcknowledgeTo)
+        {
+            return false;
+        }
+        try
+        {
+            // A remote acknowledges only to the server from which it has the message.
+            if (!IsRemote(name) || !IsRemote(destination.Destination))
+            {
+                Machines.CheckSend(name);
+                return false;
+            }
+        }
+        catch (MessageQueueException error) when (error.InnerException is RefusedException refused)
+        {
+            if (refused.Code is not (RefusalCode.QueueNotFound or RefusalCode.AccessDenied))
+            {
+                return false;
+            }
+        }
+        Errors.Warn("a message is sent on without its AcknowledgeType, because its AdministrationQueue is unavailable");
+        return true;
+    }
+
+    /// <summary>Returns null without a key, if the program has not asked for a signature.</summary>
+    private PrivateKey? SigningKey()
+    {
+        var key = SecurityContext?.Key ?? HandfastSettings.SigningKey;
+        return key is not null || useAuthentication is null ? key : throw new MessageQueueException(
             MessageQueueErrorCode.NoInternalUserCertificate,
             "UseAuthentication needs HandfastSettings.SigningKey; make a key with: handfast keypair create NAME");
+    }
 
-    private void AddHeaders(IDictionary<string, byte[]> headers, AcknowledgeTypes implied)
+    private void AddHeaders(IDictionary<string, byte[]> headers, AcknowledgeTypes acknowledge)
     {
         foreach (var header in Headers)
         {
@@ -106,7 +154,7 @@ public partial class Message
         }
         AddNumber(AppHeader, AppSpecific);
         AddNumber(BodyTypeHeader, BodyType);
-        AddNumber(AcknowledgeHeader, AcknowledgeType == implied ? 0 : (int)AcknowledgeType);
+        AddNumber(AcknowledgeHeader, (int)acknowledge);
 
         void AddNumber(string name, int value)
         {

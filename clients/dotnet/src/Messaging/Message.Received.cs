@@ -10,28 +10,30 @@ public partial class Message
 
     private readonly ReceivedMessage? received;
 
-    internal Message(ReceivedMessage message, IMessageFormatter? formatter)
+    internal Message(ReceivedMessage message, MessagePropertyFilter filter)
     {
         received = message;
-        Formatter = (IMessageFormatter?)formatter?.Clone() ?? new XmlMessageFormatter();
         Id = IdOf(message);
         correlationId = message.CorrelationId;
         Label = message.Label;
-        Priority = (MessagePriority)message.Priority;
         AppSpecific = Number(message, AppHeader) ?? 0;
         BodyType = Number(message, BodyTypeHeader) ?? 0;
         Extension = Header(message, ExtensionHeader) ?? [];
         ResponseQueue = QueueOf(message.ResponseQueue);
-        AdministrationQueue = QueueOf(message.AcknowledgeTo);
-        AcknowledgeType = (AcknowledgeTypes?)Number(message, AcknowledgeHeader) ?? TypesOf(message.Acknowledge);
-        TimeToBeReceived = message.TimeToBeReceived ?? InfiniteTimeout;
-        TimeToReachQueue = message.TimeToReachQueue ?? InfiniteTimeout;
+        AdministrationQueue = QueueOf(
+            message.AcknowledgeTo ?? (Header(message, AdministrationHeader) is { } name ? Bytes.Text(name) : null));
+        AcknowledgeType = message.AcknowledgeTo is null
+            ? AcknowledgeTypes.None
+            : (AcknowledgeTypes?)Number(message, AcknowledgeHeader) ?? TypesOf(message.Acknowledge);
         Recoverable = true;
         UseDeadLetterQueue = !message.DropExpired;
         UseJournalQueue = message.Journal;
         UseTracing = message.TraceTo is not null;
-        UseAuthentication = Header(message, Signature.Header) is not null;
-        UseEncryption = message.EncryptedFor is not null;
+        priority = filter.Priority ? Priority : null;
+        timeToBeReceived = filter.TimeToBeReceived ? TimeToBeReceived : null;
+        timeToReachQueue = filter.TimeToReachQueue ? TimeToReachQueue : null;
+        useAuthentication = filter.UseAuthentication ? UseAuthentication : null;
+        useEncryption = filter.UseEncryption ? UseEncryption : null;
         foreach (var header in message.Headers.Where(header => !IsReserved(header.Key)))
         {
             Headers.Add(header);
@@ -85,7 +87,7 @@ public partial class Message
     public string SourceMachine => field ??= Machines.NameOf(MessageId.Manager(Received.Id));
 
     // Handfast does not record which messages were sent together, so each appears as a transaction of its own.
-    public string TransactionId => MessageId.ToMsmq(Received.Id);
+    public string TransactionId => MessageId.ToMsmq(received?.Id ?? "");
     public bool IsFirstInTransaction => received is not null;
     public bool IsLastInTransaction => received is not null;
 
@@ -97,6 +99,12 @@ public partial class Message
     /// <summary>A message that came from MSMQ keeps the id that it had there.</summary>
     internal static string IdOf(ReceivedMessage message) =>
         MessageId.ToMsmq(Header(message, "msmq.id") is { } id ? Bytes.Text(id) : message.Id);
+
+    internal Message WithFormatterOf(MessageQueue queue)
+    {
+        Formatter = (IMessageFormatter?)queue.Formatter!.Clone() ?? new XmlMessageFormatter();
+        return this;
+    }
 
     /// <summary>Decrypts now, and not when the program first reads the body.</summary>
     internal void LoadBody() => _ = BodyStream;
@@ -134,5 +142,6 @@ public partial class Message
             : null;
 
     private static bool IsReserved(string header) => header.StartsWith("handfast-", StringComparison.Ordinal)
-        || header is "msmq.id" or AppHeader or BodyTypeHeader or ExtensionHeader or AcknowledgeHeader;
+        || header is "msmq.id" or AppHeader or BodyTypeHeader or ExtensionHeader or AcknowledgeHeader
+            or AdministrationHeader;
 }

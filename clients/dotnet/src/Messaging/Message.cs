@@ -12,6 +12,13 @@ public partial class Message : Component
     private Stream? bodyStream;
     private byte[] correlationId = [];
 
+    // Each is null unless the program has set it or the read filter has selected it.
+    private MessagePriority? priority;
+    private TimeSpan? timeToBeReceived;
+    private TimeSpan? timeToReachQueue;
+    private bool? useAuthentication;
+    private bool? useEncryption;
+
     public Message()
     {
     }
@@ -23,7 +30,7 @@ public partial class Message : Component
     /// <summary>The object that <see cref="Formatter"/> reads from the stream, and writes to it at a send.</summary>
     public object? Body
     {
-        get => body ??= IsUnreadable ? null : Formatter.Read(this);
+        get => body ??= IsUnreadable ? null : (Formatter ?? new XmlMessageFormatter()).Read(this);
         set => (body, bodyStream) = (value, value is null ? new MemoryStream() : bodyStream);
     }
 
@@ -36,14 +43,11 @@ public partial class Message : Component
 
     public int BodyType { get; set; }
 
-    public IMessageFormatter Formatter
-    {
-        get => field ??= new XmlMessageFormatter();
-        set => field = Check.NotNull(value, nameof(value));
-    }
+    /// <summary>Is null in a new message, until a send of its <see cref="Body"/> chooses XML.</summary>
+    public IMessageFormatter Formatter { get; set => field = Check.NotNull(value, nameof(value)); } = null!;
 
-    /// <summary>Has the form <c>GUID\ORDINAL</c>, and is empty until the message is sent.</summary>
-    public string Id { get; private set; } = "";
+    /// <summary>Has the form <c>GUID\ORDINAL</c>, and consists of zeros until the message is sent.</summary>
+    public string Id { get; private set; } = @"00000000-0000-0000-0000-000000000000\0";
 
     /// <summary>The id of another message, or any other text of up to 64 bytes.</summary>
     public string CorrelationId
@@ -54,7 +58,11 @@ public partial class Message : Component
 
     public string Label { get; set => field = Check.NotNull(value, nameof(value)); } = "";
 
-    public MessagePriority Priority { get; set => field = Arguments.Defined(value); } = MessagePriority.Normal;
+    public MessagePriority Priority
+    {
+        get => priority ?? (MessagePriority?)received?.Priority ?? MessagePriority.Normal;
+        set => priority = Arguments.Defined(value);
+    }
 
     public int AppSpecific { get; set; }
 
@@ -69,9 +77,17 @@ public partial class Message : Component
 
     public MessageQueue? AdministrationQueue { get; set; }
 
-    public TimeSpan TimeToBeReceived { get; set => field = Arguments.Lifetime(value); } = InfiniteTimeout;
+    public TimeSpan TimeToBeReceived
+    {
+        get => timeToBeReceived ?? Arguments.Lifetime(received?.TimeToBeReceived ?? InfiniteTimeout);
+        set => timeToBeReceived = Arguments.Lifetime(value);
+    }
 
-    public TimeSpan TimeToReachQueue { get; set => field = Arguments.Lifetime(value); } = InfiniteTimeout;
+    public TimeSpan TimeToReachQueue
+    {
+        get => timeToReachQueue ?? Arguments.Lifetime(received?.TimeToReachQueue ?? InfiniteTimeout);
+        set => timeToReachQueue = Arguments.Lifetime(value);
+    }
 
     /// <summary>Matters only with <see cref="HandfastSettings.AllowExpress"/>.</summary>
     public bool Recoverable { get; set; }
@@ -86,10 +102,18 @@ public partial class Message : Component
     public bool UseTracing { get; set; }
 
     /// <summary>Signs with the key of the security context, or <see cref="HandfastSettings.SigningKey"/>.</summary>
-    public bool UseAuthentication { get; set; }
+    public bool UseAuthentication
+    {
+        get => useAuthentication ?? (received is not null && Header(received, Signature.Header) is not null);
+        set => useAuthentication = value;
+    }
 
     /// <summary>Encrypts the body for the recipient of the destination queue.</summary>
-    public bool UseEncryption { get; set; }
+    public bool UseEncryption
+    {
+        get => useEncryption ?? received?.EncryptedFor is not null;
+        set => useEncryption = value;
+    }
 
     public SecurityContext? SecurityContext { get; set; }
 
@@ -137,11 +161,11 @@ public partial class Message : Component
 
     internal void SetBody(byte[] bytes, int type) => (BodyStream, BodyType) = (StreamOf(bytes), type);
 
-    /// <summary>Copies a message that has no body. Null as the formatter stands for the default.</summary>
-    internal Message CopyWith(object content, IMessageFormatter? formatter)
+    /// <summary>Copies a message that has no body.</summary>
+    internal Message CopyWith(object? content, IMessageFormatter formatter)
     {
         var copy = (Message)MemberwiseClone();
-        (copy.Body, copy.Formatter) = (content, formatter ?? new XmlMessageFormatter());
+        (copy.Body, copy.Formatter) = (content, formatter);
         copy.Headers = new Dictionary<string, byte[]>();
         return copy;
     }

@@ -1,6 +1,7 @@
 namespace Handfast.Messaging;
 
 /// <summary>Selects the properties that MSMQ reads. Handfast reads all of them, whatever the filter says.</summary>
+/// <remarks>A message that is sent on keeps its priority and its time limits only if they were selected.</remarks>
 public class MessagePropertyFilter : ICloneable
 {
     private Selection selected;
@@ -51,7 +52,7 @@ public class MessagePropertyFilter : ICloneable
         UseJournalQueue = 1L << 39,
         UseTracing = 1L << 40,
         All = (1L << 41) - 1,
-        Common = AcknowledgeType | Acknowledgment | AdministrationQueue | Body | Id | Label | MessageType
+        Common = AcknowledgeType | Acknowledgment | AdministrationQueue | Body | Id | Label | LookupId | MessageType
             | ResponseQueue | UseDeadLetterQueue | UseJournalQueue,
     }
 

@@ -9,6 +9,10 @@ public partial class MessageQueue
     public static MessageQueue Create(string path)
     {
         var location = Checked(path);
+        if (location.IsLabel)
+        {
+            throw new ArgumentException(@"a label names no new queue; create .\NAME, and set its Label", nameof(path));
+        }
         var settings = new Dictionary<string, string>();
         if (location.IsPublic)
         {
@@ -26,6 +30,10 @@ public partial class MessageQueue
     public static bool Exists(string path)
     {
         var location = Checked(path);
+        if (location.IsLabel)
+        {
+            return location.FindByLabel() is not null;
+        }
         return location.IsPublic && Machines.IsOnOtherMachine(location)
             ? Machines.Find(location) is not null
             : Machines.Resolve(QueuePath.Whole(location.Name)) is not null;

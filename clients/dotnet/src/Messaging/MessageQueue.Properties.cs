@@ -80,7 +80,15 @@ public partial class MessageQueue
     }
 
     /// <summary>Is true for every queue, and each also takes messages without a transaction.</summary>
-    public bool Transactional => true;
+    /// <exception cref="MessageQueueException">The queue does not exist.</exception>
+    public bool Transactional
+    {
+        get
+        {
+            Location.CheckExists();
+            return true;
+        }
+    }
 
     public DateTime CreateTime => Show().CreatedAt.LocalDateTime;
 
@@ -102,7 +110,9 @@ public partial class MessageQueue
         checked((int)(QueuePath.Whole(Location.Name) == Location.Name ? Show().Messages : Show().Journaled));
 
     /// <summary>Has nothing to do, because no property is cached.</summary>
-    public void Refresh() => Arguments.NotDisposed(isDisposed, this);
+    public void Refresh()
+    {
+    }
 
     private static string? Setting(QueueInfo queue, string name) =>
         queue.Settings.TryGetValue(name, out var value) ? value : null;

@@ -8,6 +8,9 @@ public partial class MessageQueue : IEnumerable
     private const MessageQueueTransactionType Alone = MessageQueueTransactionType.None;
     private const string UseEnumerator2 = "Use GetMessageEnumerator2, which this method calls.";
 
+    /// <summary>Within a handler: its queue, and how often that had been disposed when the read began.</summary>
+    private static readonly AsyncLocal<(MessageQueue? Queue, int Disposals)> Handling = new();
+
     /// <summary>Is raised on a thread of the library. Exceptions of handlers are written to <c>Trace</c>.</summary>
     public event ReceiveCompletedEventHandler? ReceiveCompleted;
 
@@ -73,8 +76,8 @@ public partial class MessageQueue : IEnumerable
 
     public Message ReceiveByLookupId(long lookupId) => ReceiveByLookupId(MessageLookupAction.Current, lookupId, Alone);
 
-    public Message ReceiveByLookupId(MessageLookupAction action, long lookupId, MessageQueueTransaction transaction) =>
-        Receive(Search.ByLookupId(action, lookupId), null, SharedTransaction.Of(transaction));
+    public Message ReceiveByLookupId(MessageLookupAction action, long lookupId, MessageQueueTransaction? transaction) =>
+        Receive(Search.ByLookupId(action, lookupId), null, transaction?.Work);
 
     public Message ReceiveByLookupId(
         MessageLookupAction action, long lookupId, MessageQueueTransactionType transactionType) =>
@@ -114,7 +117,12 @@ public partial class MessageQueue : IEnumerable
     {
         var (open, deadline) = (Open(isReceive: true), Deadline.After(timeout));
         callback ??= result => ReceiveCompleted?.Invoke(this, new(result));
-        return Begin(open, () => open.Receive(deadline, cursor, null), state, callback);
+        return Begin(
+            () => cursor is null
+                ? open.BeginReceive(deadline)
+                : open.Begin(deadline, until => open.Receive(until, cursor, null)),
+            state,
+            callback);
     }
 
     public Message EndReceive(IAsyncResult asyncResult) => PendingRead.End(asyncResult);
@@ -129,7 +137,7 @@ public partial class MessageQueue : IEnumerable
     {
         var (open, deadline) = (Open(isReceive: false), Deadline.After(timeout));
         callback ??= result => PeekCompleted?.Invoke(this, new(result));
-        return Begin(open, () => open.Peek(deadline), stateObject, callback);
+        return Begin(() => open.Begin(deadline, open.Peek), stateObject, callback);
     }
 
     public IAsyncResult BeginPeek(
@@ -138,7 +146,7 @@ public partial class MessageQueue : IEnumerable
         var (open, deadline) = (Open(isReceive: false), Deadline.After(timeout));
         Cursor.Checked(cursor, action);
         callback ??= result => PeekCompleted?.Invoke(this, new(result));
-        return Begin(open, () => open.Peek(deadline, cursor, action), state, callback);
+        return Begin(() => open.Begin(deadline, until => open.Peek(until, cursor, action)), state, callback);
     }
 
     public Message EndPeek(IAsyncResult asyncResult) => PendingRead.End(asyncResult);
@@ -175,26 +183,37 @@ public partial class MessageQueue : IEnumerable
         ? message ?? throw new InvalidOperationException($"{Path} has no message with {search}")
         : InTime(message);
 
-    private PendingRead Begin(Reader open, Func<Message?> read, object? state, AsyncCallback callback)
+    /// <summary>A handler that always begins again must not reopen a queue that was disposed to stop it.</summary>
+    private PendingRead Begin(Func<Func<Message?>> begin, object? state, AsyncCallback callback)
     {
-        var pause = open.PrepareToBegin();
-        return PendingRead.Start(Read, state, Notify);
-
-        Message Read()
-        {
-            Thread.Sleep(pause);
-            return InTime(read());
-        }
+        var disposed = disposals;
+        Arguments.NotDisposed(Handling.Value.Queue == this && Handling.Value.Disposals != disposed, this);
+        var finish = begin();
+        return PendingRead.Start(this, () => InTime(finish()), state, Notify);
 
         void Notify(IAsyncResult result)
         {
             if (SynchronizingObject is { InvokeRequired: true } target)
             {
-                target.BeginInvoke(callback, [result]);
+                target.BeginInvoke(new AsyncCallback(Handle), [result]);
             }
             else
             {
+                Handle(result);
+            }
+        }
+
+        void Handle(IAsyncResult result)
+        {
+            var outer = Handling.Value;
+            Handling.Value = (this, disposed);
+            try
+            {
                 callback(result);
+            }
+            finally
+            {
+                Handling.Value = outer;
             }
         }
     }

@@ -14,7 +14,7 @@ public partial class MessageQueue : Component
 
     private readonly object gate = new();
     private Reader? reader;
-    private bool isDisposed;
+    private volatile int disposals;
 
     public MessageQueue()
         : this("")
@@ -88,20 +88,11 @@ public partial class MessageQueue : Component
         set => Path = $"{(Path.Length == 0 ? "." : MachineName)}\\{Check.NotNull(value, nameof(value))}";
     }
 
+    /// <summary>Fails if the path is a path name, and the own server has no such queue.</summary>
     public string FormatName => Path.Length == 0 ? "" : Location.FormatName;
 
     /// <summary>Writes objects that are not a <see cref="Message"/>, and is cloned for each read message.</summary>
-    /// <exception cref="PlatformNotSupportedException">The runtime cannot run this formatter.</exception>
-    public IMessageFormatter? Formatter
-    {
-        get;
-        set
-        {
-            // Reading a body would fail only after its message has been consumed.
-            (value as BinaryMessageFormatter)?.CheckRuntime();
-            field = value;
-        }
-    } = new XmlMessageFormatter();
+    public IMessageFormatter? Formatter { get => field ??= new XmlMessageFormatter(); set; }
 
     public DefaultPropertiesToSend DefaultPropertiesToSend { get => field ??= new(); set; }
 
@@ -121,11 +112,7 @@ public partial class MessageQueue : Component
     public bool CanWrite => IsAllowed(() =>
     {
         CheckAccess(AccessMode.HasFlag(QueueAccessMode.Send), "send");
-        foreach (var name in Location.Destination.Split(','))
-        {
-            var room = new Proto().Text(Wire.AskRoom.Queue, name);
-            Errors.Run(() => HandfastSettings.Client.Server.AskAsync(Ask.AskRoom, room, default));
-        }
+        Array.ForEach(Location.Destination.Split(','), Machines.CheckSend);
     });
 
     public IntPtr ReadHandle => throw Errors.NoHandle();
@@ -146,6 +133,7 @@ public partial class MessageQueue : Component
             (open, reader) = (reader, null);
         }
         open?.Dispose();
+        Location.Forget();
     }
 
     public void Send(object obj) => Send(obj, MessageQueueTransactionType.None);
@@ -167,9 +155,10 @@ public partial class MessageQueue : Component
         SharedTransaction.Of(transactionType),
         transactionType != MessageQueueTransactionType.None);
 
+    /// <summary>Only closes the queue, as in System.Messaging.</summary>
     protected override void Dispose(bool disposing)
     {
-        isDisposed = true;
+        disposals++;
         if (disposing)
         {
             Close();
@@ -200,7 +189,8 @@ public partial class MessageQueue : Component
     private void Send(object obj, string? label, SharedTransaction? work, bool isTransactional)
     {
         CheckAccess(AccessMode.HasFlag(QueueAccessMode.Send), "send");
-        var message = obj as Message ?? DefaultPropertiesToSend.Wrap(Check.NotNull(obj, nameof(obj)), Formatter);
+        var content = label is null ? Check.NotNull(obj, nameof(obj)) : obj;
+        var message = content as Message ?? DefaultPropertiesToSend.Wrap(content, Formatter!);
         message.Label = label ?? message.Label;
         var (destination, outgoing) = (Location.Destination, message.ToOutgoing(Location));
         var options = new SendOptions
@@ -235,7 +225,6 @@ public partial class MessageQueue : Component
 
     private void CheckAccess(bool isAllowed, string verb)
     {
-        Arguments.NotDisposed(isDisposed, this);
         if (!isAllowed)
         {
             throw new MessageQueueException(

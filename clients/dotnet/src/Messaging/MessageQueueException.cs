@@ -17,5 +17,8 @@ public class MessageQueueException : ExternalException
     }
 #pragma warning restore SYSLIB0051, CS0672
 
+    /// <summary>Is always <c>E_FAIL</c>, as in System.Messaging.</summary>
+    public override int ErrorCode => unchecked((int)0x80004005);
+
     public MessageQueueErrorCode MessageQueueErrorCode => (MessageQueueErrorCode)HResult;
 }

@@ -7,12 +7,15 @@ internal sealed class QueuePath(string text)
 {
     private const StringComparison AnyCase = StringComparison.OrdinalIgnoreCase;
     private const string Private = @"private$\";
+    private const string LabelPrefix = "Label:";
     private const string JournalSuffix = "+journal";
     private const string DeadLetters = "dead-letter";
 
     private static readonly string Host = Dns.GetHostName();
 
     private List<string>? names;
+    private QueuePath? labelled;
+    private bool isKnownToExist;
 
     public string Text => text;
 
@@ -26,24 +29,61 @@ internal sealed class QueuePath(string text)
     /// <summary>Handfast's name of the queue or the list.</summary>
     public string Destination => string.Join(",", Names);
 
+    /// <summary>Null if the path names no single queue.</summary>
+    public string? NameIfValid
+    {
+        get
+        {
+            try
+            {
+                return Name;
+            }
+            catch (Exception error) when (error is MessageQueueException or InvalidOperationException)
+            {
+                return null;
+            }
+        }
+    }
+
     /// <summary>Whether the path has the form <c>machine\queue</c>, with which MSMQ names a public queue.</summary>
     public bool IsPublic => IsPathName && !QueueName.StartsWith(Private, AnyCase);
 
-    public string MachineName => IsPathName ? text.Substring(0, text.IndexOf('\\')) : Split(Name).Remote ?? Host;
+    public bool IsLabel => text.StartsWith(LabelPrefix, AnyCase);
 
-    public string QueueName => IsPathName ? text.Substring(text.IndexOf('\\') + 1) : OnItsMachine(Name);
+    public string MachineName => IsLabel
+        ? Labelled.MachineName
+        : IsPathName ? text.Substring(0, text.IndexOf('\\')) : Split(Name).Remote ?? Host;
 
-    public string FormatName => string.Join(",", Names.Select(FormatNameOf));
+    public string QueueName => IsLabel
+        ? Labelled.QueueName
+        : IsPathName ? text.Substring(text.IndexOf('\\') + 1) : OnItsMachine(Name);
+
+    /// <summary>Names the own server as its other clients know it, because programs pass format names on.</summary>
+    public string FormatName
+    {
+        get
+        {
+            if (IsPathName && Split(Name).Remote is null)
+            {
+                CheckExists();
+            }
+            return string.Join(",", Names.Select(name => FormatNameOf(name, Split(name).Remote ?? Machines.OwnName)));
+        }
+    }
 
     private bool IsFormatName =>
         text.StartsWith("FormatName:", AnyCase) || text.StartsWith("DIRECT=", AnyCase) || text.Contains(",");
 
-    private bool IsPathName => !IsFormatName && text.Contains("\\");
+    private bool IsPathName => !IsLabel && !IsFormatName && text.Contains("\\");
 
-    private List<string> Names => names ??= Translate();
+    private List<string> Names => IsLabel ? Labelled.Names : names ??= Translate();
+
+    private QueuePath Labelled => labelled ??= FindByLabel() ?? throw new InvalidOperationException(
+        $"'{text}' names no public queue that the user may see; set the Label of a queue with the path .\\NAME");
 
     /// <summary>The path of a queue that the server has named.</summary>
-    public static QueuePath Of(string name) => new("FormatName:" + FormatNameOf(name)) { names = [name] };
+    public static QueuePath Of(string name) =>
+        new("FormatName:" + FormatNameOf(name, Split(name).Remote ?? Host)) { names = [name] };
 
     public static QueuePath OfPublic(string name, string? remote) =>
         new($"{remote ?? Host}\\{name}") { names = [remote is null ? name : $"{name}@{remote}"] };
@@ -61,7 +101,30 @@ internal sealed class QueuePath(string text)
     public static string Whole(string name) =>
         name.EndsWith(JournalSuffix, AnyCase) ? name.Substring(0, name.Length - JournalSuffix.Length) : name;
 
-    private static string FormatNameOf(string name) => $"DIRECT=OS:{Split(name).Remote ?? Host}\\{OnItsMachine(name)}";
+    /// <summary>Returns null if no public queue has the label.</summary>
+    public QueuePath? FindByLabel()
+    {
+        var found = MessageQueue.GetPublicQueuesByLabel(text.Substring(LabelPrefix.Length));
+        return found.Length <= 1
+            ? found.FirstOrDefault()?.Location
+            : throw new InvalidOperationException($"'{text}' names {found.Length} queues; give each its own label");
+    }
+
+    /// <summary>Asks the server until the queue has been found once.</summary>
+    public void CheckExists()
+    {
+        if (!isKnownToExist && Names.Find(name => Machines.Resolve(Whole(name)) is null) is { } missing)
+        {
+            var problem = $"there is no queue {missing}, or the user has no permission on it";
+            throw new MessageQueueException(MessageQueueErrorCode.QueueNotFound, problem);
+        }
+        isKnownToExist = true;
+    }
+
+    /// <summary>Drops what the server has said about the path.</summary>
+    public void Forget() => (labelled, isKnownToExist) = (null, false);
+
+    private static string FormatNameOf(string name, string machine) => $"DIRECT=OS:{machine}\\{OnItsMachine(name)}";
 
     private static string OnItsMachine(string name) => Split(name).Queue switch
     {
@@ -78,10 +141,7 @@ internal sealed class QueuePath(string text)
         }
         try
         {
-            // The other clients take "Label:x" for the name of a queue.
-            return text.StartsWith("Label:", AnyCase)
-                ? throw QueueNames.NeedsDirectory(text)
-                : QueueNames.Translate(text);
+            return QueueNames.Translate(text);
         }
         catch (QueueNameException error)
         {

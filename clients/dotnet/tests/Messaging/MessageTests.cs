@@ -20,6 +20,7 @@ internal static class MessageTests
     public static void ARoundTripKeepsEveryProperty()
     {
         var (queue, other, onward) = (NewQueue(), NewQueue(), NewQueue());
+        queue.MessageReadPropertyFilter.SetAll();
         var sent = new Message("text")
         {
             Label = "größe",
@@ -53,6 +54,79 @@ internal static class MessageTests
             '|', it.Body, it.Label, it.AppSpecific, it.BodyType, Bytes.Hex(it.Extension), it.Priority, it.CorrelationId,
             it.ResponseQueue?.FormatName, it.AdministrationQueue?.FormatName, it.AcknowledgeType, it.TimeToBeReceived,
             it.TimeToReachQueue, it.UseDeadLetterQueue, it.UseJournalQueue, string.Join(',', it.Headers.Keys));
+    }
+
+    [Test]
+    public static void AMessageIsSentOnWithThePriorityAndTimeLimitsThatWereSelectedOrSet()
+    {
+        var (queue, errors, hour) = (NewQueue(), NewQueue(), TimeSpan.FromHours(1));
+        queue.Send(new Message("a")
+        {
+            Priority = MessagePriority.High,
+            TimeToBeReceived = hour,
+            TimeToReachQueue = hour,
+            CorrelationId = "kept",
+        });
+        var message = queue.Receive();
+        Assert.Equal((MessagePriority.High, hour), (message.Priority, message.TimeToBeReceived));
+        errors.Send(message);
+        var moved = errors.Receive();
+        Assert.Equal(
+            (MessagePriority.Normal, Message.InfiniteTimeout, Message.InfiniteTimeout, "kept"),
+            (moved.Priority, moved.TimeToBeReceived, moved.TimeToReachQueue, moved.CorrelationId));
+        message.Priority = message.Priority;
+        errors.Send(message);
+        Assert.Equal(MessagePriority.High, errors.Receive().Priority);
+    }
+
+    [Test]
+    public static void AMessageIsSentOnAlthoughItsAdministrationQueueIsGone()
+    {
+        var (queue, acks, errors) = (NewQueue(), NewQueue(), NewQueue());
+        var sent = new Message("a") { AcknowledgeType = AcknowledgeTypes.NegativeReceive, AdministrationQueue = acks };
+        queue.Send(sent);
+        MessageQueue.Delete(acks.Path);
+        Fails(QueueNotFound, () => queue.Send(sent));
+        using var transaction = new MessageQueueTransaction();
+        transaction.Begin();
+        errors.Send(queue.Receive(transaction), transaction);
+        transaction.Commit();
+        var moved = errors.Receive();
+        Assert.Equal((AcknowledgeTypes.None, acks.Name()), (moved.AcknowledgeType, moved.AdministrationQueue?.Name()));
+    }
+
+    [Test]
+    public static void AJournaledMessageThatAskedForAcknowledgmentsCanBeSentAgain()
+    {
+        var queue = NewQueue();
+        queue.UseJournalQueue = true;
+        queue.DefaultPropertiesToSend.AcknowledgeType = AcknowledgeTypes.NegativeReceive;
+        queue.DefaultPropertiesToSend.AdministrationQueue = queue;
+        queue.Send("a");
+        queue.Receive();
+        queue.Send(new MessageQueue(queue.Path + ";JOURNAL").Receive(Long));
+        Assert.Equal("a", queue.Texts());
+    }
+
+    [Test]
+    public static void ANewMessageHasAnIdOfZerosAndNoFormatterAndALabelNeedsNoBody()
+    {
+        var (queue, message) = (NewQueue(), new Message("a"));
+        Assert.Equal(($@"{Guid.Empty}\0", null), (message.Id, (IMessageFormatter?)message.Formatter));
+        Assert.Equal("", message.TransactionId);
+        queue.Send(null!, "only a label");
+        Assert.True(queue.Receive() is { Label: "only a label", BodyStream.Length: 0 });
+    }
+
+    [Test]
+    public static void XmlIsReadBehindAPrefixOrFromTheStart()
+    {
+        foreach (var (text, position) in new[] { ("v2:<string>a</string>", 3), ("<string>a</string>", 5) })
+        {
+            var message = new Message { BodyStream = new MemoryStream(Bytes.Of(text)) { Position = position } };
+            Assert.True(Strings().CanRead(message));
+            Assert.Equal("a", Strings().Read(message));
+        }
     }
 
     [Test]
@@ -150,20 +224,20 @@ internal static class MessageTests
     }
 
     [Test]
-    public static void TheBinaryFormatterNamesXmlWhereTheRuntimeLacksIt()
+    public static void ActiveXWritesTicksAndUtf16AndAlsoReadsDaysAndAscii()
     {
-        var queue = NewQueue();
-        var message = new Message("a", new BinaryMessageFormatter());
-        var error = Assert.Throws<PlatformNotSupportedException>(() => queue.Send(message));
-        Assert.Contains("XmlMessageFormatter", error.Message);
-    }
-
-    [Test]
-    public static void AQueueRefusesAFormatterThatCouldReadNoneOfItsMessages()
-    {
-        var queue = NewQueue("a");
-        Assert.Throws<PlatformNotSupportedException>(() => queue.Formatter = new BinaryMessageFormatter());
-        Assert.Equal("a", queue.Receive().Body);
+        var (formatter, message) = (new ActiveXMessageFormatter(), new Message());
+        foreach (var time in new DateTime[] { new(2026, 3, 4, 5, 6, 7), new(1850, 1, 1), new(1899, 12, 30, 0, 0, 1) })
+        {
+            formatter.Write(message, time);
+            Assert.Equal(BitConverter.GetBytes(time.Ticks), message.BodyBytes());
+            Assert.Equal(time, formatter.Read(message));
+            message.BodyStream = new MemoryStream(BitConverter.GetBytes(time.ToOADate()));
+            Assert.Equal(time, formatter.Read(message));
+        }
+        formatter.Write(message, "Müller".ToCharArray());
+        Assert.Equal("Müller", formatter.Read(message));
+        Assert.Equal("old", formatter.Read(new() { BodyType = 30, BodyStream = new MemoryStream(Bytes.Of("old")) }));
     }
 
     [Test]

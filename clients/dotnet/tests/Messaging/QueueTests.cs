@@ -15,6 +15,8 @@ internal static class QueueTests
         Use(TestServer.Shared);
         Assert.True(!MessageQueue.Exists(Path));
         Fails(QueueNotFound, () => new MessageQueue(Path).Send("lost"));
+        Fails(QueueNotFound, () => _ = new MessageQueue(Path).Transactional);
+        Fails(QueueNotFound, () => _ = new MessageQueue(Path).FormatName);
         var queue = Create(Path, "a");
         Fails(QueueExists, () => MessageQueue.Create(Path));
         Assert.True(MessageQueue.Exists(Path) && queue is { Transactional: true, CanRead: true, CanWrite: true });
@@ -51,7 +53,6 @@ internal static class QueueTests
         Assert.Equal((paths.Length + 1, 1), (queue.GetCount(), audit.GetCount()));
 
         Fails(UnsupportedFormatNameOperation, () => new MessageQueue(paths[^1]).Receive());
-        Assert.Contains("'Label:orders'", Refused(UnsupportedFormatNameOperation, "Label:orders").Message);
         Refused(UnsupportedFormatNameOperation, "FormatName:MULTICAST=234.1.1.1:8001");
         Refused(UnsupportedFormatNameOperation, queue.Path + ";poison");
         Refused(IllegalFormatName, "FormatName:DIRECT=OS:nothing");
@@ -61,6 +62,26 @@ internal static class QueueTests
 
         static Exception Refused(MessageQueueErrorCode code, string path) =>
             Fails(code, () => new MessageQueue(path).Send("a"));
+    }
+
+    [Test]
+    public static void ALabelNamesTheOnePublicQueueThatHasIt()
+    {
+        const string Label = @"North, East\West";
+        NewQueue().Label = Label;
+        var byLabel = new MessageQueue("LABEL:" + Label) { Formatter = Strings() };
+        Assert.True(!MessageQueue.Exists(byLabel.Path));
+        Assert.Throws<InvalidOperationException>(() => byLabel.Send("lost"));
+        Assert.Throws<ArgumentException>(() => MessageQueue.Create(byLabel.Path));
+        var (first, second) = (Create(@".\labelled", "a"), Create(@".\labelled-too", "b"));
+        first.Label = Label;
+        Assert.True(MessageQueue.Exists(byLabel.Path));
+        Assert.Equal(("labelled", first.FormatName), (byLabel.QueueName, byLabel.FormatName));
+        second.Label = Label;
+        byLabel.Send("c");
+        Assert.Equal("a c", byLabel.Texts());
+        byLabel.Close();
+        Assert.Contains("2 queues", Assert.Throws<InvalidOperationException>(() => byLabel.Peek()).Message);
     }
 
     [Test]
@@ -184,6 +205,7 @@ internal static class QueueTests
         Assert.Contains("shop", reports.ReceiveByCorrelationId(message.Id, Long).Label);
 
         Use(shop);
-        Assert.Equal("hub", orders.Receive(Long).SourceMachine);
+        Assert.Equal(@"DIRECT=OS:shop\private$\orders", orders.FormatName);
+        Assert.Equal("hub", new MessageQueue("FormatName:" + orders.FormatName).Receive(Long).SourceMachine);
     }
 }

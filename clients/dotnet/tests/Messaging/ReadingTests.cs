@@ -13,7 +13,8 @@ internal static class ReadingTests
     public static void AReceiveAndAPeekWaitOrTimeOut()
     {
         var queue = NewQueue();
-        Assert.Equal(unchecked((int)0xC00E001B), Fails(IOTimeout, () => queue.Receive(TimeSpan.Zero)).ErrorCode);
+        var timeout = Fails(IOTimeout, () => queue.Receive(TimeSpan.Zero));
+        Assert.Equal((0xC00E001B, 0x80004005), ((uint)timeout.HResult, (uint)timeout.ErrorCode));
         Fails(IOTimeout, () => queue.Peek(Short));
         var peek = OnThread(queue.Peek);
         queue.Send("a");
@@ -94,7 +95,41 @@ internal static class ReadingTests
         begun = queue.BeginReceive();
         queue.Dispose();
         Fails(OperationCanceled, () => queue.EndReceive(begun));
-        Assert.Throws<ObjectDisposedException>(() => queue.BeginReceive());
+        queue.Send("b");
+        Assert.Equal("b", queue.EndReceive(queue.BeginReceive()).Body);
+    }
+
+    [Test]
+    public static void AHandlerDoesNotReopenAQueueThatWasDisposed()
+    {
+        var (queue, refusal) = (NewQueue(), new TaskCompletionSource<Exception>());
+        queue.ReceiveCompleted += (_, _) =>
+            refusal.SetResult(Assert.Throws<ObjectDisposedException>(() => queue.BeginReceive()));
+        queue.BeginReceive();
+        queue.Dispose();
+        Assert.Contains(nameof(MessageQueue), Wait(refusal.Task).Message);
+    }
+
+    [Test]
+    public static void BeginReceiveTakesAMessageThatIsThereAndItsEndTakesTheFormatter()
+    {
+        var queue = new MessageQueue(NewQueue("a").Path);
+        var begun = queue.BeginReceive();
+        queue.Dispose();
+        queue.Formatter = Strings();
+        Assert.Equal("a", queue.EndReceive(begun).Body);
+    }
+
+    [Test]
+    public static void WaitingReceivesGetTheirMessagesInTheOrderOfTheirCalls()
+    {
+        var queue = NewQueue();
+        var begun = Enumerable.Range(0, 12).Select(_ => queue.BeginReceive()).ToList();
+        Fails(IOTimeout, () => queue.EndReceive(queue.BeginReceive(Short)));
+        var numbers = Enumerable.Range(0, 12).Select(number => $"{number}").ToList();
+        Wait(HandfastSettings.Client.SendManyAsync(
+            queue.Name(), numbers.Select(number => new OutgoingMessage("") { Label = number })));
+        Assert.Equal(numbers, begun.ConvertAll(result => queue.EndReceive(result).Label));
     }
 
     [Test]
@@ -124,6 +159,7 @@ internal static class ReadingTests
         var queue = NewQueue("1", "2", "3", "4", "5");
         using var messages = queue.GetMessageEnumerator2();
         Assert.Throws<InvalidOperationException>(() => _ = messages.Current);
+        Assert.True(messages.RemoveCurrent() is null);
         List<object?> seen = [];
         while (messages.MoveNext())
         {
@@ -206,6 +242,7 @@ internal static class ReadingTests
         Assert.Equal("c", queue.ReceiveByLookupId(ids[2]).Body);
         Assert.Throws<InvalidOperationException>(() => queue.PeekByLookupId(ids[2]));
         Assert.Throws<InvalidOperationException>(() => queue.ReceiveByLookupId(-1));
+        Assert.Equal("a", queue.ReceiveByLookupId(MessageLookupAction.First, 0, null).Body);
     }
 
     [Test]

@@ -113,6 +113,33 @@ internal static class SecurityTests
     }
 
     [Test]
+    public static void AMessageIsSentOnSignedAndEncryptedWhereThatIsPossibleOrSelected()
+    {
+        var (queue, errors, pair) = (NewQueue(), NewQueue(), KeyPair(TestServer.Shared, "onward"));
+        TestServer.Shared.Run("queue", "set", queue.Name(), "--recipient", pair + ".pub");
+        HandfastSettings.SigningKey = PrivateKey.Generate();
+        HandfastSettings.DecryptionKeys = [PrivateKey.Read(pair + ".key")];
+        queue.Send(new Message("pay") { UseEncryption = true, UseAuthentication = true });
+        queue.Send(queue.Receive());
+        Assert.True(queue.Peek() is { UseEncryption: true, UseAuthentication: true });
+
+        HandfastSettings.SigningKey = null;
+        errors.Send(queue.Peek());
+        Assert.True(errors.Receive() is { UseEncryption: false, UseAuthentication: false, Body: "pay" });
+        queue.MessageReadPropertyFilter.UseEncryption = true;
+        Fails(PublicKeyDoesNotExist, () => errors.Send(queue.Peek()));
+        queue.MessageReadPropertyFilter.UseAuthentication = true;
+        Fails(NoInternalUserCertificate, () => queue.Send(queue.Peek()));
+    }
+
+    [Test]
+    public static void AnEntryHasOnlyTheRightsThatWereSet()
+    {
+        var entry = new AccessControlEntry(new("shop")) { GenericAccessRights = GenericAccessRights.Write };
+        Assert.Equal(GenericWrite, entry.Rights);
+    }
+
+    [Test]
     public static void PermissionObjectsAreSetsOfAccesses()
     {
         var send = new MessageQueuePermission(MessageQueuePermissionAccess.Send, @".\a<b");

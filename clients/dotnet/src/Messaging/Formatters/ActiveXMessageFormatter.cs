@@ -45,7 +45,7 @@ public class ActiveXMessageFormatter : IMessageFormatter
     {
         null => (VarEnum.VT_NULL, writer.Flush),
         string value => (VarEnum.VT_LPWSTR, () => writer.Write(Encoding.Unicode.GetBytes(value))),
-        char[] value => (VarEnum.VT_LPSTR, () => writer.Write(Encoding.ASCII.GetBytes(value))),
+        char[] value => (VarEnum.VT_LPWSTR, () => writer.Write(Encoding.Unicode.GetBytes(value))),
         byte[] value => (Bytes, () => writer.Write(value)),
         Stream value => (Bytes, () => writer.Write(Message.AllOf(value))),
         bool value => (VarEnum.VT_BOOL, () => writer.Write((short)(value ? -1 : 0))),
@@ -60,7 +60,7 @@ public class ActiveXMessageFormatter : IMessageFormatter
         float value => (VarEnum.VT_R4, () => writer.Write(value)),
         double value => (VarEnum.VT_R8, () => writer.Write(value)),
         decimal value => (VarEnum.VT_CY, () => writer.Write(decimal.ToOACurrency(value))),
-        DateTime value => (VarEnum.VT_DATE, () => writer.Write(value.ToOADate())),
+        DateTime value => (VarEnum.VT_DATE, () => writer.Write(value.Ticks)),
         Guid value => (VarEnum.VT_CLSID, () => writer.Write(value.ToByteArray())),
         _ => throw new InvalidOperationException(
             $"ActiveXMessageFormatter cannot write a {body.GetType().Name}; use XmlMessageFormatter"),
@@ -70,7 +70,7 @@ public class ActiveXMessageFormatter : IMessageFormatter
     {
         VarEnum.VT_NULL => _ => null,
         VarEnum.VT_LPWSTR or VarEnum.VT_BSTR => reader => Encoding.Unicode.GetString(Rest(reader)),
-        VarEnum.VT_LPSTR => reader => Encoding.ASCII.GetChars(Rest(reader)),
+        VarEnum.VT_LPSTR => reader => Encoding.ASCII.GetString(Rest(reader)),
         Bytes => Rest,
         VarEnum.VT_BOOL => reader => reader.ReadBoolean(),
         VarEnum.VT_I1 or VarEnum.VT_UI1 => reader => reader.ReadByte(),
@@ -83,10 +83,18 @@ public class ActiveXMessageFormatter : IMessageFormatter
         VarEnum.VT_R4 => reader => reader.ReadSingle(),
         VarEnum.VT_R8 => reader => reader.ReadDouble(),
         VarEnum.VT_CY => reader => decimal.FromOACurrency(reader.ReadInt64()),
-        VarEnum.VT_DATE => reader => DateTime.FromOADate(reader.ReadDouble()),
+        VarEnum.VT_DATE => reader => TimeOf(reader.ReadInt64()),
         VarEnum.VT_CLSID => reader => new Guid(Rest(reader)),
         _ => null,
     };
+
+    /// <summary>
+    /// System.Messaging writes ticks, and COM and earlier versions of this class write days as a double. Only zero is
+    /// valid in both forms, because the bits of the most ticks are a double below 1e-97.
+    /// </summary>
+    private static DateTime TimeOf(long bits) => bits >= 0 && bits <= DateTime.MaxValue.Ticks
+        ? new(bits)
+        : DateTime.FromOADate(BitConverter.Int64BitsToDouble(bits));
 
     private static byte[] Rest(BinaryReader reader) => reader.ReadBytes((int)reader.BaseStream.Length);
 }

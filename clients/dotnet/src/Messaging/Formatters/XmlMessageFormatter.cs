@@ -62,8 +62,34 @@ public class XmlMessageFormatter : IMessageFormatter
     public object Clone() =>
         new XmlMessageFormatter(TargetTypes) { TargetTypeNames = TargetTypeNames, written = new(written) };
 
-    private static XmlTextReader Open(Message message) =>
-        new(new MemoryStream(Check.NotNull(message, nameof(message)).BodyBytes()))
+    /// <summary>The stream may be behind a prefix of the program's own, or inside the XML.</summary>
+    private static XmlTextReader Open(Message message)
+    {
+        var stream = Check.NotNull(message, nameof(message)).BodyStream;
+        var position = stream.CanSeek && stream.Position < stream.Length ? stream.Position : 0;
+        var bytes = message.BodyBytes();
+        if (position > 0)
+        {
+            stream.Position = position;
+        }
+        return Open(bytes, position > 0 && !BeginsWithXml(bytes) ? (int)position : 0);
+    }
+
+    private static bool BeginsWithXml(byte[] bytes)
+    {
+        try
+        {
+            using var reader = Open(bytes, 0);
+            return reader.IsStartElement();
+        }
+        catch (XmlException)
+        {
+            return false;
+        }
+    }
+
+    private static XmlTextReader Open(byte[] bytes, int from) =>
+        new(new MemoryStream(bytes, from, bytes.Length - from))
         {
             DtdProcessing = DtdProcessing.Prohibit,
             WhitespaceHandling = WhitespaceHandling.Significant,

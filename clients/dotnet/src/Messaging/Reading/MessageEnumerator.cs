@@ -7,14 +7,14 @@ public class MessageEnumerator : MarshalByRefObject, IEnumerator, IDisposable
 {
     private readonly MessageQueue queue;
     private Cursor cursor = new();
-    private Message? current;
+    private Lazy<Message>? current;
     private bool isDisposed;
 
     internal MessageEnumerator(MessageQueue queue) => this.queue = queue;
 
     public Message Current => cursor.Position is null
         ? throw new InvalidOperationException("the enumerator is at no message; call MoveNext first")
-        : current ??= queue.Peek(TimeSpan.Zero, cursor, PeekAction.Current);
+        : (current ??= Keep(queue.Peek(TimeSpan.Zero, cursor, PeekAction.Current))).Value;
 
     public IntPtr CursorHandle => throw Errors.NoHandle();
 
@@ -25,7 +25,8 @@ public class MessageEnumerator : MarshalByRefObject, IEnumerator, IDisposable
     public bool MoveNext(TimeSpan timeout)
     {
         Arguments.NotDisposed(isDisposed, this);
-        current = queue.TryPeek(timeout, cursor, cursor.Position is null ? PeekAction.Current : PeekAction.Next);
+        var action = cursor.Position is null ? PeekAction.Current : PeekAction.Next;
+        current = queue.TryPeek(timeout, cursor, action) is { } message ? Keep(message) : null;
         if (current is null)
         {
             Reset();
@@ -64,11 +65,15 @@ public class MessageEnumerator : MarshalByRefObject, IEnumerator, IDisposable
         isDisposed = true;
     }
 
+    /// <summary>A program may set the queue's formatter between the move and <see cref="Current"/>.</summary>
+    private Lazy<Message> Keep(Message message) => new(() => message.WithFormatterOf(queue));
+
+    /// <summary>Returns null before the first move, as System.Messaging does.</summary>
     private Message Remove(Func<Message> receive)
     {
         if (cursor.Position is null)
         {
-            throw new InvalidOperationException("the enumerator is at no message; call MoveNext first");
+            return null!;
         }
         current = null;
         return receive();

@@ -3,11 +3,17 @@ using System.Diagnostics;
 namespace Handfast.Messaging;
 
 /// <summary>A receive or peek on a thread of its own, so that its result does not wait for the thread pool.</summary>
-internal sealed class PendingRead(object? state) : IAsyncResult
+internal sealed class PendingRead : IAsyncResult
 {
     private readonly TaskCompletionSource<Message> result = new();
 
-    public object? AsyncState => state;
+    /// <summary>A program may set the queue's formatter until it first asks for the message.</summary>
+    private readonly Lazy<Message> message;
+
+    private PendingRead(MessageQueue queue, object? state) =>
+        (AsyncState, message) = (state, new(() => result.Task.GetAwaiter().GetResult().WithFormatterOf(queue)));
+
+    public object? AsyncState { get; }
 
     public WaitHandle AsyncWaitHandle => ((IAsyncResult)result.Task).AsyncWaitHandle;
 
@@ -15,9 +21,9 @@ internal sealed class PendingRead(object? state) : IAsyncResult
 
     public bool IsCompleted => result.Task.IsCompleted;
 
-    public static PendingRead Start(Func<Message> read, object? state, AsyncCallback callback)
+    public static PendingRead Start(MessageQueue queue, Func<Message> read, object? state, AsyncCallback callback)
     {
-        var pending = new PendingRead(state);
+        var pending = new PendingRead(queue, state);
         Background.Start("read", () => pending.Run(read, callback));
         return pending;
     }
@@ -25,7 +31,7 @@ internal sealed class PendingRead(object? state) : IAsyncResult
     /// <summary>Waits for the result. It may be asked for repeatedly, and through any queue object.</summary>
     public static Message End(IAsyncResult asyncResult) => Check.NotNull(asyncResult, nameof(asyncResult)) switch
     {
-        PendingRead pending => pending.result.Task.GetAwaiter().GetResult(),
+        PendingRead pending => pending.message.Value,
         _ => throw new ArgumentException("this is no result of BeginReceive or BeginPeek", nameof(asyncResult)),
     };
 

@@ -8,6 +8,7 @@ internal sealed class Reader : IDisposable
     private readonly HandfastClient client = HandfastSettings.Client;
     private readonly CancellationTokenSource closing = new();
     private readonly object gate = new();
+    private readonly PendingReceives pending = new();
     private readonly MessageQueue owner;
     private readonly string queue;
     private readonly Browser browser;
@@ -34,16 +35,41 @@ internal sealed class Reader : IDisposable
     /// <summary>Fails if the queue cannot be read.</summary>
     public void Probe() => Call(() => browser.Previous(0, withoutBody: true));
 
-    /// <summary>Checks the queue before a read on another thread, and returns the pause before it.</summary>
-    /// <remarks>A handler that always begins again would otherwise spin as long as the reads fail.</remarks>
-    public TimeSpan PrepareToBegin()
-    {
-        var pause = state == State.Failed ? PauseAfterFailure : TimeSpan.Zero;
-        if (state != State.Working)
+    /// <summary>Reads a message that is there already, and returns the rest of the work for another thread.</summary>
+    public Func<Message?> Begin(Deadline deadline, Func<Deadline, Message?> read) =>
+        ReadAtOnce(deadline, read, mayRead: true, out var pause) ?? (() =>
         {
-            Probe();
+            Thread.Sleep(pause);
+            return read(deadline);
+        });
+
+    /// <summary>The same for a receive from the head, which must not pass the receives that began before it.</summary>
+    public Func<Message?> BeginReceive(Deadline deadline)
+    {
+        if (ReadAtOnce(deadline, now => Receive(now, null, null), pending.IsEmpty, out var pause) is { } result)
+        {
+            return result;
         }
-        return pause;
+        var call = pending.Add(deadline);
+        return () =>
+        {
+            try
+            {
+                Thread.Sleep(pause);
+                pending.AwaitTurn(call);
+                return Call(() => Take(null, deadline, async transaction =>
+                {
+                    var received = await ReceiveInOrderAsync(transaction, deadline).ConfigureAwait(false);
+                    // The next call need not wait for this one's commit.
+                    pending.Remove(call);
+                    return received;
+                }));
+            }
+            finally
+            {
+                pending.Remove(call);
+            }
+        };
     }
 
     public Message[] PeekAll() => Call(() => browser.All(withoutBodies: false).Select(Wrap).ToArray());
@@ -95,6 +121,31 @@ internal sealed class Reader : IDisposable
         exclusivity?.Dispose();
     }
 
+    /// <summary>Checks the queue, and returns the outcome of a read that needs no wait, or else null.</summary>
+    /// <remarks>Without the pause, a handler that always begins again would spin as long as the reads fail.</remarks>
+    private Func<Message?>? ReadAtOnce(
+        Deadline deadline, Func<Deadline, Message?> read, bool mayRead, out TimeSpan pause)
+    {
+        pause = state == State.Failed ? PauseAfterFailure : TimeSpan.Zero;
+        if (state != State.Working)
+        {
+            Probe();
+        }
+        if (!mayRead || pause > TimeSpan.Zero)
+        {
+            return null;
+        }
+        try
+        {
+            var message = read(deadline.Within(0));
+            return message is null && !deadline.HasPassed ? null : () => message;
+        }
+        catch (Exception error)
+        {
+            return () => Task.FromException<Message>(error).GetAwaiter().GetResult();
+        }
+    }
+
     private T Call<T>(Func<T> read)
     {
         lock (gate)
@@ -129,7 +180,8 @@ internal sealed class Reader : IDisposable
         }
     }
 
-    private Message Wrap(ReceivedMessage message) => new(message, owner.Formatter);
+    private Message Wrap(ReceivedMessage message) =>
+        new Message(message, owner.MessageReadPropertyFilter).WithFormatterOf(owner);
 
     private MessageQueueException AlreadyReceived() =>
         new(MessageQueueErrorCode.MessageAlreadyReceived, $"the message at the cursor is no longer in {queue}");

@@ -55,7 +55,7 @@ public class AccessControlEntry
 
     protected int CustomAccessRights { get => Mask & CustomBits; set => Replace(CustomBits, value); }
 
-    private protected int Mask { get; set; } = (int)GenericAccessRights.All | StandardBits;
+    private protected int Mask { get; set; }
 
     private MessageQueueAccessRights If(GenericAccessRights generic, MessageQueueAccessRights rights) =>
         (GenericAccessRights & generic) != 0 ? rights : 0;

@@ -134,8 +134,12 @@ public sealed class MessageQueuePermission : IPermission
         | AttributeTargets.Method | AttributeTargets.Event,
     AllowMultiple = true,
     Inherited = false)]
-public class MessageQueuePermissionAttribute(SecurityAction action) : CodeAccessSecurityAttribute(action)
+public class MessageQueuePermissionAttribute : CodeAccessSecurityAttribute
 {
+    // The constructor of .NET's base class drops its argument.
+    public MessageQueuePermissionAttribute(SecurityAction action)
+        : base(action) => Action = action;
+
     public string? Category { get; set; }
     public string? Label { get; set; }
     public string? MachineName { get; set; }
