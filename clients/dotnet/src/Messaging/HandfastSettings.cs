@@ -5,6 +5,7 @@ public static class HandfastSettings
 {
     private static readonly object Gate = new();
     private static HandfastClient? client;
+    private static TypeList? binaryTypes;
 
     /// <summary>The URL of the server. Null stands for <c>HANDFAST_SERVER</c>.</summary>
     public static string? Server
@@ -50,6 +51,20 @@ public static class HandfastSettings
     /// message, which a crash of the server can lose. By default all messages are durable.
     /// </summary>
     public static bool AllowExpress { get; set; }
+
+    /// <summary>
+    /// The plain <c>[Serializable]</c> types that <see cref="BinaryMessageFormatter"/> may create when it reads a body.
+    /// The declared types of their fields need no entry.
+    /// </summary>
+    /// <exception cref="System.Runtime.Serialization.SerializationException">One of them is not plain.</exception>
+    public static IReadOnlyList<Type> BinaryTypes
+    {
+        get => binaryTypes?.Listed ?? [];
+        set => binaryTypes =
+            new([.. Check.NotNull(value, nameof(value)).Select(type => Check.NotNull(type, nameof(value)))]);
+    }
+
+    internal static TypeList BinaryTypeList => LazyInitializer.EnsureInitialized(ref binaryTypes, () => new([]));
 
     /// <summary>The client whose sessions all queues share. Transactions keep the one with which they began.</summary>
     internal static HandfastClient Client

@@ -19,6 +19,7 @@ internal static class Msmq
         }
         (HandfastSettings.SigningKey, HandfastSettings.DecryptionKeys) = (null, []);
         (HandfastSettings.ReportQueue, HandfastSettings.AllowExpress) = (null, false);
+        HandfastSettings.BinaryTypes = [];
     }
 
     /// <summary>Creates a queue at the shared server, and sends it these texts.</summary>

@@ -1,15 +1,34 @@
 using System.Runtime.Serialization.Formatters;
 using System.Runtime.Serialization.Formatters.Binary;
 
-#pragma warning disable SYSLIB0011, SYSLIB0050, CA2300, CA2301 // Calling BinaryFormatter is the purpose of this class.
+#pragma warning disable SYSLIB0011, SYSLIB0050, CA2300, CA2301 // Programs for .NET Framework rely on BinaryFormatter.
 
 namespace Handfast.Messaging;
 
-/// <summary>Writes bodies with the runtime's <c>BinaryFormatter</c>, which .NET 9 and later lack.</summary>
-/// <remarks>Reading such a body can run code of its sender's choice.</remarks>
+/// <summary>
+/// Writes bodies in the format of <c>BinaryFormatter</c>. It reads strings, primitives, GUIDs, the types in
+/// <see cref="HandfastSettings.BinaryTypes"/>, and arrays of these.
+/// </summary>
+/// <remarks>
+/// If that list is empty and the runtime has a <c>BinaryFormatter</c>, as .NET Framework does, that one is used. It
+/// takes all serializable types, and reading a body can then run code of its sender's choice.
+/// </remarks>
 public class BinaryMessageFormatter : IMessageFormatter
 {
     private const int BodyType = 768;
+
+    private static readonly Lazy<bool> RuntimeHasFormatter = new(() =>
+    {
+        try
+        {
+            new BinaryFormatter().Serialize(Stream.Null, "");
+            return true;
+        }
+        catch (NotSupportedException)
+        {
+            return false;
+        }
+    });
 
     public BinaryMessageFormatter()
     {
@@ -22,8 +41,13 @@ public class BinaryMessageFormatter : IMessageFormatter
 
     public FormatterTypeStyle TypeFormat { get; set; } = FormatterTypeStyle.TypesAlways;
 
+    private static bool UsesRuntime => HandfastSettings.BinaryTypes.Count == 0 && RuntimeHasFormatter.Value;
+
     public bool CanRead(Message message) => Check.NotNull(message, nameof(message)).BodyType == BodyType;
 
+    /// <exception cref="System.Runtime.Serialization.SerializationException">
+    /// The body is damaged, exceeds a limit, or has a type that is not listed.
+    /// </exception>
     public object? Read(Message message)
     {
         if (!CanRead(message))
@@ -31,38 +55,28 @@ public class BinaryMessageFormatter : IMessageFormatter
             throw new InvalidOperationException(
                 $"the body has the type {message.BodyType}, so BinaryMessageFormatter has not written it");
         }
-        try
-        {
-            return Formatter().Deserialize(new MemoryStream(message.BodyBytes()));
-        }
-        catch (NotSupportedException error)
-        {
-            throw Missing(error);
-        }
+        var body = message.BodyBytes();
+        return UsesRuntime
+            ? Formatter().Deserialize(new MemoryStream(body))
+            : ObjectBuilder.Read(body, HandfastSettings.BinaryTypeList, TopObjectFormat == FormatterAssemblyStyle.Full);
     }
 
     public void Write(Message message, object obj)
     {
         Check.NotNull(message, nameof(message));
-        var stream = new MemoryStream();
-        try
+        if (UsesRuntime)
         {
+            var stream = new MemoryStream();
             Formatter().Serialize(stream, obj);
+            message.SetBody(stream.ToArray(), BodyType);
         }
-        catch (NotSupportedException error)
+        else
         {
-            throw Missing(error);
+            message.SetBody(NrbfWriter.Write(Check.NotNull(obj, nameof(obj))), BodyType);
         }
-        message.SetBody(stream.ToArray(), BodyType);
     }
 
     public object Clone() => new BinaryMessageFormatter(TopObjectFormat, TypeFormat);
-
-    /// <summary>Fails if the runtime has no <c>BinaryFormatter</c>.</summary>
-    internal void CheckRuntime() => Write(new Message(), "");
-
-    private static PlatformNotSupportedException Missing(Exception cause) =>
-        new("this runtime has no BinaryFormatter; use XmlMessageFormatter in the sender and the receiver", cause);
 
     private BinaryFormatter Formatter() => new() { AssemblyFormat = TopObjectFormat, TypeFormat = TypeFormat };
 }
