@@ -40,8 +40,6 @@ internal static class QueueNames
 
     public static string? OneOrNull(string? queue) => queue is null ? null : One(queue);
 
-    public static QueueNameException NeedsDirectory(string name) => new(name, "directory", Explain("directory"));
-
     /// <summary>The same as <see cref="Translate(string)"/> for a client on this host.</summary>
     public static List<string> Translate(string text, string host)
     {
