@@ -123,6 +123,41 @@ internal static class WithinDatabaseTests
         Assert.Equal(["order"], await Server.TextsAsync(queue));
     }
 
+    [Test(Nightly = "it needs MariaDB")]
+    public static async Task AClientsCallThatFindsTheEnclosingTransactionEndedDeadLetters()
+    {
+        if (TestDatabase.Mariadb is not { } database)
+        {
+            return;
+        }
+        var queue = Server.NewQueue("order");
+        using Framework db = new(database), other = new(database);
+        foreach (var hasEnded in new[] { false, true })
+        {
+            await Assert.ThrowsAsync<RolledBackException>(() => Server.Client.RunAsync(async tx =>
+            {
+                Assert.True(await tx.ReceiveAsync(queue, TimeSpan.FromSeconds(30)) is not null);
+                db.Run("begin");
+                try
+                {
+                    await tx.WithinAsync(database.Name, db.ExecuteAsync, () =>
+                    {
+                        // MariaDB rolls back the victim of a deadlock.
+                        db.Run(hasEnded ? ["rollback", Insert] : [Insert]);
+                        var used = hasEnded ? db : other;
+                        return Server.Client.WithinAsync(database.Name, used.ExecuteAsync, _ => Task.CompletedTask);
+                    });
+                }
+                finally
+                {
+                    db.Run("rollback");
+                }
+            }));
+        }
+        Assert.Equal(0L, (await Server.Client.GetQueueAsync(queue)).Messages);
+        Assert.Equal(["order"], database.Bodies());
+    }
+
     /// <summary>A connection to an empty table. Its threads take turns by locking it.</summary>
     private sealed class Framework : IDisposable
     {

@@ -8,6 +8,8 @@ internal sealed class Enclosure(string resource, string kind, string probe)
 {
     public string Resource => resource;
 
+    public bool IsMysql => kind == "mysql-marker";
+
     /// <summary>
     /// Whether the marker row may have been absent although the prepare has succeeded. At SQLite, another writer's lock
     /// makes it look open, and only the closing statement tells the difference.

@@ -6,14 +6,33 @@ internal sealed partial class Work
 {
     private const string Within = "the work within the database's transaction";
 
+    /// <summary>MariaDB and MySQL refuse this in a transaction. Outside of one it has no effect on a writer.</summary>
+    private const string OutsideOnly = "SET TRANSACTION READ WRITE";
+
     private Enclosure? enclosure;
+
+    private string EndedEarly => $"the transaction at {enclosure!.Resource} has ended before Handfast could prepare";
 
     public async Task<T> WithinAsync<T>(
         string resource, Func<string, Task> execute, Func<Task<T>> body, CancellationToken token, Anchor? anchor = null)
     {
         await OpenAsync(resource, Open, token, anchor).ConfigureAwait(false);
         var result = default(T)!;
-        await DoomOnErrorAsync(async () => result = await body().ConfigureAwait(false)).ConfigureAwait(false);
+        await DoomOnErrorAsync(async () =>
+        {
+            try
+            {
+                result = await body().ConfigureAwait(false);
+            }
+            catch (Exception error) when (enclosure!.IsMysql && Verdict.Causes(error).Any(SuggestsEnd))
+            {
+                if (await HasNoTransactionAsync(execute).ConfigureAwait(false))
+                {
+                    throw Reject(error);
+                }
+                throw;
+            }
+        }).ConfigureAwait(false);
         await PrepareAsync(execute, execute, anchor).ConfigureAwait(false);
         return result;
 
@@ -151,21 +170,42 @@ internal sealed partial class Work
     private async Task<RolledBackException> MarkerAbsentAsync(Func<string, Task> probe, Exception cause)
     {
         await CheckNotEndedAsync().ConfigureAwait(false);
-        var ended = $"the transaction at {enclosure!.Resource} has ended before Handfast could prepare";
         try
         {
-            await probe(enclosure.Probe).ConfigureAwait(false);
+            await probe(enclosure!.Probe).ConfigureAwait(false);
         }
         catch (Exception error)
         {
             // The server takes a rollback without blame as a rejection here.
             var verdict = Verdict.Of(error, [], 0, hasCiphertext);
-            enclosure.Verdict = verdict.Blame == Blame.None ? new(Blame.Unknown, ended) : verdict;
-            return new($"{ended}: {error.Message}", Id, Verdict.IsOutage(error), error);
+            enclosure!.Verdict = verdict.Blame == Blame.None ? new(Blame.Unknown, EndedEarly) : verdict;
+            return new($"{EndedEarly}: {error.Message}", Id, Verdict.IsOutage(error), error);
         }
-        var text = $"{ended}, or has not run its statements. Later rows may be stored, so received messages are "
-            + "dead-lettered; run all statements in that transaction, and let its errors end the work";
-        enclosure.Verdict = new(Blame.Reject, text);
+        return Reject(cause);
+    }
+
+    /// <summary>Whether a client's <c>WithinAsync</c> may have failed because no transaction was open.</summary>
+    private static bool SuggestsEnd(Exception error) => error is RolledBackException { IsRetryable: false };
+
+    private async Task<bool> HasNoTransactionAsync(Func<string, Task> execute)
+    {
+        try
+        {
+            await CheckNotEndedAsync().ConfigureAwait(false);
+            await execute(OutsideOnly).ConfigureAwait(false);
+            return true;
+        }
+        catch (Exception)
+        {
+            return false;
+        }
+    }
+
+    private RolledBackException Reject(Exception cause)
+    {
+        var text = $"{EndedEarly}, or has not run its statements. Later rows may be stored, so any received messages "
+            + "are dead-lettered; run all statements in that transaction, and let its errors end the work";
+        enclosure!.Verdict = new(Blame.Reject, text);
         return new(text, Id, isRetryable: false, cause);
     }
 

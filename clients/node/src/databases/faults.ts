@@ -66,6 +66,12 @@ export function isApparentOutage(error: unknown): boolean {
   );
 }
 
+/** Whether a savepoint was gone at its release. mysql2 has the statement in `sql`, TypeORM and Drizzle in `query`. */
+export function isFailedRelease(error: unknown): boolean {
+  const { sql, query } = (error ?? {}) as Record<string, unknown>;
+  return [sql, query].some((text) => typeof text === "string" && /^release savepoint /i.test(text));
+}
+
 export function lacksPrivilege(error: unknown): boolean {
   return NO_PRIVILEGE.includes(faultOf(error)?.code ?? "");
 }

@@ -265,7 +265,7 @@ export class Ending {
   #rolledBack(reason: string, cause?: unknown): RolledBack {
     const { id } = this.parts;
     if (this.#answer?.rowsStored) {
-      const effect = "Its rows are stored, nothing was sent, and received messages are dead-lettered";
+      const effect = "Its rows are stored, nothing was sent, and any received messages are dead-lettered";
       const order = "commit only after within has returned, and never if it throws; do not run its SQL on a pool";
       const remedy = this.parts.within ? order : LEAVE_IT;
       return new EndedByProgram(`the program has committed the database alone. ${effect}; ${remedy}`, id, { cause });

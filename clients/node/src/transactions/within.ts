@@ -1,6 +1,6 @@
 // The part of a transaction in a database transaction that the application's framework begins and ends. The server
 // supplies the SQL, which inserts the marker row before the work, and later reads what has become of that row.
-import { faultOf, isApparentOutage, lacksPrivilege, type Database } from "../databases/faults.js";
+import { faultOf, isApparentOutage, isFailedRelease, lacksPrivilege, type Database } from "../databases/faults.js";
 import { EndedByProgram, JoinError, RolledBack, textOf } from "../errors.js";
 import { BlameKind, type Blame } from "../generated/wire.js";
 import type { Anchor } from "./anchors.js";
@@ -11,6 +11,14 @@ export type Execute = (sql: string) => unknown;
 
 /** Counts the savepoints that the opening SQL has released at MariaDB and MySQL, on any connection. */
 let releases = 0;
+
+/** MariaDB and MySQL refuse this in a transaction, which stays intact. Outside of one it has no effect on a writer. */
+const OUTSIDE_ONLY = "SET TRANSACTION READ WRITE";
+
+/** Whether a client's `within` or a nested transaction has failed as it does if no transaction is open. */
+function suggestsEnd(error: unknown): boolean {
+  return error instanceof EndedByProgram || (error instanceof JoinError && !error.retryable) || isFailedRelease(error);
+}
 
 function showsOutage(error: unknown): boolean {
   return faultOf(error)?.isOutage === true || isApparentOutage(error);
@@ -51,6 +59,17 @@ export class Within {
       }
       throw new JoinError(`${this.name} cannot join: ${textOf(cause)}; ${this.#remedyFor(causes)}`, { cause });
     }
+  }
+
+  /**
+   * Returns what to throw for an error of the body, before the framework rolls back. After a swallowed deadlock, the
+   * body's statements have committed one by one (P129).
+   */
+  async errorFor(id: string, error: unknown): Promise<unknown> {
+    if (this.database !== "mysql" || !causesOf(error).some(suggestsEnd)) {
+      return error;
+    }
+    return this.#run([OUTSIDE_ONLY]).then(() => this.#reject(id, error), () => error);
   }
 
   /** Runs the closing SQL. It is undefined if the server has not found the marker row. */
@@ -107,11 +126,15 @@ export class Within {
     } catch (error) {
       return this.#failure(id, failure ?? error);
     }
-    const effect = "Later statements may have committed, nothing was sent, and received messages are dead-lettered";
+    return this.#reject(id, failure);
+  }
+
+  #reject(id: string, cause: unknown): EndedByProgram {
+    const effect = "Later statements may have committed, nothing was sent, and any received messages are dead-lettered";
     const remedy = "let errors of the database leave the body, and check that the function of within runs its SQL";
     const reason = `${this.#problem}. ${effect}; ${remedy}`;
     this.blame = blame(BlameKind.REJECT, reason);
-    return new EndedByProgram(reason, id, { cause: failure });
+    return new EndedByProgram(reason, id, { cause });
   }
 
   async #run(statements: string[]): Promise<void> {

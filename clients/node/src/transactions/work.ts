@@ -294,7 +294,12 @@ export class Work {
       await part.open(await this.call(() => this.#enlistWithin(part)));
       // A rollback during the opening SQL may have found no marker row, and returned the messages.
       await this.#enter();
-      const result = await body(tx);
+      let result: T;
+      try {
+        result = await body(tx);
+      } catch (error) {
+        throw this.#ending ? error : await part.errorFor(this.id ?? "", error);
+      }
       if (this.#isBusy) {
         throw new RolledBack(`rolled back: ${NOT_AWAITED}`, this.id);
       }

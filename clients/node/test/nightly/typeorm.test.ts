@@ -45,6 +45,7 @@ function sendingSubscriber(hf: Handfast): EntitySubscriberInterface<{ body: stri
     },
     afterInsert({ entity, manager, queryRunner }) {
       const send = hf.within("shop", (sql) => manager.query(sql), (tx) => tx.send("shipments", entity.body));
+      send.catch(() => undefined); // TypeORM drops this promise if the next subscriber throws.
       started.set(queryRunner, [...take(queryRunner), send]);
       return send;
     },
@@ -62,10 +63,14 @@ test("the guide's subscriber sends for just the stored rows, whatever another su
   const dataSource = await new DataSource({ type: "postgres", url: database, entities: [Booking] }).initialize();
   t.after(() => dataSource.destroy());
   const validator: EntitySubscriberInterface<{ body: string }> = {
-    afterInsert: ({ entity }) => (entity.body === "invalid" ? Promise.reject(new Error("invalid")) : undefined),
+    afterInsert({ entity }) {
+      assert.notEqual(entity.body, "thrown");
+      return entity.body === "invalid" ? Promise.reject(new Error("invalid")) : undefined;
+    },
   };
   dataSource.subscribers.push(sendingSubscriber(hf), validator);
   await assert.rejects(dataSource.manager.insert(Booking, { body: "alone" }), /in a transaction/);
+  await assert.rejects(dataSource.transaction((manager) => manager.save(Booking, { body: "thrown" })), /thrown/);
   await dataSource.transaction(async (manager) => {
     for (let round = 0; round < 2; round++) {
       const both = [{ body: "lamp" }, { body: "invalid" }];
