@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import itertools
 import signal
 from collections.abc import Awaitable
 from typing import Any, Callable
@@ -16,6 +17,8 @@ from proxy import ANY
 from server_fixtures import Proxies
 
 import handfast
+from handfast._within import Following
+from handfast._work import Work
 
 Program = Callable[[handfast.AsyncHandfast, Any], Awaitable[None]]
 
@@ -64,6 +67,83 @@ def test_the_rest_of_a_failed_gather_sends_nothing_with_the_next_transaction(
     assert (hf.receive(queue, wait=30).text, left(hf, queue), shop.bodies()) == ("next", [], ["next"])
 
 
+@pytest.mark.parametrize("way", ["lambda", "opaque"])
+@pytest.mark.parametrize("is_next_at_once", [True, False])
+@pytest.mark.parametrize("step", ["opening", "probe", "closing", "unset"])
+def test_an_overtaken_call_makes_no_savepoint_of_psycopgs_next_transaction(
+    server: Handfast, hf: handfast.Handfast, queue: str, shop: Database, way: str, is_next_at_once: bool, step: str
+) -> None:
+    async def program(client: handfast.AsyncHandfast, db: Any) -> None:
+        async def opaque(sql: str) -> None:
+            await db.execute(sql)
+
+        async def call() -> None:
+            execute = opaque if way == "opaque" else lambda sql: db.execute(sql)
+            async with client.within("unknown" if step == "unset" else shop.name, execute) as tx:
+                await tx.send(queue, "undone")
+                if step == "probe":
+                    await db.rollback()
+
+        async def book() -> None:
+            async with db.transaction():
+                await db.execute(shop.insert, ["next"])
+
+        async def overtake(*arguments: Any) -> Any:
+            """The rollback has yet to finish when the call goes on."""
+            try:
+                return await original(*arguments)
+            finally:
+                if step != "probe":
+                    tasks.append(asyncio.ensure_future(db.rollback()))
+                    await asyncio.sleep(0)
+                if is_next_at_once:
+                    tasks.append(asyncio.ensure_future(book()))
+
+        tasks: list[asyncio.Future[None]] = []
+        owner, name = (Work, "_enlist_within") if step in ("opening", "unset") else (Following, "prepare")
+        original = getattr(owner, name)
+        with pytest.MonkeyPatch.context() as patch, contextlib.suppress(handfast.EndedByProgram, handfast.Refused):
+            patch.setattr(owner, name, overtake)
+            await call()
+        with pytest.raises(psycopg.errors.InFailedSqlTransaction) if way == "opaque" else contextlib.nullcontext():
+            await asyncio.gather(*tasks, *([] if is_next_at_once else [book()]))
+
+    run(server.url, shop, program)
+    assert (shop.bodies(), left(hf, queue)) == ([] if way == "opaque" else ["next"], [])
+
+
+@pytest.mark.parametrize("begins_at_once", [False, True])
+def test_an_overtaken_call_keeps_no_write_lock_at_sqlite(
+    server: Handfast, hf: handfast.Handfast, queue: str, databases: Databases, begins_at_once: bool
+) -> None:
+    async def overtaken(client: handfast.AsyncHandfast, before: int) -> None:
+        def execute(sql: str) -> None:
+            if next(numbers) == before:
+                db.rollback()
+                if begins_at_once:
+                    db.execute("begin")  # As with `autocommit=False`.
+            db.execute(sql)
+
+        numbers = itertools.count()
+        with pytest.raises(handfast.EndedByProgram):
+            async with client.within(database.name, execute) as tx:
+                await tx.send(queue, "undone")
+        assert db.in_transaction == begins_at_once
+        with contextlib.closing(database.connect()) as other, other:
+            other.execute(database.insert, ["other"])
+        db.rollback()
+
+    async def main() -> None:
+        async with handfast.AsyncHandfast(server.url) as client:
+            for before in (1, 3) if begins_at_once else (1, 2, 3, 4):
+                await overtaken(client, before)
+
+    database = databases("sqlite")
+    with contextlib.closing(database.connect()) as db:
+        asyncio.run(main())
+    assert left(hf, queue) == []
+
+
 @pytest.mark.parametrize(
     ("kind", "is_old"), [("postgres", False), ("mariadb", False), ("sqlite", False), ("sqlite", True)]
 )
@@ -93,6 +173,7 @@ def test_a_first_call_is_anchored_before_the_server_responds(
                 server._process.send_signal(signal.SIGCONT)
             with pytest.raises(handfast.EndedByProgram):
                 await sending
+            assert not getattr(db, "in_transaction", False)
             db.commit()
         # At SQLite, this call has to begin the transaction.
         async with handfast.AsyncHandfast(server.url) as client:

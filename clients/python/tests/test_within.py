@@ -142,6 +142,48 @@ def test_a_commit_of_the_program_dead_letters_the_message_of_another_server(
         assert (ledger.bodies(), hf.receive(dead_letters, wait=30).text) == (["order"], "order")
 
 
+@pytest.mark.parametrize("is_asyncio", [False, True])
+@pytest.mark.parametrize("has_ended", [False, True])
+def test_a_clients_call_that_finds_the_enclosing_transaction_ended_dead_letters(
+    server: Handfast,
+    hf: handfast.Handfast,
+    queue: str,
+    dead_letters: str,
+    databases: Databases,
+    is_asyncio: bool,
+    has_ended: bool,
+) -> None:
+    def begin_body() -> Any:
+        if has_ended:
+            execute("rollback")  # As MariaDB does to the victim of a deadlock.
+        execute(maria.insert, ["later"])
+        return execute if has_ended else other.cursor().execute
+
+    async def main() -> None:
+        async with handfast.AsyncHandfast(server.url) as client, client.transaction() as tx:
+            await tx.receive(queue)
+            with rolled_back:
+                async with tx.within(maria.name, execute), client.within(maria.name, begin_body()):
+                    pass
+
+    maria = databases("mariadb")
+    hf.send(queue, "order")
+    with closing(maria.connect()) as db, closing(maria.connect()) as other, pytest.raises(handfast.HandfastError):
+        db.autocommit(True)
+        other.autocommit(True)
+        db.begin()
+        execute, rolled_back = db.cursor().execute, ExitStack()
+        rolled_back.callback(db.rollback)
+        if is_asyncio:
+            asyncio.run(main())
+        with hf.transaction() as tx:
+            tx.receive(queue)
+            with rolled_back, tx.within(maria.name, execute), hf.within(maria.name, begin_body()):
+                pass
+    assert hf.receive(dead_letters if has_ended else queue, wait=30).text == "order"
+    assert maria.bodies() == ["later"] * has_ended
+
+
 def test_a_missing_privilege_is_named(hf: handfast.Handfast, shop: Database, db: Any) -> None:
     db.execute("set local role pg_monitor")
     with pytest.raises(handfast.JoinError, match="; grant"):

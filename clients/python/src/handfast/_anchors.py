@@ -2,20 +2,27 @@
 
 Another task may roll back while `within` waits for the server, and the marker row would then land in the connection's
 next transaction. So an anchor, which needs no transaction ID, is set first, and the marker row depends on it.
+
+A driver may begin that next transaction for one of the call's own statements, and then nobody would end it. So these
+statements begin none where that is possible, and otherwise make it fail. psycopg would else take it for an outer
+transaction, and commit none of its later `transaction()` blocks.
 """
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import hashlib
+import inspect
 import itertools
 import secrets
 import sys
 import time
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable
+from typing import Any, Callable
 
 from . import _wire as wire
-from ._blame import causes
+from ._blame import causes, is_of
 from ._ending import ASKED_FOR
 from ._io import Io
 from ._session import ANCHORS_SINCE, Server, Session
@@ -32,7 +39,22 @@ SET = (
 )
 CLOSE = "CLOSE handfast_anchor_{slot}"
 # Spares the connection's next transaction, but needs PL/pgSQL. Elsewhere it is a harmless syntax error.
-CLOSE_IF_OPEN = f"DO U&'BEGIN EXECUTE ''{CLOSE}''!003B EXCEPTION WHEN invalid_cursor_name THEN END' UESCAPE '!'"
+CLOSE_OR = f"DO U&'BEGIN EXECUTE ''{CLOSE}''!003B EXCEPTION WHEN invalid_cursor_name THEN {{}}END' UESCAPE '!'"
+CLOSE_IF_OPEN = CLOSE_OR.replace("{}", "")
+
+OVERTAKEN = "the transaction of within has ended, so roll back this connection"
+# These fail a transaction at PostgreSQL that has neither the anchor nor a write, as the statement may have begun it.
+FAIL = f"pg_catalog.current_setting('{OVERTAKEN}') WHERE pg_catalog.txid_current_if_assigned() IS NULL"
+POSTGRES_CHECK = f"SELECT {FAIL} AND NOT EXISTS (SELECT FROM pg_catalog.pg_cursors WHERE name = '{CLOSE.split()[1]}')"
+CLOSE_OR_FAIL = CLOSE_OR.replace("{}", "PERFORM " + FAIL.replace("'", "''") + "!003B ")
+# Overflows unless the anchor exists. It takes no write lock, even where the driver always has a transaction open.
+SQLITE_CHECK = (
+    f"SELECT 1 WHERE abs(-9223372036854775807 - (NOT EXISTS (SELECT 1 FROM handfast_outcome WHERE gtrid = {KEY}))) < 0"
+)
+SQLITE_OVERFLOW = "integer overflow"
+# sqlite3 begins a transaction for a statement that starts with INSERT, but not for one that starts with this.
+NO_BEGIN = "WITH handfast AS (SELECT 1) "
+
 # MySQL's errors if the connection's default database is not the resource's. They leave the transaction intact.
 MYSQL_ELSEWHERE = (1044, 1046, 1049, 1142, 1146)
 
@@ -87,6 +109,9 @@ class Anchors:
 class Anchor:
     """The anchor of one call. It has no statement if the server was too old at the previous call."""
 
+    _execute: Callable[[str], Awaitable[object]]
+    _outer: BaseException | None
+
     def __init__(self, anchors: Anchors, name: str, values: wire.Anchor) -> None:
         self._anchors, self._name, self._values = anchors, name, values
         self.listed = anchors.find(name) if anchors.is_supported else None
@@ -95,15 +120,70 @@ class Anchor:
         self._resource = wire.Resource()
         self._is_named = False
         self._renewal: list[str] = []
+        self._psycopg: Any = None
+        # Whether a statement may begin a transaction. asyncpg begins none, and psycopg says when it would.
+        self._may_begin = True
+        self.is_overtaken = False
+        """A statement has found that the anchor's transaction has ended."""
 
-    async def set(self, io: Io, execute: Execute) -> None:
+    async def set(self, io: Io, execute: Execute, outer: BaseException | None) -> None:
         """A failure of the default anchor is kept until the kind of the database is known."""
+
+        def start(sql: str) -> object:
+            result = execute(sql)
+            if inspect.iscoroutine(result) and result.cr_frame:
+                package = result.cr_frame.f_globals.get("__package__")
+                # Another function may wait before it queues its statement, which `_run_unless_idle` cannot allow for.
+                self._may_begin = package not in ("psycopg", "asyncpg")
+            return result
+
+        self._execute, self._outer = lambda sql: run_sql(io, execute, [sql]), outer
         try:
-            await run_sql(io, execute, self._setting)
+            cursor: Any = await run_sql(io, start, self._setting)
         except Exception as error:
             if self.listed:
                 raise
             self._failure = error
+            return
+        if is_of(cursor, ("psycopg",), "AsyncCursor"):
+            self._psycopg = cursor.connection
+
+    async def run(self, sql: str) -> None:
+        """Runs a statement that follows the anchor, unless the call is overtaken.
+
+        Only at SQLite does the check that finds this raise, because the server may have taken another writer's lock
+        for the marker row's.
+        """
+        if self.is_overtaken:
+            return
+        try:
+            await (self._run_unless_idle(sql) if self._psycopg else self._execute(sql))
+        except Exception as error:
+            texts = [str(cause) for cause in causes(error, self._outer)]
+            # An error can quote its statement, but only PostgreSQL's answer has the double quotes.
+            self.is_overtaken = any(f'"{OVERTAKEN}"' in text or text == SQLITE_OVERFLOW for text in texts)
+            if not self.is_overtaken or self._resource.kind == SQLITE:
+                raise
+
+    async def _run_unless_idle(self, sql: str) -> None:
+        """The test queues for psycopg's lock just ahead of the statement, so no rollback comes between them."""
+
+        async def test() -> None:
+            async with self._psycopg.lock:
+                self.is_overtaken = self._psycopg.info.transaction_status.name == "IDLE"
+                if self.is_overtaken:
+                    for task in tasks[1:]:
+                        task.cancel()
+
+        async def run() -> None:
+            if not self.is_overtaken:
+                await self._execute(sql)
+
+        tasks: list[asyncio.Future[None]] = []
+        tasks += [asyncio.ensure_future(test()), asyncio.ensure_future(run())]
+        for result in await asyncio.gather(*tasks, return_exceptions=True):
+            if isinstance(result, BaseException) and not self.is_overtaken:
+                raise result
 
     async def values_for(self, session: Session) -> wire.Anchor | None:
         """Returns what the enlist names, after fetching the list if that may have the resource by now."""
@@ -117,9 +197,10 @@ class Anchor:
         found = anchors.find(self._name)
         if IS_SQLITE3_OLD and not self.listed and found and found.set.startswith(INSERT):
             # The default anchor may have committed by itself at SQLite. A copy replaces it, unless it has rolled back.
-            first = self._fill(KEY)
+            first, check = self._fill(KEY), self._fill(SQLITE_CHECK)
             self._values = wire.Anchor(self._values.slot, _new_token())
-            self._renewal = [self._fill(f"{INSERT} SELECT {KEY}, outcome FROM handfast_outcome WHERE gtrid = {first}")]
+            copy = f"{INSERT} SELECT {KEY}, outcome FROM handfast_outcome WHERE gtrid = {first}"
+            self._renewal = [check, self._fill(copy)]
         return self._values
 
     def note_enlisted(self, resource: wire.Resource) -> None:
@@ -127,30 +208,46 @@ class Anchor:
         if self._is_named and not self._anchors.find(self._name):
             self._anchors.unlisted.add(self._name)
 
-    def opening(self, sql: list[str], outer: BaseException | None) -> list[str]:
+    def opening(self, sql: list[str]) -> list[str]:
         """Completes the server's opening SQL. It raises the failure of the default anchor, unless that was harmless."""
         kind = self._resource.kind
-        if self._failure and kind in (POSTGRES, MYSQL, SQLITE) and not _is_elsewhere(self._failure, outer):
+        if self._failure and kind in (POSTGRES, MYSQL, SQLITE) and not _is_elsewhere(self._failure, self._outer):
             raise self._failure
         if not self._is_named:
             return [*sql, self._fill(CLOSE)] if self._setting and kind == POSTGRES else sql
         if kind == MYSQL and not self.listed:
             return [self._set_if_elsewhere(), *sql]
         found = self._anchors.find(self._name)
-        return [self._fill(found.set), *sql] if self._failure and found else [*self._renewal, *sql]
+        if self._failure and found:
+            return [self._fill(found.set), *sql]
+        if kind == POSTGRES and self._may_begin:
+            # A check of its own would come too late, after another task has taken the transaction for an outer one.
+            return [f"WITH handfast AS ({sql[0]}) {self._fill(POSTGRES_CHECK)}", *sql[1:]]
+        return [*self._renewal, *self._at_sqlite(sql)] if kind == SQLITE else sql
 
     def closing(self, sql: list[str]) -> list[str]:
         """The server's closing SQL needs PL/pgSQL, which a PostgreSQL that is not listed may lack."""
-        is_plain = self._is_named and self._resource.kind == POSTGRES and not self._anchors.find(self._name)
-        return [self._fill(CLOSE)] if is_plain else sql
+        kind = self._resource.kind if self._is_named else None
+        if kind == POSTGRES and not self._anchors.find(self._name):
+            return [self._fill(CLOSE)]
+        if kind == POSTGRES and self._may_begin:
+            return [self._fill(CLOSE_OR_FAIL)]
+        return self._at_sqlite(sql) if kind == SQLITE else sql
 
-    async def unset(self, io: Io, execute: Execute) -> None:
+    def probe(self, sql: str) -> str:
+        is_checked = self._is_named and self._resource.kind == POSTGRES and self._may_begin
+        return self._fill(POSTGRES_CHECK) if is_checked else sql
+
+    async def unset(self) -> None:
         """Removes an anchor that the server will not use, because at PostgreSQL it would refuse the commit."""
-        default = CLOSE if self._name in self._anchors.unlisted else CLOSE_IF_OPEN
-        template = self.listed.unset if self.listed else default
-        if template and self._setting and not self._failure:
+        if self._setting and not self._failure and (not self.listed or self.listed.unset):
+            is_plain = not self.listed and self._name in self._anchors.unlisted
+            template = CLOSE if is_plain else CLOSE_OR_FAIL if self._may_begin else CLOSE_IF_OPEN
             with contextlib.suppress(Exception):
-                await run_sql(io, execute, [self._fill(template)])
+                await self.run(self._fill(template))
+
+    def _at_sqlite(self, inserts: list[str]) -> list[str]:
+        return [self._fill(SQLITE_CHECK), *(NO_BEGIN + insert for insert in inserts)]
 
     def _set_if_elsewhere(self) -> str:
         """In another default database, the default anchor has failed, or is a row that the server does not see."""

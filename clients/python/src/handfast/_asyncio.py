@@ -275,7 +275,11 @@ class AsyncTransaction(AsyncQueueOperations):
     ) -> AsyncIterator[None]:
         with self._work.around_within(ends_with_it=ends_with_it):
             await self._work.enter_within(name, execute, anchor)
-            yield
+            try:
+                yield
+            except Exception as error:
+                await self._work.check_within(execute, error)
+                raise
             await self._work.leave_within(execute, anchor)
 
     @noted

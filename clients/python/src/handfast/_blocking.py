@@ -315,7 +315,11 @@ class Transaction(QueueOperations):
     def _within(self, name: str, execute: Execute, *, ends_with_it: bool) -> Iterator[None]:
         with self._work.around_within(ends_with_it=ends_with_it):
             run(self._work.enter_within(name, execute))
-            yield
+            try:
+                yield
+            except Exception as error:
+                run(self._work.check_within(execute, error))
+                raise
             run(self._work.leave_within(execute))
 
     def enlist(self, name: str) -> str:

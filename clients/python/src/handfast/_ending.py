@@ -363,7 +363,7 @@ class Ending:
     def _ended_by_program(self, deed: str) -> EndedByProgram:
         text = (
             f"the transaction was ended by the program, its pool or its ORM, which {deed}. Committed rows stay, "
-            f"nothing was sent, and received messages are dead-lettered; {self._remedy}"
+            f"nothing was sent, and any received messages are dead-lettered; {self._remedy}"
         )
         return EndedByProgram(text, self._id)
 

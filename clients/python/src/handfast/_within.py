@@ -22,11 +22,16 @@ Execute = Callable[[str], object]
 
 PREPARED = Outcome("undecided", "prepared; the database's transaction decides")
 
+# MariaDB and MySQL refuse this in a transaction, which stays intact. Outside of one it changes nothing for a writer.
+OUTSIDE_ONLY = "SET TRANSACTION READ WRITE"
+
 # These differ before Python 3.11.
 TIMEOUTS = (TimeoutError, asyncio.TimeoutError, concurrent.futures.TimeoutError)
 
 
-async def run_sql(io: Io, execute: Execute, statements: Sequence[str]) -> None:
+async def run_sql(io: Io, execute: Execute, statements: Sequence[str]) -> object:
+    """Returns the result of the last statement."""
+    result = None
     for statement in statements:
         result = execute(statement)
         if not inspect.isawaitable(result):
@@ -35,7 +40,8 @@ async def run_sql(io: Io, execute: Execute, statements: Sequence[str]) -> None:
             if inspect.iscoroutine(result):
                 result.close()
             raise TypeError("the function belongs to asyncio; use AsyncHandfast")
-        await result
+        result = await result
+    return result
 
 
 class Postponed(NamedTuple):
@@ -108,7 +114,7 @@ class Following(Ending):
         """Runs the closing SQL from `prepare`. It fails if the open transaction is not the one with the marker row."""
         if sql is None:
             # This blame stays if the probe is interrupted, because rows may be stored.
-            self._reject_at_end()
+            self.reject_at_end()
             gone = await self._marker_is_gone(execute, probe)
             raise self._interrupt or gone
         try:
@@ -126,7 +132,7 @@ class Following(Ending):
             await run_sql(self._server.io, execute, [probe])
         except Exception as error:
             return self._fail_at_end(error, cause)
-        return self._reject_at_end()
+        return self.reject_at_end()
 
     def _fail_at_end(self, error: Exception, cause: Exception | None = None) -> RolledBack:
         is_down = any(map(is_outage, causes(error, self._outer)))
@@ -135,7 +141,7 @@ class Following(Ending):
         self._postponed = Postponed(blame(said, wire.Blame.OUTAGE if is_down else wire.Blame.UNKNOWN))
         return RolledBack(f"rolled back: {text}: {detail}", self._id, is_retryable=is_down)
 
-    def _reject_at_end(self) -> RolledBack:
+    def reject_at_end(self) -> RolledBack:
         ended = self._ended_by_program("rolled back inside within, or did not run its SQL")
         self._postponed = Postponed(blame(ended, wire.Blame.REJECT), is_for_all=True)
         return ended

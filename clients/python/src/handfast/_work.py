@@ -15,7 +15,7 @@ from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, Callable, NamedTuple, Union
 
 from . import _wire as wire
-from ._anchors import Anchor
+from ._anchors import MYSQL, Anchor
 from ._arguments import as_batch_size, as_place, as_seconds, as_text, as_wanted_key
 from ._blame import blame, blame_for, causes, is_outage, is_timeout, lacks_privilege
 from ._bodies import PART_BYTES_MAX, ids, stage, whole_body
@@ -28,9 +28,10 @@ from ._protection import ENCRYPTION
 from ._remote import RemoteBranch
 from ._sends import Outgoing
 from ._session import DELIVERY_SINCE, KEYS_SINCE, WITHIN_SINCE, Server, Session, Withdrawn, log
-from ._within import Execute, Following, run_sql
+from ._within import OUTSIDE_ONLY, Execute, Following, run_sql
 from .errors import (
     INVALID,
+    EndedByProgram,
     HandfastError,
     JoinError,
     NoMessage,
@@ -145,8 +146,9 @@ class Work:
         self._marked: str | None = None
         self._is_database_open = False
         self._probe = ""
-        # The resource of `within`, the exception of its block, and the ending that its prepare has begun.
+        # The resource of `within` and its kind, the exception of its block, and the ending that its prepare has begun.
         self._within: str | None = None
+        self._within_kind = ""
         self._within_error: Exception | None = None
         self._following: Following | None = None
         # The server's refusal of a join, which no message has caused: the resource is not registered, for example.
@@ -416,15 +418,22 @@ class Work:
         io = self._server.io
         if anchor:
             with self._opening(name):
-                await anchor.set(io, execute)
+                await anchor.set(io, execute, self._outer)
         try:
             sql = await self._enlist_within(name, anchor)
         except (Exception, asyncio.CancelledError):
             if anchor:
-                await anchor.unset(io, execute)
+                await anchor.unset()
             raise
-        with self._opening(name):
-            await run_sql(io, execute, anchor.opening(sql, self._outer) if anchor else sql)
+        try:
+            with self._opening(name):
+                await run_sql(io, anchor.run if anchor else execute, anchor.opening(sql) if anchor else sql)
+        except JoinError:
+            if not (anchor and anchor.is_overtaken):
+                raise
+        if anchor and anchor.is_overtaken:
+            text = f"the transaction at {name} has ended while within was starting, and nothing was sent"
+            raise EndedByProgram(f"{text}; wait for concurrent calls before you end it", self.id)
         if self._is_ending:
             # The server may have found no marker and returned the messages, so their rows must not be written.
             raise _ended_early("within")
@@ -444,6 +453,7 @@ class Work:
                 self._refused_join = error
                 raise
             self._ending_kind, self._is_database_open, self._probe = Following, True, enlisted.probe
+            self._within_kind = enlisted.resource.kind
             if anchor:
                 anchor.note_enlisted(enlisted.resource)
             return enlisted.sql
@@ -485,7 +495,28 @@ class Work:
             assert isinstance(ending, Following)
             self._following = ending
             sql = await ending.prepare(self._last_sends)
-        await ending.close_database(execute, anchor.closing(sql) if anchor and sql else sql, self._probe)
+        if anchor:
+            await ending.close_database(anchor.run, sql and anchor.closing(sql), anchor.probe(self._probe))
+        else:
+            await ending.close_database(execute, sql, self._probe)
+
+    async def check_within(self, execute: Execute, error: Exception) -> None:
+        """Looks at an exception of the block, before the framework rolls back.
+
+        A client's `within` in the block may have found no transaction, as after a swallowed deadlock at MariaDB. If
+        that holds for this connection, the statements since then have committed one by one (P129).
+        """
+        failures = [each for each in causes(error, self._outer) if isinstance(each, (EndedByProgram, JoinError))]
+        if self._within_kind != MYSQL or self._is_ending or all(each.is_retryable for each in failures):
+            return
+        try:
+            await run_sql(self._server.io, execute, [OUTSIDE_ONLY])
+        except Exception:
+            return
+        ending = self._new_ending()
+        assert isinstance(ending, Following)
+        self._following = ending
+        raise ending.reject_at_end() from error
 
     async def enlist(self, name: str) -> str:
         as_text("the name of the resource", name)
