@@ -3,14 +3,32 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use handfast_protocol::Resource;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
-use crate::limits::{EXAMINED_AFTER_FAILURE, IDLE_CONNECTIONS_MAX};
+use crate::Bound;
+use crate::limits::{EXAMINED_AFTER_FAILURE, IDLE_CONNECTIONS_MAX, LARGE_BUFFERS_MAX, PIPELINE_BYTES_MAX};
 
 /// A connection whose last transaction has definitely ended (P21).
 pub trait Idle {
     /// Whether a new transaction can use this connection, given the resource's current registration.
     fn fits(&self, resource: &Resource) -> bool;
+}
+
+/// A connection's share of the process's [`LARGE_BUFFERS_MAX`]. A driver's buffers keep the size of its largest request.
+#[derive(Debug, Default)]
+pub struct Buffers(Option<SemaphorePermit<'static>>);
+
+impl Buffers {
+    /// Whether the connection may be reused after it has sent these statements.
+    pub fn may_grow_for(&mut self, statements: &[Bound<'_>]) -> bool {
+        static LARGE: Semaphore = Semaphore::const_new(LARGE_BUFFERS_MAX);
+        if self.0.is_some() || statements.iter().all(|bound| bound.bytes() <= PIPELINE_BYTES_MAX) {
+            return true;
+        }
+        self.0 = LARGE.try_acquire().ok();
+        self.0.is_some()
+    }
 }
 
 // A bounded stack of idle connections. The mutex is never held across an await.
@@ -69,5 +87,25 @@ impl<C: Idle> IdleConnections<C> {
     fn inner(&self) -> MutexGuard<'_, Inner<C>> {
         // No operation under the lock can leave the state inconsistent, so poisoning is ignored.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Value;
+    use crate::sql::{Dialect, Statement};
+
+    #[test]
+    fn only_two_connections_keep_large_buffers() {
+        let statement = &Statement::parse(Dialect::Postgres, "select :text").unwrap();
+        let of = |bytes| [Bound { statement, values: vec![Value::string(&"x".repeat(bytes))] }];
+        let (small, large) = (of(PIPELINE_BYTES_MAX / 2), of(2 * PIPELINE_BYTES_MAX));
+        let mut all: [Buffers; 3] = Default::default();
+        assert_eq!(all.each_mut().map(|buffers| buffers.may_grow_for(&large)), [true, true, false]);
+        let [mut first, second, mut third] = all;
+        assert!(first.may_grow_for(&large) && third.may_grow_for(&small));
+        drop(second);
+        assert!(third.may_grow_for(&large));
     }
 }

@@ -81,7 +81,7 @@ pub use early::{AnchorSql, WithinSql, fenced_outcomes, insert_marker, marker_sta
 pub use error_code::code_only;
 pub use fault::Fault;
 pub use findings::{Finding, Target};
-pub use idle::{Idle, IdleConnections};
+pub use idle::{Buffers, Idle, IdleConnections};
 pub use lent::Lent;
 pub use lock_waits::LockWaits;
 pub use panics::{DriverPanic, catch_panic};

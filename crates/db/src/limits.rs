@@ -73,3 +73,6 @@ const _: () = assert!(STATEMENT_TIMEOUT.as_millis() < CALL_TIMEOUT.as_millis());
 
 /// A health check opens a new connection at this interval, so that a database which refuses logins shows within a minute.
 pub const LOGIN_CHECKED_EVERY: Duration = Duration::from_secs(30);
+
+/// The connections that a process reuses although they have sent a statement beyond [`PIPELINE_BYTES_MAX`].
+pub const LARGE_BUFFERS_MAX: usize = 2;

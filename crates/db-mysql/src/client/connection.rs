@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use handfast_db::limits::{DATABASE_COMMIT_WITHIN, DATABASE_CONNECT_WITHIN, STATEMENTS_KEPT_MAX};
-use handfast_db::{Idle, JoinError, Secrets};
+use handfast_db::{Buffers, Idle, JoinError, Secrets};
 use handfast_protocol::{GlobalId, Resource, marker};
 use mysql_async::consts::StatusFlags;
 use mysql_async::prelude::Queryable;
@@ -29,6 +29,7 @@ pub struct MysqlConnection {
     lent: Option<Lent>,
     /// The session has only read and written rows, so it can be reused as if it were new.
     is_clean: bool,
+    pub buffers: Buffers,
     opened: Instant,
     idle_since: Instant,
     /// The server's maximum packet size in bytes.
@@ -94,6 +95,7 @@ impl MysqlConnection {
             conn,
             lent,
             is_clean: true,
+            buffers: Buffers::default(),
             opened,
             idle_since,
             packet_max: usize::MAX,

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use futures_util::TryStreamExt;
 use futures_util::future::join;
 use handfast_db::limits::{DATABASE_COMMIT_WITHIN, DATABASE_CONNECT_WITHIN, STATEMENTS_KEPT_MAX};
-use handfast_db::{Idle, JoinError, Secrets};
+use handfast_db::{Buffers, Idle, JoinError, Secrets};
 use handfast_protocol::{Gtrid, Resource, ResourceKind, ResourceName, marker};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
@@ -51,6 +51,7 @@ pub struct PostgresConnection {
     own_user: String,
     /// The session only read and wrote rows, so the next transaction finds it like a new one.
     is_clean: bool,
+    pub buffers: Buffers,
     idle_since: Instant,
 }
 
@@ -111,6 +112,7 @@ impl PostgresConnection {
             own_statements: None,
             own_user: RECIPE.transaction.own_user.clone(),
             is_clean: true,
+            buffers: Buffers::default(),
             idle_since: Instant::now(),
         }
     }

@@ -175,6 +175,9 @@ impl MysqlBranch {
 
     /// Looks up the columns and then begins the transaction, so that the lookup takes no snapshot for it.
     async fn start(&mut self, statements: &[Bound<'_>], time: Time) -> Result<(), Stopped> {
+        if !self.connection_mut().buffers.may_grow_for(statements) {
+            self.connection_mut().mark_used_otherwise();
+        }
         // A check follows each command, and a careful run puts a command before each statement.
         let commands = statements.iter().filter(|bound| is_command(bound)).count();
         let checks = commands + if time.is_careful { statements.len() } else { 0 };

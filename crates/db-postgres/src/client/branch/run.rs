@@ -95,6 +95,9 @@ impl PostgresBranch {
     /// Returns the SQL of each statement, and whether that was chosen for an earlier message.
     async fn start_run(&mut self, statements: &[Bound<'_>]) -> Vec<(Arc<Query>, bool)> {
         self.finished = 0;
+        if !self.connection_mut().buffers.may_grow_for(statements) {
+            self.connection_mut().mark_used_otherwise();
+        }
         let pool = Arc::clone(&self.pool);
         let mut queries = Vec::with_capacity(statements.len());
         for bound in statements {
