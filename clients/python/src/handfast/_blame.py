@@ -13,6 +13,7 @@ not imported, or by a second copy of a module, as after `pymysql.install_as_MySQ
 from __future__ import annotations
 
 import concurrent.futures
+import functools
 import traceback
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
@@ -247,9 +248,13 @@ def _is_session_limit(error: BaseException) -> bool:
 
 def is_of(value: object, packages: Sequence[str], *names: str) -> bool:
     """Whether `value` has a class from one of the packages; with `names`, a class of one of these names."""
+    return _has_class(type(value).__mro__, tuple(packages), names)
+
+
+@functools.lru_cache(256)  # Each join asks about its connection several times.
+def _has_class(kinds: tuple[type, ...], packages: tuple[str, ...], names: tuple[str, ...]) -> bool:
     return any(
-        kind.__module__.partition(".")[0] in packages and (not names or kind.__name__ in names)
-        for kind in type(value).__mro__
+        kind.__module__.partition(".")[0] in packages and (not names or kind.__name__ in names) for kind in kinds
     )
 
 

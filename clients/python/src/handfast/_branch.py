@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import importlib
 import socket
 import time
@@ -326,9 +327,14 @@ async def join(joining: Joining, connection: object, *, may_adopt: bool = False)
 
 
 def branch_on(joining: Joining, connection: object) -> Branch:
-    module, _, kind = _driver_of(joining, connection).branch.partition(".")
-    branch: Branch = getattr(importlib.import_module(f".{module}", __package__), kind)(joining, connection)
-    return branch
+    return _branch_class(_driver_of(joining, connection).branch)(joining, connection)
+
+
+@functools.cache
+def _branch_class(path: str) -> Callable[[Joining, object], Branch]:
+    module, _, name = path.partition(".")
+    kind: Callable[[Joining, object], Branch] = getattr(importlib.import_module(f".{module}", __package__), name)
+    return kind
 
 
 def as_level(isolation: object) -> str | None:

@@ -6,14 +6,15 @@ from . import _wire as wire
 from ._protobuf import BYTES, Malformed, fields, read_varint, varint
 
 _ANSWERS = {kind.ANSWERS: kind for kind in wire.Answer.__subclasses__()}
-_FRAMES = {field.name: field for field in fields(wire.ClientFrames)}
-_FRAME = {field.name: field for field in fields(wire.ClientFrame)}
+_FRAMES = {field.name: field.tag for field in fields(wire.ClientFrames)}
+_FRAME = {field.name: field.tag for field in fields(wire.ClientFrame)}
 
 
 def request(request_id: int, ask: wire.Ask) -> bytes:
     """Encodes one request as a length-prefixed session message."""
-    frame = _FRAME["id"].tag + varint(request_id) + within(_FRAME["request"].number, within(ask.ASKS, ask.encode()))
-    message = within(_FRAMES["frames"].number, frame)
+    asked = within(ask.ASKS, ask.encode())
+    frame = _FRAME["id"] + varint(request_id) + _FRAME["request"] + varint(len(asked)) + asked
+    message = _FRAMES["frames"] + varint(len(frame)) + frame
     return varint(len(message)) + message
 
 

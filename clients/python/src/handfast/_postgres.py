@@ -16,6 +16,7 @@ commits the prepared transaction.
 
 from __future__ import annotations
 
+import functools
 import re
 import time
 from abc import abstractmethod
@@ -308,8 +309,8 @@ class PostgresBranch(Branch):
         return Decision(False, error.text if error and error.code else "")
 
     def _mark(self) -> str:
-        gtrid = _literal("\\x" + self.joining.gtrid_bytes.hex())
-        return RECIPE.text("transaction", "mark", outcome=self.joining.table(OUTCOME_TABLE), gtrid=gtrid, **CONDITIONS)
+        before, after = _mark_around_gtrid(self.joining.table(OUTCOME_TABLE))
+        return before + _literal("\\x" + self.joining.gtrid_bytes.hex()) + after
 
     async def roll_back(self) -> bool:
         settings = ", ".join(f"pg_catalog.current_setting('{name}', true)" for name in (JOINED, WITNESS))
@@ -357,6 +358,13 @@ def user_of(address: str) -> str | None:
     settings = re.findall(r"(\w+)\s*=\s*(?:'((?:\\.|[^'\\])*)'|((?:\\.|\S)*))", address)
     user = {name: quoted or bare for name, quoted, bare in settings}.get("user", "")
     return re.sub(r"\\(.)", r"\1", user) or None
+
+
+@functools.lru_cache(64)
+def _mark_around_gtrid(table: str) -> tuple[str, str]:
+    """The text of the marker row insert before and after the transaction's ID."""
+    before, _, after = RECIPE.text("transaction", "mark", outcome=table, **CONDITIONS).rpartition("{gtrid}")
+    return before, after
 
 
 def _inverted(witness: str) -> str:

@@ -13,7 +13,7 @@ from ._arguments import as_epoch_ms, as_seconds, as_text
 from ._bodies import ids, stage
 from ._names import only, translate
 from ._protection import check_signable, protect
-from ._session import DELIVERY_SINCE, DIRECTORY_SINCE, Session
+from ._session import DELIVERY_SINCE, DIRECTORY_SINCE, VERSION, Session
 from .errors import QueueFull
 from .keypairs import EncryptTo, Sign, as_private_key, as_public_key
 from .messages import Message, Received, Sent, outgoing
@@ -97,6 +97,8 @@ class Outgoing:
         return sum(map(_stored_bytes, self.as_sent()))
 
     def check_support(self, session: Session, *, is_idempotent: bool = False) -> None:
+        if session.version >= VERSION:
+            return
         if any(message.order_key for message in self.messages):
             session.require_order_keys()
         if self._is_scheduled or is_idempotent:

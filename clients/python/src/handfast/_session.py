@@ -472,7 +472,7 @@ class Session:
     @property
     def is_torn(self) -> bool:
         """Whether an interrupted write may have left a partial request, which makes the connection unusable."""
-        return not all(call.is_written for call in list(self._unanswered.values()))
+        return bool(self._unanswered) and not all(call.is_written for call in list(self._unanswered.values()))
 
     async def start(self, ask: wire.Ask) -> Call:
         """Sends a request, and does not wait for its response."""

@@ -568,8 +568,9 @@ class Work:
 
     async def flush(self) -> None:
         """The first step at the end of the block. An ORM that is marked for rollback ends the transaction silently."""
-        with contextlib.suppress(MarkedForRollback):
-            await self._flush()
+        if self.orms:
+            with contextlib.suppress(MarkedForRollback):
+                await self._flush()
 
     async def _flush(self) -> None:
         """Runs outside of a turn, because the hooks of an ORM may send."""
@@ -710,13 +711,14 @@ class Work:
 
     def _turn(self) -> AbstractAsyncContextManager[object]:
         """Acquires the lock that serializes calls on this transaction."""
+        caller = self._server.io.owner()
         if not self._turns:
             # If two threads come here at once, both use the first entry.
-            self._turns.append((self._server.io.owner(), self._server.io.lock()))
+            self._turns.append((caller, self._server.io.lock()))
         owner, lock = self._turns[0]
-        if owner.process != os.getpid():
+        if owner.process != caller.process:
             raise HandfastError("this transaction belongs to the process that forked this one; begin another one")
-        if not self._is_owner():
+        if owner != caller:
             raise HandfastError("this transaction belongs to another event loop; begin another one")
         return lock
 
