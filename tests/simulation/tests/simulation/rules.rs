@@ -7,7 +7,7 @@ use std::fs;
 use handfast_simulation::plan::Mutant;
 
 /// The rule, the fault that it prevents, and the mutants that cause this fault, or tests as `FILE::FUNCTION`.
-const RULES: [(&str, &str, &[&str]); 154] = [
+const RULES: [(&str, &str, &[&str]); 155] = [
     ("P1", "a delayed message about an old transaction ends a new transaction", &["reuses-transaction-ids"]),
     (
         "P2",
@@ -101,6 +101,14 @@ const RULES: [(&str, &str, &[&str]); 154] = [
         "P137",
         "the marker commits with the connection's next transaction, and a message is sent whose row has rolled back",
         &["ignores-anchor"],
+    ),
+    (
+        "P137",
+        "nobody ends that transaction, so it keeps SQLite's write lock, or psycopg commits nothing more",
+        &[
+            "clients/python/tests/test_anchors.py::test_an_overtaken_call_keeps_no_write_lock_at_sqlite",
+            "clients/python/tests/test_anchors.py::test_an_overtaken_call_makes_no_savepoint_of_psycopgs_next_transaction",
+        ],
     ),
     ("C1", "a message that has returned follows its own successors in the chain", &["grows-after-rollback"]),
     ("C2", "the second message commits before the first", &["reads-past-other-chain", "passes-locked-key"]),
@@ -559,7 +567,8 @@ fn every_else_of_the_rules_has_a_mutant_or_a_test() {
 
 fn exists(name: &str) -> bool {
     let Some((file, test)) = name.split_once("::") else { return Mutant::of_name(name).is_some() };
-    fs::read_to_string(format!("../../{file}")).is_ok_and(|text| text.contains(&format!("fn {test}(")))
+    let keyword = if file.ends_with(".py") { "def" } else { "fn" };
+    fs::read_to_string(format!("../../{file}")).is_ok_and(|text| text.contains(&format!("{keyword} {test}(")))
 }
 
 #[test]
