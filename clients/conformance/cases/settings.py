@@ -2,7 +2,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from driver import Driver, fails
+from driver import Driver, Failed, fails
 from private_servers import SecureHandfast, free_port
 from proxy import ANY, Proxy
 from stored import Queue
@@ -38,7 +38,11 @@ def test_a_reconnect_does_not_trust_another_server(
             with fails("refused", "unreachable", text="certificate|sha256"):
                 tx.call("ask_again")
             gate.to = secure.port
-            assert tx.call("ask_again")["state"] == ("committed" if granted.texts() else "rolled-back")
+            try:
+                outcome = tx.call("ask_again")
+            except Failed:  # It has joined an attempt to connect that began before the switch.
+                outcome = tx.call("ask_again")
+            assert outcome["state"] == ("committed" if granted.texts() else "rolled-back")
 
 
 def test_the_key_comes_from_a_file_that_others_cannot_write(
