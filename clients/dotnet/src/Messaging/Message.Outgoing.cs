@@ -74,8 +74,7 @@ public partial class Message
         return null;
     }
 
-    /// <summary>Returns null for a queue without a recipient, if the program has not asked for encryption.</summary>
-    private PublicKey? RecipientOf(string queue)
+    private static PublicKey RecipientOf(string queue)
     {
         try
         {
@@ -83,12 +82,7 @@ public partial class Message
         }
         catch (MessageQueueException error) when (error.InnerException is BadEncryptionException cause)
         {
-            if (useEncryption is not null)
-            {
-                throw new MessageQueueException(MessageQueueErrorCode.PublicKeyDoesNotExist, cause.Message, cause);
-            }
-            Errors.Warn($"a message that was encrypted is sent on in plain text, because {cause.Message}");
-            return null;
+            throw new MessageQueueException(MessageQueueErrorCode.PublicKeyDoesNotExist, cause.Message, cause);
         }
     }
 

@@ -33,7 +33,7 @@ public partial class Message
         timeToBeReceived = filter.TimeToBeReceived ? TimeToBeReceived : null;
         timeToReachQueue = filter.TimeToReachQueue ? TimeToReachQueue : null;
         useAuthentication = filter.UseAuthentication ? UseAuthentication : null;
-        useEncryption = filter.UseEncryption ? UseEncryption : null;
+        UseEncryption = message.EncryptedFor is not null;
         foreach (var header in message.Headers.Where(header => !IsReserved(header.Key)))
         {
             Headers.Add(header);

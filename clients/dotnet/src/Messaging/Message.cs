@@ -17,7 +17,6 @@ public partial class Message : Component
     private TimeSpan? timeToBeReceived;
     private TimeSpan? timeToReachQueue;
     private bool? useAuthentication;
-    private bool? useEncryption;
 
     public Message()
     {
@@ -109,11 +108,7 @@ public partial class Message : Component
     }
 
     /// <summary>Encrypts the body for the recipient of the destination queue.</summary>
-    public bool UseEncryption
-    {
-        get => useEncryption ?? received?.EncryptedFor is not null;
-        set => useEncryption = value;
-    }
+    public bool UseEncryption { get; set; }
 
     public SecurityContext? SecurityContext { get; set; }
 

@@ -113,7 +113,7 @@ internal static class SecurityTests
     }
 
     [Test]
-    public static void AMessageIsSentOnSignedAndEncryptedWhereThatIsPossibleOrSelected()
+    public static void AMessageIsSentOnInPlainTextOnlyIfTheProgramSaysSo()
     {
         var (queue, errors, pair) = (NewQueue(), NewQueue(), KeyPair(TestServer.Shared, "onward"));
         TestServer.Shared.Run("queue", "set", queue.Name(), "--recipient", pair + ".pub");
@@ -124,10 +124,11 @@ internal static class SecurityTests
         Assert.True(queue.Peek() is { UseEncryption: true, UseAuthentication: true });
 
         HandfastSettings.SigningKey = null;
-        errors.Send(queue.Peek());
+        var onward = queue.Peek();
+        Fails(PublicKeyDoesNotExist, () => errors.Send(onward));
+        onward.UseEncryption = false;
+        errors.Send(onward);
         Assert.True(errors.Receive() is { UseEncryption: false, UseAuthentication: false, Body: "pay" });
-        queue.MessageReadPropertyFilter.UseEncryption = true;
-        Fails(PublicKeyDoesNotExist, () => errors.Send(queue.Peek()));
         queue.MessageReadPropertyFilter.UseAuthentication = true;
         Fails(NoInternalUserCertificate, () => queue.Send(queue.Peek()));
     }
