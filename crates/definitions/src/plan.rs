@@ -104,11 +104,26 @@ impl Plan {
     /// not made. Only those are made, so that a retry undoes no change that somebody has made meanwhile.
     pub async fn attempt(mut self, client: &Handfast, left: &mut Option<Plan>) -> Result<(), DefinitionsError> {
         if let Some(left) = left.take() {
-            self.steps.retain(|step| left.steps.iter().any(|other| other.request == step.request));
+            self.keep(&left);
         }
         let Err((failed, error)) = self.run(client).await else { return Ok(()) };
         *left = Some(Plan { steps: self.steps.split_off(failed) });
         Err(error)
+    }
+
+    /// Keeps the steps for the objects of `left`. A queue that one of them creates gets all of its steps.
+    fn keep(&mut self, left: &Plan) {
+        let is_left = |step: &Step| left.steps.iter().any(|other| other.request.has_object_of(&step.request));
+        let created = self.steps.iter().filter(|step| is_left(step)).filter_map(|step| match &step.request {
+            Request::CreateQueue(name, _) => Some(name.clone()),
+            _ => None,
+        });
+        let created: Vec<QueueName> = created.collect();
+        self.steps.retain(|step| match &step.request {
+            Request::Access(Some(queue), _) if created.contains(queue) => true,
+            Request::Subscription { topic, queue, .. } if created.contains(topic) || created.contains(queue) => true,
+            _ => is_left(step),
+        });
     }
 
     /// The error has the index of the step that has failed.
@@ -137,6 +152,18 @@ pub(crate) async fn off_thread<T: Send + 'static>(work: impl FnOnce() -> T + Sen
 }
 
 impl Request {
+    /// The kind of a step depends on what the server has, which can change between two attempts.
+    fn has_object_of(&self, other: &Request) -> bool {
+        use Request::{CreateQueue, SetQueue, Subscription};
+        match (self, other) {
+            (CreateQueue(one, _) | SetQueue(one, _), CreateQueue(other, _) | SetQueue(other, _)) => one == other,
+            (Subscription { topic, queue, .. }, Subscription { topic: other_topic, queue: other_queue, .. }) => {
+                (topic, queue) == (other_topic, other_queue)
+            }
+            _ => self == other,
+        }
+    }
+
     async fn send(&self, client: &Handfast) -> Result<(), RequestError> {
         match self {
             Request::AddUser(name) => client.add_user_without_key(name.as_str()).await,
@@ -186,5 +213,30 @@ impl Request {
                 client.add_resource_with(resource).await.map(drop)
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn plan(file: &str, server: &str) -> Plan {
+        let [file, server] = [file, server].map(|text| Definitions::parse(text.as_bytes()).unwrap());
+        Plan { steps: Comparison { file: &file, server: &server }.steps() }
+    }
+
+    #[test]
+    fn a_retry_creates_a_deleted_queue_whose_change_is_left_and_no_other() {
+        let orders = |attempts: u32| format!("[queues.orders]\nmax-attempts = {attempts}\nowner = 'shop'\n");
+        let (user, other) = ("[users.shop]\n", "[queues.other]\n");
+        let file = format!("{user}{}{other}", orders(3));
+        let left = plan(&file, &format!("{user}{}{other}", orders(2)));
+        let mut retry = plan(&file, user);
+        retry.keep(&left);
+        let requests: Vec<_> = retry.steps.iter().map(|step| &step.request).collect();
+        let [Request::CreateQueue(created, _), Request::Access(Some(owned), _)] = requests[..] else {
+            panic!("{requests:?}")
+        };
+        assert_eq!([created.as_str(), owned.as_str()], ["orders"; 2]);
     }
 }
