@@ -30,6 +30,7 @@ type Digest = [u8; 32];
 
 const STOPPING: &str = "the server is stopping";
 const NOT_SHARED: &str = "its definitions are not applied; the leader and most voters must have the same";
+const NOT_BY_LEADER: &str = "the leader has not applied its definitions yet";
 
 /// The parts of a file, in the order in which they are applied. The log records each by itself, so that neither a new
 /// key nor a database that is down for long restores a user or a permission that was removed meanwhile.
@@ -109,7 +110,7 @@ impl DefinitionsFile {
                 drop(tried.take());
             }
             let Some(part) = due.filter(|_| is_leader && is_shared) else {
-                cluster.report_definitions(due.map(|_| NOT_SHARED));
+                cluster.report_definitions(due.map(|_| if is_shared { NOT_BY_LEADER } else { NOT_SHARED }));
                 (pause, left) = (first, None);
                 sleep(first).await;
                 continue;

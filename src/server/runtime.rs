@@ -21,7 +21,7 @@ use handfast_server::auth::authenticator::Authenticator;
 use handfast_server::auth::keys;
 use handfast_server::cluster::{Checksums, Cluster, LocalMember, MemberPort, Profile, RaftThread, snapshot};
 use handfast_server::limits::{
-    CORE_ENDED_WITHIN, DEFINITIONS_AWAITED_FOR, EPOCH_LOOK, EXPRESS_DRAINED_WITHIN, REQUESTED_KIB_MAX,
+    CORE_ENDED_WITHIN, DEFINITIONS_AWAITED_FOR, EPOCH_LOOK, EXPRESS_DRAINED_WITHIN, GOSSIP_EVERY, REQUESTED_KIB_MAX,
     RESOURCE_STARTUP_TIMEOUT, SHARED_CORE_PROCESSORS_MAX, STOP_GRACE,
 };
 use handfast_server::machines::Machines;
@@ -147,9 +147,12 @@ impl Runtime {
     }
 
     /// Creates an administrator if there are no users yet. Returns the key if the server generated it.
-    pub async fn add_first_user(&self, first: Option<FirstUser>) -> Result<Option<String>, ServeError> {
+    pub async fn add_first_user(&mut self, first: Option<FirstUser>) -> Result<Option<String>, ServeError> {
         // A member's users are those of its cluster, which it may not have received yet.
         let is_needed = !self.stats().cluster.is_member() && !self.stats().authenticator.has_users();
+        if first.is_some() && self.stats().cluster.is_member() {
+            self.warn_without_users();
+        }
         let Some(FirstUser { name, key: file }) = first.filter(|_| is_needed) else {
             return Ok(None);
         };
@@ -170,6 +173,23 @@ impl Runtime {
             }
             Err(_) => Err(ServeError::Ended("the core")),
         }
+    }
+
+    /// A cluster that runs without users would lock its clients out if a member's `--first-user` counted.
+    fn warn_without_users(&mut self) {
+        let (cluster, users) = (Arc::clone(&self.stats().cluster), self.stats().authenticator.clone());
+        self.tasks.spawn(async move {
+            while !cluster.is_healthy() {
+                tokio::time::sleep(GOSSIP_EVERY).await;
+            }
+            if !users.has_users() {
+                tracing::warn!(
+                    "--first-user counts only when a cluster is founded, and this one has no users; \
+                     add one with: handfast user add NAME --administrator"
+                );
+            }
+            std::future::pending().await
+        });
     }
 
     /// Applies the definitions in the background. A single server waits for the first attempt, so that its first client

@@ -156,6 +156,38 @@ fn p143_a_backup_beside_its_running_cluster_serves_no_client() {
 }
 
 #[test]
+fn p143_a_join_that_outgrows_a_list_is_refused() {
+    let mut configuration = Configuration::new("");
+    let other = configuration.addresses.split_off(1).remove(0);
+    let first = configuration.spawn(0);
+    until("it is ready", || status(&first, "/health/ready") == "200");
+    let (data, url) = (configuration.path("data"), format!("http://{}", first.address()));
+    let serve = ["serve", "--data", &data, "--listen", &other, "--member-name", "other", "--join", &url];
+    let refused = Run::of(&mut handfast(&serve));
+    assert!(refused.stderr.contains("would no longer name most members"), "{}", refused.stderr);
+}
+
+#[test]
+fn p143_a_removal_that_outdates_a_list_is_refused() {
+    let mut configuration = Configuration::new("");
+    configuration.addresses.extend([free_address(), free_address()]);
+    let mut members: Vec<_> = (0..5).map(|member| configuration.spawn(member)).collect();
+    until("they are ready", || members.iter().all(|member| status(member, "/health/ready") == "200"));
+    let name = configuration.addresses[1].replace(['.', ':'], "-");
+    configuration.addresses.truncate(3);
+    let directory = members.remove(2).into_directory();
+    let shortened = configuration.spawn_on(2, directory);
+    until("it is ready", || status(&shortened, "/health/ready") == "200");
+    let own = configuration.addresses[2].replace(['.', ':'], "-");
+    until("it leads", || members[0].run(&["member", "lead", &own]).code == Some(0));
+    until("it refuses", || {
+        let removal = members[0].run(&["member", "remove", &name]);
+        assert_ne!(removal.code, Some(0));
+        removal.stderr.contains("would no longer name most members")
+    });
+}
+
+#[test]
 fn p143_nobody_gets_a_vote_before_all_listed_servers_have_joined() {
     let mut configuration = Configuration::new("");
     configuration.addresses.extend([free_address(), free_address()]);

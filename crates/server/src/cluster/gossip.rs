@@ -23,8 +23,9 @@ impl LocalMember {
         let (description, progress) = (self.description(), self.snapshots.progress());
         // The leader reports the clocks of the others.
         let clock_problem = self.core.epoch().and_then(|_| clock_watch::problem(self.core.clock.status()));
+        let list_problem = self.profile.list_problem(&self.registry.members());
         let local = self.local();
-        let others = local.definitions_problem.into_iter().chain(self.profile.forming_problem());
+        let others = local.definitions_problem.into_iter().chain(self.profile.forming_problem()).chain(list_problem);
         let lasting = local.problems.iter().cloned().chain(others.map(str::to_owned));
         Status {
             description: Some(description),
@@ -37,6 +38,7 @@ impl LocalMember {
             problems: progress.into_iter().chain(clock_problem).chain(lasting).collect(),
             settings: self.profile.shared_settings().collect(),
             definitions: local.definitions.clone(),
+            list: self.profile.list(),
             known: Some(known),
             checksum,
             cannot_reach: local.cannot_reach.iter().copied().collect(),

@@ -134,6 +134,9 @@ pub struct Status {
     /// The digest of the sender's `--definitions` and their keys, if it has any.
     #[prost(bytes = "vec", tag = "14")]
     pub definitions: Vec<u8>,
+    /// The sender's `--cluster`, if it has one.
+    #[prost(string, tag = "15")]
+    pub list: String,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Enumeration)]

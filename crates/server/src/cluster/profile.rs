@@ -12,6 +12,7 @@ use handfast_wire::v1;
 use uuid::Uuid;
 
 use super::discovery::{Discovery, MemberList};
+use super::registry::Descriptions;
 use crate::limits::ELECTION_TIMEOUT_DEFAULT;
 use crate::net::host_names::PublicAddress;
 use crate::runtime::role::Role;
@@ -119,6 +120,17 @@ impl Profile {
     pub(super) fn forming_problem(&self) -> Option<&'static str> {
         let is_forming = self.discovery.as_ref().is_some_and(|discovery| discovery.is_forming());
         is_forming.then_some("serves no client until all listed servers have joined")
+    }
+
+    /// This server's `--cluster`, or nothing.
+    pub(super) fn list(&self) -> String {
+        self.discovery.as_ref().map(|discovery| discovery.list().to_string()).unwrap_or_default()
+    }
+
+    pub(super) fn list_problem(&self, members: &Descriptions) -> Option<&'static str> {
+        let are_known = !members.is_empty() && members.values().all(|member| !member.address.is_empty());
+        let is_short = are_known && !self.discovery.as_ref()?.list().names_most(members.values());
+        is_short.then_some("its --cluster does not name most members, so a lost disk could found a second cluster")
     }
 
     /// A member that has not been heard for this long is unreachable.

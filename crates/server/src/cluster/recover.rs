@@ -21,7 +21,7 @@ use crate::storage::identity::Identity;
 pub enum RecoverError {
     #[error("{} is not the data directory of a cluster's member", .0.display())]
     NotAMember(PathBuf),
-    #[error("{} has not received any data from its cluster; recover another member", .0.display())]
+    #[error("{} has not received any data from its cluster; recover another member, or erase it and restore a backup", .0.display())]
     Empty(PathBuf),
     #[error(transparent)]
     Directory(#[from] DirectoryError),

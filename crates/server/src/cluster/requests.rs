@@ -2,6 +2,7 @@
 //!
 //! A change of the members is an entry of Raft's own, which cannot hold an audit record. So the record is written first.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -13,11 +14,12 @@ use handfast_wire::v1::refusal::Code;
 use handfast_wire::v1::reply::Answer;
 use tokio::time::{sleep, timeout};
 
-use super::Cluster;
+use super::discovery::MemberList;
 use super::local_member::LocalMember;
 use super::messages::Checksum;
 use super::plan::{Step, View, check_join, is_loopback};
-use super::registry::{Descriptions, roster_of};
+use super::registry::{Descriptions, Heard, roster_of};
+use super::{Cluster, Profile};
 use crate::auth::authenticator::Principal;
 use crate::limits::{COMPARED_WITHIN, EPOCH_LOOK, GOSSIP_EVERY, RELAY_RETRY_AFTER, SUPERVISE_EVERY};
 use crate::rpc::convert::{self, ClusterRequest};
@@ -55,6 +57,28 @@ fn unfinished(error: ChangeError) -> Refused {
 
 fn done(notes: Vec<String>) -> Answer {
     Answer::Done(v1::Done { notes })
+}
+
+/// Refuses a change after which a member's `--cluster` would no longer name most members (P143).
+fn check_lists(
+    own: &Profile,
+    heard: &BTreeMap<u64, Heard>,
+    members: &Descriptions,
+    (removed, added): (&str, Option<&v1::MemberDescription>),
+) -> Result<(), Refused> {
+    let staying = || members.iter().filter(|(_, member)| member.name != removed && !member.leaving);
+    for (id, member) in staying() {
+        let list = if *id == own.number { Some(own.list()) } else { heard.get(id).map(|it| it.status.list.clone()) };
+        let Some(list) = list.and_then(|list| list.parse::<MemberList>().ok()) else { continue };
+        if list.names_most(members.values()) && !list.names_most(staying().map(|(_, it)| it).chain(added)) {
+            return Err(invalid(format!(
+                "{} has --cluster {list}, which would no longer name most members, so a lost disk could found a second \
+                 cluster; restart it with the new list first",
+                member.name
+            )));
+        }
+    }
+    Ok(())
 }
 
 impl Cluster {
@@ -178,6 +202,8 @@ impl Cluster {
             )));
         }
         check_join(members, &new).map_err(invalid)?;
+        let heard = self.member.as_ref().map(|member| member.registry.heard()).unwrap_or_default();
+        check_lists(&self.profile, &heard, members, (&new.replaces, Some(&new)))?;
         let resources = self.core.resources().await.map_err(|_| not_leader())?;
         match resources.iter().find(|resource| resource.kind == ResourceKind::SqliteMarker) {
             Some(sqlite) if !members.values().chain([&new]).all(is_loopback) => {
@@ -215,6 +241,7 @@ impl LocalMember {
         let (membership, view) = self.view().ok_or_else(not_leader)?;
         let id = view.named(name).map_err(|text| (Code::NotFound, text))?;
         view.check_removal(id).map_err(invalid)?;
+        check_lists(&self.profile, &self.registry.heard(), &view.members, (&view.members[&id].name, None))?;
         let leaving = v1::MemberDescription { leaving: true, ..view.members[&id].clone() };
         let detail = format!("address: {}", leaving.address);
         self.core.record(by, AuditAction::MemberRemove, &leaving.name, detail).await.map_err(|_| not_leader())?;

@@ -44,7 +44,8 @@ pub async fn find_cluster(
                     return store_membership(directory, "", profile, &joined);
                 }
                 discovery.renew_emptiness()?;
-                "waiting to join the cluster, which needs a quorum; if that is lost for good, see `member recover`"
+                "waiting for the leader to admit this server. Only if there is none, and the quorum is lost for good, see \
+                 `member recover`"
             }
             Decision::Conflict => "the listed servers belong to different clusters; erase those that are not meant",
             Decision::Wait => "waiting until a listed server has data, or all are running and the first can found",
@@ -63,8 +64,8 @@ impl Cluster {
     /// Logs why the cluster serves no client, for as long as that lasts.
     pub async fn explain_forming(&self) {
         const SUMMARY: &str = "serving no client until all listed servers have joined this one, which only empty \
-                               servers do. This one has begun as a single server, perhaps from a backup, so if others \
-                               have data that you need, erase this one instead of them";
+                               servers do. If this one has started from a backup, and others have data that you \
+                               need, erase this one instead of them";
         let Some(discovery) = &self.profile.discovery else { return };
         loop {
             sleep(JOIN_LOGGED_EVERY).await;

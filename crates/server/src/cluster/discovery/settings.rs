@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::{fmt, fs};
 
 use handfast_protocol::RemoteName;
+use handfast_wire::v1::MemberDescription;
 use ring::hmac;
 
 use super::handshake::Greeter;
@@ -57,6 +58,15 @@ impl fmt::Display for MemberList {
 }
 
 impl MemberList {
+    /// Whether the members that are not listed are too few to go on if the listed ones found another cluster (P143).
+    pub(in crate::cluster) fn names_most<'a>(&self, members: impl Iterator<Item = &'a MemberDescription>) -> bool {
+        let is_listed = |member: &&MemberDescription| {
+            self.0.iter().any(|listed| listed.to_string().eq_ignore_ascii_case(&member.address))
+        };
+        let (listed, others): (Vec<_>, Vec<_>) = members.filter(|member| !member.leaving).partition(is_listed);
+        listed.len() > others.len()
+    }
+
     /// The entry of this server: the given address, or else the only one with its listening address or its host's name.
     fn own(
         &self,
@@ -122,6 +132,10 @@ impl Discovery {
     /// This server's entry in the list.
     pub fn address(&self) -> &MemberAddress {
         &self.own
+    }
+
+    pub(in crate::cluster) fn list(&self) -> &MemberList {
+        &self.list
     }
 
     pub(in crate::cluster) fn member_name(&self) -> Option<RemoteName> {
