@@ -2,6 +2,7 @@
 //! reaches it through a Unix socket.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -33,7 +34,10 @@ impl Virtuoso {
         let (directory, started) = (self.directory.path(), Instant::now());
         let log = directory.join("output");
         let mut command = Command::new("unshare");
-        command.args(["--net", "--map-root-user", "virtuoso-t", "+foreground"]).current_dir(directory);
+        // Root needs no user namespace, and gets none in a chroot.
+        let is_root = fs::metadata(directory).unwrap().uid() == 0;
+        command.args((!is_root).then_some("--map-root-user"));
+        command.args(["--net", "virtuoso-t", "+foreground"]).current_dir(directory);
         let mut child = command.stdin(Stdio::null()).stderr(fs::File::create(&log).unwrap()).spawn().unwrap();
         let guard = OrphanGuard::of_server(directory, child.id()).unwrap();
         while !fs::read_to_string(&log).unwrap().contains("Server online") {
