@@ -31,7 +31,7 @@ async fn a_process_that_crashes_or_hangs_is_replaced_and_stops_no_other_resource
     for (sequence, signal) in [(1, "-KILL"), (2, "-STOP")] {
         assert_eq!(driver.call(fence(0)).await, FENCED);
         let before = std::fs::read_to_string(&pid).unwrap();
-        assert!(Command::new("kill").args([signal, before.trim()]).status().unwrap().success());
+        assert!(Command::new("sh").arg("-c").arg(format!("kill {signal} {before}")).status().unwrap().success());
         let recovers = async { while driver.call(fence(sequence)).await != FENCED {} };
         let (recovered, beside) =
             tokio::join!(tokio::time::timeout(Duration::from_secs(60), recovers), other.call(fence(9)));
