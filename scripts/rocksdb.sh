@@ -9,19 +9,20 @@
 # too ("make unity_test"): each unit includes many sources, so the compiler parses the headers a few times, not 342.
 # On an unknown platform the script prints nothing, and cargo builds the library itself, which takes six times as long.
 #
-# HANDFAST_JOBS limits the compilers that run at once. Progress goes to standard error.
+# HANDFAST_JOBS limits the compilers that run at once. Progress goes to standard error. For another architecture, set
+# CARGO_BUILD_TARGET, and CXX to its compiler.
 set -eu
 
 checkout=$(CDPATH='' cd -- "$(dirname -- "$0")/.." && pwd)
 cache=${HANDFAST_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/handfast}
 
 # As in .cargo/config.toml: SSE4.2 for checksums.
-case "$(uname -sm)" in
-    'Linux x86_64')
+case "${CARGO_BUILD_TARGET:-$(uname -sm)}" in
+    'Linux x86_64' | x86_64-unknown-linux-gnu)
         platform='-march=x86-64-v2 -DOS_LINUX -DROCKSDB_SCHED_GETCPU_PRESENT -DROCKSDB_AUXV_GETAUXVAL_PRESENT
             -DROCKSDB_FALLOCATE_PRESENT -DROCKSDB_RANGESYNC_PRESENT'
         ;;
-    'Linux aarch64')
+    'Linux aarch64' | aarch64-unknown-linux-gnu)
         platform='-DOS_LINUX -DROCKSDB_SCHED_GETCPU_PRESENT -DROCKSDB_AUXV_GETAUXVAL_PRESENT
             -DROCKSDB_FALLOCATE_PRESENT -DROCKSDB_RANGESYNC_PRESENT'
         ;;
@@ -100,4 +101,5 @@ static() {
     [ ! -f "$library" ] || [ "$(readlink "$built/$2")" = "$library" ] || ln -sf "$library" "$built/$2"
 }
 static libstdc++.a libstdc++.a
-static libgcc_eh.a libgcc_s.a
+# On arm64, the C++ runtime needs more of libgcc than that library has.
+[ "${platform#-march=x86}" = "$platform" ] || static libgcc_eh.a libgcc_s.a
