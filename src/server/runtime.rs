@@ -179,7 +179,8 @@ impl Runtime {
     fn warn_without_users(&mut self) {
         let (cluster, users) = (Arc::clone(&self.stats().cluster), self.stats().authenticator.clone());
         self.tasks.spawn(async move {
-            while !cluster.is_healthy() {
+            // A follower may not have received the users yet.
+            while !cluster.is_leader() {
                 tokio::time::sleep(GOSSIP_EVERY).await;
             }
             if !users.has_users() {
