@@ -23,7 +23,7 @@ EVERY_VALUE = REQUIRED | {
     "resourceSecret": "passwords",
     "tlsSecret": "certificate",
     "hostNames": ["queue.example.org"],
-    "env": {"HANDFAST_MAX_STORED": "5GiB"},
+    "env": {"HANDFAST_MAX_STORED": "5GiB", "HANDFAST_LISTEN": "[::]:1801"},
     "volumes": [{"name": "ca", "configMap": {"name": "ca"}}],
     "volumeMounts": [{"name": "ca", "mountPath": "/etc/ca"}],
     "storage": {"size": "1.5Ti", "className": "fast"},
@@ -128,6 +128,7 @@ def test_members_share_no_node_and_are_evicted_one_at_a_time() -> None:
         ({"existingSecret": ""}, "set existingSecret"),
         ({"env": {"HANDFAST_CLUSTER": ""}}, "env.HANDFAST_CLUSTER cannot be set"),
         ({"env": {"HANDFAST_DATA": "/tmp"}}, "env.HANDFAST_DATA cannot be set"),
+        ({"env": {"HANDFAST_LISTEN": "[::]:1802"}}, "env.HANDFAST_LISTEN cannot be set"),
     ],
 )
 def test_a_wrong_value_is_refused(values: dict[str, object], error: str) -> None:

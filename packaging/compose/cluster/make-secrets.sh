@@ -2,6 +2,8 @@
 # Creates the cluster's secret and the administrator's key in ./secrets, unless that directory exists.
 set -eu
 cd "$(dirname -- "$0")"
+# The containers' user must read it, whatever the umask of the checkout was.
+chmod a+r definitions.toml
 [ ! -e secrets ] || exit 0
 
 secret=$(openssl rand -hex 32)

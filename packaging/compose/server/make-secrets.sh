@@ -2,6 +2,8 @@
 # Creates the keys, the database's password and a TLS certificate in ./secrets, unless that directory exists.
 set -eu
 cd "$(dirname -- "$0")"
+# The containers' users must read these, whatever the umask of the checkout was.
+chmod a+r ./*.toml schema.sql
 [ ! -e secrets ] || exit 0
 
 # Compose mounts each file with its owner and mode, so only the directory is private.

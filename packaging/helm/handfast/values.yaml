@@ -33,7 +33,7 @@ tlsSecret: ""
 # Further names by which clients reach the members, such as that of a load balancer.
 hostNames: []
 
-# Further variables, such as HANDFAST_MAX_STORED: 5GiB.
+# Further variables, such as HANDFAST_MAX_STORED: 5GiB. Pods with IPv6 need HANDFAST_LISTEN: "[::]:1801".
 env: {}
 
 # Further volumes of each pod, such as a database's CA, and where they are mounted.

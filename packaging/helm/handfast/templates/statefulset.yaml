@@ -1,6 +1,7 @@
 {{- $env := include "handfast.env" . | fromYaml -}}
 {{- range $variable, $value := .Values.env -}}
-{{- if or (hasKey $env $variable) (has $variable (list "HANDFAST_DATA" "HANDFAST_LISTEN")) -}}
+{{- $otherAddress := and (eq $variable "HANDFAST_LISTEN") (ne (toString $value) "[::]:1801") -}}
+{{- if or (hasKey $env $variable) (eq $variable "HANDFAST_DATA") $otherAddress -}}
 {{- fail (printf "env.%s cannot be set, because the chart depends on its value" $variable) -}}
 {{- end -}}
 {{- $_ := set $env $variable $value -}}
@@ -16,7 +17,7 @@ spec:
   replicas: {{ int .Values.members }}
   # No member is ready before the others run.
   podManagementPolicy: Parallel
-  # A rolling update lets each member catch up before it stops the next.
+  # A pause between the members of a rolling update. Some versions of Kubernetes ignore it under this policy.
   minReadySeconds: 10
   selector:
     matchLabels:
