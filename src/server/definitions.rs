@@ -8,6 +8,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
+use handfast_access::limits::DEFINITIONS_MAX;
 use handfast_access::{NewKey, Request as Access};
 use handfast_client::Handfast;
 use handfast_definitions::{Definitions, FILE_BYTES_MAX, Plan};
@@ -27,6 +28,10 @@ use super::serve::ServeError;
 
 type Failure = Box<dyn Error + Send + Sync>;
 type Digest = [u8; 32];
+
+/// Stands for the objects of no file. It precedes the first change, so that a return to the earlier file is applied
+/// also if this one has failed halfway.
+const BEGUN: Digest = [Part::Objects as u8; 32];
 
 const STOPPING: &str = "the server is stopping";
 const NOT_SHARED: &str = "its definitions are not applied; the leader and most voters must have the same";
@@ -50,12 +55,21 @@ impl Part {
     }
 }
 
-/// The next part to apply. `own` has the digest of each part, and `applied` those in the log, oldest first.
+/// The digests of the latest file. `applied` has those in the log, oldest first.
+fn latest(applied: &[Digest]) -> &[Digest] {
+    &applied[applied.iter().rposition(|digest| digest[0] == Part::Objects as u8).unwrap_or(applied.len())..]
+}
+
+/// The next part to apply. `own` has the digest of each part.
 fn due(own: &[Digest; 3], applied: &[Digest]) -> Option<Part> {
-    let latest = applied.iter().rposition(|digest| digest[0] == Part::Objects as u8).unwrap_or(applied.len());
-    [Part::Objects, Part::Keys, Part::Resources]
-        .into_iter()
-        .find(|part| !applied[latest..].contains(&own[*part as usize]))
+    let last_of = |part: Part| latest(applied).iter().rfind(|digest| digest[0] == part as u8);
+    [Part::Objects, Part::Keys, Part::Resources].into_iter().find(|part| last_of(*part) != Some(&own[*part as usize]))
+}
+
+/// The digests that record a part as applied. Those of the other parts are repeated before rotations of keys evict them.
+fn records(part: Part, own: &[Digest; 3], applied: &[Digest]) -> Vec<Digest> {
+    let is_old = part == Part::Keys && latest(applied).len() > DEFINITIONS_MAX / 2;
+    own.iter().filter(|digest| digest[0] == part as u8 || is_old && latest(applied).contains(digest)).copied().collect()
 }
 
 pub(super) struct DefinitionsFile {
@@ -117,7 +131,7 @@ impl DefinitionsFile {
             };
             let left = left.get_or_insert_with(|| Left { steps: None, keys: self.keys.clone() });
             let result = match level {
-                DEFINITIONS_LEVEL.. => self.apply(part, left, core, OwnProcess(own.clone())).await,
+                DEFINITIONS_LEVEL.. => self.apply(part, &applied, left, core, OwnProcess(own.clone())).await,
                 _ => Err("a member runs an older version".into()),
             };
             let Err(reason) = result else { continue };
@@ -129,18 +143,35 @@ impl DefinitionsFile {
         }
     }
 
-    async fn apply(&self, part: Part, left: &mut Left, core: &Core, own: OwnProcess) -> Result<(), Failure> {
+    async fn apply(
+        &self,
+        part: Part,
+        applied: &[Digest],
+        left: &mut Left,
+        core: &Core,
+        own: OwnProcess,
+    ) -> Result<(), Failure> {
         if part == Part::Keys {
             add_keys(core, &mut left.keys).await?;
         } else {
             let client = Handfast::in_process(Arc::new(own), "this server").await?;
             let definitions = if part == Part::Objects { &self.objects } else { &self.resources };
-            Plan::of(&client, definitions.clone()).await?.attempt(&client, &mut left.steps).await?;
+            let plan = Plan::of(&client, definitions.clone()).await?;
+            if part == Part::Objects && applied.last().is_some_and(|last| *last != BEGUN) {
+                record(core, BEGUN).await?;
+            }
+            plan.attempt(&client, &mut left.steps).await?;
         }
-        let digest = self.digests[part as usize];
-        core.send_request(Request::Access(Access::NoteDefinitions { digest })).await.map_err(|_| STOPPING)??;
+        for digest in records(part, &self.digests, applied) {
+            record(core, digest).await?;
+        }
         Ok(())
     }
+}
+
+async fn record(core: &Core, digest: Digest) -> Result<(), Failure> {
+    core.send_request(Request::Access(Access::NoteDefinitions { digest })).await.map_err(|_| STOPPING)??;
+    Ok(())
 }
 
 /// Leaves the keys that it cannot add in the list. A user who was removed meanwhile gets none.
@@ -175,5 +206,17 @@ mod tests {
         assert_eq!([due(&new, &[]), due(&new, &old), due(&old, &both)], [Some(Part::Objects); 3]);
         assert_eq!((due(&new, &both[..4]), due(&new, &both)), (Some(Part::Keys), None));
         assert_eq!(due(&old, &[&both[..], &old[..2]].concat()), Some(Part::Resources));
+    }
+
+    #[test]
+    fn each_rotation_between_two_keys_applies_the_keys_and_nothing_else() {
+        let file = |key: u8| [Part::Objects.digest(b""), Part::Keys.digest(&[key]), Part::Resources.digest(b"")];
+        let mut applied = file(0).to_vec();
+        for own in [file(1), file(0)].iter().cycle().take(2 * DEFINITIONS_MAX) {
+            assert_eq!(due(own, &applied), Some(Part::Keys));
+            applied.extend(records(Part::Keys, own, &applied));
+            applied.drain(..applied.len().saturating_sub(DEFINITIONS_MAX));
+            assert_eq!(due(own, &applied), None);
+        }
     }
 }

@@ -31,9 +31,6 @@ impl Comparison<'_> {
         }
         let mut subjects = BTreeSet::new();
         for user in file.users.values() {
-            if user.key_file.is_some() {
-                return invalid(user.line, "only `handfast serve --definitions` reads a key-file".to_owned());
-            }
             if let Some(subject) = user.certificates.iter().flatten().find(|subject| !subjects.insert(*subject)) {
                 return invalid(user.line, format!("another user has the certificate {subject} too"));
             }

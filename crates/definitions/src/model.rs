@@ -99,7 +99,7 @@ impl Definitions {
         self.remotes.keys()
     }
 
-    /// Removes the users' `key-file` entries, which only a server reads, on its own host. A plan refuses them.
+    /// Removes the users' `key-file` entries, which only a server reads, on its own host.
     pub fn take_key_files(&mut self) -> Vec<(UserName, PathBuf)> {
         self.users.iter_mut().filter_map(|(name, user)| Some((name.clone(), user.key_file.take()?))).collect()
     }

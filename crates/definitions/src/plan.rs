@@ -19,6 +19,8 @@ static PARSING: Semaphore = Semaphore::const_new(1);
 #[derive(Debug)]
 pub struct Plan {
     steps: Vec<Step>,
+    /// The line of a user who has a `key-file`. Such a file can only be previewed.
+    key_file: Option<usize>,
 }
 
 #[derive(Debug)]
@@ -85,7 +87,8 @@ impl Plan {
         off_thread(move || {
             let comparison = Comparison { file: &file, server: &server };
             comparison.check()?;
-            Ok(Plan { steps: comparison.steps() })
+            let key_file = file.users.values().find(|user| user.key_file.is_some()).map(|user| user.line);
+            Ok(Plan { steps: comparison.steps(), key_file })
         })
         .await
     }
@@ -107,7 +110,7 @@ impl Plan {
             self.keep(&left);
         }
         let Err((failed, error)) = self.run(client).await else { return Ok(()) };
-        *left = Some(Plan { steps: self.steps.split_off(failed) });
+        *left = Some(Plan { steps: self.steps.split_off(failed), ..self });
         Err(error)
     }
 
@@ -128,6 +131,10 @@ impl Plan {
 
     /// The error has the index of the step that has failed.
     async fn run(&self, client: &Handfast) -> Result<(), (usize, DefinitionsError)> {
+        if let Some(line) = self.key_file {
+            let reason = "only `handfast serve --definitions` reads a key-file".to_owned();
+            return Err((0, Invalid { line, reason }.into()));
+        }
         let mut done = 0;
         for (index, Step { changes, request }) in self.steps.iter().enumerate() {
             if let Err(cause) = request.send(client).await {
@@ -222,7 +229,7 @@ mod tests {
 
     fn plan(file: &str, server: &str) -> Plan {
         let [file, server] = [file, server].map(|text| Definitions::parse(text.as_bytes()).unwrap());
-        Plan { steps: Comparison { file: &file, server: &server }.steps() }
+        Plan { steps: Comparison { file: &file, server: &server }.steps(), key_file: None }
     }
 
     #[test]

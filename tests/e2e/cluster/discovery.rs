@@ -130,6 +130,21 @@ fn p140_a_founder_serves_no_client_before_all_have_joined() {
 }
 
 #[test]
+fn p140_p141_a_server_with_another_list_is_neither_counted_nor_admitted() {
+    let mut configuration = Configuration::new("");
+    let (first, second) = (configuration.spawn(0), configuration.spawn(1));
+    configuration.addresses.swap(0, 1);
+    let third = configuration.spawn(2);
+    wait_for_log(&first, "it has another list");
+    assert!(!first.data().join("identity").exists());
+    configuration.addresses.swap(0, 1);
+    let cluster = formed(vec![first, second, configuration.spawn_on(2, third.into_directory())]);
+    configuration.addresses[2] = free_address();
+    wait_for_log(&configuration.spawn(2), "its list does not have");
+    assert_eq!(cluster.list().len(), 3);
+}
+
+#[test]
 fn p143_a_backup_beside_its_running_cluster_serves_no_client() {
     let configuration = Configuration::new("[queues.orders]\n");
     let mut cluster = formed((0..3).map(|member| configuration.spawn(member)).collect());
@@ -249,6 +264,25 @@ fn a_return_to_earlier_definitions_is_applied_and_a_new_key_restores_nothing() {
 }
 
 #[test]
+fn a_return_from_definitions_that_have_failed_halfway_is_applied() {
+    let configuration = Configuration::new("");
+    let text = format!(
+        "[users.intern]\ngroups = []\n[remotes.berlin]\nurl = 'http://{}'\n[queues.prices]\ntopic = true\n\
+         [[subscriptions]]\ntopic = 'rates@berlin'\nqueue = 'prices'\non-demand = true\n",
+        configuration.addresses[1]
+    );
+    let refused = text.replace("[]", "['administrators']").replace("on-demand = true", "filters = [['region=emea']]");
+    let mut server = Server::start_with(&["--definitions", &configuration.write("definitions.toml", &text)]);
+    for (text, is_refused) in [(&refused, true), (&text, false)] {
+        configuration.write("definitions.toml", text);
+        server.kill();
+        server.start_again();
+        until("it reports", || server.run(&["member", "list"]).ok().contains("definitions") == is_refused);
+        assert_eq!(server.run(&["user", "list"]).ok().contains("administrators"), is_refused);
+    }
+}
+
+#[test]
 fn definitions_that_fail_are_a_problem_and_their_retries_restore_nothing() {
     let (configuration, archive) = (Configuration::new(""), Server::start());
     configuration.write("shop.key", &format!("hfk_{}", "a".repeat(64)));
@@ -284,6 +318,7 @@ fn definitions_give_users_their_keys_although_a_resource_is_unreachable() {
     let as_shop = |args: &[&str]| Run::of(server.command(args).env("HANDFAST_KEY", &key));
     as_shop(&["send", "orders", "1"]).done();
     assert!(server.run(&["definitions", "apply", &file]).refused(1).contains("serve --definitions"));
+    assert!(server.run(&["definitions", "apply", "--dry-run", &file]).ok().contains("ledger"));
     wait_for_log(&server, "are not applied yet");
     server.run(&["user", "remove", "shop"]).done();
     let _ledger = Server::start_at(&configuration.addresses[1]);
