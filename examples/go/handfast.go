@@ -30,6 +30,8 @@ type Transaction struct {
 type Problem struct {
 	Status       int
 	Code, Detail string
+	// After a failed prepare, these statements fail if the database's transaction has ended.
+	statements
 }
 
 func (p *Problem) Error() string { return p.Detail }
@@ -109,11 +111,17 @@ func (tx *Transaction) inDatabase(ctx context.Context, resource string, db *sql.
 		if err = closing.run(ctx, t); err == nil {
 			return t.Commit()
 		}
-	} else if !errors.As(err, &problem) || problem.Code != "MARKER_ABSENT" {
+	} else if !errors.As(err, &problem) {
 		return err
+	} else if problem.Code != "MARKER_ABSENT" {
+		if err = problem.run(ctx, t); err == nil {
+			return problem
+		}
 	}
-	// A transaction that has merely failed refuses every statement.
-	if _, refusal := t.ExecContext(ctx, opening.Probe); refusal != nil {
+	// Without the marker row, the statements violate a constraint. A transaction that has merely failed refuses the probe.
+	var statement interface{ SQLState() string }
+	isViolation := errors.As(err, &statement) && statement.SQLState()[:2] == "23"
+	if _, refusal := t.ExecContext(ctx, opening.Probe); refusal != nil && !isViolation {
 		return err
 	}
 	return fmt.Errorf("%w: %w", errEnded, err)
