@@ -35,6 +35,8 @@ pub enum Request {
     /// Checks an early marker without a prepare. -> [`Response::Done`] if it is open
     CheckMarker {
         id: GlobalId,
+        /// Whether the client tells an outage from a rollback by itself (P129).
+        probes: bool,
     },
     /// Requests the commit once the client's databases are ready. Only the session that started the transaction may
     /// send this (P11). The coordinator prepares the services. -> with a last resource, [`Response::Go`] once the

@@ -161,7 +161,7 @@ impl Transaction {
     /// that fail in that case. Used by the HTTP API.
     #[doc(hidden)]
     pub async fn check_marker(&mut self) -> Result<Vec<String>, RequestError> {
-        let ask = Ask::CheckMarker(v1::CheckMarker { gtrid: self.id.to_string() });
+        let ask = Ask::CheckMarker(v1::CheckMarker { gtrid: self.id.to_string(), probes: true });
         match timeout(COMMIT_ANSWERED_WITHIN, self.own.session.send_request(ask)).await {
             Ok(Ok(Answer::MarkerOpen(open))) => Ok(open.sql),
             Ok(Err(error)) if error.code() == Some(RefusalCode::MarkerAbsent) => Err(error),

@@ -381,6 +381,38 @@ def test_a_rollback_in_the_body_dead_letters_despite_an_unfinished_dependent(
     reject_after_a_later_row(job, db, tx)
 
 
+@on("sqlite")
+@pytest.mark.parametrize("prepare", ["succeeds", pytest.param("fails", marks=pytest.mark.needs("tokens"))])
+def test_a_late_rejection_counts_where_a_write_lock_hides_the_rollback(
+    hf: Handle, job: Job, db: Framework, prepare: str
+) -> None:
+    tx = job.enter(hf)
+    if prepare == "fails":
+        tx.call("export")
+    db.run("rollback")
+    db.insert("later")
+    db.run("begin immediate")
+    with fails("rolled-back", "refused", retryable=False) as raised:
+        tx.call("leave")
+    db.run("rollback")
+    # A rollback that cannot be a rejection waits only a second for its blame.
+    time.sleep(2.5)
+    give_up(tx, raised.value)
+    assert job.stored() == REJECTED._replace(rows=["later"])
+
+
+@pytest.mark.needs("tokens")
+@first("sqlite")
+def test_an_unfinished_dependent_is_an_ordinary_failure(hf: Handle, job: Job, db: Framework) -> None:
+    tx = job.enter(hf)
+    tx.call("export")
+    with fails("rolled-back", "refused") as raised:
+        tx.call("leave")
+    db.run("rollback")
+    give_up(tx, raised.value)
+    assert (job.stored(), job.orders.counts()) == (RETURNED, [(0, 1)])
+
+
 def fail_a_dependent(hf: Handle, tx: Handle) -> None:
     dependent = hf.create("join_transaction", token=tx.call("export")["token"])
     dependent.call("rollback", blame="message", text="no such item")
@@ -395,6 +427,18 @@ def test_a_rollback_in_the_body_dead_letters_despite_a_failed_dependent(hf: Hand
     # A check of the marker would have returned the message by now.
     time.sleep(0.3)
     reject_after_a_later_row(job, db, tx)
+
+
+@pytest.mark.needs("tokens")
+@pytest.mark.needs("databases")
+@on("sqlite", nightly=("mariadb",))
+def test_a_failed_dependent_of_a_join_is_an_ordinary_failure(driver: Driver, hf: Handle, job: Job) -> None:
+    tx = job.receive(hf)
+    Connection(driver, job.database).book(tx, "order")
+    fail_a_dependent(hf, tx)
+    with fails("rolled-back"):
+        tx.commit()
+    assert (job.stored(), job.orders.counts()) == (RETURNED, [(1, 0)])
 
 
 @pytest.mark.needs("tokens")

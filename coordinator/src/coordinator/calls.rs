@@ -39,6 +39,7 @@ pub(super) enum ResourceCall {
     CheckForOwner {
         id: GlobalId,
         request: RequestId,
+        probes: bool,
     },
     /// The two calls of a round (P127).
     Check {
@@ -93,7 +94,8 @@ impl Coordinator {
                 attachment.notifying = Some(*id);
                 attachment.queue.push_back(ResourceCall::Notify { id: *id });
             }
-            let Some(purpose) = attachment.queue.pop_front() else {
+            let next = self.attachments[name].queue.iter().position(|queued| !self.overlaps_check(name, queued));
+            let Some(purpose) = next.and_then(|next| self.attachments.get_mut(name)?.queue.remove(next)) else {
                 return;
             };
             let Some(purpose) = self.still_due(name, purpose) else {
@@ -208,7 +210,9 @@ impl Coordinator {
             ResourceCall::Notify { id } => self.notified(cx, id, &name, result),
             ResourceCall::Fence { id } => self.fenced(cx, id, &name, result)?,
             ResourceCall::CheckPrepares { ids, anchors } => self.prepares_checked(cx, &name, (ids, anchors), &result),
-            ResourceCall::CheckForOwner { id, request } => self.checked_for_owner(cx, (request, id), &name, result),
+            ResourceCall::CheckForOwner { id, request, probes } => {
+                self.checked_for_owner(cx, (request, id, probes), &name, result)
+            }
             ResourceCall::Check { ids } => self.markers_checked(cx, &name, ids, result),
             ResourceCall::FenceAll { ids } => self.all_fenced(cx, &name, ids, result)?,
             ResourceCall::Undo { id } => self.undone(cx, id, &name, &result),

@@ -9,7 +9,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::{Caller, GlobalId, MarkerState, Outcome, RequestId, ResourceName, RollbackReason, Timestamp};
+use handfast_protocol::{
+    Caller, GlobalId, MarkerState, Outcome, RequestId, ResourceKind, ResourceName, RollbackReason, Timestamp,
+};
 use handfast_store::StoreError;
 
 use super::calls::ResourceCall;
@@ -118,6 +120,7 @@ impl Coordinator {
         cx: &mut Context<'_>,
         caller: &Caller,
         id: GlobalId,
+        probes: bool,
     ) -> Result<(), StoreError> {
         let refused = match self.transactions.get_mut(&id) {
             None => self.not_active(cx, id)?,
@@ -125,7 +128,7 @@ impl Coordinator {
             Some(LiveTransaction { early: Some(early), last: Some(name), .. }) => {
                 let name = name.clone();
                 if std::mem::replace(&mut early.owners_check, OwnersCheck::InFlight) != OwnersCheck::InFlight {
-                    self.enqueue(cx, &name, ResourceCall::CheckForOwner { id, request: caller.request });
+                    self.enqueue(cx, &name, ResourceCall::CheckForOwner { id, request: caller.request, probes });
                     return Ok(());
                 }
                 RequestRefused::NotAttached { name, problem: "it has not answered an earlier check".to_owned() }
@@ -139,7 +142,7 @@ impl Coordinator {
     pub(super) fn checked_for_owner(
         &mut self,
         cx: &mut Context<'_>,
-        (request, id): (RequestId, GlobalId),
+        (request, id, probes): (RequestId, GlobalId, bool),
         name: &ResourceName,
         result: Result<ResourceResponse, CallFailed>,
     ) {
@@ -155,11 +158,27 @@ impl Coordinator {
                 Ok(Response::MarkerOpen(self.within(id)))
             }
             // A crash makes a marker absent too, and only the client can see whether its connection has survived.
-            Ok(_) if has_had_outage => unavailable("it has had an outage during this transaction".to_owned()),
+            Ok(_) if has_had_outage && !probes => {
+                unavailable("it has had an outage during this transaction".to_owned())
+            }
             Ok(_) => Err(RequestRefused::MarkerAbsent { id, name: name.clone() }),
             Err(failure) => unavailable(failure.to_string()),
         };
         self.respond(cx, request, response);
+    }
+
+    /// Whether a queued call must wait for one that checks the same marker. At PostgreSQL, a check takes the lock of a
+    /// marker that is not open, so the other check would find it open (P125).
+    pub(super) fn overlaps_check(&self, name: &ResourceName, queued: &ResourceCall) -> bool {
+        use ResourceCall::{Check, CheckForOwner};
+        matches!(queued, Check { .. } | CheckForOwner { .. })
+            && self.attachments[name].resource.kind == ResourceKind::PostgresMarker
+            && self.calls.values().any(|(_, running)| match (queued, running) {
+                (Check { ids }, CheckForOwner { id, .. }) | (CheckForOwner { id, .. }, Check { ids }) => {
+                    ids.contains(id)
+                }
+                _ => false,
+            })
     }
 
     /// Queues a round for the undecided transactions of earlier leaderships, in the order of their delegation.

@@ -37,6 +37,10 @@ pub(super) struct Early {
     pub is_past_insert: bool,
     /// Whether the owner has reported, or requested a rollback, since the prepare.
     pub has_reported: bool,
+    /// Whether the closing SQL can still find the marker absent, and the owner then has messages to reject (P129).
+    pub may_reject_late: bool,
+    /// Whether a held rollback has the owner's blame, and not that of a timeout or of another party.
+    pub has_owners_blame: bool,
     /// While this is set, a rollback's messages stay locked even if the marker is absent (P129).
     pub awaited: Option<Awaited>,
     pub owners_check: OwnersCheck,
@@ -49,7 +53,7 @@ pub(super) struct Early {
 pub(super) enum Awaited {
     /// The prepare has found the marker absent, and the owner has yet to name the cause.
     Cause,
-    /// Another party has failed, and the owner's body may still be running.
+    /// Somebody else has caused it, and the owner has yet to find out whether all its work was in the transaction.
     EndOfBody,
 }
 
@@ -69,6 +73,16 @@ impl LiveTransaction {
     /// The reason for a rollback whose messages wait for a check.
     pub fn held_for(&self) -> Option<RollbackReason> {
         self.early.as_ref().filter(|_| self.phase == Phase::Holding).map(|early| early.reason.clone())
+    }
+
+    /// Whether the owner can still reject the messages of a rollback that begins now (P129). A join has checked its
+    /// savepoint before its commit request.
+    fn may_reject_after(&self, reason: &RollbackReason) -> bool {
+        use RollbackReason::{Conflict, NoSpace, Operator, Refused, Unfinished};
+        let is_waiting = self.connection.is_some() && self.early.as_ref().is_some_and(|early| !early.has_reported);
+        is_waiting
+            && (self.phase == Phase::Active || self.is_within())
+            && matches!(reason, Refused { .. } | Unfinished { .. } | Operator | NoSpace | Conflict)
     }
 
     pub(super) fn early_mut(&mut self) -> &mut Early {
@@ -107,6 +121,8 @@ impl Coordinator {
                 anchor,
                 is_past_insert: false,
                 has_reported: false,
+                may_reject_late: false,
+                has_owners_blame: false,
                 awaited: None,
                 owners_check: OwnersCheck::NotAsked,
                 reason: RollbackReason::Requested,
@@ -162,6 +178,17 @@ impl Coordinator {
         self.transactions.get(&id).is_some_and(|found| found.is_within() && is_prepared(found))
     }
 
+    /// Precedes a commit request. `has_received` tells whether the host's own branch holds messages.
+    pub fn note_receives(&mut self, id: GlobalId, has_received: impl FnOnce() -> bool) {
+        let is_unprepared = |found: &&mut LiveTransaction| found.is_within() && found.phase == Phase::Active;
+        let Some(transaction) = self.transactions.get_mut(&id).filter(is_unprepared) else { return };
+        let kind = transaction.last.as_ref().map(|name| self.attachments[name].resource.kind);
+        // At these databases, an absent marker can look open.
+        transaction.early_mut().may_reject_late =
+            matches!(kind, Some(ResourceKind::SqliteMarker | ResourceKind::OdbcMarker))
+                && (transaction.branches.values().any(|branch| branch.kind == ResourceKind::Service) || has_received());
+    }
+
     pub(super) fn within(&self, id: GlobalId) -> Box<Within> {
         let transaction = &self.transactions[&id];
         let (name, early) = transaction.last.as_ref().zip(transaction.early.as_ref()).expect("it has an early marker");
@@ -200,11 +227,10 @@ impl Coordinator {
             MarkerState::Stored => self.release(cx, id, Outcome::Committed),
             MarkerState::Absent => {
                 let name = transaction.last.clone().expect("it has an early marker");
-                let (committers, deadline) = (std::mem::take(&mut transaction.committers), transaction.deadline);
+                let committers = std::mem::take(&mut transaction.committers);
                 transaction.early_mut().awaited = Some(Awaited::Cause);
                 self.respond_all(cx, committers, &Err(RequestRefused::MarkerAbsent { id, name }));
                 self.hold(cx, id, RollbackReason::Fenced, None);
-                self.timers.set(deadline, Timer::Deadline(id));
             }
         }
     }
@@ -223,17 +249,18 @@ impl Coordinator {
             self.respond(cx, waiting, Err(RequestRefused::RolledBack { id, reason: reason.clone() }));
         }
         let transaction = self.transactions.get_mut(&id).expect("the caller found it");
-        let is_in_body = transaction.is_within() && transaction.phase == Phase::Active;
-        if is_in_body && matches!(reason, RollbackReason::Refused { .. }) {
+        if transaction.may_reject_after(&reason) {
             transaction.early_mut().awaited = Some(Awaited::EndOfBody);
         }
         (transaction.phase, transaction.blame) = (Phase::Holding, blame);
         transaction.early_mut().reason = reason.clone();
-        let awaits_owner = transaction.early_mut().awaited.is_some();
+        let (awaits_owner, deadline) = (transaction.early_mut().awaited.is_some(), transaction.deadline);
         // A prepare does not wait for the check, because its client keeps the marker open until the response.
         let committers = std::mem::take(&mut transaction.committers);
         self.respond_all(cx, committers, &Ok(Response::Outcome(KnownOutcome::RolledBack(reason))));
-        if !awaits_owner {
+        if awaits_owner {
+            self.timers.set(deadline, Timer::Deadline(id));
+        } else {
             self.check_now(cx, id);
         }
     }
@@ -272,11 +299,11 @@ impl Coordinator {
         is_ahead: bool,
     ) {
         let transaction = self.transactions.get_mut(&id).expect("the caller found it");
-        let Early { awaited, owners_check, .. } = *transaction.early_mut();
-        // The blame of a timeout is the server's own, and stays.
-        let is_owners_blame = transaction.early_mut().reason == RollbackReason::Requested
-            || matches!(transaction.blame, Some(CountedBlame::Reject { .. }));
-        let may_withdraw = is_owners_blame && owners_check != OwnersCheck::NotAsked;
+        let Early { awaited, owners_check, has_owners_blame, .. } = *transaction.early_mut();
+        let may_withdraw = has_owners_blame && owners_check != OwnersCheck::NotAsked;
+        let [rejects, was_rejected] =
+            [&blame, &transaction.blame].map(|it| matches!(it, Some(CountedBlame::Reject { .. })));
+        transaction.early_mut().has_owners_blame |= transaction.phase != Phase::Holding || rejects && !was_rejected;
         match transaction.phase {
             Phase::Active | Phase::Preparing => {
                 transaction.early_mut().is_past_insert = true;
@@ -289,9 +316,7 @@ impl Coordinator {
             }
             Phase::Holding if awaited.is_some() => self.end_wait_for_owner(cx, id, blame),
             // An owner that has had a check may withdraw the rejection with which it has kept its deadline.
-            Phase::Holding if may_withdraw || matches!(blame, Some(CountedBlame::Reject { .. })) => {
-                transaction.blame = blame;
-            }
+            Phase::Holding if may_withdraw || rejects => transaction.blame = blame,
             Phase::Deciding | Phase::Delegating | Phase::Delegated | Phase::InDoubt => {
                 (transaction.blame, transaction.early_mut().has_reported) = (blame, true);
             }
@@ -379,6 +404,10 @@ impl Coordinator {
         let Some(transaction) = self.transactions.get(&id) else { return };
         if matches!(transaction.phase, Phase::Delegated | Phase::InDoubt) {
             if transaction.connection.is_some() {
+                let may_reject = transaction.early.as_ref().is_some_and(|early| early.may_reject_late);
+                if may_reject && cx.now < transaction.deadline && transaction.resolvers.is_empty() {
+                    return self.timers.set(cx.now.after(BLAME_AWAITED_FOR), Timer::Blame(id));
+                }
                 self.assume_blame(cx, id);
             }
             self.conclude(cx, id, Outcome::RolledBack, false);

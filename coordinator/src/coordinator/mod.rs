@@ -280,7 +280,7 @@ impl Coordinator {
                 self.enlist_early(cx, caller, (id, dependent), &resource, (marker, anchor))?;
             }
             Request::ListAnchors => self.list_anchors(cx, request),
-            Request::CheckMarker { id } => self.check_for_owner(cx, caller, id)?,
+            Request::CheckMarker { id, probes } => self.check_for_owner(cx, caller, id, probes)?,
             Request::Export { token } => self.export(cx, caller, token)?,
             Request::Join { token } => self.join_as_dependent(cx, caller, token.as_ref()),
             Request::Finish { id, dependent, prepared } => self.finish(cx, caller, (id, dependent), &prepared)?,

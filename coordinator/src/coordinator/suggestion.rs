@@ -54,8 +54,8 @@ pub(super) fn suggestion(view: &TransactionView, waits: Waits<'_>) -> String {
         _ if let Waits::ForCheck(name) = waits => format!(
             "The transaction has rolled back. Its messages stay locked until {name} shows that the application's \
              transaction there has ended: they then return, or become dead letters if it has committed. If it stays \
-             open, end its session at {name}. Only if {name} is permanently lost, run: handfast transaction resolve \
-             {id} rollback --force."
+             open, end its session at {name}. If the application still hangs after that, run: handfast transaction \
+             resolve {id} rollback. Add --force only if {name} is permanently lost."
         ),
         (TransactionState::InDoubt, None) => undecided(waits),
         (TransactionState::InDoubt, Some(branch)) => format!(

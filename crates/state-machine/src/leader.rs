@@ -354,6 +354,9 @@ impl Leader {
         }
         self.user = caller.user;
         self.note_enlist(context.now, &req);
+        if let coordinator::Request::Commit { id, .. } = req {
+            self.coordinator.note_receives(id, || self.manager.locked_by(&crate::state::local_branch(id)) > Some(0));
+        }
         self.step_coordinator(context, coordinator::Event::Request { caller, request: req }, out)
     }
 

@@ -136,7 +136,7 @@ internal sealed partial class Work
         {
             try
             {
-                var check = new Proto().Text(Wire.CheckMarker.Gtrid, Id);
+                var check = new Proto().Text(Wire.CheckMarker.Gtrid, Id).Flag(Wire.CheckMarker.Probes, true);
                 var open = await InLastTurnAsync(
                     () => isOver ? throw HasEnded() : session!.AskAsync(Ask.CheckMarker, check, Session.Patience))
                     .ConfigureAwait(false);

@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: 83ef2b983ae71c31a21a32d2c85298a5573f13562792ccd55e16e3d74b36adf9
+// Digest of its definitions: 70e68c701f59e4ba7d8fd777518ce972e61b53f290ae2df56c7bb0d5a35ed1ce
 
 export interface Hello {
   version: number;
@@ -378,6 +378,7 @@ export interface ListAnchors {
 
 export interface CheckMarker {
   gtrid: string;
+  probes: boolean;
 }
 
 export interface Request {
@@ -1149,6 +1150,7 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
   ],
   CheckMarker: [
     [1, "gtrid", "string", "plain"],
+    [2, "probes", "boolean", "plain"],
   ],
   Request: [
     [1, "hello", "Hello", "optional"],

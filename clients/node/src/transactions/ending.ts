@@ -121,7 +121,8 @@ export class Ending {
   checkMarker(): Promise<string[] | undefined> {
     const { session, id: gtrid } = this.parts;
     const refused = (error: unknown): [] | undefined => (isRefused(error, RefusalCode.MARKER_ABSENT) ? undefined : []);
-    return session.ask({ checkMarker: { gtrid } }, "markerOpen", PATIENCE).then(({ sql }) => sql, refused);
+    const checkMarker = { gtrid, probes: true };
+    return session.ask({ checkMarker }, "markerOpen", PATIENCE).then(({ sql }) => sql, refused);
   }
 
   /** Asks what the framework has done after `prepare`, and throws for any outcome but a commit. */

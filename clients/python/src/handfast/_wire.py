@@ -1,5 +1,5 @@
 # Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-# Digest of its definitions: 83ef2b983ae71c31a21a32d2c85298a5573f13562792ccd55e16e3d74b36adf9
+# Digest of its definitions: 70e68c701f59e4ba7d8fd777518ce972e61b53f290ae2df56c7bb0d5a35ed1ce
 """The protocol messages that this client uses."""
 
 from __future__ import annotations
@@ -539,6 +539,7 @@ class ListAnchors(Ask):
 class CheckMarker(Ask):
     ASKS = 262
     gtrid: str = protobuf.plain(1, str)
+    probes: bool = protobuf.plain(2, bool)
 
 
 @dataclasses.dataclass

@@ -117,7 +117,7 @@ class Following(Ending):
         """Follows a failure of `prepare`. Returns the SQL that checks the marker row, or `None` if that is absent."""
         assert self._session
         try:
-            return (await self._session.ask(wire.CheckMarker(self._id), wire.MarkerOpen, ASKED_FOR)).sql
+            return (await self._session.ask(wire.CheckMarker(self._id, probes=True), wire.MarkerOpen, ASKED_FOR)).sql
         except RequestError as error:
             return None if isinstance(error, Refused) and error.code == wire.Refusal.MARKER_ABSENT else []
 

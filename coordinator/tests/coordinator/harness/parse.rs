@@ -44,7 +44,8 @@ pub fn request(words: &[&str]) -> Option<Request> {
         }
         ["report", transaction, "committed"] => Request::Report { id: id(transaction), report: Report::Committed },
         ["report", transaction, "uncertain"] => Request::Report { id: id(transaction), report: Report::Uncertain },
-        ["check", transaction] => Request::CheckMarker { id: id(transaction) },
+        ["check", transaction] => Request::CheckMarker { id: id(transaction), probes: false },
+        ["check", transaction, "probing"] => Request::CheckMarker { id: id(transaction), probes: true },
         ["rollback", transaction] => Request::Rollback { id: id(transaction) },
         ["outcome", transaction] => Request::Outcome { id: id(transaction), wait: Duration::ZERO },
         ["outcome", transaction, "wait", wait] => Request::Outcome { id: id(transaction), wait: duration(wait) },
@@ -65,13 +66,14 @@ pub fn request(words: &[&str]) -> Option<Request> {
     })
 }
 
-/// `rollback T1.1 ahead`, `rollback T1.1 blaming` and `rollback T1.1 dependent`, which are not plain requests.
+/// `rollback T1.1` with `ahead`, `blaming`, `rejecting` or `dependent`, which are not plain requests.
 pub fn rollback(caller: Caller, words: &[&str]) -> Option<Event> {
     let ["rollback", transaction, how] = words else { return None };
     let error = "the body failed".to_owned();
     let (blame, asker) = match *how {
         "ahead" => (None, handfast_coordinator::Asker::Ahead),
         "blaming" => (Some(CountedBlame::Message { error }), handfast_coordinator::Asker::Waiting),
+        "rejecting" => (Some(CountedBlame::Reject { error }), handfast_coordinator::Asker::Waiting),
         "dependent" => (None, handfast_coordinator::Asker::Dependent),
         _ => return None,
     };

@@ -337,7 +337,7 @@ fn coordinator_permissions(request: &coordinator::Request) -> Requirements<'_> {
         Request::Export { token } => own(Ownership::Transaction(token.id)),
         Request::Enlist { id, .. }
         | Request::EnlistEarly { id, dependent: 0, .. }
-        | Request::CheckMarker { id }
+        | Request::CheckMarker { id, .. }
         | Request::Commit { id, .. }
         | Request::Report { id, .. }
         | Request::Rollback { id }

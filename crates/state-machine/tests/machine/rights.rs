@@ -236,7 +236,7 @@ fn of_coordinator(things: &Things) -> Vec<Row> {
         ("commit", Given::Nothing, C::Commit { id, votes: Votes::default() }, OWN),
         ("report-outcome", Given::Nothing, C::Report { id, report: coordinator::Report::Uncertain }, OWN),
         ("rollback", Given::Nothing, C::Rollback { id }, OWN),
-        ("check-marker", Given::Nothing, C::CheckMarker { id }, OWN),
+        ("check-marker", Given::Nothing, C::CheckMarker { id, probes: true }, OWN),
         ("ask-outcome", Given::Nothing, C::Outcome { id, wait: WAIT }, OWN),
         (
             "add-resource",

@@ -228,7 +228,7 @@ fn asks() -> Vec<(&'static str, Ask)> {
             }),
         ),
         ("report", Ask::ReportOutcome(v1::ReportOutcome { gtrid: gtrid.clone(), committed: true, ahead: true })),
-        ("check_marker", Ask::CheckMarker(v1::CheckMarker { gtrid: gtrid.clone() })),
+        ("check_marker", Ask::CheckMarker(v1::CheckMarker { gtrid: gtrid.clone(), probes: false })),
         ("roll_back", Ask::Rollback(v1::Rollback { gtrid: gtrid.clone(), blame, ..Default::default() })),
         (
             "add_resource",

@@ -100,7 +100,7 @@ pub fn rollback(wire: v1::Rollback) -> Result<Request, Malformed> {
 }
 
 pub fn check_marker(wire: &v1::CheckMarker) -> Result<coordinator::Request, Malformed> {
-    Ok(coordinator::Request::CheckMarker { id: wire.gtrid.parse()? })
+    Ok(coordinator::Request::CheckMarker { id: wire.gtrid.parse()?, probes: wire.probes })
 }
 
 pub fn outcome(wire: &v1::AskOutcome) -> Result<coordinator::Request, Malformed> {

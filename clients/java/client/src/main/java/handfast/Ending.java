@@ -168,7 +168,8 @@ final class Ending {
     private RolledBackException checkMarker(SqlExecutor executor, String probe, boolean needsClosing) {
         Fields open;
         try {
-            open = session.ask(Ask.CHECK_MARKER, new Encoder().text(Wire.CheckMarker.GTRID, id), Session.PATIENCE);
+            Encoder check = new Encoder().text(Wire.CheckMarker.GTRID, id).flag(Wire.CheckMarker.PROBES, true);
+            open = session.ask(Ask.CHECK_MARKER, check, Session.PATIENCE);
         } catch (RequestException error) {
             return RefusedException.has(error, Wire.RefusalCode.MARKER_ABSENT)
                 ? markerIsGone(executor, probe, null) : null;
@@ -217,6 +218,8 @@ final class Ending {
         }
         String reason = read(answer).reason();
         checkNoRowsStored();
+        // The server's check may have failed, or have needed the closing SQL.
+        hasCheckedMarker = false;
         throw new RolledBackException("rolled back: " + reason, id, true, null);
     }
 

@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: 83ef2b983ae71c31a21a32d2c85298a5573f13562792ccd55e16e3d74b36adf9
+// Digest of its definitions: 70e68c701f59e4ba7d8fd777518ce972e61b53f290ae2df56c7bb0d5a35ed1ce
 package handfast;
 
 /** The fields of the protocol's messages, and the values of its enums. */
@@ -377,6 +377,7 @@ final class Wire {
 
     interface CheckMarker {
         Field.Text GTRID = new Field.Text(1);
+        Field.Flag PROBES = new Field.Flag(2);
     }
 
     interface Request {
