@@ -57,7 +57,7 @@ pub struct Args {
     /// Name that identifies this queue manager to remotes; persists across restarts [default: the host name]
     #[arg(long, env = "HANDFAST_NAME", value_name = "NAME", value_parser = remote_name)]
     name: Option<RemoteName>,
-    /// Apply this file of definitions, once for each content; see `handfast definitions`
+    /// Apply this file of definitions, once after each change; see `handfast definitions`
     #[arg(long, env = "HANDFAST_DEFINITIONS", value_name = "FILE")]
     definitions: Option<PathBuf>,
     #[command(flatten)]
