@@ -404,7 +404,7 @@ def test_a_late_rejection_counts_where_a_write_lock_hides_the_rollback(
 @pytest.mark.needs("tokens")
 @first("sqlite")
 def test_an_unfinished_dependent_is_an_ordinary_failure(hf: Handle, job: Job, db: Framework) -> None:
-    tx = job.enter(hf)
+    tx = job.work(job.receive(hf, timeout_ms=600_000))
     tx.call("export")
     with fails("rolled-back", "refused") as raised:
         tx.call("leave")
@@ -431,14 +431,19 @@ def test_a_rollback_in_the_body_dead_letters_despite_a_failed_dependent(hf: Hand
 
 @pytest.mark.needs("tokens")
 @pytest.mark.needs("databases")
+@pytest.mark.parametrize("has_failed", [True, False], ids=["failed", "unfinished"])
 @on("sqlite", nightly=("mariadb",))
-def test_a_failed_dependent_of_a_join_is_an_ordinary_failure(driver: Driver, hf: Handle, job: Job) -> None:
-    tx = job.receive(hf)
+def test_a_dependent_of_a_join_is_an_ordinary_failure(driver: Driver, hf: Handle, job: Job, has_failed: bool) -> None:
+    # The message must return long before this timeout.
+    tx = job.receive(hf, timeout_ms=600_000)
     Connection(driver, job.database).book(tx, "order")
-    fail_a_dependent(hf, tx)
+    if has_failed:
+        fail_a_dependent(hf, tx)
+    else:
+        tx.call("export")
     with fails("rolled-back"):
         tx.commit()
-    assert (job.stored(), job.orders.counts()) == (RETURNED, [(1, 0)])
+    assert (job.stored(), job.orders.counts()) == (RETURNED, [(1, 0) if has_failed else (0, 1)])
 
 
 @pytest.mark.needs("tokens")

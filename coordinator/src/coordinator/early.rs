@@ -76,13 +76,15 @@ impl LiveTransaction {
     }
 
     /// Whether the owner can still reject the messages of a rollback that begins now (P129). A join has checked its
-    /// savepoint before its commit request.
+    /// savepoint before its commit request, and requests no rollback after an outcome.
     fn may_reject_after(&self, reason: &RollbackReason) -> bool {
         use RollbackReason::{Conflict, NoSpace, Operator, Refused, Unfinished};
         let is_waiting = self.connection.is_some() && self.early.as_ref().is_some_and(|early| !early.has_reported);
-        is_waiting
-            && (self.phase == Phase::Active || self.is_within())
-            && matches!(reason, Refused { .. } | Unfinished { .. } | Operator | NoSpace | Conflict)
+        match reason {
+            Refused { .. } | Operator => is_waiting && (self.phase == Phase::Active || self.is_within()),
+            Unfinished { .. } | NoSpace | Conflict => is_waiting && self.is_within(),
+            _ => false,
+        }
     }
 
     pub(super) fn early_mut(&mut self) -> &mut Early {
