@@ -50,6 +50,23 @@ def test_a_commit_of_the_application_is_refused(hf: Handle, queues: Queues, data
     assert (orders.texts() + dead.texts(), database.bodies()) == (["order"], [])
 
 
+@pytest.mark.needs("tokens")
+@on("postgres")
+def test_a_rollback_of_the_application_dead_letters_despite_an_unused_token(
+    hf: Handle, queues: Queues, database: Database, db: Connection
+) -> None:
+    dead, tx = queues(), hf.begin()
+    orders = queues(dead_letter=dead)
+    orders.put("order")
+    tx.receive(orders)
+    db.join(tx, isolation="read committed")
+    tx.call("export")
+    db.start_execute(tx, "ROLLBACK").result()
+    with fails("rolled-back", retryable=False):
+        tx.commit()
+    assert (orders.texts(), dead.texts()) == ([], ["order"])
+
+
 @on("sqlite")
 def test_sqlite_is_always_serializable(hf: Handle, queue: Queue, database: Database, db: Connection) -> None:
     tx = hf.begin()

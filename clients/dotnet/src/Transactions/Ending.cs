@@ -21,6 +21,7 @@ namespace Handfast;
 /// <param name="remotes">The other queue managers that have joined.</param>
 /// <param name="enclosure">The framework's transaction, if there is one.</param>
 /// <param name="hasBatch">Whether one receive has returned several messages.</param>
+/// <param name="isShared">Whether it has a dependent or a participant.</param>
 /// <param name="hidesErrors">Whether the server must not get the text of a database's error (S24).</param>
 internal sealed class Ending(
     Session? taken,
@@ -29,6 +30,7 @@ internal sealed class Ending(
     List<RemoteBranch> remotes,
     Enclosure? enclosure,
     bool hasBatch,
+    bool isShared,
     bool hidesErrors)
 {
     private const string LeaveIt = "leave commit and rollback to Handfast and keep the connection open, or let a "
@@ -176,7 +178,8 @@ internal sealed class Ending(
         var last = databases.Find(each => each.IsLast);
         // Another queue manager can only record the blame before it prepares, so a failure must be found first (P22).
         // An early marker is checked first too, because the request would make a partial commit count as the whole.
-        var isEarly = last is { HasEarlyMarker: false } && databases.Count == 1 && remotes.Count == 0;
+        // A refusal of a dependent or a participant would return the messages before they can be rejected.
+        var isEarly = last is { HasEarlyMarker: false } && databases.Count == 1 && remotes.Count == 0 && !isShared;
         await RejectIfGivenAwayAsync().ConfigureAwait(false);
         if (!isEarly)
         {

@@ -39,6 +39,7 @@ internal sealed partial class Work(
     private long lastSendsBytes;
     private long receivedBytes;
     private bool hasCiphertext;
+    private bool isShared;
     private Session? session;
     private Proto? name;
 
@@ -197,6 +198,7 @@ internal sealed partial class Work(
         InTurnAsync(async stop =>
         {
             var enlisted = await EnlistAtCoordinatorAsync(resource, Wire.EnlistMarker.Last, stop).ConfigureAwait(false);
+            isShared = true;
             return enlisted.Kind == "participant"
                 ? enlisted.BranchName
                 : throw Fail($"enlisting {resource}", enlisted.IsNoKindFor(nameof(EnlistAsync)));
@@ -208,6 +210,7 @@ internal sealed partial class Work(
             var (own, _) = dependent == 0
                 ? await BeginAsync(null, stop).ConfigureAwait(false)
                 : throw new InvalidOperationException("only the owner exports; ask it for another token");
+            isShared = true;
             var export = own.AskAsync(Ask.ExportTransaction, new Proto().Text(Wire.ExportTransaction.Gtrid, Id));
             return (await MayBeRefusedAsync("the export", export).ConfigureAwait(false)).Text(Wire.Exported.Token);
         }, token);
@@ -426,8 +429,8 @@ internal sealed partial class Work(
             : Verdict.Of(error, databases, receivedBytes, hasCiphertext, enclosure is not null);
     }
 
-    private Ending NewEnding() =>
-        new(session, Id, databases, remotes, enclosure, batchSizes.Values.Any(size => size > 1), hasCiphertext);
+    private Ending NewEnding() => new(
+        session, Id, databases, remotes, enclosure, batchSizes.Values.Any(size => size > 1), isShared, hasCiphertext);
 
     /// <summary>Returns false if the transaction had ended before.</summary>
     /// <param name="isFailure">Whether any end but a commit makes the next batches smaller.</param>

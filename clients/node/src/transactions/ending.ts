@@ -48,6 +48,8 @@ export interface Parts {
   within: Within | undefined;
   hasBatch: boolean;
   isDependent: boolean;
+  /** It has a dependent or a participant, whose refusal would return the messages before they can be rejected. */
+  isShared: boolean;
   /** The server must not get the text of a database's error (S24). */
   hidesText: boolean;
 }
@@ -187,10 +189,10 @@ export class Ending {
   }
 
   async #commit(messages: NewMessage[]): Promise<Outcome> {
-    const { session, id: gtrid, branches, remotes } = this.parts;
+    const { session, id: gtrid, branches, remotes, isShared } = this.parts;
     const last = branches.find((branch) => branch.isLast);
     // Another queue manager can only record the blame before it prepares, so a failure must be found first (P22).
-    const isBeside = last && !last.hasEarlyMarker && branches.length === 1 && remotes.length === 0;
+    const isBeside = last && !last.hasEarlyMarker && branches.length === 1 && remotes.length === 0 && !isShared;
     await this.#rejectIfClosed();
     if (!isBeside) {
       await this.#finishBranches();

@@ -88,6 +88,7 @@ export class Work {
   #hasTimedOut = false;
   /** No prepare will look at the marker row, because `within` was retried, or its body has returned in vain. */
   #needsCheck = false;
+  #isShared = false;
   #ending: Promise<void> | undefined;
   #endingError: unknown;
   #noteEnding: () => void = ignore;
@@ -351,12 +352,14 @@ export class Work {
         const error = new JoinError(`${name} is registered as ${kind}, not as a participant`);
         throw this.#failed(`enlisting ${name}`, error);
       }
+      this.#isShared = true;
       return `handfast:${transaction.gtrid ?? ""}:${name}`;
     });
   }
 
   async export(): Promise<string> {
     return this.#refusable("an export", undefined, async ({ session, transaction: { gtrid } }) => {
+      this.#isShared = true;
       return (await session.ask({ exportTransaction: { gtrid } }, "exported")).token;
     });
   }
@@ -536,9 +539,9 @@ export class Work {
     const [{ server, id }, session, hidesText] = [this, this.#session, this.#hasCiphertext];
     const [branches, remotes] = [[...this.#branches.values()], [...this.#remotes.values()]];
     const hasBatch = [...this.#batchSizes.values()].some((size) => size > 1);
-    const isDependent = this.#dependent > 0;
+    const [within, isDependent, isShared] = [this.#within, this.#dependent > 0, this.#isShared];
     return session && id !== null
-      ? new Ending({ server, session, id, branches, remotes, within: this.#within, hasBatch, isDependent, hidesText })
+      ? new Ending({ server, session, id, branches, remotes, within, hasBatch, isDependent, isShared, hidesText })
       : undefined;
   }
 

@@ -90,6 +90,7 @@ class Ending:
         cached: wire.Resource | None,
         *,
         has_batch: bool,
+        is_shared: bool,
         hides_errors: bool,
         outer: BaseException | None,
     ) -> None:
@@ -100,6 +101,7 @@ class Ending:
         self.is_unconfirmed = False
         """The commit was reported without waiting for the response."""
         self._has_batch = has_batch
+        self._is_shared = is_shared
         self._hides_errors = hides_errors
         self._outer = outer
         self._server = server
@@ -147,6 +149,8 @@ class Ending:
         is_early = self._branches == [last] and not self._remotes and self._session.version >= EARLY_COMMIT_SINCE
         # An early marker that the program has committed must be found before the server relies on it (P48).
         is_early &= last is not None and not last.joining.has_early_marker
+        # A refusal of a dependent or a participant would return the messages before they can be rejected.
+        is_early &= not self._is_shared
         await self._reject_if_given_away()
         if not is_early:
             await self._finish()

@@ -136,7 +136,7 @@ class Work:
         self._take_session = take_session or server.session
         self._branches: dict[str, Branch] = {}
         self._remotes: dict[str, RemoteBranch] = {}
-        self._has_participant = False
+        self._is_shared = False
         # The known resource that has joined, and that the commit request will enlist.
         self._cached: wire.Resource | None = None
         # The server's key of each received message, by its remote, queue and ID.
@@ -574,7 +574,7 @@ class Work:
                     self._refused_join = error
                 self._fail_unless_refused(f"enlisting {name}", error)
                 raise
-            self._has_participant = True
+            self._is_shared = True
             return f"handfast:{transaction.gtrid or ''}:{name}"
 
     async def begin(self) -> None:
@@ -587,6 +587,7 @@ class Work:
             session.require(TOKENS_SINCE, "transactions in several processes")
             # The rows of a dependent stay locked until the coordinator knows the outcome.
             self.commits_ahead = False
+            self._is_shared = True
             try:
                 return (await session.ask(wire.ExportTransaction(transaction.gtrid or ""), wire.Exported)).token
             except BaseException as error:
@@ -636,7 +637,7 @@ class Work:
     async def _commit_or_roll_back(self, ending: Ending) -> None:
         self._check_awaited()
         if self._fault is None:
-            await ending.commit(self._last_sends, is_ahead=self.commits_ahead and not self._has_participant)
+            await ending.commit(self._last_sends, is_ahead=self.commits_ahead and not self._is_shared)
             return
         error = self._fault.rolled_back("rolled back", self.id)
         await ending.roll_back(error, lambda: self.blame_for(error))
@@ -890,6 +891,7 @@ class Work:
             list(self._remotes.values()),
             self._cached,
             has_batch=any(size > 1 for size in self._batch_sizes.values()),
+            is_shared=self._is_shared,
             hides_errors=self._has_ciphertext,
             outer=self._outer,
         )

@@ -71,9 +71,9 @@ final class Ending {
         return response != null;
     }
 
-    void commit(List<Encoder> sends) {
+    void commit(List<Encoder> sends, boolean shared) {
         try {
-            outcome = id == null ? Outcome.COMMITTED : within ? report(false) : decide(sends);
+            outcome = id == null ? Outcome.COMMITTED : within ? report(false) : decide(sends, shared);
             if (!hasCommitted()) {
                 checkRolledBack();
                 throw new RolledBackException("rolled back: " + outcome.reason(), id, true, null);
@@ -85,10 +85,12 @@ final class Ending {
         }
     }
 
-    private Outcome decide(List<Encoder> sends) {
+    private Outcome decide(List<Encoder> sends, boolean shared) {
         DatabaseBranch last = databases.stream().filter(DatabaseBranch::isLast).findAny().orElse(null);
         // Another queue manager can only record the blame before it prepares, so a failure must be found first (P22).
         boolean overlaps = last != null && !last.hasEarlyMarker() && databases.size() == 1 && remotes.isEmpty();
+        // A refusal of a dependent or a participant would return the messages before they can be rejected.
+        overlaps &= !shared;
         rejectIfEnded();
         if (!overlaps) {
             finish();

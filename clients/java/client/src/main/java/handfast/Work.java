@@ -56,6 +56,7 @@ final class Work {
     private long lastSendsBytes;
     private long receivedBytes;
     private boolean hasCiphertext;
+    private boolean shared;
     private volatile Session session;
     private volatile String id;
     private Encoder name;
@@ -278,6 +279,7 @@ final class Work {
                 if (!"participant".equals(enlisted.kind())) {
                     throw enlisted.isNoKindFor("enlist");
                 }
+                shared = true;
                 return enlisted.branchName();
             });
         });
@@ -378,6 +380,7 @@ final class Work {
                 throw new IllegalStateException("only the owner exports; ask it for another token");
             }
             begin(null);
+            shared = true;
             Encoder export = new Encoder().text(Wire.ExportTransaction.GTRID, id);
             return mayBeRefused(
                 "the export", () -> session.ask(Ask.EXPORT_TRANSACTION, export).text(Wire.Exported.TOKEN));
@@ -482,7 +485,7 @@ final class Work {
                 if (finishes) {
                     last.finishDependent(dependent);
                 } else {
-                    last.commit(lastSends);
+                    last.commit(lastSends, shared);
                 }
             } catch (CommittedException committed) {
                 // The database has decided, whatever has failed here.
