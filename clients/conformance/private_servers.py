@@ -173,8 +173,7 @@ def virtuoso(database: Database | None = None) -> Iterator[int]:
         reserved.bind(("127.0.0.1", 0))
         port: int = reserved.getsockname()[1]
         (path / "virtuoso.ini").write_text((ODBC_SUPPORT / "virtuoso.ini").read_text().replace("{port}", str(port)))
-        # Root needs no user namespace, and gets none in a chroot.
-        command = ["unshare", *(["--map-root-user"] if os.geteuid() else []), "--net", "virtuoso-t", "+foreground"]
+        command = ["unshare", "--map-root-user", "--net", "virtuoso-t", "+foreground"]
         try:
             with (database or Database()).serving(command, path, signal.SIGKILL):
                 yield port
