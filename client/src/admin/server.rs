@@ -17,6 +17,13 @@ impl Handfast {
         ServerView::try_from(server).map_err(|malformed| self.session.unreadable(malformed))
     }
 
+    /// The user as which this client is authenticated. An older server gives an empty name.
+    #[doc(hidden)]
+    pub async fn own_user(&self) -> Result<String, RequestError> {
+        let answer = self.session.send_request(Ask::ShowServer(v1::ShowServer {})).await?;
+        Ok(expect_response!(self.session, answer, Server, "show server")?.user)
+    }
+
     /// Returns the server's memory and disk usage with the limits, and statistics of its recovery at startup.
     pub async fn status(&self) -> Result<Vec<GaugeView>, RequestError> {
         let answer = self.session.send_request(Ask::ShowStatus(v1::ShowStatus {})).await?;

@@ -11,6 +11,7 @@ use handfast_protocol::{
 
 use crate::Invalid;
 use crate::model::{ADMINISTRATORS, Access, Definitions, EVERYONE, MACHINES, Permissions, Referred, Remote, Resource};
+use crate::order::Order;
 use crate::plan::{Request, Step, SubscriptionChange};
 use crate::render::readable;
 
@@ -124,21 +125,20 @@ impl Comparison<'_> {
         name.at_remote().is_some_and(|(_, remote)| self.server.machines.contains(&remote) || is_remote(remote))
     }
 
-    /// Each step follows those that it depends on. Resources come late, because a database may be down, and leaving a
-    /// group or losing a certificate comes last, because the user who applies the file may lose access by it.
     pub fn steps(&self) -> Vec<Step> {
-        let (mut steps, mut leaves) = (Vec::new(), Vec::new());
-        self.members(&mut steps, &mut leaves);
-        self.remotes(&mut steps);
-        self.queues(&mut steps);
-        self.subscriptions(&mut steps);
+        let mut steps = Vec::new();
+        self.members(&mut steps);
         self.permissions(&mut steps);
+        let order = Order::new(self, &steps);
+        self.remotes(&mut steps, &order);
+        self.queues(&mut steps, &order);
+        self.subscriptions(&mut steps);
         self.resources(&mut steps);
-        steps.extend(leaves);
+        order.sort(&mut steps);
         steps
     }
 
-    fn members(&self, steps: &mut Vec<Step>, leaves: &mut Vec<Step>) {
+    fn members(&self, steps: &mut Vec<Step>) {
         let Comparison { file, server } = self;
         for name in file.users.keys().filter(|name| !server.users.contains_key(*name)) {
             steps.push(step(AuditAction::UserAdd, name, "without a key", Request::AddUser(name.clone())));
@@ -146,42 +146,65 @@ impl Comparison<'_> {
         for name in file.groups.keys().filter(|name| !server.groups.contains_key(*name)) {
             steps.push(step(AuditAction::UserAddGroup, name, "", Request::AddGroup(name.clone())));
         }
-        let bound: BTreeSet<&String> =
-            file.users.values().flat_map(|user| user.certificates.iter().flatten()).collect();
         for (name, user) in &file.users {
             let before = server.users.get(name).cloned().unwrap_or_default();
             for (group, is_new) in differing(before.groups, user.groups.as_ref()) {
-                let (action, list) =
-                    if is_new { (AuditAction::UserJoin, &mut *steps) } else { (AuditAction::UserLeave, &mut *leaves) };
+                let action = if is_new { AuditAction::UserJoin } else { AuditAction::UserLeave };
                 let detail = format!("group: {group}");
-                list.push(step(action, name, detail, Request::Membership { user: name.clone(), group, joins: is_new }));
+                steps.push(step(
+                    action,
+                    name,
+                    detail,
+                    Request::Membership { user: name.clone(), group, joins: is_new },
+                ));
             }
             for (key, _) in differing(before.signing_keys, user.signing_keys.as_ref()) {
                 let detail = format!("key: {}", key.id());
                 steps.push(step(AuditAction::UserSigningKey, name, detail, Request::SigningKey(name.clone(), key)));
             }
-            for (subject, is_new) in differing(before.certificates, user.certificates.as_ref()) {
-                // A subject that moves to another user needs no removal.
-                if is_new || !bound.contains(&subject) {
-                    let detail = if is_new { format!("user: {name}") } else { changed("user", name, "") };
-                    let request = Request::Certificate { subject: subject.clone(), user: is_new.then(|| name.clone()) };
-                    let list = if is_new { &mut *steps } else { &mut *leaves };
-                    list.push(step(AuditAction::UserCertificate, &subject, detail, request));
+            for (subject, _) in differing(before.certificates, user.certificates.as_ref()).iter().filter(|it| it.1) {
+                let request = Request::Certificate { subject: subject.clone(), user: Some(name.clone()) };
+                steps.push(step(AuditAction::UserCertificate, subject, format!("user: {name}"), request));
+            }
+        }
+        let bound: BTreeSet<&String> =
+            file.users.values().flat_map(|user| user.certificates.iter().flatten()).collect();
+        for (name, user) in &server.users {
+            let wanted = file.users.get(name).and_then(|wanted| wanted.certificates.as_ref());
+            for subject in user.certificates.iter().flatten() {
+                // A subject that moves must not get the new permissions of its old user. The caller still needs its own.
+                let is_removed = if bound.contains(subject) { !server.is_caller(name) } else { wanted.is_some() };
+                if is_removed && !wanted.is_some_and(|wanted| wanted.contains(subject)) {
+                    let request = Request::Certificate { subject: subject.clone(), user: None };
+                    steps.push(step(AuditAction::UserCertificate, subject, changed("user", name, ""), request));
                 }
             }
         }
     }
 
-    fn remotes(&self, steps: &mut Vec<Step>) {
-        for (name, remote) in &self.file.remotes {
+    /// A remote must not get the permissions that its new user is about to lose, so it has no user until then.
+    fn remotes(&self, steps: &mut Vec<Step>, order: &Order) {
+        let text = |Remote { url, user }: &Remote| match user {
+            Some(user) => format!("{url} --as {user}").trim_start().to_owned(),
+            None => url.clone(),
+        };
+        for (name, wanted) in &self.file.remotes {
             let before = self.server.remotes.get(name);
-            if before != Some(remote) {
-                let text = |Remote { url, user }: &Remote| match user {
-                    Some(user) => format!("{url} --as {user}").trim_start().to_owned(),
-                    None => url.clone(),
-                };
-                let detail = changed("address", before.map(text).unwrap_or_default(), text(remote));
-                steps.push(step(AuditAction::RemoteAdd, name, detail, Request::Remote(name.clone(), remote.clone())));
+            let keeps_user = before.is_some_and(|before| before.user == wanted.user);
+            let user = wanted.user.clone().filter(|user| keeps_user || !order.may_lose_access(user));
+            let first = Remote { user, ..wanted.clone() };
+            if before != Some(&first) {
+                let detail = changed("address", before.map(text).unwrap_or_default(), text(&first));
+                steps.push(step(AuditAction::RemoteAdd, name, detail, Request::Remote(name.clone(), first.clone())));
+            }
+            if first != *wanted {
+                let detail = changed("address", text(&first), text(wanted));
+                steps.push(step(
+                    AuditAction::RemoteAdd,
+                    name,
+                    detail,
+                    Request::RemoteUser(name.clone(), wanted.clone()),
+                ));
             }
         }
     }
@@ -205,13 +228,17 @@ impl Comparison<'_> {
     }
 
     /// Two queues can be each other's dead-letter queue. So a new queue gets a dead-letter queue that is new too only
-    /// when all queues exist.
-    fn queues(&self, steps: &mut Vec<Step>) {
+    /// when all queues exist. A dead-letter queue that may lose a reader is set by a later step of its own.
+    fn queues(&self, steps: &mut Vec<Step>, order: &Order) {
         let mut sets = Vec::new();
         for (name, queue) in &self.file.queues {
             let mut before = self.server.queues.get(name).map(|found| found.settings.clone());
+            let mut wanted = queue.settings.clone();
+            if order.may_lose_reader(&wanted.dead_letter_queue().unwrap_or_else(QueueName::dead_letter)) {
+                wanted.dead_letter = before.as_ref().and_then(|before| before.dead_letter.clone());
+            }
             if before.is_none() && !self.is_outgoing(name) {
-                let mut first = queue.settings.clone();
+                let mut first = wanted.clone();
                 if first.dead_letter_queue().is_some_and(|to| !self.server.queues.contains_key(&to)) {
                     first.dead_letter = None;
                 }
@@ -219,9 +246,13 @@ impl Comparison<'_> {
                 steps.push(step(AuditAction::QueueCreate, name, detail, Request::CreateQueue(name.clone(), settings)));
                 before = Some(first);
             }
-            let (settings, detail) = setting_changes(&before.unwrap_or_default(), &queue.settings);
+            let (settings, detail) = setting_changes(&before.unwrap_or_default(), &wanted);
             if !settings.is_empty() {
                 sets.push(step(AuditAction::QueueSet, name, detail, Request::SetQueue(name.clone(), settings)));
+            }
+            let (settings, detail) = setting_changes(&wanted, &queue.settings);
+            if !settings.is_empty() {
+                sets.push(step(AuditAction::QueueSet, name, detail, Request::SetDeadLetter(name.clone(), settings)));
             }
         }
         steps.extend(sets);
@@ -271,10 +302,16 @@ impl Comparison<'_> {
         for (name, queue) in file.queues.iter().filter(|(_, queue)| queue.access != Access::default()) {
             let before = server.queues.get(name).map(|found| &found.access);
             let changes = access_changes(Some(name), before.unwrap_or(&Access::default()), &queue.access);
-            // A new queue belongs to its creator, whose permissions the step may have to revoke.
-            if before.is_none() || !changes.is_empty() {
-                let changes = changes.into_iter().map(|(change, _)| change).collect();
-                steps.push(Step { changes, request: Request::Access(Some(name.clone()), queue.access.clone()) });
+            let whole = Request::Access(Some(name.clone()), queue.access.clone());
+            // A new queue belongs to its creator, and a subscription grants a permission on an outgoing queue.
+            if before.is_none() {
+                steps.push(Step { changes: changes.into_iter().map(|(change, _)| change).collect(), request: whole });
+            } else if !changes.is_empty() {
+                steps.extend(changes.into_iter().map(|change| single(Some(name), change)));
+                let is_subscribed = || file.subscriptions.keys().any(|(topic, queue)| topic == name || queue == name);
+                steps.extend(
+                    (self.is_outgoing(name) && is_subscribed()).then(|| Step { changes: Vec::new(), request: whole }),
+                );
             }
         }
         let mut before = server.manager.clone();
@@ -283,18 +320,26 @@ impl Comparison<'_> {
         if let Some(permissions) = before.permissions.as_mut().filter(|_| gets_first_member) {
             permissions.extend(UserName::new(EVERYONE).ok().map(|everyone| (everyone, Rights::CREATE_QUEUE)));
         }
-        let changes: Vec<_> =
-            access_changes(None, &before, &file.manager).into_iter().map(|(change, _)| change).collect();
-        if !changes.is_empty() || gets_first_member && file.manager.permissions.is_some() {
+        let changes = access_changes(None, &before, &file.manager).into_iter();
+        if gets_first_member && file.manager.permissions.is_some() {
+            let changes = changes.map(|(change, _)| change).collect();
             steps.push(Step { changes, request: Request::Access(None, file.manager.clone()) });
+        } else {
+            steps.extend(changes.map(|change| single(None, change)));
         }
     }
 }
 
 /// One request about a queue's owner or permissions.
+#[derive(Debug, PartialEq)]
 pub(crate) enum AccessChange {
     Owner(UserName),
-    Grant { to: UserName, give: Rights, take: Rights },
+    Grant(UserName, Rights),
+    Revoke(UserName, Rights),
+}
+
+fn single(queue: Option<&QueueName>, (shown, change): (ChangeRecord, AccessChange)) -> Step {
+    Step { changes: vec![shown], request: Request::Permission(queue.cloned(), change) }
 }
 
 /// `queue` is `None` for the queue manager. Revocations come last, because they may concern the user who makes them.
@@ -324,16 +369,21 @@ pub(crate) fn access_changes(
     for to in granted.keys().chain(after.keys()).collect::<BTreeSet<_>>() {
         let [had, gets] = [&granted, &after].map(|permissions| permissions.get(to).copied().unwrap_or_default());
         let (give, take) = (gets & !had, had & !gets);
-        let detail = changed(to.as_str(), had.to_names(on).join(", "), gets.to_names(on).join(", "));
-        let shown = match (queue, give.is_empty()) {
-            _ if had == gets => continue,
-            (Some(queue), false) => change(AuditAction::QueueGrant, queue, detail),
-            (Some(queue), true) => change(AuditAction::QueueRevoke, queue, detail),
-            (None, false) => change(AuditAction::UserGrant, to, detail),
-            (None, true) => change(AuditAction::UserRevoke, to, detail),
+        let shown = |on_queue, on_manager, before: Rights, after: Rights| {
+            let detail = changed(to.as_str(), before.to_names(on).join(", "), after.to_names(on).join(", "));
+            match queue {
+                Some(queue) => change(on_queue, queue, detail),
+                None => change(on_manager, to, detail),
+            }
         };
-        let list = if take.is_empty() { &mut changes } else { &mut revocations };
-        list.push((shown, AccessChange::Grant { to: to.clone(), give, take }));
+        if !give.is_empty() {
+            let shown = shown(AuditAction::QueueGrant, AuditAction::UserGrant, had, had | give);
+            changes.push((shown, AccessChange::Grant(to.clone(), give)));
+        }
+        if !take.is_empty() {
+            let shown = shown(AuditAction::QueueRevoke, AuditAction::UserRevoke, had | give, gets);
+            revocations.push((shown, AccessChange::Revoke(to.clone(), take)));
+        }
     }
     changes.extend(revocations);
     changes

@@ -6,6 +6,7 @@
 
 mod difference;
 mod model;
+mod order;
 mod parse;
 mod plan;
 mod render;

@@ -17,6 +17,8 @@ pub(crate) type Permissions = BTreeMap<UserName, Rights>;
 /// Where an `Option` is `None`, a file leaves the server's value as it is. Each `line` is that of the file, or 0.
 #[derive(Debug, Clone, Default)]
 pub struct Definitions {
+    /// The user who has read a server's definitions to apply a file, unless that server is too old to tell.
+    pub(crate) caller: Option<UserName>,
     pub(crate) groups: BTreeMap<UserName, Group>,
     pub(crate) users: BTreeMap<UserName, User>,
     /// The signing keys that a server has had, and cannot register again.
@@ -95,6 +97,12 @@ pub(crate) struct Resource {
 }
 
 impl Definitions {
+    /// If the caller is unknown, it may be any administrator.
+    pub(crate) fn is_caller(&self, name: &UserName) -> bool {
+        let mut groups = self.users.get(name).into_iter().flat_map(|user| user.groups.iter().flatten());
+        self.caller.as_ref().map_or_else(|| groups.any(|group| group.as_str() == ADMINISTRATORS), |it| it == name)
+    }
+
     pub fn remotes(&self) -> impl Iterator<Item = &RemoteName> {
         self.remotes.keys()
     }

@@ -4,7 +4,7 @@ use std::panic::resume_unwind;
 
 use handfast_client::{Handfast, NewResource, PublicKey, RemoteOptions, RequestError};
 use handfast_json::ChangeRecord;
-use handfast_protocol::{EncodedKey, Filter, QueueName, RemoteName, ResourceName, Settings, UserName};
+use handfast_protocol::{EncodedKey, Filter, QueueName, RemoteName, ResourceName, Rights, Settings, UserName};
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
@@ -52,13 +52,16 @@ pub(crate) enum Request {
     },
     SigningKey(UserName, EncodedKey),
     Remote(RemoteName, Remote),
+    RemoteUser(RemoteName, Remote),
     CreateQueue(QueueName, Settings),
     SetQueue(QueueName, Settings),
+    SetDeadLetter(QueueName, Settings),
     Subscription {
         topic: QueueName,
         queue: QueueName,
         change: SubscriptionChange,
     },
+    Permission(Option<QueueName>, AccessChange),
     /// The permissions are compared again at this step, because creating a queue or the first user grants some.
     Access(Option<QueueName>, Access),
     Resource(ResourceName, Resource),
@@ -161,9 +164,14 @@ pub(crate) async fn off_thread<T: Send + 'static>(work: impl FnOnce() -> T + Sen
 impl Request {
     /// The kind of a step depends on what the server has, which can change between two attempts.
     fn has_object_of(&self, other: &Request) -> bool {
-        use Request::{CreateQueue, SetQueue, Subscription};
+        use Request::{Access, CreateQueue, Permission, Remote, RemoteUser, SetDeadLetter, SetQueue, Subscription};
         match (self, other) {
-            (CreateQueue(one, _) | SetQueue(one, _), CreateQueue(other, _) | SetQueue(other, _)) => one == other,
+            (
+                CreateQueue(one, _) | SetQueue(one, _) | SetDeadLetter(one, _),
+                CreateQueue(other, _) | SetQueue(other, _) | SetDeadLetter(other, _),
+            ) => one == other,
+            (Remote(one, _) | RemoteUser(one, _), Remote(other, _) | RemoteUser(other, _)) => one == other,
+            (Access(one, _) | Permission(one, _), Access(other, _) | Permission(other, _)) => one == other,
             (Subscription { topic, queue, .. }, Subscription { topic: other_topic, queue: other_queue, .. }) => {
                 (topic, queue) == (other_topic, other_queue)
             }
@@ -184,12 +192,14 @@ impl Request {
                 let key = PublicKey::from_der(key.der()).expect("the key was checked when the file was read");
                 client.add_signing_key(user.as_str(), &key).await
             }
-            Request::Remote(name, Remote { url, user }) => {
+            Request::Remote(name, Remote { url, user }) | Request::RemoteUser(name, Remote { url, user }) => {
                 let options = RemoteOptions::new().url(url).user(user.as_ref().map_or("", UserName::as_str));
                 client.add_remote_with(name.as_str(), options).await
             }
             Request::CreateQueue(name, settings) => client.create_queue_with(name.as_str(), settings.clone()).await,
-            Request::SetQueue(name, settings) => client.set_queue(name.as_str(), settings.clone()).await,
+            Request::SetQueue(name, settings) | Request::SetDeadLetter(name, settings) => {
+                client.set_queue(name.as_str(), settings.clone()).await
+            }
             Request::Subscription { topic, queue, change } => {
                 let (topic, queue) = (topic.as_str(), queue.as_str());
                 fn conditions(filter: &Filter) -> Vec<&str> {
@@ -202,16 +212,11 @@ impl Request {
                     SubscriptionChange::Remove(filter) => client.unsubscribe(topic, queue, &conditions(filter)).await,
                 }
             }
+            Request::Permission(queue, change) => change.send(client, queue.as_ref()).await,
             Request::Access(queue, wanted) => {
-                let (before, name) =
-                    (server::access_of(client, queue.as_ref()).await?, queue.as_ref().map(QueueName::as_str));
+                let before = server::access_of(client, queue.as_ref()).await?;
                 for (_, change) in access_changes(queue.as_ref(), &before, wanted) {
-                    match change {
-                        AccessChange::Owner(owner) => {
-                            client.set_queue_owner(name.unwrap_or_default(), owner.as_str()).await?
-                        }
-                        AccessChange::Grant { to, give, take } => client.grant(name, to.as_str(), give, take).await?,
-                    }
+                    change.send(client, queue.as_ref()).await?;
                 }
                 Ok(())
             }
@@ -219,6 +224,17 @@ impl Request {
                 let resource = NewResource::new(name.as_str(), *kind, address).foreign_keys(*foreign_keys);
                 client.add_resource_with(resource).await.map(drop)
             }
+        }
+    }
+}
+
+impl AccessChange {
+    async fn send(&self, client: &Handfast, queue: Option<&QueueName>) -> Result<(), RequestError> {
+        let queue = queue.map(QueueName::as_str);
+        match self {
+            AccessChange::Owner(owner) => client.set_queue_owner(queue.unwrap_or_default(), owner.as_str()).await,
+            AccessChange::Grant(to, rights) => client.grant(queue, to.as_str(), *rights, Rights::NONE).await,
+            AccessChange::Revoke(from, rights) => client.grant(queue, from.as_str(), Rights::NONE, *rights).await,
         }
     }
 }

@@ -53,7 +53,7 @@ fn is_set(access: &Access) -> bool {
 
 /// Reads no more than `file` needs, so that a user who may only create queues can apply a file of queues.
 pub(crate) async fn read_for(client: &Handfast, file: &Definitions) -> Result<Definitions, RequestError> {
-    let mut server = Definitions::default();
+    let mut server = Definitions { caller: UserName::new(&client.own_user().await?).ok(), ..Definitions::default() };
     if !file.users.is_empty() || !file.groups.is_empty() || !file.references.is_empty() {
         server.read_members(client).await?;
     }

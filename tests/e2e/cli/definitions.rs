@@ -119,14 +119,15 @@ fn a_file_changes_what_it_names_and_nothing_else() {
         "subscribe prices queue: orders; filter: a=b",
         "subscribe prices queue: other; filter: c=d",
         "unsubscribe prices queue: other; filter: a=b",
-        "queue.revoke orders everyone: WriteMessage -> none",
-        "queue.grant orders shop: ReceiveMessage -> PeekMessage, WriteMessage",
+        "queue.grant orders shop: ReceiveMessage -> ReceiveMessage, WriteMessage",
         "user.leave shop group: administrators",
+        "queue.revoke orders everyone: WriteMessage -> none",
+        "queue.revoke orders shop: ReceiveMessage, WriteMessage -> PeekMessage, WriteMessage",
     ];
     std::fs::write(server.path("handfast.toml"), file).unwrap();
     let shown = server.run(&["definitions", "apply", "handfast.toml", "--dry-run"]);
     assert!(
-        shown.ok().starts_with("ACTION  ") && shown.ok().ends_with("\n8 changes would be made\n"),
+        shown.ok().starts_with("ACTION  ") && shown.ok().ends_with("\n9 changes would be made\n"),
         "{}",
         shown.text()
     );

@@ -247,7 +247,10 @@ impl Reader {
                 }
                 self.reply(id, v1::Reply { answer: Some(v1::reply::Answer::Welcome(welcome)) }).await;
             }
-            Decoded::ShowServer => self.reply(id, self.resources.identity.server(self.principal.peer)).await,
+            Decoded::ShowServer => {
+                let user = self.resources.stats.authenticator.name_of(self.principal.user).to_string();
+                self.reply(id, self.resources.identity.server(self.principal.peer, user)).await;
+            }
             mut asked => {
                 if let Decoded::Connections(ConnectionRequest::List(query)) = &mut asked {
                     query.current = Some(self.connection);
@@ -325,8 +328,9 @@ impl SessionIdentity {
     }
 
     /// Describes the server. Only a client on the same host gets the data directory and the process id.
-    pub fn server(&self, peer: Peer) -> v1::Reply {
-        let mut server = v1::Server { manager_id: self.manager_id.into_bytes().to_vec().into(), ..Default::default() };
+    pub fn server(&self, peer: Peer, user: String) -> v1::Reply {
+        let mut server =
+            v1::Server { manager_id: self.manager_id.into_bytes().to_vec().into(), user, ..Default::default() };
         if peer == Peer::Local {
             // A path that is not UTF-8 is omitted, and the client then asks its user for it.
             server.data_directory = self.data_directory.to_str().unwrap_or_default().to_owned();
@@ -369,9 +373,13 @@ mod tests {
             url: String::new(),
         };
         let id = bytes::Bytes::copy_from_slice(manager_id.as_bytes());
-        let far = v1::Server { manager_id: id.clone(), data_directory: String::new(), process_id: 0 };
-        let near =
-            v1::Server { manager_id: id, data_directory: "/var/lib/handfast".into(), process_id: std::process::id() };
+        let far = v1::Server { manager_id: id.clone(), ..v1::Server::default() };
+        let near = v1::Server {
+            manager_id: id,
+            data_directory: "/var/lib/handfast".into(),
+            process_id: std::process::id(),
+            user: String::new(),
+        };
         let peers = [
             (Some("127.0.0.1:7"), near.clone()),
             (Some("[::1]:7"), near),
@@ -381,7 +389,7 @@ mod tests {
         for (address, told) in peers {
             let peer = Peer::at(address.map(|address| address.parse().unwrap()));
             let reply = v1::Reply { answer: Some(v1::reply::Answer::Server(told)) };
-            assert_eq!(identity.server(peer), reply, "{address:?}");
+            assert_eq!(identity.server(peer, String::new()), reply, "{address:?}");
         }
     }
 }

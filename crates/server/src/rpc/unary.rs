@@ -442,7 +442,7 @@ impl v1::handfast_server::Handfast for Service {
         let resources = Arc::clone(&self.sessions.resources);
         let principal = principal(&request)?;
         let reply = match resources.decode(request.into_inner()) {
-            Ok(Decoded::ShowServer) => resources.identity.server(principal.peer),
+            Ok(Decoded::ShowServer) => resources.identity.server(principal.peer, String::new()),
             Ok(Decoded::StateMachine(request)) if policy::requires_session(&request) => {
                 convert::refused(Code::NotHere, "this request requires a session")
             }

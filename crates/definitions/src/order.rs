@@ -1,0 +1,271 @@
+//! The order of a plan's steps. A plan can stop after any step, so no state in between may give access that neither the
+//! server's definitions nor the file gives. Access leads from a certificate to a user, a group, a queue and the queue's
+//! sources. What is added to such a path therefore follows what is removed from it.
+
+use std::collections::BTreeSet;
+
+use handfast_protocol::{Filter, QueueName, UserName};
+
+use crate::difference::{AccessChange, Comparison};
+use crate::model::{ADMINISTRATORS, EVERYONE};
+use crate::plan::{Request, Step};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Stage {
+    RemovedCertificates,
+    Objects,
+    /// Changed filters that bring no new message to anybody who loses access.
+    EarlyFilters,
+    /// Permissions and memberships. They precede the losses, so that access that only changes its path has no gap.
+    Gains,
+    /// A member of a group that gains a permission, or a permission of a group that gains a member.
+    BlockingLosses,
+    BlockedGrants,
+    BlockedJoins,
+    Losses,
+    /// Filters and dead-letter settings that both add and remove messages.
+    ReplacedSources,
+    /// A plan with a replaced source has all gains here.
+    LateGrants,
+    LateJoins,
+    NewSources,
+    /// The creator of a queue may lose its permissions here.
+    NewQueuesAccess,
+    /// New certificates, and the users of remotes.
+    Identities,
+    /// They come late, because a database may be down.
+    Resources,
+    /// The user who applies the file may need these for all other steps.
+    OwnPermissions,
+    OwnGroupsAndCertificates,
+}
+
+/// What a plan changes about memberships and permissions.
+#[derive(Default)]
+struct Changes {
+    gain_members: BTreeSet<UserName>,
+    lose_members: BTreeSet<UserName>,
+    leave_groups: BTreeSet<UserName>,
+    gain_permissions: BTreeSet<UserName>,
+    lose_permissions: BTreeSet<UserName>,
+    /// The queue manager counts as `dead-letter`, whose permissions it has.
+    revoked_queues: BTreeSet<QueueName>,
+    new_owners: BTreeSet<(Option<QueueName>, UserName)>,
+}
+
+pub(crate) struct Order<'a> {
+    comparison: &'a Comparison<'a>,
+    changes: Changes,
+    own_certificates: BTreeSet<&'a String>,
+}
+
+impl<'a> Order<'a> {
+    /// `steps` has those for memberships and permissions.
+    pub fn new(comparison: &'a Comparison<'a>, steps: &[Step]) -> Order<'a> {
+        let (server, mut changes) = (comparison.server, Changes::default());
+        for step in steps {
+            match &step.request {
+                Request::Membership { group, joins: true, .. } => _ = changes.gain_members.insert(group.clone()),
+                Request::Membership { user, group, .. } => {
+                    changes.leave_groups.insert(user.clone());
+                    // No step can give an administrator more access.
+                    changes.lose_members.extend((group.as_str() != ADMINISTRATORS).then(|| group.clone()));
+                }
+                Request::Permission(queue, AccessChange::Revoke(from, _)) if !server.is_caller(from) => {
+                    changes.revoked_queues.insert(queue.clone().unwrap_or_else(QueueName::dead_letter));
+                    changes.lose_permissions.insert(from.clone());
+                }
+                Request::Permission(_, AccessChange::Grant(to, _)) => _ = changes.gain_permissions.insert(to.clone()),
+                Request::Permission(queue, AccessChange::Owner(to)) => {
+                    changes.gain_permissions.insert(to.clone());
+                    changes.new_owners.insert((queue.clone(), to.clone()));
+                    // An owner can always change the permissions.
+                    let former = queue.as_ref().and_then(|queue| server.queues[queue].access.named_owner());
+                    changes.lose_permissions.extend(former.cloned());
+                }
+                _ => {}
+            }
+        }
+        let callers = server.users.iter().filter(|(name, _)| server.is_caller(name));
+        let own_certificates = callers.flat_map(|(_, user)| user.certificates.iter().flatten()).collect();
+        Order { comparison, changes, own_certificates }
+    }
+
+    /// The permissions and the subscribers of a queue that the file does not name are unknown.
+    pub fn may_lose_reader(&self, queue: &QueueName) -> bool {
+        let Changes { revoked_queues, lose_members, .. } = &self.changes;
+        let is_topic = self.comparison.server.queues.get(queue).is_some_and(|queue| queue.settings.topic);
+        revoked_queues.contains(queue) || is_topic && !revoked_queues.is_empty() || !lose_members.is_empty()
+    }
+
+    pub fn may_lose_access(&self, user: &UserName) -> bool {
+        let groups = self.comparison.server.users.get(user).and_then(|user| user.groups.as_ref());
+        let has_user = |name: &UserName| {
+            name == user || name.as_str() == EVERYONE || groups.is_some_and(|groups| groups.contains(name))
+        };
+        self.changes.leave_groups.contains(user) || self.changes.lose_permissions.iter().any(has_user)
+    }
+
+    /// The steps of one stage keep their order.
+    pub fn sort(&self, steps: &mut [Step]) {
+        let replaces_source = steps.iter().any(|step| self.stage(&step.request) == Stage::ReplacedSources);
+        steps.sort_by_cached_key(|step| match self.stage(&step.request) {
+            Stage::Gains | Stage::BlockedGrants if replaces_source => Stage::LateGrants,
+            Stage::BlockedJoins if replaces_source => Stage::LateJoins,
+            stage => stage,
+        });
+    }
+
+    fn stage(&self, request: &Request) -> Stage {
+        let (server, changes) = (self.comparison.server, &self.changes);
+        let grant = |to| if changes.lose_members.contains(to) { Stage::BlockedGrants } else { Stage::Gains };
+        let loss = |blocks| if blocks { Stage::BlockingLosses } else { Stage::Losses };
+        match request {
+            Request::AddUser(_)
+            | Request::AddGroup(_)
+            | Request::SigningKey(..)
+            | Request::Remote(..)
+            | Request::CreateQueue(..)
+            | Request::SetQueue(..) => Stage::Objects,
+            Request::Membership { group, joins: true, .. } if changes.lose_permissions.contains(group) => {
+                Stage::BlockedJoins
+            }
+            Request::Membership { joins: true, .. } => Stage::Gains,
+            Request::Membership { user, .. } if server.is_caller(user) => Stage::OwnGroupsAndCertificates,
+            Request::Membership { group, .. } => loss(changes.gain_permissions.contains(group)),
+            Request::Permission(queue, change) => match change {
+                AccessChange::Grant(to, _) | AccessChange::Owner(to) => grant(to),
+                AccessChange::Revoke(from, _) if server.is_caller(from) => Stage::OwnPermissions,
+                // A new owner gets FullControl, so this must follow.
+                AccessChange::Revoke(from, _) if changes.new_owners.contains(&(queue.clone(), from.clone())) => {
+                    grant(from)
+                }
+                AccessChange::Revoke(from, _) => loss(changes.gain_members.contains(from)),
+            },
+            Request::Certificate { subject, user } => match (self.own_certificates.contains(subject), user) {
+                (false, None) => Stage::RemovedCertificates,
+                (false, Some(_)) => Stage::Identities,
+                (true, None) => Stage::OwnGroupsAndCertificates,
+                (true, Some(_)) => Stage::OwnPermissions,
+            },
+            Request::RemoteUser(..) => Stage::Identities,
+            Request::Subscription { topic, queue, .. } => self.stage_of_subscription(&(topic.clone(), queue.clone())),
+            Request::SetDeadLetter(queue, _) if server.queues.contains_key(queue) => Stage::ReplacedSources,
+            Request::SetDeadLetter(..) => Stage::NewSources,
+            Request::Access(..) => Stage::NewQueuesAccess,
+            Request::Resource(..) => Stage::Resources,
+        }
+    }
+
+    fn stage_of_subscription(&self, ends @ (topic, queue): &(QueueName, QueueName)) -> Stage {
+        let Comparison { file, server } = self.comparison;
+        let Some(before) = server.subscriptions.get(ends) else { return Stage::NewSources };
+        let (had, wanted) = (&before.filters, &file.subscriptions[ends].filters);
+        let only_narrows = had.contains(&Filter::default()) || !wanted.is_empty() && wanted.is_subset(had);
+        if had.is_subset(wanted) {
+            Stage::NewSources
+        } else if only_narrows || !self.may_lose_reader(queue) && !self.changes.revoked_queues.contains(topic) {
+            Stage::EarlyFilters
+        } else {
+            Stage::ReplacedSources
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Definitions;
+    use crate::plan::SubscriptionChange::{Add, Remove};
+
+    /// The links by which a certificate can read the messages of a topic, or the dead letters of a queue.
+    const CERTIFICATE: u8 = 1;
+    const MEMBER: u8 = 2;
+    const GROUP_READS: u8 = 4;
+    const USER_READS: u8 = 8;
+    const DEAD_LETTERS: u8 = 16;
+    const FILTER: u8 = 32;
+    const OTHER_FILTER: u8 = 64;
+    const FILTERS: u8 = FILTER | OTHER_FILTER;
+
+    fn definitions(links: u8) -> Definitions {
+        let text = |link: u8, text: &'static str| if links & link == 0 { "" } else { text };
+        let file = format!(
+            "groups = ['staff']\n\
+             subscriptions = [{{ topic = 'pay', queue = 'orders', filters = [['a=b'], {} {}] }}]\n\
+             users.eve = {{ certificates = [{}], groups = [{}] }}\n\
+             [queues.pay]\ntopic = true\n[queues.other]\n{}\n[queues.orders.permissions]\n{}\n{}\n",
+            text(FILTER, "['c=d'],"),
+            text(OTHER_FILTER, "['e=f']"),
+            text(CERTIFICATE, "'CN=eve'"),
+            text(MEMBER, "'staff'"),
+            text(DEAD_LETTERS, "dead-letter = 'orders'"),
+            text(GROUP_READS, "staff = ['PeekMessage']"),
+            text(USER_READS, "eve = ['PeekMessage']"),
+        );
+        Definitions::parse(file.as_bytes()).unwrap()
+    }
+
+    fn link(request: &Request) -> u8 {
+        match request {
+            Request::Certificate { .. } => CERTIFICATE,
+            Request::Membership { .. } => MEMBER,
+            Request::Permission(_, AccessChange::Grant(to, _) | AccessChange::Revoke(to, _)) => {
+                if to.as_str() == "eve" { USER_READS } else { GROUP_READS }
+            }
+            Request::Subscription { change: Add(filter) | Remove(filter), .. } => {
+                if filter.to_string() == "c=d" {
+                    FILTER
+                } else {
+                    OTHER_FILTER
+                }
+            }
+            Request::SetQueue(..) | Request::SetDeadLetter(..) => DEAD_LETTERS,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    #[test]
+    fn no_step_gives_access_that_neither_file_gives() {
+        let all: Vec<(u8, Definitions)> = (0..128).map(|links| (links, definitions(links))).collect();
+        for ((old, server), (new, file)) in all.iter().flat_map(|old| all.iter().map(move |new| (old, new))) {
+            let mut links = *old;
+            let may_have_gap = (old ^ new) & DEAD_LETTERS != 0 || (old ^ new) & FILTERS == FILTERS;
+            for Step { request, .. } in (Comparison { file, server }).steps() {
+                links ^= link(&request);
+                let sources = [0, FILTER, OTHER_FILTER, DEAD_LETTERS];
+                for ends in sources.into_iter().flat_map(|from| [from, from | CERTIFICATE]) {
+                    let paths = [ends | USER_READS, ends | MEMBER | GROUP_READS];
+                    let reads = |links: u8| paths.iter().any(|path| path & !links == 0);
+                    let is_as_in_a_file = [reads(*old), reads(*new)].contains(&reads(links));
+                    assert!(is_as_in_a_file || may_have_gap && !reads(links), "{old:b} to {new:b}: {request:?}");
+                }
+            }
+            assert_eq!(links, *new);
+        }
+    }
+
+    #[test]
+    fn a_new_owner_is_restricted_before_it_gains_a_member_and_the_caller_leaves_last() {
+        let parse = |text: &str| Definitions::parse(format!("groups = ['staff']\n{text}").as_bytes()).unwrap();
+        let mut server =
+            parse("users = { ann.groups = ['administrators'], bob.groups = ['staff'], eve = {} }\n[queues.pay]");
+        server.caller = UserName::new("ann").ok();
+        let file = parse(
+            "users = { ann.groups = [], bob.groups = [], eve.groups = ['staff'] }\n\
+             remotes.berlin = { url = 'http://berlin:1801', as = 'bob' }\n\
+             queues.pay = { owner = 'staff', permissions.staff = ['PeekMessage'] }",
+        );
+        let changes = Comparison { file: &file, server: &server }.steps().into_iter().flat_map(|step| step.changes);
+        let expected = [
+            "remote.add berlin",
+            "user.leave bob",
+            "queue.owner pay",
+            "queue.revoke pay",
+            "user.join eve",
+            "remote.add berlin",
+            "user.leave ann",
+        ];
+        assert_eq!(changes.map(|it| format!("{} {}", it.action, it.object)).collect::<Vec<_>>(), expected);
+    }
+}
