@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use handfast_db::{ConnectionPool, Database};
-use handfast_protocol::{Resource, ResourceName};
+use handfast_protocol::{Resource, ResourceKind, ResourceName};
 
 use crate::dropped::DroppedMessages;
 use crate::limits::{POOLED_QUEUE_MANAGERS_MAX, POOLED_RESOURCES_MAX};
@@ -31,6 +31,8 @@ struct PooledResource {
     connection_pool: Option<(&'static str, Arc<dyn ConnectionPool>)>,
     /// The resource as the coordinator last described it. A last resource that is known joins with the request to commit.
     known: Option<Arc<Resource>>,
+    /// The generation of the session that has enlisted it last.
+    enlisted_on: Option<u64>,
 }
 
 impl Pool {
@@ -49,6 +51,21 @@ impl Pool {
 
     pub fn known(&self, name: &ResourceName) -> Option<Arc<Resource>> {
         self.resources().get(name)?.known.clone()
+    }
+
+    /// Like [`Pool::known`]. A database at which a procedure can commit is enlisted once on each connection, so that
+    /// the server waits for a rejection of the messages (P129).
+    pub fn known_on(&self, name: &ResourceName, generation: u64) -> Option<Arc<Resource>> {
+        let resources = self.resources();
+        let PooledResource { known, enlisted_on, .. } = resources.get(name)?;
+        let can_commit = |known: &Resource| matches!(known.kind, ResourceKind::MysqlMarker | ResourceKind::OdbcMarker);
+        known.clone().filter(|known| *enlisted_on == Some(generation) || !can_commit(known))
+    }
+
+    pub fn note_enlist(&self, name: &ResourceName, generation: u64) {
+        if let Some(pooled) = self.resources().get_mut(name) {
+            pooled.enlisted_on = Some(generation);
+        }
     }
 
     /// Stores the coordinator's description of the resource. `None` drops it, and the coordinator is asked next time.

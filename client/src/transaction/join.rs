@@ -124,10 +124,11 @@ impl Transaction {
         if let Some(delegated) = self.joining.clone().filter(|last| last.name == *name && self.is_delegated()) {
             return self.enter_join().map(|()| delegated);
         }
+        let generation = self.own.session.generation();
         if self.branches.is_empty()
             && self.within.is_none()
             && self.dependent().is_none()
-            && let Some(known) = self.pool.known(name)
+            && let Some(known) = self.pool.known_on(name, generation)
         {
             self.enter_join()?;
             self.joining = Some(Arc::clone(&known));
@@ -135,6 +136,7 @@ impl Transaction {
         }
         let Enlisted { resource, .. } = self.enlist_now(name).await?;
         self.pool.know(name, resource.kind.is_last_resource().then_some(&resource));
+        self.pool.note_enlist(name, generation);
         Ok(resource)
     }
 

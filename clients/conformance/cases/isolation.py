@@ -67,6 +67,31 @@ def test_a_rollback_of_the_application_dead_letters_despite_an_unused_token(
     assert (orders.texts(), dead.texts()) == ([], ["order"])
 
 
+@pytest.mark.needs("tokens")
+@pytest.mark.parametrize("program", ["commits", "sends", "rolls back"])
+@on("postgres", nightly=("two-phase",))
+def test_the_message_waits_for_the_owner_of_a_failed_dependent(
+    hf: Handle, queues: Queues, database: Database, db: Connection, program: str
+) -> None:
+    # The message must return long before this timeout.
+    dead, tx = queues(), hf.begin(timeout_ms=600_000)
+    orders = queues(dead_letter=dead)
+    orders.put("order")
+    tx.receive(orders)
+    db.join(tx, isolation="read committed")
+    hf.create("join_transaction", token=tx.call("export")["token"]).call("rollback")
+    if program == "sends":
+        with fails("rolled-back", "refused"):
+            tx.send(orders, "late")
+    if program == "rolls back":
+        db.start_execute(tx, "ROLLBACK").result()
+    with fails("rolled-back"):
+        tx.commit()
+    again = hf.begin()
+    assert again.receive_text(dead if program == "rolls back" else orders) == "order"
+    again.commit()
+
+
 @on("sqlite")
 def test_sqlite_is_always_serializable(hf: Handle, queue: Queue, database: Database, db: Connection) -> None:
     tx = hf.begin()

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::{Caller, ConnectionId, GlobalId, RequestId, ResourceName, Timestamp};
+use handfast_protocol::{Caller, ConnectionId, GlobalId, RequestId, ResourceKind, ResourceName, Timestamp};
 use handfast_store::StoreError;
 
 use super::attachment::{AttachState, Waiter};
@@ -71,6 +71,10 @@ impl Coordinator {
         let joining = self.may_enlist_as(id, (caller.connection, party), name).and_then(|()| self.may_join(id, name));
         if joining.is_ok() {
             self.transactions.get_mut(&id).expect("it is active").dependents.claim(party, name);
+            // Here a procedure can commit, even on a connection that belongs to the client library.
+            if matches!(self.attachments[name].resource.kind, ResourceKind::MysqlMarker | ResourceKind::OdbcMarker) {
+                self.note_join(cx, id);
+            }
         }
         match joining {
             Err(refused) => self.respond(cx, request, Err(refused)),

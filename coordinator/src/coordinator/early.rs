@@ -44,8 +44,6 @@ pub(super) struct Early {
     /// While this is set, a rollback's messages stay locked even if the marker is absent (P129).
     pub awaited: Option<Awaited>,
     pub owners_check: OwnersCheck,
-    /// The reason for the rollback, in [`Phase::Holding`].
-    pub reason: RollbackReason,
 }
 
 /// Why a rollback waits for the owner's own request.
@@ -70,9 +68,13 @@ impl LiveTransaction {
         self.early.as_ref().is_some_and(|early| early.marker == EarlyMarker::Within)
     }
 
-    /// The reason for a rollback whose messages wait for a check.
+    /// The reason for a rollback whose messages are still locked.
     pub fn held_for(&self) -> Option<RollbackReason> {
-        self.early.as_ref().filter(|_| self.phase == Phase::Holding).map(|early| early.reason.clone())
+        (self.phase == Phase::Holding).then(|| self.reason.clone())
+    }
+
+    pub fn awaits_owner(&self) -> bool {
+        self.phase == Phase::Holding && self.early.as_ref().is_none_or(|early| early.awaited.is_some())
     }
 
     /// Whether the owner can still reject the messages of a rollback that begins now (P129). A join has checked its
@@ -106,6 +108,7 @@ impl Coordinator {
         let joins_early =
             party == OWNER && matches!(kind, Some(ResourceKind::MysqlMarker | ResourceKind::SqliteMarker));
         if !self.is_active(id) || marker == EarlyMarker::Joined && !joins_early {
+            self.note_join(cx, id);
             return self.enlist(cx, caller, (id, party), name);
         }
         if let Err(refused) = self.may_enlist_early(caller, (id, party), name, marker) {
@@ -127,7 +130,6 @@ impl Coordinator {
                 has_owners_blame: false,
                 awaited: None,
                 owners_check: OwnersCheck::NotAsked,
-                reason: RollbackReason::Requested,
             });
             cx.out.push(Action::HoldLocal { id });
         }
@@ -245,18 +247,13 @@ impl Coordinator {
         reason: RollbackReason,
         blame: Option<CountedBlame>,
     ) {
-        self.break_chain(cx, id);
-        cx.out.push(Action::CloseLocal { id, reason: reason.clone() });
-        for waiting in self.leave_queues(id) {
-            self.respond(cx, waiting, Err(RequestRefused::RolledBack { id, reason: reason.clone() }));
-        }
         let transaction = self.transactions.get_mut(&id).expect("the caller found it");
         if transaction.may_reject_after(&reason) {
             transaction.early_mut().awaited = Some(Awaited::EndOfBody);
         }
-        (transaction.phase, transaction.blame) = (Phase::Holding, blame);
-        transaction.early_mut().reason = reason.clone();
-        let (awaits_owner, deadline) = (transaction.early_mut().awaited.is_some(), transaction.deadline);
+        self.enter_holding(cx, id, &reason, blame);
+        let transaction = self.transactions.get_mut(&id).expect("the caller found it");
+        let (awaits_owner, deadline) = (transaction.awaits_owner(), transaction.deadline);
         // A prepare does not wait for the check, because its client keeps the marker open until the response.
         let committers = std::mem::take(&mut transaction.committers);
         self.respond_all(cx, committers, &Ok(Response::Outcome(KnownOutcome::RolledBack(reason))));
@@ -271,7 +268,8 @@ impl Coordinator {
     /// messages of a client that names no cause return. Only a rejection replaces the blame of a party that has failed.
     pub(super) fn end_wait_for_owner(&mut self, cx: &mut Context<'_>, id: GlobalId, blame: Option<CountedBlame>) {
         let transaction = self.transactions.get_mut(&id).expect("the caller found it");
-        let Some(awaited) = transaction.early_mut().awaited.take() else { return };
+        let Some(early) = &mut transaction.early else { return self.release_join(cx, id, blame) };
+        let Some(awaited) = early.awaited.take() else { return };
         if awaited == Awaited::Cause || matches!(blame, Some(CountedBlame::Reject { .. })) {
             transaction.blame = blame;
         }
@@ -281,7 +279,7 @@ impl Coordinator {
     /// Ends a rollback once the fate of its marker is known.
     pub(super) fn release(&mut self, cx: &mut Context<'_>, id: GlobalId, marker: Outcome) {
         let transaction = self.transactions.get_mut(&id).expect("the caller found it");
-        let (mut reason, mut blame) = (transaction.early_mut().reason.clone(), transaction.blame.take());
+        let (mut reason, mut blame) = (transaction.reason.clone(), transaction.blame.take());
         if marker == Outcome::Committed && !is(Mutant::ReturnsStored) {
             let resource = transaction.last.clone().expect("it has an early marker");
             self.attachments.get_mut(&resource).expect("it is in use").markers.due = true;
@@ -384,7 +382,7 @@ impl Coordinator {
     /// Tells those who wait for a held rollback that it has rolled back, because its database cannot be checked now.
     pub(super) fn hold_is_stuck(&mut self, cx: &mut Context<'_>, id: GlobalId, failure: &CallFailed) {
         let transaction = self.transactions.get_mut(&id).expect("the caller found it");
-        let reason = transaction.early_mut().reason.clone();
+        let reason = transaction.reason.clone();
         let requests = transaction.committers.drain(..).chain(transaction.watchers.drain(..)).collect();
         self.respond_all(cx, requests, &Ok(Response::Outcome(KnownOutcome::RolledBack(reason))));
         self.database_unavailable(cx, id, failure);

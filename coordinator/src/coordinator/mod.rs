@@ -16,6 +16,7 @@ mod delegation;
 mod dependents;
 mod early;
 mod event;
+mod joins;
 mod markers;
 mod note;
 mod operator;
@@ -76,6 +77,9 @@ pub struct Coordinator {
     led: BTreeMap<ConnectionId, BTreeSet<GlobalId>>,
     /// The live transactions that each connection has joined as a dependent.
     shared: BTreeMap<ConnectionId, BTreeSet<GlobalId>>,
+    /// The connections that have led a join without an early marker. Their later transactions can have one
+    /// without an enlist, because a last resource may join with the commit.
+    joining: BTreeSet<ConnectionId>,
     chains: BTreeMap<GlobalId, Chain>,
     attachments: BTreeMap<ResourceName, Attachment>,
     /// Resources whose registration is being changed. They cannot be enlisted meanwhile.
@@ -135,6 +139,7 @@ impl Coordinator {
             unrecorded: BTreeSet::new(),
             led: BTreeMap::new(),
             shared: BTreeMap::new(),
+            joining: BTreeSet::new(),
             chains: BTreeMap::new(),
             attachments: BTreeMap::new(),
             changing: BTreeSet::new(),

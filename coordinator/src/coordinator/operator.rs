@@ -98,6 +98,7 @@ impl Coordinator {
         match transaction.phase {
             Phase::InDoubt => self.doubt(cx, id),
             Phase::Delegated if transaction.is_within() => self.doubt(cx, id),
+            Phase::Holding if transaction.early.is_none() => self.release_join(cx, id, None),
             Phase::Holding => {
                 self.end_wait_for_owner(cx, id, None);
                 self.check_now(cx, id);

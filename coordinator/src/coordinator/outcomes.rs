@@ -72,10 +72,8 @@ impl Coordinator {
                 }
                 Phase::Ending { outcome } => ended_as(cx.state, id, outcome),
                 // Until a check has failed, the client learns whether the rows are stored by waiting for it.
-                Phase::Holding
-                    if let (Some(reason), Some(_)) = (transaction.held_for(), &transaction.fence.failure) =>
-                {
-                    KnownOutcome::RolledBack(reason)
+                Phase::Holding if transaction.early.is_none() || transaction.fence.failure.is_some() => {
+                    KnownOutcome::RolledBack(transaction.reason.clone())
                 }
                 Phase::Active
                 | Phase::Preparing

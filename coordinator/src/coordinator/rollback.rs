@@ -35,6 +35,11 @@ impl Coordinator {
             self.rollback_early(cx, (caller.request, id), blame, asker == Asker::Ahead);
             return Ok(());
         }
+        if let Some(transaction) = self.transactions.get_mut(&id).filter(|found| is_owner && found.awaits_owner()) {
+            transaction.committers.push(caller.request);
+            self.release_join(cx, id, blame);
+            return Ok(());
+        }
         if let Some(transaction) = self.transactions.get_mut(&id)
             && is_owner
             && transaction.phase == Phase::Delegated
@@ -55,6 +60,13 @@ impl Coordinator {
             transaction.committers.push(caller.request);
             self.rollback_blaming(cx, id, reason, blame);
             return Ok(());
+        }
+        if let Some(held) = self.transactions.get_mut(&id).filter(|found| found.phase == Phase::Holding)
+            && held.dependents.working_on(caller.connection).is_some()
+            && matches!(blame, Some(CountedBlame::Reject { .. }))
+        {
+            held.blame = blame;
+            held.early.iter_mut().for_each(|early| early.has_owners_blame = false);
         }
         let response = match self.not_active(cx, id)? {
             // The request was repeated, or the transaction has rolled back by itself.
@@ -109,6 +121,7 @@ impl Coordinator {
     /// Handles a client's disconnect. The client can no longer commit at its last resource, unless it received `go`
     /// (P21). If it has prepared everything and requested the commit, the transaction continues without it.
     pub(super) fn disconnected(&mut self, cx: &mut Context<'_>, connection: ConnectionId, has_vanished: bool) {
+        self.joining.remove(&connection);
         for id in self.led.remove(&connection).unwrap_or_default() {
             // It may have rolled back with its predecessor.
             let Some(transaction) = self.transactions.get_mut(&id) else { continue };
@@ -159,9 +172,28 @@ impl Coordinator {
     ) {
         if self.transactions[&id].early.is_some() {
             self.hold(cx, id, reason, blame);
+        } else if self.awaits_join(id, &reason) {
+            self.hold_for_join(cx, id, reason, blame);
         } else {
             self.discard(cx, id, reason, blame);
         }
+    }
+
+    /// Ends the work of a transaction, and keeps its messages locked.
+    pub(super) fn enter_holding(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: GlobalId,
+        reason: &RollbackReason,
+        blame: Option<CountedBlame>,
+    ) {
+        self.break_chain(cx, id);
+        cx.out.push(Action::CloseLocal { id, reason: reason.clone() });
+        for waiting in self.leave_queues(id) {
+            self.respond(cx, waiting, Err(RequestRefused::RolledBack { id, reason: reason.clone() }));
+        }
+        let transaction = self.transactions.get_mut(&id).expect("the caller found it");
+        (transaction.phase, transaction.reason, transaction.blame) = (Phase::Holding, reason.clone(), blame);
     }
 
     /// Ends an unlogged transaction whose last resource, if any, can no longer commit.

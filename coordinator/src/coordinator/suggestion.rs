@@ -19,6 +19,8 @@ pub(super) enum Waits<'a> {
     ForApplication(&'a ResourceName),
     /// The messages of a rollback wait for the check of their early marker (P128).
     ForCheck(&'a ResourceName),
+    /// The messages of a rollback wait for the owner, who may reject them (P129).
+    ForOwner,
     /// The resource is being notified of the outcome.
     ForNotification(&'a ResourceName),
     /// It is behind this transaction in a chain.
@@ -50,6 +52,11 @@ pub(super) fn suggestion(view: &TransactionView, waits: Waits<'_>) -> String {
              handfast transaction resolve {id} commit --force; otherwise use rollback --force. The wrong decision \
              loses messages or processes them twice. After a restore, a commit leaves out this server's own queues: \
              they deliver its received messages again, and lack those that it sent."
+        ),
+        _ if matches!(waits, Waits::ForOwner) => format!(
+            "The transaction has rolled back. Its messages stay locked until the application has ended it too, or \
+             until its timeout. If the application hangs, stop it. Or run: handfast transaction resolve {id} \
+             rollback. Rows that the application commits by itself can then repeat."
         ),
         _ if let Waits::ForCheck(name) = waits => format!(
             "The transaction has rolled back. Its messages stay locked until {name} shows that the application's \
@@ -117,6 +124,7 @@ fn undecided(waits: Waits<'_>) -> String {
         ),
         Waits::Blocked(_)
         | Waits::ForCheck(_)
+        | Waits::ForOwner
         | Waits::ForNotification(_)
         | Waits::ForPredecessor(_)
         | Waits::ForOperator

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::{ConnectionId, CountedBlame, Outcome, RequestId, ResourceKind, ResourceName, Timestamp};
+use handfast_protocol::{
+    ConnectionId, CountedBlame, Outcome, RequestId, ResourceKind, ResourceName, RollbackReason, Timestamp,
+};
 
 use super::chains::Link;
 use super::dependents::Dependents;
@@ -21,14 +23,14 @@ use crate::{CallFailed, TransactionState};
 ///                                              (gone, without a record)
 /// ```
 ///
-/// With an early marker, the rollback passes through `Holding`.
+/// With an early marker, the rollback passes through `Holding`. That of another join may too.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Phase {
     /// Waiting for the client.
     Active,
     /// Waiting for the check of an early marker (P126), and then for the services to vote.
     Preparing,
-    /// Rolled back, and waiting for the check that releases the messages (P128).
+    /// Rolled back, and waiting for the check that releases the messages (P128), or for the owner (P129).
     Holding,
     /// Waiting for `Decide` to be applied.
     Deciding,
@@ -58,6 +60,8 @@ pub(super) struct LiveTransaction {
     /// unfinished.
     pub deadline: Timestamp,
     pub phase: Phase,
+    /// The reason for the rollback, in [`Phase::Holding`].
+    pub reason: RollbackReason,
     pub last: Option<ResourceName>,
     /// Set if the last resource's marker row is inserted before the work.
     pub early: Option<Early>,
@@ -163,6 +167,7 @@ impl LiveTransaction {
             began_at,
             deadline,
             phase,
+            reason: RollbackReason::Requested,
             last: None,
             early: None,
             branches: BTreeMap::new(),

@@ -161,6 +161,7 @@ impl Coordinator {
             return Waits::Blocked(name);
         }
         match (live.phase, &live.last, open.next()) {
+            _ if live.awaits_owner() => Waits::ForOwner,
             (Phase::Holding, Some(name), _) => Waits::ForCheck(name),
             (Phase::Delegated | Phase::InDoubt, Some(name), _) if live.fence.is_open => Waits::ForApplication(name),
             (Phase::Delegated, Some(name), _) => Waits::ForClient(name),
@@ -263,9 +264,7 @@ fn last_state(live: &LiveTransaction) -> &'static str {
     match live.phase {
         Phase::Active | Phase::Preparing | Phase::Deciding | Phase::Delegating => "enlisted",
         Phase::Holding if live.fence.is_open => "still open in the application",
-        Phase::Holding if live.early.as_ref().is_some_and(|early| early.awaited.is_some()) => {
-            "the application has yet to end its transaction"
-        }
+        Phase::Holding if live.awaits_owner() => "the application has yet to end its transaction",
         Phase::Holding => "it is being asked whether rows are stored",
         Phase::Delegated | Phase::InDoubt if live.fence.is_open => "decides: still open in the application",
         Phase::Delegated => "decides: its client is committing",

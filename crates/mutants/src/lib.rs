@@ -138,6 +138,8 @@ mutants! {
     ReturnsStored = "returns-stored",
     /// The messages of a rollback return without a fence, although the client may still insert the marker (P128).
     ReturnsBeforeInsert = "returns-before-insert",
+    /// The messages of a join that somebody else rolls back return before their owner can reject them (P129).
+    ReturnsBeforeOwner = "returns-before-owner",
     /// Another coordinator's branch returns its messages at a timeout or a disconnect, without that coordinator (P136).
     ReturnsWithoutCoordinator = "returns-without-coordinator",
     /// A coordinator's scan does not renew the holds of its branches (P136).

@@ -291,6 +291,8 @@ class Session:
         """Set by an exclusive reader, a request or a chain, which lends its session to one transaction at a time."""
         self.reply_queue = ""
         """The temporary queue for the replies to this session's requests, once it has one."""
+        self.has_joined = False
+        """The server knows that this session's transactions may have a join that is not enlisted (P129)."""
         self._stream = stream
         self._next_id = 1
         self._unanswered: dict[int, Call] = {}

@@ -383,7 +383,7 @@ class Work:
             try:
                 is_first = not (self._branches or self._remotes or self._within)
                 is_first &= session.version >= EARLY_COMMIT_SINCE
-                known = self.known_resources.get(name) if is_first else None
+                known = self.known_resources.get(name) if is_first and session.has_joined else None
                 joining = await self._joining(session, name, known)
                 joining.level = level
                 orm = orm_of(connection, self)
@@ -393,7 +393,7 @@ class Work:
                 if joining.has_early_marker:
                     self._is_database_open = False
                 elif is_first and self._branches[name].is_last:
-                    self.known_resources[name] = joining.resource
+                    self.known_resources[name], session.has_joined = joining.resource, True
                 if orm and orm not in self.orms:
                     self.orms.append(orm)
             except BaseException as error:

@@ -31,6 +31,8 @@ impl Leader {
         let started = self.manager.start(local_branch(id), user, context.now, Timestamp::MAX);
         if started.is_err() {
             self.abandon(context, id, out)?;
+        } else if self.coordinator.may_have_join(id) {
+            self.manager.hold_messages(&local_branch(id), true);
         }
         Ok(started.map_err(Refusal::Queue))
     }

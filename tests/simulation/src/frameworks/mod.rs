@@ -5,6 +5,7 @@
 
 mod application;
 pub(crate) mod database;
+pub mod joins;
 pub mod other_server;
 
 use std::collections::BTreeMap;
@@ -316,6 +317,10 @@ impl World {
         Err(Violation { property: "A16", fact: "a transaction or an order is left after the last fault".to_owned() })
     }
 
+    fn rows(&self) -> Vec<Row> {
+        self.database.rows().map(|row| Row { key: row.order.clone(), by: row.id.to_string(), tokens: 0 }).collect()
+    }
+
     fn judge(self) -> Result<Reached, Violation> {
         let messages: Vec<Message> = self.server.messages(names::shipments().as_str()).iter().map(labelled).collect();
         for (id, attempt) in &self.attempts {
@@ -327,8 +332,8 @@ impl World {
                 return Err(Violation { property: "A1", fact: format!("{id} has sent although its anchor was gone") });
             }
         }
-        let rows = self.database.rows().map(|row| Row { key: row.order.clone(), by: row.id.to_string(), tokens: 0 });
-        let audited = audit(&self.server, self.now, self.history, rows.collect())?;
+        let rows = self.rows();
+        let audited = audit(&self.server, self.now, self.history, rows)?;
         let unanchored = self.attempts.values().filter(|attempt| attempt.is_unanchored).count();
         Ok(Reached { sent: audited.sent, dead_letters: audited.dead_letters, unanchored, ..self.reached })
     }

@@ -2,7 +2,7 @@
 //!
 //! `cargo test -p handfast-simulation --features mutants --test simulation frameworks::`
 
-use handfast_simulation::frameworks::{Reached, other_server, play};
+use handfast_simulation::frameworks::{Reached, joins, other_server, play};
 use handfast_simulation::probes::Probe;
 use handfast_simulation::swarm;
 
@@ -28,6 +28,14 @@ fn another_server_returns_no_message_whose_rows_are_stored() {
     let seeds = crate::seeds("HANDFAST_FRAMEWORKS_SEEDS", 50, 5_000);
     let runs: Vec<Reached> =
         seeds.map(|seed| other_server::play(seed).unwrap_or_else(|fault| panic!("seed {seed}: {fault:?}"))).collect();
+    assert!(runs.iter().any(|run| run.sent > 0 && run.dead_letters > 0));
+}
+
+#[test]
+fn a_join_that_others_roll_back_repeats_no_row() {
+    let seeds = crate::seeds("HANDFAST_FRAMEWORKS_SEEDS", 50, 5_000);
+    let runs: Vec<Reached> =
+        seeds.map(|seed| joins::play(seed).unwrap_or_else(|fault| panic!("seed {seed}: {fault:?}"))).collect();
     assert!(runs.iter().any(|run| run.sent > 0 && run.dead_letters > 0));
 }
 
@@ -62,9 +70,10 @@ fn each_mutant_is_detected() {
         println!("{mutant:?}: seed {seen:?}");
         assert!(seen.is_some(), "{mutant:?}");
     }
-    for mutant in [Mutant::ReturnsWithoutCoordinator, Mutant::ReturnsDespiteScans] {
+    for mutant in [Mutant::ReturnsWithoutCoordinator, Mutant::ReturnsDespiteScans, Mutant::ReturnsBeforeOwner] {
+        let play = if mutant == Mutant::ReturnsBeforeOwner { joins::play } else { other_server::play };
         choose(Some(mutant));
-        let is_seen = (0..50).any(|seed| other_server::play(seed).is_err_and(|fault| fault.fact.contains("times")));
+        let is_seen = (0..50).any(|seed| play(seed).is_err_and(|fault| fault.fact.contains("times")));
         choose(None);
         assert!(is_seen, "{mutant:?}");
     }

@@ -130,6 +130,7 @@ const OF_OTHERS: &[&str] = &[
     "returns-while-open",
     "returns-stored",
     "returns-before-insert",
+    "returns-before-owner",
     "returns-without-coordinator",
     "returns-despite-scans",
     "ignores-anchor",

@@ -105,7 +105,10 @@ const RULES: [(&str, &str, &[&str]); 168] = [
     (
         "P129",
         "the messages return before the owner can reject them",
-        &["clients/conformance/cases/within.py::test_a_rollback_in_the_body_dead_letters_despite_a_failed_dependent"],
+        &[
+            "returns-before-owner",
+            "clients/conformance/cases/within.py::test_a_rollback_in_the_body_dead_letters_despite_a_failed_dependent",
+        ],
     ),
     (
         "P136",
