@@ -11,7 +11,7 @@ use handfast_protocol::{
 
 use crate::Invalid;
 use crate::model::{ADMINISTRATORS, Access, Definitions, EVERYONE, MACHINES, Permissions, Referred, Remote, Resource};
-use crate::order::Order;
+use crate::order::{Intersections, Order, intersections};
 use crate::plan::{Request, Step, SubscriptionChange};
 use crate::render::readable;
 
@@ -69,7 +69,7 @@ impl Comparison<'_> {
                 return invalid(subscription.line, format!("neither the file nor the server has a queue {queue}"));
             }
         }
-        Ok(())
+        intersections(self).map(drop)
     }
 
     /// Dropping a signing key cannot be undone, so a file that lacks one is refused.
@@ -132,7 +132,7 @@ impl Comparison<'_> {
         let order = Order::new(self, &steps);
         self.remotes(&mut steps, &order);
         self.queues(&mut steps, &order);
-        self.subscriptions(&mut steps);
+        self.subscriptions(&mut steps, &order.intersections);
         self.resources(&mut steps);
         order.sort(&mut steps);
         steps
@@ -258,7 +258,7 @@ impl Comparison<'_> {
         steps.extend(sets);
     }
 
-    fn subscriptions(&self, steps: &mut Vec<Step>) {
+    fn subscriptions(&self, steps: &mut Vec<Step>, intersections: &Intersections) {
         for (ends @ (topic, queue), wanted) in &self.file.subscriptions {
             let ended = || change(AuditAction::Unsubscribe, topic, format!("queue: {queue}"));
             let mut push = |first: Option<ChangeRecord>, wish: SubscriptionChange| {
@@ -291,7 +291,11 @@ impl Comparison<'_> {
                 before = Some(BTreeSet::from([filter.clone()]));
                 push(Some(ended()), SubscriptionChange::Replace(filter));
             }
-            for (filter, is_new) in differing(before, Some(&wanted.filters)) {
+            let intersection = intersections.get(ends);
+            let to_intersection = differing(before.clone(), intersection);
+            for (filter, is_new) in
+                to_intersection.into_iter().chain(differing(intersection.cloned().or(before), Some(&wanted.filters)))
+            {
                 push(None, if is_new { SubscriptionChange::Add(filter) } else { SubscriptionChange::Remove(filter) });
             }
         }
@@ -338,11 +342,12 @@ pub(crate) enum AccessChange {
     Revoke(UserName, Rights),
 }
 
-fn single(queue: Option<&QueueName>, (shown, change): (ChangeRecord, AccessChange)) -> Step {
+pub(crate) fn single(queue: Option<&QueueName>, (shown, change): (ChangeRecord, AccessChange)) -> Step {
     Step { changes: vec![shown], request: Request::Permission(queue.cloned(), change) }
 }
 
-/// `queue` is `None` for the queue manager. Revocations come last, because they may concern the user who makes them.
+/// `queue` is `None` for the queue manager. Revocations come last, and of those the owner's, because they may concern
+/// the user who makes them.
 pub(crate) fn access_changes(
     queue: Option<&QueueName>,
     before: &Access,
@@ -369,22 +374,22 @@ pub(crate) fn access_changes(
     for to in granted.keys().chain(after.keys()).collect::<BTreeSet<_>>() {
         let [had, gets] = [&granted, &after].map(|permissions| permissions.get(to).copied().unwrap_or_default());
         let (give, take) = (gets & !had, had & !gets);
-        let shown = |on_queue, on_manager, before: Rights, after: Rights| {
-            let detail = changed(to.as_str(), before.to_names(on).join(", "), after.to_names(on).join(", "));
-            match queue {
-                Some(queue) => change(on_queue, queue, detail),
-                None => change(on_manager, to, detail),
-            }
+        let detail = changed(to.as_str(), had.to_names(on).join(", "), gets.to_names(on).join(", "));
+        let shown = |on_queue, on_manager| match queue {
+            Some(queue) => change(on_queue, queue, &detail),
+            None => change(on_manager, to, &detail),
         };
         if !give.is_empty() {
-            let shown = shown(AuditAction::QueueGrant, AuditAction::UserGrant, had, had | give);
+            let shown = shown(AuditAction::QueueGrant, AuditAction::UserGrant);
             changes.push((shown, AccessChange::Grant(to.clone(), give)));
         }
         if !take.is_empty() {
-            let shown = shown(AuditAction::QueueRevoke, AuditAction::UserRevoke, had | give, gets);
+            let shown = shown(AuditAction::QueueRevoke, AuditAction::UserRevoke);
             revocations.push((shown, AccessChange::Revoke(to.clone(), take)));
         }
     }
+    revocations
+        .sort_by_key(|(_, it)| matches!(it, AccessChange::Revoke(from, _) if Some(from) == before.named_owner()));
     changes.extend(revocations);
     changes
 }

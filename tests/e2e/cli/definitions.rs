@@ -119,10 +119,10 @@ fn a_file_changes_what_it_names_and_nothing_else() {
         "subscribe prices queue: orders; filter: a=b",
         "subscribe prices queue: other; filter: c=d",
         "unsubscribe prices queue: other; filter: a=b",
-        "queue.grant orders shop: ReceiveMessage -> ReceiveMessage, WriteMessage",
+        "queue.grant orders shop: ReceiveMessage -> PeekMessage, WriteMessage",
         "user.leave shop group: administrators",
         "queue.revoke orders everyone: WriteMessage -> none",
-        "queue.revoke orders shop: ReceiveMessage, WriteMessage -> PeekMessage, WriteMessage",
+        "queue.revoke orders shop: ReceiveMessage -> PeekMessage, WriteMessage",
     ];
     std::fs::write(server.path("handfast.toml"), file).unwrap();
     let shown = server.run(&["definitions", "apply", "handfast.toml", "--dry-run"]);
