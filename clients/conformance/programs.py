@@ -27,6 +27,13 @@ WEIGHTS = {
     "throw": 2,
     "die": 1,
 }
+# Common sequences that single draws hardly ever make. Every fifth program begins with one.
+HABITS = (
+    ("roll back", "write", "commit"),
+    ("commit", "close", "write"),
+    ("commit", "write", "roll back"),
+    ("release", "write", "commit"),
+)
 SLOW = {"time out", "die"}
 # After these the server ends the transaction without a word from the client.
 UNHEARD = {"lose the server", *SLOW}
@@ -72,17 +79,18 @@ def draw(mode: str, kind: str, seed: int) -> Program:
     """Draws a program for the mode "join" or "within" at this kind of database."""
     rng = random.Random(f"{mode} {kind} {seed}")
 
-    def steps(count: int) -> list[Step]:
+    def steps(count: int, first: tuple[str, ...] = ()) -> list[Step]:
         return [
             Step(
                 action,
                 swallows=action != "throw" and rng.random() < 0.5,
                 by_call=mode == "join" and action in ("commit", "roll back") and rng.random() < 0.5,
             )
-            for action in rng.choices(list(WEIGHTS), list(WEIGHTS.values()), k=count)
+            for action in (*first, *rng.choices(list(WEIGHTS), list(WEIGHTS.values()), k=count))
         ]
 
-    work = [Step("write"), *steps(rng.randint(1, 6))]
+    habit = HABITS[seed // 5 % len(HABITS)] if seed % 5 == 4 else ()
+    work = [Step("write"), *steps(rng.randint(0, 1) if habit else rng.randint(1, 6), habit)]
     if mode == "join":
         return Program((Step("join"), *work), isolation=rng.random() < 0.5)
     before = [Step("savepoint")] if rng.random() < 0.2 else []
@@ -111,6 +119,8 @@ class Result(NamedTuple):
 
 def violation(program: Program, is_postgres: bool, events: list[Event], result: Result) -> str | None:
     """Returns the guarantee that one delivery has broken, if any."""
+    if program.has("join") and not events[0].has_worked and not program.has(*SLOW):
+        return "the join has failed, so the program has tested nothing"
     sends = [event for event in events if event.action == "send"]
     if result.fate == "consumed":
         if lost := [row for row in _kept_rows(events) if row not in result.rows]:
