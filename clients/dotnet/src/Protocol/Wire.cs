@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: 70e68c701f59e4ba7d8fd777518ce972e61b53f290ae2df56c7bb0d5a35ed1ce
+// Digest of its definitions: e0eef564651ad9bd235ee05bae05808f6b2b0e9cddf709f1184f53fd0701c938
 namespace Handfast;
 
 /// <summary>The fields of the protocol's messages, and the values of its enums.</summary>
