@@ -1,5 +1,8 @@
 //! Topics, which copy each message to the queues that are subscribed to them.
 
+use std::collections::BTreeSet;
+
+use handfast_protocol::{Filter, QueueName};
 use handfast_wire::v1;
 
 use crate::admin::or_older;
@@ -73,6 +76,18 @@ impl Handfast {
         let ask = Ask::Resubscribe(v1::Subscribe { topic, queue, conditions, on_demand: false });
         let older = "this server is too old to replace the filters of a subscription; upgrade the server";
         self.done(ask).await.map_err(|error| or_older(error, older))
+    }
+
+    /// Gives each pair of a topic and a subscriber exactly these filters, all in one step. Used by definitions.
+    #[doc(hidden)]
+    pub async fn set_filters(&self, all: &[(QueueName, QueueName, BTreeSet<Filter>)]) -> Result<(), RequestError> {
+        let encode = |filter: &Filter| v1::Filter { conditions: filter.conditions().map(str::to_owned).collect() };
+        let subscriptions = all.iter().map(|(topic, queue, filters)| v1::SubscriptionFilters {
+            topic: topic.to_string(),
+            queue: queue.to_string(),
+            filters: filters.iter().map(encode).collect(),
+        });
+        self.done(Ask::SetFilters(v1::SetFilters { subscriptions: subscriptions.collect() })).await
     }
 
     /// Subscribes the local topic `queue` to a topic of a remote, for whatever the subscribers of `queue` want at any time.

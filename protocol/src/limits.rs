@@ -100,3 +100,13 @@ pub const MACHINES_PAGE_MAX: usize = 500;
 pub const PUBLIC_QUEUES_PAGE_MAX: usize = 1_000;
 
 const _: () = assert!(CHUNK_BYTES_MAX < BODY_BYTES_MAX);
+
+/// The subscriptions that one step can change, and the size of their filters, each of which counts 16 bytes more than
+/// its conditions. The step's log entry also has an audit record for each subscription.
+pub const SET_FILTERS_MAX: usize = 1_000;
+pub const SET_FILTERS_BYTES_MAX: usize = 512 << 10;
+
+/// `filters` has the size of each filter's conditions.
+pub fn fit_into_one_step(subscriptions: usize, filters: impl Iterator<Item = usize>) -> bool {
+    subscriptions <= SET_FILTERS_MAX && filters.map(|bytes| 16 + bytes).sum::<usize>() <= SET_FILTERS_BYTES_MAX
+}

@@ -5,14 +5,12 @@ use std::fmt::Display;
 
 use handfast_json::ChangeRecord;
 use handfast_protocol::settings::SETTINGS;
-use handfast_protocol::{
-    AuditAction, Filter, QueueName, RemoteName, Rights, RightsOn, Settings, SettingsInForce, UserName,
-};
+use handfast_protocol::{AuditAction, QueueName, RemoteName, Rights, RightsOn, Settings, SettingsInForce, UserName};
 
 use crate::Invalid;
 use crate::model::{ADMINISTRATORS, Access, Definitions, EVERYONE, MACHINES, Permissions, Referred, Remote, Resource};
-use crate::order::{Intersections, Order, intersections};
-use crate::plan::{Request, Step, SubscriptionChange};
+use crate::order::Order;
+use crate::plan::{Request, Step};
 use crate::render::readable;
 
 pub(crate) struct Comparison<'a> {
@@ -69,7 +67,7 @@ impl Comparison<'_> {
                 return invalid(subscription.line, format!("neither the file nor the server has a queue {queue}"));
             }
         }
-        intersections(self).map(drop)
+        self.check_reroutes()
     }
 
     /// Dropping a signing key cannot be undone, so a file that lacks one is refused.
@@ -120,7 +118,7 @@ impl Comparison<'_> {
         self.file.queues.get(name).or(self.server.queues.get(name)).map(|queue| queue.settings.topic)
     }
 
-    fn is_outgoing(&self, name: &QueueName) -> bool {
+    pub fn is_outgoing(&self, name: &QueueName) -> bool {
         let is_remote = |remote| self.file.remotes.contains_key(&remote) || self.server.remotes.contains_key(&remote);
         name.at_remote().is_some_and(|(_, remote)| self.server.machines.contains(&remote) || is_remote(remote))
     }
@@ -132,7 +130,7 @@ impl Comparison<'_> {
         let order = Order::new(self, &steps);
         self.remotes(&mut steps, &order);
         self.queues(&mut steps, &order);
-        self.subscriptions(&mut steps, &order.intersections);
+        steps.extend(self.subscriptions());
         self.resources(&mut steps);
         order.sort(&mut steps);
         steps
@@ -258,49 +256,6 @@ impl Comparison<'_> {
         steps.extend(sets);
     }
 
-    fn subscriptions(&self, steps: &mut Vec<Step>, intersections: &Intersections) {
-        for (ends @ (topic, queue), wanted) in &self.file.subscriptions {
-            let ended = || change(AuditAction::Unsubscribe, topic, format!("queue: {queue}"));
-            let mut push = |first: Option<ChangeRecord>, wish: SubscriptionChange| {
-                let (action, filter) = match &wish {
-                    SubscriptionChange::OnDemand => (AuditAction::Subscribe, "on demand".to_owned()),
-                    SubscriptionChange::Add(filter) | SubscriptionChange::Replace(filter) => {
-                        (AuditAction::Subscribe, filter.to_string())
-                    }
-                    SubscriptionChange::Remove(filter) => (AuditAction::Unsubscribe, filter.to_string()),
-                };
-                let changes =
-                    first.into_iter().chain([change(action, topic, format!("queue: {queue}; filter: {filter}"))]);
-                let request = Request::Subscription { topic: topic.clone(), queue: queue.clone(), change: wish };
-                steps.push(Step { changes: changes.collect(), request });
-            };
-            let mut before = self.server.subscriptions.get(ends).map(|found| found.filters.clone());
-            let Some(first) = wanted.filters.first() else {
-                if before.as_ref().is_none_or(|filters| !filters.is_empty()) {
-                    push(before.map(|_| ended()), SubscriptionChange::OnDemand);
-                }
-                continue;
-            };
-            // Only a replacement removes the filter for all messages without a gap. It takes one filter, so several
-            // begin beside one that also matches every message. The server refuses it for a subscription on demand.
-            let all = Filter::default();
-            if before.as_ref().is_some_and(|had| had.is_empty() || had.contains(&all) && !wanted.filters.contains(&all))
-            {
-                let any_priority = Filter::new(&["priority>=0"]).expect("it is valid");
-                let filter = if wanted.filters.len() == 1 { first.clone() } else { any_priority };
-                before = Some(BTreeSet::from([filter.clone()]));
-                push(Some(ended()), SubscriptionChange::Replace(filter));
-            }
-            let intersection = intersections.get(ends);
-            let to_intersection = differing(before.clone(), intersection);
-            for (filter, is_new) in
-                to_intersection.into_iter().chain(differing(intersection.cloned().or(before), Some(&wanted.filters)))
-            {
-                push(None, if is_new { SubscriptionChange::Add(filter) } else { SubscriptionChange::Remove(filter) });
-            }
-        }
-    }
-
     fn permissions(&self, steps: &mut Vec<Step>) {
         let Comparison { file, server } = self;
         for (name, queue) in file.queues.iter().filter(|(_, queue)| queue.access != Access::default()) {
@@ -403,13 +358,13 @@ fn setting_changes(before: &SettingsInForce, after: &SettingsInForce) -> (Settin
 }
 
 /// The elements that are only in `wanted`, with `true`, and then those that are only in `before`.
-fn differing<T: Ord + Clone>(before: Option<BTreeSet<T>>, wanted: Option<&BTreeSet<T>>) -> Vec<(T, bool)> {
+pub(crate) fn differing<T: Ord + Clone>(before: Option<BTreeSet<T>>, wanted: Option<&BTreeSet<T>>) -> Vec<(T, bool)> {
     let (before, Some(wanted)) = (before.unwrap_or_default(), wanted) else { return Vec::new() };
     let new = wanted.difference(&before).map(|element| (element.clone(), true));
     new.chain(before.difference(wanted).map(|element| (element.clone(), false))).collect()
 }
 
-fn change(action: AuditAction, object: &impl Display, detail: impl Into<String>) -> ChangeRecord {
+pub(crate) fn change(action: AuditAction, object: &impl Display, detail: impl Into<String>) -> ChangeRecord {
     ChangeRecord { action: action.as_str().to_owned(), object: object.to_string(), detail: detail.into() }
 }
 

@@ -12,6 +12,7 @@ mod plan;
 mod render;
 mod screen;
 mod server;
+mod subscriptions;
 
 use handfast_client::{Handfast, RequestError};
 pub use handfast_json::ChangeRecord;

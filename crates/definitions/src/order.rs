@@ -2,23 +2,19 @@
 //! server's definitions nor the file gives. Access leads from a certificate to a user, a group, a queue and the queue's
 //! sources. What is added to such a path therefore follows what is removed from it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use handfast_protocol::{Filter, QueueName, UserName};
+use handfast_protocol::{QueueName, UserName};
 
-use crate::Invalid;
 use crate::difference::{AccessChange, Comparison, access_changes, single};
 use crate::model::{ADMINISTRATORS, Access, EVERYONE};
-use crate::plan::{Request, Step, SubscriptionChange};
-
-/// Half of what a subscription can have, which also has its old or its new filters meanwhile.
-const INTERSECTION_FILTERS_MAX: usize = 32;
+use crate::plan::{Request, Step};
+use crate::subscriptions::Changed;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Stage {
     RemovedCertificates,
     Objects,
-    NarrowedFilters,
     /// Changed filters that bring no new message to anybody who loses access.
     EarlyFilters,
     /// Permissions and memberships. They precede the losses, so that access that only changes its path has no gap.
@@ -46,44 +42,6 @@ enum Stage {
     OwnAdministration,
 }
 
-/// By topic and subscriber: the filters that a subscription has between its old and its new ones.
-pub(crate) type Intersections = BTreeMap<(QueueName, QueueName), BTreeSet<Filter>>;
-
-/// In a chain of topics, a message must not pass one old and one new filter. So subscriptions that both gain and lose
-/// filters there first narrow to the messages that match before and after.
-pub(crate) fn intersections(Comparison { file, server }: &Comparison) -> Result<Intersections, Invalid> {
-    let replaced = file.subscriptions.iter().filter_map(|(ends, wanted)| {
-        let had = &server.subscriptions.get(ends)?.filters;
-        (!had.is_subset(&wanted.filters) && !only_narrows(had, &wanted.filters)).then_some((ends, had, wanted))
-    });
-    let replaced: Vec<_> = replaced.filter(|(_, _, wanted)| !wanted.filters.is_empty()).collect();
-    let is_topic = |name| server.queues.get(name).is_some_and(|queue| queue.settings.topic);
-    let mut intersections = Intersections::new();
-    if replaced.len() < 2 || !replaced.iter().any(|((_, queue), ..)| is_topic(queue)) {
-        return Ok(intersections);
-    }
-    for (ends, had, wanted) in replaced {
-        let mut intersection = had & &wanted.filters;
-        for old in had.difference(&wanted.filters) {
-            for new in wanted.filters.difference(had) {
-                let conditions: BTreeSet<&str> = old.conditions().chain(new.conditions()).collect();
-                let both = Filter::new(&Vec::from_iter(conditions))
-                    .ok()
-                    .filter(|_| intersection.len() < INTERSECTION_FILTERS_MAX);
-                let reason = "these filters are too large to change together with others in a chain of topics; \
-                              apply one such change at a time";
-                intersection.insert(both.ok_or_else(|| Invalid { line: wanted.line, reason: reason.to_owned() })?);
-            }
-        }
-        intersections.insert(ends.clone(), intersection);
-    }
-    Ok(intersections)
-}
-
-fn only_narrows(had: &BTreeSet<Filter>, wanted: &BTreeSet<Filter>) -> bool {
-    had.contains(&Filter::default()) || !wanted.is_empty() && wanted.is_subset(had)
-}
-
 /// What a plan changes about memberships and permissions.
 #[derive(Default)]
 struct Changes {
@@ -101,7 +59,6 @@ struct Changes {
 pub(crate) struct Order<'a> {
     comparison: &'a Comparison<'a>,
     changes: Changes,
-    pub intersections: Intersections,
     own_certificates: BTreeSet<&'a String>,
 }
 
@@ -138,12 +95,7 @@ impl<'a> Order<'a> {
         }
         let callers = server.users.iter().filter(|(name, _)| server.is_caller(name));
         let own_certificates = callers.flat_map(|(_, user)| user.certificates.iter().flatten()).collect();
-        Order {
-            comparison,
-            changes,
-            intersections: intersections(comparison).expect("the file was checked"),
-            own_certificates,
-        }
+        Order { comparison, changes, own_certificates }
     }
 
     /// The permissions and the subscribers of a queue that the file does not name are unknown.
@@ -163,21 +115,23 @@ impl<'a> Order<'a> {
 
     /// The steps of one stage keep their order.
     pub fn sort(&self, steps: &mut Vec<Step>) {
-        let replaces_source = steps.iter().any(|step| self.stage(&step.request) == Stage::ReplacedSources);
+        let of_subscriptions = self.stage_of_subscriptions();
+        let replaces_source =
+            steps.iter().any(|step| self.stage(&step.request, of_subscriptions) == Stage::ReplacedSources);
         // The former owner must go before a source is replaced, and the new one must come after that.
         for queue in self.changes.transferred_queues.iter().filter(|_| replaces_source) {
             let unowned = Access { owner: UserName::new(ADMINISTRATORS).ok(), permissions: None };
             let changes = access_changes(Some(queue), &self.comparison.server.queues[queue].access, &unowned);
             steps.extend(changes.into_iter().map(|change| single(Some(queue), change)));
         }
-        steps.sort_by_cached_key(|step| match self.stage(&step.request) {
+        steps.sort_by_cached_key(|step| match self.stage(&step.request, of_subscriptions) {
             Stage::Gains | Stage::BlockedGrants if replaces_source => Stage::LateGrants,
             Stage::BlockedJoins if replaces_source => Stage::LateJoins,
             stage => stage,
         });
     }
 
-    fn stage(&self, request: &Request) -> Stage {
+    fn stage(&self, request: &Request, of_subscriptions: Stage) -> Stage {
         let (server, changes) = (self.comparison.server, &self.changes);
         let grant = |to| if changes.lose_members.contains(to) { Stage::BlockedGrants } else { Stage::Gains };
         let loss = |blocks| if blocks { Stage::BlockingLosses } else { Stage::Losses };
@@ -214,9 +168,7 @@ impl<'a> Order<'a> {
                 (true, Some(_)) => Stage::OwnPermissions,
             },
             Request::RemoteUser(..) => Stage::Identities,
-            Request::Subscription { topic, queue, change } => {
-                self.stage_of_subscription(&(topic.clone(), queue.clone()), change)
-            }
+            Request::Subscription { .. } | Request::SetFilters(_) => of_subscriptions,
             Request::SetDeadLetter(queue, _) if server.queues.contains_key(queue) => Stage::ReplacedSources,
             Request::SetDeadLetter(..) => Stage::NewSources,
             Request::Access(..) => Stage::NewQueuesAccess,
@@ -224,32 +176,18 @@ impl<'a> Order<'a> {
         }
     }
 
-    fn stage_of_subscription(
-        &self,
-        ends @ (topic, queue): &(QueueName, QueueName),
-        change: &SubscriptionChange,
-    ) -> Stage {
-        if let Some(intersection) = self.intersections.get(ends) {
-            return match change {
-                SubscriptionChange::Add(filter) if intersection.contains(filter) => Stage::NarrowedFilters,
-                SubscriptionChange::Remove(filter) if !intersection.contains(filter) => Stage::NarrowedFilters,
-                _ => Stage::NewSources,
-            };
-        }
-        let Comparison { file, server } = self.comparison;
-        let Some(before) = server.subscriptions.get(ends) else { return Stage::NewSources };
-        let (had, wanted) = (&before.filters, &file.subscriptions[ends].filters);
-        let target = server.queues.get(queue).and_then(|queue| queue.settings.dead_letter_queue());
-        let loses_reader =
-            self.may_lose_reader(queue) || self.may_lose_reader(&target.unwrap_or_else(QueueName::dead_letter));
-        if had.is_subset(wanted) {
-            Stage::NewSources
-        } else if only_narrows(had, wanted) {
-            Stage::NarrowedFilters
-        } else if !loses_reader && !self.changes.revoked_queues.contains(topic) {
-            Stage::EarlyFilters
-        } else {
-            Stage::ReplacedSources
+    /// All subscriptions share one stage, and so keep their order.
+    fn stage_of_subscriptions(&self) -> Stage {
+        let may_lose_user = |Changed { topic, queue, .. }| {
+            let target = self.comparison.server.queues.get(queue).and_then(|queue| queue.settings.dead_letter_queue());
+            self.changes.revoked_queues.contains(topic)
+                || [queue, &target.unwrap_or_else(QueueName::dead_letter)].iter().any(|it| self.may_lose_reader(it))
+        };
+        let changed = || self.comparison.changed_subscriptions();
+        match (changed().any(|it| it.narrows()), changed().filter(Changed::widens).any(may_lose_user)) {
+            (false, _) => Stage::NewSources,
+            (true, false) => Stage::EarlyFilters,
+            (true, true) => Stage::ReplacedSources,
         }
     }
 }
@@ -347,23 +285,6 @@ mod tests {
             "queue.owner owner: eve -> bob",
         ];
         assert_eq!(details(&text("eve"), &text("bob")), expected);
-    }
-
-    #[test]
-    fn a_chain_of_topics_loses_all_old_filters_before_it_gets_a_new_one() {
-        let text = |filter: &str| {
-            let link = |from, to| format!("{{ topic = '{from}', queue = '{to}', filters = [['{filter}']] }}");
-            format!("queues.m.topic = true\nsubscriptions = [{}, {}]", link("x", "m"), link("m", "q"))
-        };
-        let both = Filter::new(&["a=1", "b=1"]).unwrap().to_string();
-        let swap = |old: &str, new: &str| {
-            ["q", "m"]
-                .map(|to| {
-                    [format!("subscribe queue: {to}; filter: {new}"), format!("unsubscribe queue: {to}; filter: {old}")]
-                })
-                .concat()
-        };
-        assert_eq!(details(&text("a=1"), &text("b=1")), [swap("a=1", &both), swap(&both, "b=1")].concat());
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! The steps that make a server match a file, and their execution.
 
+use std::collections::BTreeSet;
 use std::panic::resume_unwind;
 
 use handfast_client::{Handfast, NewResource, PublicKey, RemoteOptions, RequestError};
@@ -61,6 +62,8 @@ pub(crate) enum Request {
         queue: QueueName,
         change: SubscriptionChange,
     },
+    /// Each topic and subscriber with its filters.
+    SetFilters(Vec<(QueueName, QueueName, BTreeSet<Filter>)>),
     Permission(Option<QueueName>, AccessChange),
     /// The permissions are compared again at this step, because creating a queue or the first user grants some.
     Access(Option<QueueName>, Access),
@@ -125,9 +128,16 @@ impl Plan {
             _ => None,
         });
         let created: Vec<QueueName> = created.collect();
-        self.steps.retain(|step| match &step.request {
+        let subscriptions: BTreeSet<_> = left.steps.iter().flat_map(|step| step.request.subscriptions()).collect();
+        let is_due =
+            |ends: [&QueueName; 2]| subscriptions.contains(&ends) || ends.iter().any(|it| created.contains(it));
+        self.steps.retain_mut(|step| match &mut step.request {
             Request::Access(Some(queue), _) if created.contains(queue) => true,
-            Request::Subscription { topic, queue, .. } if created.contains(topic) || created.contains(queue) => true,
+            Request::Subscription { topic, queue, .. } => is_due([topic, queue]),
+            Request::SetFilters(all) => {
+                all.retain(|(topic, queue, _)| is_due([topic, queue]));
+                !all.is_empty()
+            }
             _ => is_left(step),
         });
     }
@@ -162,9 +172,18 @@ pub(crate) async fn off_thread<T: Send + 'static>(work: impl FnOnce() -> T + Sen
 }
 
 impl Request {
+    /// The topic and the subscriber of each subscription that it changes.
+    fn subscriptions(&self) -> Vec<[&QueueName; 2]> {
+        match self {
+            Request::Subscription { topic, queue, .. } => vec![[topic, queue]],
+            Request::SetFilters(all) => all.iter().map(|(topic, queue, _)| [topic, queue]).collect(),
+            _ => Vec::new(),
+        }
+    }
+
     /// The kind of a step depends on what the server has, which can change between two attempts.
     fn has_object_of(&self, other: &Request) -> bool {
-        use Request::{Access, CreateQueue, Permission, Remote, RemoteUser, SetDeadLetter, SetQueue, Subscription};
+        use Request::{Access, CreateQueue, Permission, Remote, RemoteUser, SetDeadLetter, SetQueue};
         match (self, other) {
             (
                 CreateQueue(one, _) | SetQueue(one, _) | SetDeadLetter(one, _),
@@ -172,9 +191,6 @@ impl Request {
             ) => one == other,
             (Remote(one, _) | RemoteUser(one, _), Remote(other, _) | RemoteUser(other, _)) => one == other,
             (Access(one, _) | Permission(one, _), Access(other, _) | Permission(other, _)) => one == other,
-            (Subscription { topic, queue, .. }, Subscription { topic: other_topic, queue: other_queue, .. }) => {
-                (topic, queue) == (other_topic, other_queue)
-            }
             _ => self == other,
         }
     }
@@ -212,6 +228,7 @@ impl Request {
                     SubscriptionChange::Remove(filter) => client.unsubscribe(topic, queue, &conditions(filter)).await,
                 }
             }
+            Request::SetFilters(all) => client.set_filters(all).await,
             Request::Permission(queue, change) => change.send(client, queue.as_ref()).await,
             Request::Access(queue, wanted) => {
                 let before = server::access_of(client, queue.as_ref()).await?;

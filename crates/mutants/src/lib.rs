@@ -316,6 +316,8 @@ mutants! {
     DropsRefusedCopies = "drops-refused-copies",
     /// A subscription also gets the messages that were in its topic before it (Q28).
     CopiesOlderMessages = "copies-older-messages",
+    /// A filter that moves to another subscription misses the messages that wait in the topic (Q28).
+    ReroutesWithoutBacklog = "reroutes-without-backlog",
 
     // Delivery to other queue managers.
     /// A message may expire or be purged while it is in flight (P32).

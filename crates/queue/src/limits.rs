@@ -109,6 +109,9 @@ pub const END_NOTICES_LEVEL: u16 = 19;
 /// The first feature level at which the digest of an idempotent send leaves out the trace context.
 pub const TRACE_CONTEXT_LEVEL: u16 = 19;
 
+/// The feature level from which several subscriptions can change in one step.
+pub const SET_FILTERS_LEVEL: u16 = 20;
+
 /// The first feature level with the audit log and the setting `audit`.
 pub const AUDIT_LEVEL: u16 = 12;
 

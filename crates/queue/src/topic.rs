@@ -1,6 +1,8 @@
 //! The commands and records of topics. A topic is a queue that the leader empties by copying each message to the
 //! subscribers whose filters match.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{Filter, FilterInput, Properties, QueueName, Selector, UserId, Xid};
 
@@ -128,6 +130,8 @@ pub enum TopicCommand {
     Subscribe { id: SubscriptionId, filter: Option<Filter>, user: UserId },
     /// Like `Subscribe`, but removes the other filters. -> [`Done::Set`](crate::Done::Set)
     Resubscribe { id: SubscriptionId, filter: Filter, user: UserId },
+    /// Gives subscriptions exactly these filters, or changes none (Q28). -> [`Done::Set`](crate::Done::Set)
+    SetFilters { filters: BTreeMap<SubscriptionId, BTreeSet<Filter>>, user: UserId },
     /// Removes one filter, or the whole subscription. -> [`Done::Set`](crate::Done::Set)
     Unsubscribe { id: SubscriptionId, filter: Option<Filter> },
     /// Removes messages from a topic as if `xid` had received them, and places their copies (Q23). ->
@@ -187,4 +191,6 @@ pub enum TopicRefused {
     NoDemand,
     #[error("the filters of this subscription follow the subscriptions of {queue}; change those, or unsubscribe first")]
     FollowsDemand { queue: QueueName },
+    #[error("the subscription of {queue} to {topic} must be listed once, and with a filter")]
+    NotListedOnce { topic: QueueName, queue: QueueName },
 }

@@ -100,6 +100,8 @@ impl AuditCommand {
             (AuditCommand::Change(entry), Applied::Queue(Ok(Done::Swept { removed: 0, .. }))) => {
                 level <= AUDIT_LEVEL || entry.action != AuditAction::MessageRemove.as_str()
             }
+            // One change can have several records.
+            (AuditCommand::Change(_), Applied::Audit(record)) => record.is_some(),
             _ => preceding.is_effect(),
         }
     }

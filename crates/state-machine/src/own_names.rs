@@ -30,6 +30,9 @@ impl OwnNames<'_> {
                 self.resolve(first);
                 self.resolve(second);
             }
+            QueueNames::Subscriptions(all) => {
+                all.iter_mut().flat_map(|it| [&mut it.topic, &mut it.queue]).for_each(|name| self.resolve(name));
+            }
             QueueNames::WithSettings(name, settings) => {
                 self.resolve(name);
                 let changes = self.with_local_dead_letter(&Settings::new(), settings.dead_letter_queue());

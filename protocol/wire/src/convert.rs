@@ -63,6 +63,8 @@ pub enum Malformed {
     KeyAndSelector,
     #[error("a subscription on demand takes its filters from the subscriptions of its own topic; omit the conditions")]
     DemandWithFilter,
+    #[error("too many subscriptions or filters for one step; change fewer topics at once")]
+    TooManyFilters,
     #[error("a resource id has 16 bytes, not {0}")]
     ResourceId(usize),
     #[error("{0:?} is no group of dead letters; see: handfast dead-letter groups")]

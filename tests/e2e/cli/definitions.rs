@@ -75,21 +75,43 @@ fn an_export_rebuilds_the_server_and_can_be_applied_again() {
 }
 
 #[test]
-fn a_narrowed_subscription_never_ends() {
+fn filters_change_together_and_take_over_what_waits_in_the_topic() {
     let server = Server::start();
-    server.run_all(&["queue create prices --topic", "queue create orders", "subscribe prices orders"]);
-    let file = r#"subscriptions = [{ topic = "prices", queue = "orders", filters = [["a=b"], ["c=d"]] }]"#;
-    let expected = [
-        "unsubscribe prices queue: orders",
-        "subscribe prices queue: orders; filter: priority>=0",
-        "subscribe prices queue: orders; filter: a=b",
-        "subscribe prices queue: orders; filter: c=d",
-        "unsubscribe prices queue: orders; filter: priority>=0",
-    ];
-    assert_eq!(changes(&apply(&server, file, &[]).json()), expected);
+    server.run_all(&[
+        "queue create prices --topic --closed receives",
+        "queue create orders",
+        "queue create other",
+        "queue create loop --topic",
+        "subscribe prices orders",
+        "send prices stays --header a=b",
+        "send prices moves --header e=f",
+    ]);
+    let link = |topic, queue, filters| {
+        format!("[[subscriptions]]\ntopic = '{topic}'\nqueue = '{queue}'\nfilters = [{filters}]\n")
+    };
+    let file = link("prices", "orders", "['a=b'], ['c=d']") + &link("prices", "other", "['e=f']");
+    let state = || (export(&server), server.run(&["audit", "--action", "subscribe", "--output", "json"]).json());
+    let before = state();
+    assert!(apply(&server, &(link("loop", "loop", "['a=b']") + &file), &[]).refused(1).contains("cycle"));
+    assert_eq!(state(), before);
+
+    assert_eq!(changes(&apply(&server, &file, &[]).json()).len(), 4);
+    assert_eq!(changes(&apply(&server, &file, &[]).json()), [""; 0]);
+    assert_eq!(state().1.as_array().unwrap().len(), 3, "each subscription has an audit record");
+    server.run_all(&["queue set prices --closed none"]);
+    for (queue, body) in [("orders", "stays"), ("other", "moves")] {
+        assert_eq!(server.run(&["receive", queue, "--wait", "30s"]).ok().trim(), body);
+    }
+}
+
+#[test]
+fn a_remote_gets_changed_filters_in_one_request() {
+    let server = Server::start();
+    server.run_all(&["remote add hq", "queue create orders", "subscribe prices@hq orders"]);
+    let file = r#"subscriptions = [{ topic = "prices@hq", queue = "orders", filters = [["a=b"], ["c=d"]] }]"#;
+    assert_eq!(changes(&apply(&server, file, &[]).json()).len(), 3);
     assert_eq!(changes(&apply(&server, file, &[]).json()), [""; 0]);
-    let audit = server.run(&["audit", "--action", "unsubscribe", "--output", "json"]).json();
-    assert_eq!(audit.as_array().unwrap().len(), 1, "only the filter for every priority is removed: {audit}");
+    assert_eq!(server.queue("prices@hq")["messages"], 2);
 }
 
 #[test]
@@ -115,8 +137,8 @@ fn a_file_changes_what_it_names_and_nothing_else() {
     "#;
     let expected = [
         "queue.set orders max-attempts: 3 -> 4; quota: 1MiB -> none",
-        "unsubscribe prices queue: orders",
         "subscribe prices queue: orders; filter: a=b",
+        "unsubscribe prices queue: orders; filter: all messages",
         "subscribe prices queue: other; filter: c=d",
         "unsubscribe prices queue: other; filter: a=b",
         "queue.grant orders shop: ReceiveMessage -> PeekMessage, WriteMessage",

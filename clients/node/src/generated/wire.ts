@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: e0eef564651ad9bd235ee05bae05808f6b2b0e9cddf709f1184f53fd0701c938
+// Digest of its definitions: 60ae26624015f807e7fde887935726cb685ebb3148837eb80702865e8575e354
 
 export interface Hello {
   version: number;

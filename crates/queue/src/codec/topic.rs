@@ -44,6 +44,12 @@ pub(super) enum TopicRecord<'a> {
         filter: Vec<&'a str>,
         user: u32,
     },
+    SetFilters {
+        /// Each topic and subscriber with its filters.
+        #[serde(borrow)]
+        filters: Vec<(u32, u32, Vec<Vec<&'a str>>)>,
+        user: u32,
+    },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -84,6 +90,11 @@ impl<'a> From<&'a TopicCommand> for TopicRecord<'a> {
                 filter: conditions(filter),
                 user: user.0,
             },
+            TopicCommand::SetFilters { filters, user } => {
+                let filters =
+                    filters.iter().map(|(id, all)| (id.topic.0, id.queue.0, all.iter().map(conditions).collect()));
+                TopicRecord::SetFilters { filters: filters.collect(), user: user.0 }
+            }
             TopicCommand::Unsubscribe { id, filter } => TopicRecord::Unsubscribe {
                 topic: id.topic.0,
                 queue: id.queue.0,
@@ -115,6 +126,12 @@ impl TopicRecord<'_> {
             },
             TopicRecord::Resubscribe { topic, queue, filter, user } => {
                 TopicCommand::Resubscribe { id: id(topic, queue), filter: filter_of(&filter)?, user: UserId(user) }
+            }
+            TopicRecord::SetFilters { filters, user } => {
+                let filters = filters.into_iter().map(|(topic, queue, all)| {
+                    Ok((id(topic, queue), all.iter().map(|filter| filter_of(filter)).collect::<Result<_, _>>()?))
+                });
+                TopicCommand::SetFilters { filters: filters.collect::<Result<_, Unreadable>>()?, user: UserId(user) }
             }
             TopicRecord::Unsubscribe { topic, queue, filter } => TopicCommand::Unsubscribe {
                 id: id(topic, queue),
@@ -196,7 +213,11 @@ mod tests {
             refusing: vec![QueueId(8)],
             suspended: Vec::new(),
         }];
-        let commands: [(TopicCommand, &[u8]); 4] = [
+        let commands: [(TopicCommand, &[u8]); 5] = [
+            (
+                TopicCommand::SetFilters { filters: [(id, [filter.clone()].into())].into(), user: UserId(16) },
+                b"\x01\x05\x01\x02\x03\x01\x01\x03a=b\x10",
+            ),
             (
                 TopicCommand::Resubscribe { id, filter: filter.clone(), user: UserId(16) },
                 b"\x01\x04\x02\x03\x01\x03a=b\x10",

@@ -124,7 +124,7 @@ pub use return_paths::SourceName;
 pub use search::{QueueOrder, QueueSearch};
 pub use sizes::Sizes;
 pub use stalls::{Stall, StallReport};
-pub use subscriptions::{SubscriptionChange, SubscriptionRequest};
+pub use subscriptions::{SubscriptionChange, SubscriptionFilters, SubscriptionRequest};
 
 use crate::QueueId;
 use bodies::StagedBodies;

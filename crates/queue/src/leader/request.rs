@@ -59,6 +59,8 @@ pub enum Request {
         place: Option<(QueueName, (u8, u64))>,
     },
     Subscription(Box<SubscriptionRequest>),
+    /// Changes all these subscriptions in one step. -> [`Response::Done`]
+    SetFilters(Vec<super::SubscriptionFilters>),
     ListQueues,
     /// Returns one page of the queues that match a search.
     FindQueues(QueueSearch),

@@ -33,6 +33,7 @@ pub enum Messages<'a> {
 pub enum QueueNames<'a> {
     One(&'a mut QueueName),
     Two(&'a mut QueueName, &'a mut QueueName),
+    Subscriptions(&'a mut [super::SubscriptionFilters]),
     /// A queue, and its settings, which may name a dead-letter queue.
     WithSettings(&'a mut QueueName, &'a mut Arc<SettingsInForce>),
     /// A queue, and changes of its settings, which may name a dead-letter queue.
@@ -65,6 +66,7 @@ impl Request {
             | Request::Purge { .. }
             | Request::RemoveMessage { .. }
             | Request::Subscription(_)
+            | Request::SetFilters(_)
             | Request::ListQueues
             | Request::FindQueues(_)
             | Request::ShowQueue { .. }
@@ -140,6 +142,7 @@ impl Request {
             Request::ReportStall(report) => Some(QueueNames::One(&mut report.queue)),
             Request::MoveQueue { name, to, .. } => Some(QueueNames::Two(name, to)),
             Request::Subscription(request) => Some(QueueNames::Two(&mut request.topic, &mut request.queue)),
+            Request::SetFilters(all) => Some(QueueNames::Subscriptions(all)),
             // Only the leader makes this request, with the names of existing queues.
             Request::PeekDeadLettersOf { .. } => None,
             Request::MoveReceived { way: MoveTarget::Rejected(_), .. }

@@ -95,6 +95,7 @@ impl Manager {
             Request::DeleteQueue { name, discard, journal } => self.delete_queue(cx, caller, &name, discard, journal),
             Request::Purge { name, to_dead_letter } => self.purge(cx, caller, &name, to_dead_letter),
             Request::RemoveMessage { id, place } => self.remove_message(cx, caller, id, place),
+            Request::SetFilters(all) => self.set_filters(cx, caller, all),
             Request::Subscription(request) => self.change_subscription(cx, caller, *request),
             Request::ListQueues => Ok(Some(self.list_queues(cx))),
             Request::FindQueues(search) => self.find_queues(cx, &search),

@@ -1,12 +1,14 @@
 //! Requests that subscribe a queue to a topic, and end subscriptions.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use handfast_protocol::{Caller, DeadLetterReason, Filter, QueueName, UserId};
 
 use super::context::{Reply, StepContext};
 use super::in_flight::Continuation;
 use super::queues::named;
 use super::{IncomingMessage, Manager, RequestRefused};
-use crate::limits::END_NOTICES_LEVEL;
+use crate::limits::{END_NOTICES_LEVEL, SET_FILTERS_LEVEL};
 use crate::remote::Refusal;
 use crate::topic::{SubscriptionId, TopicCommand, TopicRefused, TopicRole, is_end_notice};
 use crate::{Command, QueueId, Refused};
@@ -28,6 +30,14 @@ pub enum SubscriptionChange {
     OnDemand,
     Remove(Filter),
     End,
+}
+
+/// The filters that the subscription of `queue` to `topic` is to have.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SubscriptionFilters {
+    pub topic: QueueName,
+    pub queue: QueueName,
+    pub filters: BTreeSet<Filter>,
 }
 
 impl From<TopicRefused> for RequestRefused {
@@ -67,6 +77,25 @@ impl Manager {
             SubscriptionChange::End => TopicCommand::Unsubscribe { id: existing_ends(cx, names)?, filter: None },
         };
         self.in_flight.propose(cx.out, Command::Topic(command), Continuation::Subscription { request: caller.request });
+        Ok(None)
+    }
+
+    pub(super) fn set_filters(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        caller: &Caller,
+        all: Vec<SubscriptionFilters>,
+    ) -> Reply {
+        cx.require_level(SET_FILTERS_LEVEL)?;
+        let mut by_id = BTreeMap::new();
+        for SubscriptionFilters { topic, queue, filters } in all {
+            let id = self.open_ends(cx, caller.user, [&topic, &queue])?;
+            if filters.is_empty() || by_id.insert(id, filters).is_some() {
+                return Err(RequestRefused::from(TopicRefused::NotListedOnce { topic, queue }).into());
+            }
+        }
+        let command = Command::Topic(TopicCommand::SetFilters { filters: by_id, user: caller.user });
+        self.in_flight.propose(cx.out, command, Continuation::Subscription { request: caller.request });
         Ok(None)
     }
 

@@ -264,6 +264,9 @@ impl State {
             Command::Topic(TopicCommand::Resubscribe { id, filter, user }) => {
                 Ok(self.apply_subscribe(overlay, id, Some(filter), BTreeSet::new(), user))
             }
+            Command::Topic(TopicCommand::SetFilters { filters, user }) => {
+                Ok(self.apply_set_filters(overlay, filters, user))
+            }
             Command::Topic(TopicCommand::Unsubscribe { id, filter }) => Ok(self.apply_unsubscribe(overlay, id, filter)),
             Command::Topic(TopicCommand::Distribute { xid, messages }) => {
                 self.apply_distribute(overlay, now, &xid, messages).map(Ok)

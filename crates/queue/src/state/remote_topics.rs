@@ -36,30 +36,36 @@ impl State {
         overlay: &mut Overlay<'_>,
         id: SubscriptionId,
         filter: Option<Filter>,
-        mut filters: BTreeSet<Filter>,
+        filters: BTreeSet<Filter>,
         user: UserId,
     ) -> Result<Done, Refused> {
+        let filters = filter.map(|filter| filters.into_iter().chain([filter]).collect());
+        let subscription = self.with_remote_filters(id, filters, user)?;
+        self.subscriptions.put(overlay, id, subscription);
+        self.request_later(id);
+        Ok(Done::Set)
+    }
+
+    /// Like [`State::with_filters`], for a remote's topic. Without filters, the subscription is on demand.
+    pub(super) fn with_remote_filters(
+        &self,
+        id: SubscriptionId,
+        filters: Option<BTreeSet<Filter>>,
+        user: UserId,
+    ) -> Result<Subscription, Refused> {
         let ([_, queue], before) = (self.ends_of(id)?, self.subscription(id));
         if queue.id.is_outgoing() || queue.id.is_temporary() {
             return Err(TopicRefused::RemoteSubscriber.into());
         }
-        let subscription = match filter {
-            None if !queue.is_topic() => return Err(TopicRefused::NoDemand.into()),
-            None => self.with_filters(id, self.demand(id.queue), user, SubscriptionKind::OnDemand)?,
+        match filters {
+            None if !queue.is_topic() => Err(TopicRefused::NoDemand.into()),
+            None => self.with_filters(id, self.demand(id.queue), user, SubscriptionKind::OnDemand),
             Some(_) if before.is_some_and(|before| before.kind == SubscriptionKind::OnDemand) => {
-                return Err(TopicRefused::FollowsDemand { queue: queue.name.clone() }.into());
+                Err(TopicRefused::FollowsDemand { queue: queue.name.clone() }.into())
             }
-            Some(filter) => {
-                filters.insert(filter);
-                if !fit_into_request(&filters) {
-                    return Err(TopicRefused::RequestTooLarge.into());
-                }
-                self.with_filters(id, filters, user, SubscriptionKind::Local)?
-            }
-        };
-        self.subscriptions.put(overlay, id, subscription);
-        self.request_later(id);
-        Ok(Done::Set)
+            Some(filters) if !fit_into_request(&filters) => Err(TopicRefused::RequestTooLarge.into()),
+            Some(filters) => self.with_filters(id, filters, user, SubscriptionKind::Local),
+        }
     }
 
     /// The filters of all subscriptions to a local topic, or one for every message if they are too many. An older

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use handfast_mutants::{Mutant, is};
 use handfast_protocol::{Filter, QueueName, Selector, Timestamp, UserId};
 use handfast_store::{Overlay, StoreError};
 
@@ -51,6 +52,13 @@ impl Subscriptions {
         self.by_queue.insert((id.queue, id.topic));
     }
 
+    fn take(&mut self, id: SubscriptionId) -> Option<Subscription> {
+        let subscription = self.by_topic.remove(&id)?;
+        self.bytes -= subscription.bytes();
+        self.by_queue.remove(&(id.queue, id.topic));
+        Some(subscription)
+    }
+
     pub(super) fn put(&mut self, overlay: &mut Overlay<'_>, id: SubscriptionId, subscription: Subscription) {
         records::put(overlay, &Key::Subscription(id), codec::encode_subscription(&subscription));
         self.changed.insert(id.topic);
@@ -58,9 +66,7 @@ impl Subscriptions {
     }
 
     pub(super) fn remove(&mut self, overlay: &mut Overlay<'_>, id: SubscriptionId) {
-        if let Some(subscription) = self.by_topic.remove(&id) {
-            self.bytes -= subscription.bytes();
-            self.by_queue.remove(&(id.queue, id.topic));
+        if self.take(id).is_some() {
             self.changed.insert(id.topic);
             records::delete(overlay, &Key::Subscription(id));
         }
@@ -69,6 +75,11 @@ impl Subscriptions {
     pub(super) fn ids(&self) -> impl Iterator<Item = SubscriptionId> {
         self.by_topic.keys().copied()
     }
+}
+
+/// The lower sequence of each priority level.
+fn earliest(one: [u64; 8], other: [u64; 8]) -> [u64; 8] {
+    std::array::from_fn(|at| one[at].min(other[at]))
 }
 
 impl State {
@@ -139,6 +150,66 @@ impl State {
         self.subscription(id).into_iter().flat_map(Subscription::filters).cloned().collect()
     }
 
+    fn check_ends(&self, id: SubscriptionId) -> Result<(), Refused> {
+        let [topic, queue] = self.ends_of(id)?;
+        if queue.id == QueueId::DEAD_LETTER {
+            return Err(Refused::DeadLetterQueue);
+        }
+        if queue.settings.require.signed() {
+            return Err(TopicRefused::Signed { queue: queue.name.clone() }.into());
+        }
+        if id.topic.is_outgoing() {
+            return Ok(());
+        }
+        topic.require_topic()?;
+        if self.leads_to(id.queue, id.topic) {
+            return Err(TopicRefused::Cycle { topic: topic.name.clone(), queue: queue.name.clone() }.into());
+        }
+        Ok(())
+    }
+
+    /// The filters begin no later than those that their topic loses, because any of them may be the new route of a
+    /// message that waits there (Q28).
+    pub(super) fn apply_set_filters(
+        &mut self,
+        overlay: &mut Overlay<'_>,
+        filters: BTreeMap<SubscriptionId, BTreeSet<Filter>>,
+        user: UserId,
+    ) -> Result<Done, Refused> {
+        let mut lost_from = BTreeMap::new();
+        for (id, wanted) in filters.iter().filter(|_| !is(Mutant::ReroutesWithoutBacklog)) {
+            let had = self.subscription(*id).into_iter().flat_map(|before| &before.alternatives);
+            for old in had.filter(|old| !wanted.contains(&old.filter)) {
+                lost_from.entry(id.topic).and_modify(|from| *from = earliest(*from, old.from)).or_insert(old.from);
+            }
+        }
+        // Each subscription is checked with the earlier ones in memory, for cycles and limits.
+        let mut undo = Vec::new();
+        let checked = filters.into_iter().try_for_each(|(id, wanted)| {
+            self.check_ends(id)?;
+            let mut subscription = match id.topic.is_outgoing() {
+                true => self.with_remote_filters(id, Some(wanted), user)?,
+                false => self.with_filters(id, wanted, user, SubscriptionKind::Local)?,
+            };
+            if let Some(from) = lost_from.get(&id.topic) {
+                subscription.alternatives.iter_mut().for_each(|new| new.from = earliest(new.from, *from));
+            }
+            undo.push((id, self.subscriptions.take(id)));
+            self.subscriptions.insert(id, subscription);
+            Ok(())
+        });
+        for (id, before) in undo {
+            let after = self.subscriptions.take(id).expect("it was inserted above");
+            if checked.is_ok() {
+                self.subscriptions.put(overlay, id, after);
+                self.request_later(id);
+            } else if let Some(before) = before {
+                self.subscriptions.insert(id, before);
+            }
+        }
+        checked.map(|()| Done::Set)
+    }
+
     /// The subscription then has `filter` and those in `kept`.
     pub(super) fn apply_subscribe(
         &mut self,
@@ -148,19 +219,9 @@ impl State {
         mut kept: BTreeSet<Filter>,
         user: UserId,
     ) -> Result<Done, Refused> {
-        let [topic, queue] = self.ends_of(id)?;
-        if queue.id == QueueId::DEAD_LETTER {
-            return Err(Refused::DeadLetterQueue);
-        }
-        if queue.settings.require.signed() {
-            return Err(TopicRefused::Signed { queue: queue.name.clone() }.into());
-        }
+        self.check_ends(id)?;
         if id.topic.is_outgoing() {
             return self.subscribe_to_remote(overlay, id, filter, kept, user);
-        }
-        topic.require_topic()?;
-        if self.leads_to(id.queue, id.topic) {
-            return Err(TopicRefused::Cycle { topic: topic.name.clone(), queue: queue.name.clone() }.into());
         }
         let replaced = self.subscription(id).filter(|_| kept.is_empty());
         kept.insert(filter.ok_or(TopicRefused::NoDemand)?);
@@ -168,7 +229,7 @@ impl State {
         // The only filter takes over what waits in the topic, also if the subscription has had it for a shorter time.
         for old in replaced.into_iter().flat_map(|replaced| &replaced.alternatives) {
             let from = &mut subscription.alternatives[0].from;
-            *from = std::array::from_fn(|at| from[at].min(old.from[at]));
+            *from = earliest(*from, old.from);
         }
         self.subscriptions.put(overlay, id, subscription);
         Ok(Done::Set)
@@ -193,7 +254,7 @@ impl State {
         }
         let replaced =
             before.into_iter().flat_map(|before| &before.alternatives).filter(|old| !filters.contains(&old.filter));
-        let from = replaced.fold(topic.next_sequence, |from, old| std::array::from_fn(|at| from[at].min(old.from[at])));
+        let from = replaced.fold(topic.next_sequence, |from, old| earliest(from, old.from));
         let alternative = |filter| {
             let known = before.into_iter().flat_map(|before| &before.alternatives).find(|known| known.filter == filter);
             Alternative { from: known.map_or(from, |known| known.from), filter }

@@ -56,7 +56,9 @@ fn of_queue(command: &queue::Command) -> &'static str {
         Command::Due { .. } => "due",
         Command::SetAside { .. } => "set-aside",
         Command::SendOnce { .. } => "send-once",
-        Command::Topic(TopicCommand::Subscribe { .. } | TopicCommand::Resubscribe { .. }) => "subscribe",
+        Command::Topic(
+            TopicCommand::Subscribe { .. } | TopicCommand::Resubscribe { .. } | TopicCommand::SetFilters { .. },
+        ) => "subscribe",
         Command::Topic(TopicCommand::Unsubscribe { .. }) => "unsubscribe",
         Command::Topic(TopicCommand::Distribute { .. }) => "distribute",
         Command::Remote(command) => of_remote(command),

@@ -9,7 +9,7 @@ use std::fmt::Display;
 use handfast_access::{self as access, Kind, NewKey, On};
 use handfast_coordinator::{self as coordinator, Resource};
 use handfast_protocol::{AuditAction, MessageId, Outcome, QueueName, Rights, RightsOn, Settings, UserId, UserName};
-use handfast_queue::leader::{self, SubscriptionChange, SubscriptionRequest};
+use handfast_queue::leader::{self, SubscriptionChange, SubscriptionFilters, SubscriptionRequest};
 use handfast_queue::remote::Remote;
 use handfast_queue::{GroupId, SettingsInForce};
 use handfast_store::StoreError;
@@ -20,8 +20,15 @@ use crate::remotes::RemoteRequest;
 use crate::request::Request;
 use crate::step_context::StepContext;
 
-/// Returns `None` for a request that is not recorded, which includes all that are about a temporary queue.
-pub(crate) fn describe(context: StepContext<'_>, request: &Request) -> Result<Option<Change>, StoreError> {
+/// Returns nothing for a request that is not recorded, which includes all that are about a temporary queue.
+pub(crate) fn describe(context: StepContext<'_>, request: &Request) -> Result<Vec<Change>, StoreError> {
+    if let Request::Queue(leader::Request::SetFilters(all)) = request {
+        return Ok(all.iter().filter(|it| !is_temporary(context, &it.queue)).map(of_filters).collect());
+    }
+    Ok(of_request(context, request)?.map_or_else(Vec::new, |change| vec![change]))
+}
+
+fn of_request(context: StepContext<'_>, request: &Request) -> Result<Option<Change>, StoreError> {
     Ok(match request {
         Request::Queue(request) | Request::Participant(request) => of_queues(context, request)?,
         Request::Coordinator(request) => of_coordinator(context, request),
@@ -93,7 +100,8 @@ fn of_queues(context: StepContext<'_>, request: &leader::Request) -> Result<Opti
         }
         Request::DiscardGroup { group } => Some(of_group(context, AuditAction::DeadLetterDiscard, *group, None)),
         Request::Resolve { xid, outcome, force } => Some(resolution(xid, *outcome, *force)),
-        Request::CreateTemporaryQueue { .. }
+        Request::SetFilters(_)
+        | Request::CreateTemporaryQueue { .. }
         | Request::ListQueues
         | Request::FindQueues(_)
         | Request::ShowQueue { .. }
@@ -164,6 +172,12 @@ fn of_subscription(
     };
     let detail = joined([part("queue", Some(queue)), part("filter", filter)]);
     (!is_temporary(context, queue)).then(|| Change::of_queue(action, topic, detail).concerning([queue]))
+}
+
+fn of_filters(SubscriptionFilters { topic, queue, filters }: &SubscriptionFilters) -> Change {
+    let filters = filters.iter().map(ToString::to_string).collect::<Vec<_>>().join(" or ");
+    Change::of_queue(AuditAction::Subscribe, topic, format!("queue: {queue}; filter: only {filters}"))
+        .concerning([queue])
 }
 
 fn of_dead_letters(

@@ -29,7 +29,7 @@ pub(super) struct Auditor {
     /// That request, and its user.
     current: Option<(RequestId, UserId)>,
     /// The records of the requests that have neither a command nor a response yet.
-    expected: BTreeMap<RequestId, AuditEntry>,
+    expected: BTreeMap<RequestId, Vec<AuditEntry>>,
     pub refusals: Refusals,
 }
 
@@ -54,10 +54,12 @@ impl Leader {
     ) -> Result<(), StoreError> {
         self.auditor.current = Some((caller.request, caller.user));
         // The most frequent request does not pay for the call.
-        if !matches!(req, Request::Queue(leader::Request::Send { .. }))
-            && let Some(change) = describe(context, req)?
-        {
-            self.auditor.expected.extend(self.entry(context, caller.user, change).map(|entry| (caller.request, entry)));
+        if !matches!(req, Request::Queue(leader::Request::Send { .. })) {
+            for change in describe(context, req)? {
+                if let Some(entry) = self.entry(context, caller.user, change) {
+                    self.auditor.expected.entry(caller.request).or_default().push(entry);
+                }
+            }
         }
         Ok(())
     }
@@ -88,8 +90,8 @@ impl Leader {
             Continuation::Directory(ticket) => ticket.request(),
             _ => None,
         };
-        let entry = request.and_then(|request| self.auditor.expected.remove(&request));
-        self.propose_with(context, (command, continuation), entry, out);
+        let records = request.and_then(|request| self.auditor.expected.remove(&request));
+        self.propose_with(context, (command, continuation), records.unwrap_or_default(), out);
     }
 
     /// Proposes a change that no request names, but that the current request of `user` causes.
@@ -100,20 +102,24 @@ impl Leader {
         (user, change): (UserId, Change),
         out: &mut Vec<Action>,
     ) {
-        self.propose_with(context, proposed, self.entry(context, user, change), out);
+        self.propose_with(context, proposed, Vec::from_iter(self.entry(context, user, change)), out);
     }
 
     fn propose_with(
         &mut self,
         context: StepContext<'_>,
         (command, continuation): (Command, Continuation),
-        entry: Option<AuditEntry>,
+        mut records: Vec<AuditEntry>,
         out: &mut Vec<Action>,
     ) {
-        let Some(entry) = entry else { return self.append(context, command, continuation, out) };
+        let Some(last) = records.pop() else { return self.append(context, command, continuation, out) };
         // Unlike `append`, this does not seal an entry that has become full.
         self.entries.push(command, continuation, None);
-        self.propose_audit(context, AuditCommand::Change(entry), AuditContinuation::Nothing, out);
+        for record in records {
+            let command = Command::Audit(Box::new(AuditCommand::Change(record)));
+            self.entries.push(command, Continuation::Audit(AuditContinuation::Nothing), None);
+        }
+        self.propose_audit(context, AuditCommand::Change(last), AuditContinuation::Nothing, out);
     }
 
     fn propose_audit(
@@ -134,7 +140,7 @@ impl Leader {
         for action in out.split_off(first) {
             match action {
                 Action::Response { request, response } => match (self.auditor.expected.remove(&request), response) {
-                    (Some(entry), Ok(response)) => waiting.push((request, entry, response)),
+                    (Some(mut only), Ok(response)) => waiting.push((request, only.remove(0), response)),
                     (_, response) => out.push(Action::Response { request, response }),
                 },
                 action => out.push(action),

@@ -147,6 +147,7 @@ impl Leader {
             Permission::Cancel { id, .. } if is_sender(context, caller.user, id)? => Ok(()),
             Permission::Cancel { queue, .. } => authorize_removal(context, caller.user, queue, "cancel messages of"),
             Permission::Subscription(request) => super::topics::authorize_subscription(context, caller.user, request),
+            Permission::Subscriptions(all) => super::topics::authorize_filters(context, caller.user, all),
             Permission::Body(body) if self.shown.includes(caller, body) => Ok(()),
             Permission::Body(body) => Err(Refusal::Queue(RequestRefused::BodyNotStaged { body })),
         })
@@ -271,6 +272,9 @@ fn lacking<'a>(
         Permission::Recipient(_) => ("see the recipient of", Rights::WRITE_MESSAGE),
         Permission::Cancel { .. } => ("cancel messages of", Rights::RECEIVE_MESSAGE),
         Permission::Subscription(request) if request.topic == *queue => ("subscribe to", Rights::RECEIVE_MESSAGE),
+        Permission::Subscriptions(all) if all.iter().any(|it| it.topic == *queue) => {
+            ("subscribe to", Rights::RECEIVE_MESSAGE)
+        }
         Permission::Subscription(request) if matches!(request.change, Remove(_) | End) => {
             ("change the subscriptions of", Rights::RECEIVE_MESSAGE)
         }

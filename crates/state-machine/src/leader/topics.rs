@@ -2,8 +2,10 @@
 
 use handfast_access::On;
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::{QueueName, QueuePart, RemoteName, Rights, UserId};
-use handfast_queue::leader::{self, Incoming, RequestRefused, SubscriptionChange, SubscriptionRequest};
+use handfast_protocol::{Filter, QueueName, QueuePart, RemoteName, Rights, UserId};
+use handfast_queue::leader::{
+    self, Incoming, RequestRefused, SubscriptionChange, SubscriptionFilters, SubscriptionRequest,
+};
 use handfast_queue::topic::{Subscription, SubscriptionId, SubscriptionKind, TopicCommand, TopicRole};
 use handfast_queue::{Command, QueueId};
 use handfast_store::StoreError;
@@ -125,6 +127,21 @@ pub(super) fn authorize_subscription(
         return Ok(());
     }
     authorize_queue(context, user, queue, rights_to_remove(context, user, queue), "change the subscriptions of")
+}
+
+pub(super) fn authorize_filters(
+    context: StepContext<'_>,
+    user: UserId,
+    all: &[SubscriptionFilters],
+) -> Result<(), Refusal> {
+    all.iter().try_for_each(|SubscriptionFilters { topic, queue, .. }| {
+        let change = SubscriptionChange::Add(Filter::default());
+        authorize_subscription(
+            context,
+            user,
+            &SubscriptionRequest { topic: topic.clone(), queue: queue.clone(), change },
+        )
+    })
 }
 
 /// Returns one page. It omits other users' subscriptions between this queue and one that the user may not see (S7).

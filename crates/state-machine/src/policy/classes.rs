@@ -167,6 +167,7 @@ fn queue_row(request: &leader::Request) -> Row {
         Request::Purge { .. } => (Durable, Free, Small, NoBodies, AnyCall, Queues),
         Request::RemoveMessage { .. } => (Durable, Free, Small, NoBodies, AnyCall, Queues),
         Request::Subscription(_) => (Durable, Free, Small, NoBodies, AnyCall, Queues),
+        Request::SetFilters(_) => (Durable, Free, Small, NoBodies, AnyCall, Queues),
         Request::ListQueues => (Effect::None, Free, List, NoBodies, AnyCall, Queues),
         Request::FindQueues(_) => (Effect::None, Free, List, NoBodies, AnyCall, Queues),
         Request::ShowQueue { .. } => (Effect::None, Free, Small, NoBodies, AnyCall, Queues),

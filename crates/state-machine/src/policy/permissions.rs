@@ -72,6 +72,8 @@ pub(crate) enum Permission<'a> {
     },
     /// Permissions on the topic and the subscriber, which also depend on whose subscription it is.
     Subscription(&'a SubscriptionRequest),
+    /// The permissions to add a filter to each of them.
+    Subscriptions(&'a [leader::SubscriptionFilters]),
     /// The body must belong to a message that this session has received or peeked (S10).
     Body(BodyId),
 }
@@ -232,6 +234,9 @@ fn queue_permissions(request: &leader::Request) -> Requirements<'_> {
         }
         Request::Subscription(request) => {
             Requirements { permission: Permission::Subscription(request), ownership: Ownership::Nothing }
+        }
+        Request::SetFilters(all) => {
+            Requirements { permission: Permission::Subscriptions(all), ownership: Ownership::Nothing }
         }
         Request::MoveQueue { name, to, .. } => moves(Some(name), Some(to)),
         Request::MoveReceived { xid, way: MoveTarget::To(name), .. } => {

@@ -1,7 +1,7 @@
 //! Topics: the permissions of subscriptions, their limits, and the size of a distribution's entries.
 
 use handfast_protocol::{Acknowledge, DeliveryOptions, Filter, Incarnation, Rights, Settings, SettingsInForce, UserId};
-use handfast_queue::leader::{self, SubscriptionChange, SubscriptionRequest};
+use handfast_queue::leader::{self, SubscriptionChange, SubscriptionFilters, SubscriptionRequest};
 use handfast_queue::limits::{FILTERS_MAX, TOPIC_SUBSCRIPTIONS_MAX, TOPICS_PASSED_MAX};
 use handfast_state_machine::{Event, Refusal, Request, Response, SubscriptionState};
 
@@ -77,6 +77,30 @@ fn subscribing_needs_receive_on_the_topic_and_write_on_the_subscriber() {
     assert!(world.get_as(bob, change("prices", "mine", SubscriptionChange::End)).is_err());
     grant(&mut world, Some("mine"), "bob", Rights::RECEIVE_MESSAGE, Rights::NONE);
     world.get_as(bob, change("prices", "mine", SubscriptionChange::End)).unwrap();
+}
+
+#[test]
+fn setting_filters_needs_the_permissions_for_each_subscription() {
+    let (mut world, ann) = prices_and_mine();
+    world.create("other");
+    let set = |subscribers: &[&str]| {
+        let one = |to: &&str| SubscriptionFilters {
+            topic: queue("prices"),
+            queue: queue(to),
+            filters: [Filter::default()].into(),
+        };
+        Request::Queue(leader::Request::SetFilters(subscribers.iter().map(one).collect()))
+    };
+    grant(&mut world, Some("mine"), "ann", Rights::WRITE_MESSAGE, Rights::NONE);
+    assert!(world.get_as(ann, set(&["mine"])).is_err());
+    grant(&mut world, Some("prices"), "ann", Rights::RECEIVE_MESSAGE, Rights::NONE);
+    for refused in [["mine", "other"], ["mine", "mine"]] {
+        assert!(world.get_as(ann, set(&refused)).is_err(), "{refused:?}");
+    }
+    assert_eq!(states(&mut world, UserId::ADMINISTRATOR, "prices").unwrap(), []);
+    world.get_as(ann, set(&["mine"])).unwrap();
+    assert_eq!(states(&mut world, UserId::ADMINISTRATOR, "prices").unwrap(), [SubscriptionState::Active]);
+    world.check();
 }
 
 #[test]

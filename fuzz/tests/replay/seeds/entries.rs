@@ -145,6 +145,10 @@ fn queue_commands() -> Vec<queue::Command> {
             blame: queue::Blame::Message { error: "no such customer".to_owned() },
         },
         Command::ReturnDeadLetters { messages: vec![key(7)], to: Some(QueueId(2)) },
+        Command::Topic(TopicCommand::SetFilters {
+            filters: [(subscription, filter.iter().cloned().collect())].into(),
+            user: UserId(16),
+        }),
         Command::Topic(TopicCommand::Subscribe { id: subscription, filter: filter.clone(), user: UserId(16) }),
         Command::Topic(TopicCommand::Unsubscribe { id: subscription, filter }),
         Command::Topic(TopicCommand::Distribute { xid: local_branch(id()), messages: vec![recipients] }),

@@ -167,6 +167,16 @@ fn asks() -> Vec<(&'static str, Ask)> {
             }),
         ),
         (
+            "set-filters",
+            Ask::SetFilters(v1::SetFilters {
+                subscriptions: vec![v1::SubscriptionFilters {
+                    topic: topic(),
+                    queue: queue.clone(),
+                    filters: vec![v1::Filter { conditions: conditions() }],
+                }],
+            }),
+        ),
+        (
             "unsubscribe",
             Ask::Unsubscribe(v1::Unsubscribe { topic: topic(), queue: queue.clone(), conditions: conditions() }),
         ),

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use handfast_checker::history::{Copied, EventKind, Fact, Finding, SubscriptionStep};
 use handfast_protocol::{Filter, RequestId};
 use handfast_queue::StoredMessage;
-use handfast_queue::leader::{self, SubscriptionChange, SubscriptionRequest};
+use handfast_queue::leader::{self, SubscriptionChange, SubscriptionFilters, SubscriptionRequest};
 use handfast_queue::topic::SubscriptionId;
 
 use super::sends::{PREFIXES, durable, message};
@@ -65,6 +65,42 @@ pub fn largest_entry(messages: usize) -> u64 {
         largest = largest.max(copies(world) - before);
     }
     largest
+}
+
+/// Moves a filter between two subscribers, during sends, pauses and power failures. Returns whether the two together
+/// have one copy of each message.
+pub fn reroutes_exactly_once(seed: u64) -> bool {
+    let world = &mut World::new(seed, TOPICS);
+    let mut workload = start(world);
+    let subscribers = &SUBSCRIBERS[1..3];
+    let route = |to: &str| {
+        let one = |queue: &&str| {
+            let filters = [filter("never")].into_iter().chain((*queue == to).then(|| filter(""))).collect();
+            SubscriptionFilters { topic: name(TOPIC), queue: name(queue), filters }
+        };
+        leader::Request::SetFilters(subscribers.iter().map(one).collect())
+    };
+    world.ask(OPERATOR, route(subscribers[0]));
+    let sent: Vec<String> = (10..40).map(|number| number.to_string()).collect();
+    for number in &sent {
+        let mut message = message(name(TOPIC));
+        message.properties.correlation_id = number.clone().into();
+        world.ask(OPERATOR, durable(vec![message]));
+        let (to, closed) = (world.pick(subscribers), world.pick(&["receives", "none"]));
+        world.operate(set_queue(TOPIC, "closed", closed));
+        world.operate(route(to));
+        match world.draw(4) {
+            0 => world.fail_power(),
+            1 => world.advance(),
+            _ => {}
+        }
+    }
+    workload.finish(world);
+    world.check_invariants();
+    let copies = subscribers.iter().flat_map(|queue| world.server.messages(queue));
+    let mut copied: Vec<_> = copies.map(|copy| copy.properties.correlation_id).collect();
+    copied.sort();
+    copied == sent && world.verdict().is_ok()
 }
 
 pub fn filter(prefix: &str) -> Filter {

@@ -5,7 +5,7 @@
 use std::panic::catch_unwind;
 
 use handfast_simulation::features::{EXPRESS, Features, PARTIES, REPLIES, SIGNATURES, TIMES, TOPICS};
-use handfast_simulation::features::{Reached, features_of, is_cluster, largest_entry, play};
+use handfast_simulation::features::{Reached, features_of, is_cluster, largest_entry, play, reroutes_exactly_once};
 
 const VARIABLE: &str = "HANDFAST_FEATURES_SEEDS";
 
@@ -91,6 +91,11 @@ fn a_seed_repeats_its_run() {
 }
 
 #[test]
+fn a_filter_moves_to_another_subscriber_without_a_gap() {
+    (0..10).for_each(|seed| assert!(reroutes_exactly_once(seed), "seed {seed}"));
+}
+
+#[test]
 fn an_entry_makes_a_bounded_number_of_copies() {
     assert!(largest_entry(BACKLOG) <= COPIES_MAX);
 }
@@ -141,6 +146,9 @@ fn each_mutant_is_detected() {
     assert_eq!(missed, []);
     choose(Some(Mutant::DistributesAllAtOnce));
     let largest = largest_entry(BACKLOG);
+    choose(Some(Mutant::ReroutesWithoutBacklog));
+    let is_exact = (0..10).all(reroutes_exactly_once);
     choose(None);
     assert!(largest > COPIES_MAX);
+    assert!(!is_exact);
 }

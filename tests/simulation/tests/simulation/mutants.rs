@@ -174,6 +174,7 @@ const OF_OTHERS: &[&str] = &[
     "distributes-in-two",
     "drops-refused-copies",
     "copies-older-messages",
+    "reroutes-without-backlog",
     "reports-unapplied",
     "sessions-end-first",
     "ignores-standbys",

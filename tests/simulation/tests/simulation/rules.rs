@@ -7,7 +7,7 @@ use std::fs;
 use handfast_simulation::plan::Mutant;
 
 /// The rule, the fault that it prevents, and the mutants that cause this fault, or tests as `FILE::FUNCTION`.
-const RULES: [(&str, &str, &[&str]); 168] = [
+const RULES: [(&str, &str, &[&str]); 169] = [
     ("P1", "a delayed message about an old transaction ends a new transaction", &["reuses-transaction-ids"]),
     (
         "P2",
@@ -318,6 +318,7 @@ const RULES: [(&str, &str, &[&str]); 168] = [
     ("Q23", "a crash serves half of the subscribers", &["distributes-in-two"]),
     ("Q24", "a subscriber misses messages, and nobody can tell which", &["drops-refused-copies"]),
     ("Q28", "what a new subscriber gets depends on how far distribution has fallen behind", &["copies-older-messages"]),
+    ("Q28", "a message whose filter moves to another subscriber reaches neither", &["reroutes-without-backlog"]),
     (
         "P32",
         "a message expires at the source while it is in the destination's log, and is both delivered and \

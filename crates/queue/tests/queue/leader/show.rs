@@ -89,6 +89,7 @@ impl World {
         match command {
             TopicCommand::Subscribe { id, filter, .. } => show("Subscribe", id, filter),
             TopicCommand::Resubscribe { id, filter, .. } => show("Resubscribe", id, &Some(filter.clone())),
+            TopicCommand::SetFilters { filters, .. } => format!("SetFilters {filters:?}"),
             TopicCommand::Unsubscribe { id, filter } => show("Unsubscribe", id, filter),
             TopicCommand::Distribute { messages, .. } if messages.len() > 8 => {
                 format!("Distribute {}", self.keys(&messages.iter().map(|to| to.message).collect::<Vec<_>>()))

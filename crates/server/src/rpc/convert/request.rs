@@ -147,6 +147,7 @@ pub fn request(wire: v1::Request) -> Result<Decoded, Malformed> {
         Ask::PageQueues(wire) => inspection::page_queues(wire)?,
 
         Ask::Subscribe(wire) => topics::subscribe(wire, SubscriptionChange::Add)?,
+        Ask::SetFilters(wire) => topics::set_filters(wire)?,
         Ask::Resubscribe(wire) if wire.on_demand => return Err(Malformed::DemandWithFilter),
         Ask::Resubscribe(wire) => topics::subscribe(wire, SubscriptionChange::Replace)?,
         Ask::Unsubscribe(wire) => topics::unsubscribe(wire)?,

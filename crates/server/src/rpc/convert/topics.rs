@@ -1,7 +1,8 @@
 //! Topics: subscribing, unsubscribing, and the list of subscriptions.
 
+use handfast_protocol::limits::fit_into_one_step;
 use handfast_protocol::{Filter, QueueName};
-use handfast_queue::leader::{self, SubscriptionChange, SubscriptionRequest};
+use handfast_queue::leader::{self, SubscriptionChange, SubscriptionFilters, SubscriptionRequest};
 use handfast_queue::topic::TopicRefused;
 use handfast_state_machine::{Request, SubscriptionState, SubscriptionView};
 use handfast_wire::v1::refusal::Code;
@@ -22,6 +23,19 @@ pub fn unsubscribe(wire: v1::Unsubscribe) -> Result<Request, Malformed> {
         false => SubscriptionChange::Remove(Filter::new(&wire.conditions)?),
     };
     request(wire.topic, wire.queue, change)
+}
+
+pub fn set_filters(wire: v1::SetFilters) -> Result<Request, Malformed> {
+    let filters = wire.subscriptions.iter().flat_map(|subscription| &subscription.filters);
+    if !fit_into_one_step(wire.subscriptions.len(), filters.map(|it| it.conditions.iter().map(String::len).sum())) {
+        return Err(Malformed::TooManyFilters);
+    }
+    let decode = |v1::SubscriptionFilters { topic, queue, filters }| {
+        let filters = filters.iter().map(|filter| Filter::new(&filter.conditions)).collect::<Result<_, _>>()?;
+        Ok(SubscriptionFilters { topic: QueueName::new(topic)?, queue: QueueName::new(queue)?, filters })
+    };
+    let all = wire.subscriptions.into_iter().map(decode).collect::<Result<_, Malformed>>()?;
+    Ok(Request::Queue(leader::Request::SetFilters(all)))
 }
 
 fn request(topic: String, queue: String, change: SubscriptionChange) -> Result<Request, Malformed> {
@@ -70,6 +84,7 @@ pub fn refusal_code(refused: &TopicRefused) -> Code {
         | TopicRefused::RemoteTemporary
         | TopicRefused::RequestTooLarge
         | TopicRefused::NoDemand
+        | TopicRefused::NotListedOnce { .. }
         | TopicRefused::FollowsDemand { .. } => Code::Invalid,
     }
 }

@@ -1,0 +1,186 @@
+//! The steps that give subscriptions the filters of a file, without a gap for the messages that match before and after.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use handfast_json::ChangeRecord;
+use handfast_protocol::limits::{SET_FILTERS_BYTES_MAX, SET_FILTERS_MAX, fit_into_one_step};
+use handfast_protocol::{AuditAction, Filter, QueueName};
+
+use crate::Invalid;
+use crate::difference::{Comparison, change, differing};
+use crate::plan::{Request, Step, SubscriptionChange};
+
+/// A subscription whose filters differ. One on demand has none.
+pub(crate) struct Changed<'a> {
+    pub topic: &'a QueueName,
+    pub queue: &'a QueueName,
+    line: usize,
+    had: Option<&'a BTreeSet<Filter>>,
+    wanted: &'a BTreeSet<Filter>,
+}
+
+impl Comparison<'_> {
+    pub fn changed_subscriptions(&self) -> impl Iterator<Item = Changed<'_>> {
+        self.file.subscriptions.iter().filter_map(|(ends @ (topic, queue), wanted)| {
+            let (line, had, wanted) =
+                (wanted.line, self.server.subscriptions.get(ends).map(|found| &found.filters), &wanted.filters);
+            (had != Some(wanted)).then_some(Changed { topic, queue, line, had, wanted })
+        })
+    }
+
+    /// Refuses the changes that cannot take effect at one moment, so that a message could take two routes or none.
+    pub fn check_reroutes(&self) -> Result<(), Invalid> {
+        let (together, _) = self.together_and_singly();
+        let sizes = together.iter().flat_map(|it| it.wanted).map(|filter| filter.conditions().map(str::len).sum());
+        if !fit_into_one_step(together.len(), sizes) {
+            let reason = format!(
+                "a file that removes a filter can change {SET_FILTERS_MAX} subscriptions with {} KiB of filters; \
+                 change fewer topics at once",
+                SET_FILTERS_BYTES_MAX >> 10
+            );
+            return Err(Invalid { line: together[0].line, reason });
+        }
+        let mut sources: BTreeMap<&QueueName, Vec<(&QueueName, bool)>> = BTreeMap::new();
+        for ((topic, queue), subscription) in &self.server.subscriptions {
+            sources.entry(queue).or_default().push((topic, subscription.filters.is_empty()));
+        }
+        // The subscriptions at remotes that follow from a change.
+        let requested = |it: &Changed| -> Vec<[QueueName; 2]> {
+            let on_demand = sources.get(it.topic).into_iter().flatten().filter(|(_, is_on_demand)| *is_on_demand);
+            let own = self.is_outgoing(it.topic).then_some([it.topic, it.queue]);
+            on_demand.map(|(topic, _)| [*topic, it.topic]).chain(own).map(|ends| ends.map(Clone::clone)).collect()
+        };
+        let widened: Vec<_> =
+            self.changed_subscriptions().filter(Changed::widens).map(|it| (requested(&it), it)).collect();
+        for old in self.changed_subscriptions().filter(Changed::narrows) {
+            let lost = requested(&old);
+            for (gained, new) in &widened {
+                // A remote changes one subscription at a time, and each topic copies at its own pace.
+                let is_at_remote = lost.iter().any(|old| gained.iter().any(|new| old[0] == new[0] && old[1] != new[1]));
+                let is_in_chain = || [old.topic, new.topic].iter().any(|topic| sources.contains_key(topic));
+                if is_at_remote || old.queue == new.queue && old.topic != new.topic && is_in_chain() {
+                    let reason = format!(
+                        "{} loses a filter of {} while {} gains one of {}, which could drop or repeat messages; use one \
+                         file for each change, and if both concern the same messages, stop the publishers and let \
+                         the topics empty first",
+                        old.queue, old.topic, new.queue, new.topic
+                    );
+                    return Err(Invalid { line: old.line, reason });
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// If a subscription loses a filter, its messages may take a new route, so all change in one step. An older server
+    /// cannot do that, and gets all new filters before it loses one.
+    fn together_and_singly(&self) -> (Vec<Changed<'_>>, Vec<Changed<'_>>) {
+        let can_be_set = |changed: &Changed| self.server.caller.is_some() && !changed.wanted.is_empty();
+        let reroutes = self.changed_subscriptions().any(|changed| can_be_set(&changed) && changed.narrows());
+        self.changed_subscriptions().partition(|it| reroutes && can_be_set(it))
+    }
+
+    pub fn subscriptions(&self) -> Vec<Step> {
+        let (together, singly) = self.together_and_singly();
+        let (mut steps, mut removals) = (Vec::new(), Vec::new());
+        singly.iter().for_each(|changed| changed.single_steps(&mut steps, &mut removals));
+        if !together.is_empty() {
+            let filters = together.iter().map(|it| (it.topic.clone(), it.queue.clone(), it.wanted.clone())).collect();
+            let changes = together.iter().flat_map(Changed::changes).collect();
+            steps.push(Step { changes, request: Request::SetFilters(filters) });
+        }
+        steps.extend(removals);
+        steps
+    }
+}
+
+impl Changed<'_> {
+    pub fn narrows(&self) -> bool {
+        self.had.is_some_and(|had| !had.is_subset(self.wanted))
+    }
+
+    pub fn widens(&self) -> bool {
+        let covers = |had: &BTreeSet<Filter>| !self.wanted.is_empty() && self.wanted.is_subset(had);
+        !self.had.is_some_and(|had| had.contains(&Filter::default()) || covers(had))
+    }
+
+    fn shown(&self, filter: &dyn std::fmt::Display, is_new: bool) -> ChangeRecord {
+        let action = if is_new { AuditAction::Subscribe } else { AuditAction::Unsubscribe };
+        change(action, self.topic, format!("queue: {}; filter: {filter}", self.queue))
+    }
+
+    fn changes(&self) -> impl Iterator<Item = ChangeRecord> {
+        differing(self.had.cloned(), Some(self.wanted)).into_iter().map(|(filter, is_new)| self.shown(&filter, is_new))
+    }
+
+    fn single_steps(&self, additions: &mut Vec<Step>, removals: &mut Vec<Step>) {
+        let step = |changes, change| {
+            let (topic, queue) = (self.topic.clone(), self.queue.clone());
+            Step { changes, request: Request::Subscription { topic, queue, change } }
+        };
+        let ended = || change(AuditAction::Unsubscribe, self.topic, format!("queue: {}", self.queue));
+        let replace =
+            |filter: Filter| step(vec![ended(), self.shown(&filter, true)], SubscriptionChange::Replace(filter));
+        let Some(first) = self.wanted.first() else {
+            let changes = self.had.map(|_| ended()).into_iter().chain([self.shown(&"on demand", true)]);
+            let steps = if self.narrows() { removals } else { additions };
+            return steps.push(step(changes.collect(), SubscriptionChange::OnDemand));
+        };
+        // Only a replacement removes the filter for all messages without a gap. It takes one filter, so several
+        // begin beside one that also matches every message. The server refuses it for a subscription on demand.
+        let (mut before, all) = (self.had.cloned(), Filter::default());
+        if self.had.is_some_and(|had| had.is_empty() || had.contains(&all) && !self.wanted.contains(&all)) {
+            if self.wanted.len() == 1 {
+                return removals.push(replace(first.clone()));
+            }
+            let any_priority = Filter::new(&["priority>=0"]).expect("it is valid");
+            before = Some(BTreeSet::from([any_priority.clone()]));
+            additions.push(replace(any_priority));
+        }
+        for (filter, is_new) in differing(before, Some(self.wanted)) {
+            let changes = vec![self.shown(&filter, is_new)];
+            match is_new {
+                true => additions.push(step(changes, SubscriptionChange::Add(filter))),
+                false => removals.push(step(changes, SubscriptionChange::Remove(filter))),
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Definitions;
+
+    fn definitions(filters: &[(&str, &str)]) -> Definitions {
+        let link = |(to, all): &(&str, &str)| format!("[[subscriptions]]\ntopic = 'p@hq'\nqueue = '{to}'\n{all}\n");
+        Definitions::parse((filters.iter().map(link).collect::<String>() + "[remotes.hq]").as_bytes()).unwrap()
+    }
+
+    #[test]
+    fn a_narrowed_subscription_never_ends_at_an_older_server() {
+        let (server, file) = (definitions(&[("q", "")]), definitions(&[("q", "filters = [['a=b'], ['c=d']]")]));
+        let steps = Comparison { file: &file, server: &server }.subscriptions();
+        let changes = steps.into_iter().map(|step| match step.request {
+            Request::Subscription { change, .. } => change,
+            other => panic!("{other:?}"),
+        });
+        let [any, one, other] = ["priority>=0", "a=b", "c=d"].map(|text| Filter::new(&[text]).unwrap());
+        use SubscriptionChange::{Add, Remove, Replace};
+        assert_eq!(Vec::from_iter(changes), [Replace(any.clone()), Add(one), Add(other), Remove(any)]);
+    }
+
+    #[test]
+    fn no_filter_moves_at_a_remote_or_along_a_chain() {
+        let (old, new) = ("filters = [['a=b']]", "filters = [['c=d']]");
+        let server = definitions(&[("q", old)]);
+        let check = |file| Comparison { file: &file, server: &server }.check_reroutes();
+        assert_eq!(check(definitions(&[("q", new)])), Ok(()));
+        assert!(check(definitions(&[("q", new), ("r", old)])).unwrap_err().reason.contains("while r gains one"));
+        for (upstream, subscriber, is_refused) in [("on-demand = true", "r", true), ("", "q", true), ("", "r", false)] {
+            let server = definitions(&[("q", old), ("m", upstream)]);
+            let file = definitions(&[("q", &format!("{new}\n[[subscriptions]]\ntopic = 'm'\nqueue = '{subscriber}'"))]);
+            assert_eq!(Comparison { file: &file, server: &server }.check_reroutes().is_err(), is_refused);
+        }
+    }
+}
