@@ -15,6 +15,8 @@ use crate::subscriptions::Changed;
 enum Stage {
     RemovedCertificates,
     Objects,
+    /// They may do everything afterwards, and must exist before the old ones leave.
+    NewAdministrators,
     /// Changed filters that bring no new message to anybody who loses access.
     EarlyFilters,
     /// Permissions and memberships. They precede the losses, so that access that only changes its path has no gap.
@@ -142,6 +144,9 @@ impl<'a> Order<'a> {
             | Request::Remote(..)
             | Request::CreateQueue(..)
             | Request::SetQueue(..) => Stage::Objects,
+            Request::Membership { group, joins: true, .. } if group.as_str() == ADMINISTRATORS => {
+                Stage::NewAdministrators
+            }
             Request::Membership { group, joins: true, .. } if changes.lose_permissions.contains(group) => {
                 Stage::BlockedJoins
             }
@@ -272,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn a_queue_has_no_owner_while_its_filter_is_replaced() {
+    fn a_queue_has_no_owner_while_its_filter_is_replaced_but_the_server_has_an_administrator() {
         let text = |owner: &str| {
             format!(
                 "queues.q.owner = '{owner}'\n[[subscriptions]]\ntopic = 'p'\nqueue = 'q'\nfilters = [['k={owner}']]"
@@ -285,6 +290,9 @@ mod tests {
             "queue.owner owner: eve -> bob",
         ];
         assert_eq!(details(&text("eve"), &text("bob")), expected);
+        let server = format!("users = {{ eve.groups = ['administrators'], bob = {{}} }}\n{}", text("ann"));
+        let file = format!("users = {{ eve.groups = [], bob.groups = ['administrators'] }}\n{}", text("bob"));
+        assert_eq!(details(&server, &file)[0], "user.join group: administrators");
     }
 
     #[test]

@@ -19,6 +19,52 @@ pub(crate) struct Changed<'a> {
     wanted: &'a BTreeSet<Filter>,
 }
 
+/// Subscriptions as a graph, in one direction.
+struct Links<'a>(BTreeMap<&'a QueueName, Vec<&'a QueueName>>);
+
+impl<'a> FromIterator<(&'a QueueName, &'a QueueName)> for Links<'a> {
+    fn from_iter<T: IntoIterator<Item = (&'a QueueName, &'a QueueName)>>(pairs: T) -> Links<'a> {
+        let mut links = Links(BTreeMap::new());
+        pairs.into_iter().for_each(|(from, to)| links.0.entry(from).or_default().push(to));
+        links
+    }
+}
+
+impl<'a> Links<'a> {
+    fn of(&self, from: &QueueName) -> impl Iterator<Item = &'a QueueName> {
+        self.0.get(from).into_iter().flatten().copied()
+    }
+
+    /// Includes `from`.
+    fn reached(&self, from: &'a QueueName) -> BTreeSet<&'a QueueName> {
+        let (mut open, mut seen) = (vec![from], BTreeSet::from([from]));
+        while let Some(next) = open.pop() {
+            open.extend(self.of(next).filter(|to| seen.insert(to)));
+        }
+        seen
+    }
+}
+
+/// A changed subscription, with all topics before it and all queues behind it.
+struct Route<'a> {
+    changed: Changed<'a>,
+    sources: BTreeSet<&'a QueueName>,
+    targets: BTreeSet<&'a QueueName>,
+    /// The topics and subscribers of the subscriptions that change at remotes with it.
+    requested: Vec<(&'a QueueName, &'a QueueName)>,
+}
+
+impl Route<'_> {
+    /// Whether a message can meet one of the two changes and not the other. A remote changes one subscription at a
+    /// time, and each topic copies at its own pace.
+    fn races_with(&self, other: &Route) -> bool {
+        let is_at_remote =
+            self.requested.iter().any(|own| other.requested.iter().any(|it| own.0 == it.0 && own.1 != it.1));
+        let shares_ends = || !self.sources.is_disjoint(&other.sources) && !self.targets.is_disjoint(&other.targets);
+        is_at_remote || self.changed.topic != other.changed.topic && shares_ends()
+    }
+}
+
 impl Comparison<'_> {
     pub fn changed_subscriptions(&self) -> impl Iterator<Item = Changed<'_>> {
         self.file.subscriptions.iter().filter_map(|(ends @ (topic, queue), wanted)| {
@@ -40,33 +86,33 @@ impl Comparison<'_> {
             );
             return Err(Invalid { line: together[0].line, reason });
         }
-        let mut sources: BTreeMap<&QueueName, Vec<(&QueueName, bool)>> = BTreeMap::new();
-        for ((topic, queue), subscription) in &self.server.subscriptions {
-            sources.entry(queue).or_default().push((topic, subscription.filters.is_empty()));
+        if !self.changed_subscriptions().any(|it| it.narrows()) {
+            return Ok(());
         }
-        // The subscriptions at remotes that follow from a change.
-        let requested = |it: &Changed| -> Vec<[QueueName; 2]> {
-            let on_demand = sources.get(it.topic).into_iter().flatten().filter(|(_, is_on_demand)| *is_on_demand);
-            let own = self.is_outgoing(it.topic).then_some([it.topic, it.queue]);
-            on_demand.map(|(topic, _)| [*topic, it.topic]).chain(own).map(|ends| ends.map(Clone::clone)).collect()
-        };
-        let widened: Vec<_> =
-            self.changed_subscriptions().filter(Changed::widens).map(|it| (requested(&it), it)).collect();
-        for old in self.changed_subscriptions().filter(Changed::narrows) {
-            let lost = requested(&old);
-            for (gained, new) in &widened {
-                // A remote changes one subscription at a time, and each topic copies at its own pace.
-                let is_at_remote = lost.iter().any(|old| gained.iter().any(|new| old[0] == new[0] && old[1] != new[1]));
-                let is_in_chain = || [old.topic, new.topic].iter().any(|topic| sources.contains_key(topic));
-                if is_at_remote || old.queue == new.queue && old.topic != new.topic && is_in_chain() {
-                    let reason = format!(
-                        "{} loses a filter of {} while {} gains one of {}, which could drop or repeat messages; use one \
-                         file for each change, and if both concern the same messages, stop the publishers and let \
-                         the topics empty first",
-                        old.queue, old.topic, new.queue, new.topic
-                    );
-                    return Err(Invalid { line: old.line, reason });
-                }
+        let before = &self.server.subscriptions;
+        let upstream: Links = before.keys().map(|(topic, queue)| (queue, topic)).collect();
+        let downstream: Links =
+            before.keys().chain(self.file.subscriptions.keys()).map(|(topic, queue)| (topic, queue)).collect();
+        let on_demand = before.iter().filter(|(_, it)| it.filters.is_empty());
+        let on_demand: Links = on_demand.map(|((topic, queue), _)| (queue, topic)).collect();
+        let routes = self.changed_subscriptions().map(|changed| {
+            let Changed { topic, queue, .. } = changed;
+            let own = self.is_outgoing(topic).then_some((topic, queue));
+            let requested = on_demand.of(topic).map(|remote| (remote, topic)).chain(own).collect();
+            Route { sources: upstream.reached(topic), targets: downstream.reached(queue), requested, changed }
+        });
+        let routes: Vec<Route> = routes.collect();
+        let widened: Vec<&Route> = routes.iter().filter(|route| route.changed.widens()).collect();
+        for lost in routes.iter().filter(|route| route.changed.narrows()) {
+            if let Some(gained) = widened.iter().find(|gained| lost.races_with(gained)) {
+                let (old, new) = (&lost.changed, &gained.changed);
+                let reason = format!(
+                    "{} loses a filter of {} while {} gains one of {}, which could drop or repeat messages; use one \
+                     file for each change, and if both concern the same messages, stop the publishers and let the \
+                     topics empty first",
+                    old.queue, old.topic, new.queue, new.topic
+                );
+                return Err(Invalid { line: old.line, reason });
             }
         }
         Ok(())
@@ -182,5 +228,9 @@ mod tests {
             let file = definitions(&[("q", &format!("{new}\n[[subscriptions]]\ntopic = 'm'\nqueue = '{subscriber}'"))]);
             assert_eq!(Comparison { file: &file, server: &server }.check_reroutes().is_err(), is_refused);
         }
+        let chain = |first: &str, second: &str| {
+            definitions(&[("m", &format!("{first}\n[[subscriptions]]\ntopic = 'm'\nqueue = 'q'\n{second}"))])
+        };
+        assert!(Comparison { file: &chain(old, ""), server: &chain("", old) }.check_reroutes().is_err());
     }
 }
