@@ -164,7 +164,12 @@ impl Transaction {
         let ask = Ask::CheckMarker(v1::CheckMarker { gtrid: self.id.to_string(), probes: true });
         match timeout(COMMIT_ANSWERED_WITHIN, self.own.session.send_request(ask)).await {
             Ok(Ok(Answer::MarkerOpen(open))) => Ok(open.sql),
-            Ok(Err(error)) if error.code() == Some(RefusalCode::MarkerAbsent) => Err(error),
+            Ok(Err(RequestError::Refused(refused))) if refused.code == RefusalCode::MarkerAbsent => {
+                if let Some(within) = &mut self.within {
+                    within.prepared.get_or_insert(Err(refused.clone()));
+                }
+                Err(refused.into())
+            }
             Ok(_) | Err(_) => Ok(Vec::new()),
         }
     }
@@ -278,6 +283,12 @@ impl Transaction {
     #[doc(hidden)]
     pub fn is_prepared(&self) -> bool {
         self.within.as_ref().is_some_and(Within::is_prepared)
+    }
+
+    /// The refusal of a prepare that has found the marker absent. Used by the HTTP API.
+    #[doc(hidden)]
+    pub fn absent_marker(&self) -> Option<&Refused> {
+        self.within.as_ref()?.prepared.as_ref()?.as_ref().err()
     }
 
     /// Returns a handle that asks for the outcome over this transaction's session. Used by the HTTP API.

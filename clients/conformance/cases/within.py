@@ -349,6 +349,17 @@ def test_a_rollback_in_the_body_dead_letters(hf: Handle, job: Job, db: Framework
     reject_after_a_later_row(job, db, tx)
 
 
+@on("postgres")
+def test_a_rollback_in_the_body_dead_letters_despite_a_swallowed_error(hf: Handle, job: Job, db: Framework) -> None:
+    tx = job.enter(hf)
+    db.run("rollback")
+    db.insert("later")
+    assert tx.start("leave").error()
+    with fails("rolled-back"):
+        tx.commit()
+    assert job.stored() == REJECTED._replace(rows=["later"])
+
+
 @pytest.mark.needs("transactions")
 @on("postgres", "sqlite", "virtuoso", nightly=("mariadb",))
 def test_a_rollback_in_the_body_dead_letters_despite_a_refused_send(hf: Handle, job: Job, db: Framework) -> None:

@@ -218,6 +218,11 @@ async fn commit_with(
     (mut transaction, session): (Transaction, SessionWatch),
     last: Option<(QueueName, RequestMessages)>,
 ) -> Result<KnownOutcome, Problem> {
+    // A program that goes on to commit has seen no failure, so its later statements may have been stored (P129).
+    if let Some(reason) = transaction.absent_marker().map(|refused| refused.text.clone()) {
+        transaction.rollback(Blame::Reject { error: reason.clone() }).await?;
+        return Ok(KnownOutcome::RolledBack { reason });
+    }
     let mut _reservation = None;
     if let Some((queue, RequestMessages { messages, options, reservation })) = last {
         _reservation = Some(reservation);
