@@ -259,12 +259,10 @@ async fn p6_rows_are_never_committed_without_their_marker_whatever_the_table_is_
 #[tokio::test]
 async fn p22_a_marker_table_that_is_gone_is_no_messages_fault() {
     let mut world = World::marker().await;
-    let (other, driver) = tokio_postgres::connect(&world.postgres.url(), NoTls).await.unwrap();
-    let driver = tokio::spawn(driver);
-    let tx = world.order(gtrid(1)).await;
-    // No pause before this: the client asks a database that was silent for a while before it asks the coordinator.
-    other.batch_execute(&format!("alter table {SCHEMA}.handfast_outcome rename to elsewhere")).await.unwrap();
-    driver.abort();
+    let mut tx = world.order(gtrid(1)).await;
+    world.postgres.psql(&format!("alter table {SCHEMA}.handfast_outcome rename to elsewhere")).unwrap();
+    // The client would check a database that was silent for a while before it asks the coordinator.
+    tx.postgres("ledger").await.unwrap().query("select 1", &[]).await.unwrap();
     let (blame, end) = tokio::join!(given_back(&mut world.peer, gtrid(1)), tx.commit());
     assert_eq!(blame.kind(), v1::blame::Kind::Outage);
     let CommitOutcome::RolledBack { why } = end else { panic!("{end:?}") };
