@@ -62,11 +62,11 @@ msmq_guide() (
     with_sqlite 'handfast queue purge orders; dotnet run | grep "order 17"; handfast receive shipments'
 )
 
-# with_postgres COMMAND...: runs it beside a new PostgreSQL, in which the tests create their ODBC resources.
+# with_postgres VARIABLE COMMAND...: runs it beside a new PostgreSQL, whose URL is in this environment variable.
 with_postgres() {
     PYTHONPATH=../conformance python3 -c 'import os, subprocess, sys, private_servers
 with private_servers.postgres() as url:
-    sys.exit(subprocess.call(sys.argv[1:], env={**os.environ, "HANDFAST_TEST_ODBC": url}))' "$@"
+    sys.exit(subprocess.call(sys.argv[2:], env={**os.environ, sys.argv[1]: url}))' "$@"
 }
 
 # The cases that start MariaDB or further servers are the most expensive ones, and run only at night.
@@ -75,7 +75,9 @@ cases='not (mariadb or failover.py or servers.py or settings.py or registered_ke
 start_conformance --driver "$tests driver" -k "$cases"
 # The arguments are the words of the command.
 # shellcheck disable=SC2086
-with_postgres $tests test
+with_postgres HANDFAST_TEST_ODBC $tests test
+# shellcheck disable=SC2086
+with_postgres HANDFAST_TEST_POSTGRES $tests test EnlistTests
 "$checkout/tests/compatibility/e60f778f/check" dotnet \
     dotnet "$PWD/artifacts/bin/e60f778f/release/e60f778f.dll" "$tools/lib/libsqlite3.so.0"
 finish_conformance

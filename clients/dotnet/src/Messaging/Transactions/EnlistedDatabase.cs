@@ -133,7 +133,11 @@ internal sealed class EnlistedDatabase(string resource, DbConnection connection,
         foreach (var statement in enlisted.OpeningSql)
         {
             await sql.ExecuteAsync(statement).ConfigureAwait(false);
-            // No connection may be free for the closing statements, so PostgreSQL's guard is removed at once.
+        }
+        foreach (var statement in enlisted.OpeningSql)
+        {
+            // No connection may be free for the closing statements, so PostgreSQL's guard is removed now. The insert
+            // of the marker row fails without it.
             // LISTEN makes it refuse PREPARE TRANSACTION, with which Npgsql would commit two sessions unrecoverably.
             if (Regex.Match(statement, @"^DECLARE (\w+) CURSOR") is { Success: true } guard)
             {
