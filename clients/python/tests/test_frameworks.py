@@ -5,7 +5,6 @@ from __future__ import annotations
 import ast
 import asyncio
 import re
-import sqlite3
 from contextlib import closing
 from pathlib import Path
 from typing import Any
@@ -13,10 +12,8 @@ from typing import Any
 import asyncpg
 import flask
 import flask_sqlalchemy
-import psycopg
-import pymysql
 import pytest
-from conftest import Database, Databases, left, new_queue
+from conftest import KINDS, Database, Databases, left, new_queue
 from private_servers import Handfast
 from stored import eventually
 from test_sqlalchemy import url
@@ -25,6 +22,12 @@ import handfast
 from handfast.worker import Worker
 
 GUIDE = Path(__file__).parents[3] / "docs" / "guides" / "frameworks.md"
+
+
+# `within` refuses a resource with two phases, and the guide has no connection for multiple statements.
+@pytest.fixture(params=[kind for kind in KINDS if not kind.endswith(("two-phase", "multi"))])
+def database(request: pytest.FixtureRequest, databases: Databases) -> Database:
+    return databases(request.param)
 
 
 class Shop:
@@ -69,7 +72,7 @@ def test_db_api(hf: handfast.Handfast, database: Database) -> None:
     hf.send_many(shop.orders, ["lamp", "bad"])
     with closing(database.connect()) as db:
         shop.run("Python's DB-API", hf=hf, db=db)
-        with pytest.raises((psycopg.Error, pymysql.Error, sqlite3.Error), match=r"(?i)constraint"):
+        with pytest.raises(db.Error, match=r"(?i)constraint"):
             shop.run("Python's DB-API", hf=hf, db=db)
     assert shop.stored() == (["lamp"], ["lamp"], ["bad"])
 
