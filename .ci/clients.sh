@@ -50,6 +50,17 @@ use_sqlite_addon() {
     cp "$addon" node_modules/better-sqlite3/build/Release/better_sqlite3.node
 }
 
+# use_go CHECKS: ends the script if this host cannot get Go, and these checks are left out.
+use_go() {
+    if ! command -v go >/dev/null; then
+        go=$("$checkout/.ci/conda.sh" go "$1" 'go-nocgo>=1.25')
+        [ -n "$go" ] || exit 0
+        PATH=$go/bin:$PATH
+    fi
+    # Go compiles its standard library on first use, which is quicker without optimisation.
+    export GOCACHE="$cache/go-build" CGO_ENABLED=0 GOFLAGS="-buildvcs=false '-gcflags=all=-N -l'"
+}
+
 install_suite() {
     python3 -m pip install --quiet --target "$1" -r "$checkout/clients/conformance/requirements.txt"
 }

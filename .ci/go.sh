@@ -4,14 +4,8 @@
 set -eu
 . "$(dirname -- "$0")/clients.sh"
 
-if ! command -v go >/dev/null; then
-    go=$("$checkout/.ci/conda.sh" go 'the Go example' 'go-nocgo>=1.22')
-    [ -n "$go" ] || exit 0
-    PATH=$go/bin:$PATH
-fi
+use_go 'the Go example'
 cd "$checkout/examples/go"
-# Go compiles its standard library on first use, which is quicker without optimisation.
-export GOCACHE="$cache/go-build" CGO_ENABLED=0 GOFLAGS="-buildvcs=false '-gcflags=all=-N -l'"
 
 if gofmt -d . | grep .; then exit 1; fi
 go vet .

@@ -1,12 +1,23 @@
 #!/bin/sh
 # Checks that one trace spans HTTP, a trigger, a remote, a topic and each client, and that the OpenTelemetry Java agent
-# makes no JMS span twice. It builds the Node, Java and .NET clients. Only .ci/nightly calls this script.
+# makes no JMS span twice. It builds Jaeger and the Node, Java and .NET clients. Only .ci/nightly calls this script.
 set -eu
 . "$(dirname -- "$0")/clients.sh"
 
+build_jaeger() (
+    package=github.com/jaegertracing/jaeger/cmd/jaeger
+    mkdir "$scratch/jaeger" && cd "$scratch/jaeger" && go mod init jaeger && go get -tool "$package@$release" &&
+        go build -ldflags=-s -o "$1" "$package"
+)
+
+use_go 'the trace through all clients'
+release=v1.75.0
+JAEGER=$(cached "jaeger-$release" build_jaeger)
+export JAEGER
+
 here=$checkout/tests/traces
 sdk=$(grep '^opentelemetry-sdk==' "$checkout/clients/python/tests/requirements.txt")
-python3 -m pip install --quiet --target "$scratch/python" "$sdk" "opentelemetry-proto==${sdk#*==}"
+python3 -m pip install --quiet --target "$scratch/python" "$sdk"
 export PYTHONPATH="$checkout/clients/python/src:$scratch/python"
 set -- "python=python3 '$here/hop.py'"
 

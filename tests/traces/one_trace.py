@@ -1,23 +1,21 @@
 """Checks that one trace spans HTTP, a trigger, a remote, a topic and each client. `.ci/traces.sh` runs it.
 
 Each argument is NAME=COMMAND, for a program that forwards a message between the two queues that it gets as arguments.
-It exports its spans by OTLP, or prints the trace, the id, the parent and the name of each.
+It exports its spans to Jaeger, or prints the trace, the id, the parent and the name of each.
 """
 
 import contextlib
+import json
 import os
 import shlex
+import socket
 import subprocess
 import sys
-import threading
 import time
 import urllib.request
 from collections.abc import Iterator
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import NamedTuple
-
-from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest
 
 PROGRAM = os.environ["HANDFAST_PROGRAM"]
 TRACE, ROOT = "0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331"
@@ -30,31 +28,33 @@ class Span(NamedTuple):
     name: str
 
 
-exported: list[Span] = []
+@contextlib.contextmanager
+def jaeger() -> Iterator[str]:
+    """Starts the collector of all later programs, and yields the URL of its query API."""
+    with socket.create_server(("127.0.0.1", 0)) as one, socket.create_server(("127.0.0.1", 0)) as other:
+        otlp, query = (f"127.0.0.1:{free.getsockname()[1]}" for free in (one, other))
+    command = [os.environ["JAEGER"], "--config", str(Path(__file__).with_name("jaeger.yaml"))]
+    environment = {"OTLP_ADDRESS": otlp, "QUERY_ADDRESS": query, "OTEL_TRACES_SAMPLER": "always_off"}
+    with subprocess.Popen(command, env=environment) as process:
+        try:
+            # The receiver starts last.
+            retried = ["--retry", "60", "--retry-delay", "1", "--retry-connrefused"]
+            subprocess.run(["curl", "--silent", "--output", os.devnull, *retried, otlp], check=True)
+            os.environ["OTEL_EXPORTER_OTLP_ENDPOINT"] = f"http://{otlp}"
+            yield f"http://{query}/api"
+        finally:
+            process.terminate()
 
 
-class Collector(BaseHTTPRequestHandler):
-    def do_POST(self) -> None:
-        request = ExportTraceServiceRequest.FromString(self.body())
-        for scope in (scope for resource in request.resource_spans for scope in resource.scope_spans):
-            exported.extend(
-                Span(s.trace_id.hex(), s.span_id.hex(), s.parent_span_id.hex(), s.name) for s in scope.spans
-            )
-        self.send_response(200)
-        self.send_header("Content-Length", "0")
-        self.end_headers()
-
-    def body(self) -> bytes:
-        if "Content-Length" in self.headers:
-            return self.rfile.read(int(self.headers["Content-Length"]))
-        chunks = b""
-        while size := int(self.rfile.readline(), 16):
-            chunks += self.rfile.read(size + 2)[:-2]
-        self.rfile.readline()
-        return chunks
-
-    def log_message(self, *_: object) -> None:
-        pass
+def exported(api: str, service: str) -> Iterator[Span]:
+    with urllib.request.urlopen(f"{api}/traces?service={service}") as response:
+        traces = json.load(response)["data"]
+    for trace in traces:
+        for span in trace["spans"]:
+            if trace["processes"][span["processID"]]["serviceName"] == service:
+                # The parent comes first. If the span also links to it, Jaeger gives it the type of a link.
+                parents = (reference["spanID"] for reference in span["references"])
+                yield Span(span["traceID"], span["spanID"], next(parents, ""), span["operationName"])
 
 
 @contextlib.contextmanager
@@ -73,11 +73,10 @@ def run(url: str, *command: str) -> str:
     return subprocess.run(command, env=environment, stdout=subprocess.PIPE, text=True, check=True, timeout=300).stdout
 
 
-def hop(name: str, parent: str, url: str, *command: str) -> str:
+def hop(api: str, name: str, parent: str, url: str, *command: str) -> str:
     """Runs a program whose message comes from the span `parent`, and returns the id of the span that sends it on."""
-    exported.clear()
-    printed = run(url, *command).splitlines()
-    spans = exported + [Span(*line.split(" ", 3)) for line in printed if name != "trigger"]
+    printed = run(url, "env", f"OTEL_SERVICE_NAME={name}", *command).splitlines()
+    spans = list(exported(api, name)) + [Span(*line.split(" ", 3)) for line in printed if name != "trigger"]
     print(f"{name}: {', '.join(span.name for span in spans)}")
     # The agent's names end with the operation, and it calls a send `publish`.
     sends = [span for span in spans if {"send", "publish"} & set(span.name.split())]
@@ -94,11 +93,8 @@ def hop(name: str, parent: str, url: str, *command: str) -> str:
 
 
 def main(programs: dict[str, str]) -> None:
-    collector = ThreadingHTTPServer(("127.0.0.1", 0), Collector)
-    threading.Thread(target=collector.serve_forever, daemon=True).start()
-    os.environ["OTEL_EXPORTER_OTLP_ENDPOINT"] = f"http://127.0.0.1:{collector.server_port}"
     queues = [*programs, "done"]
-    with server("shop") as shop, server("plant") as plant:
+    with jaeger() as api, server("shop") as shop, server("plant") as plant:
         for line in ["events --topic", *queues]:
             run(plant, PROGRAM, "queue", "create", *line.split())
         run(plant, PROGRAM, "subscribe", "events", queues[0])
@@ -107,13 +103,13 @@ def main(programs: dict[str, str]) -> None:
         headers = {"traceparent": f"00-{TRACE}-{ROOT}-01", "tracestate": "shop=1", "Content-Type": "text/plain"}
         urllib.request.urlopen(urllib.request.Request(f"{shop}/v1/queues/orders/messages", b"tea", headers)).close()
         Path("trigger.toml").write_text("queue = 'orders'\nsend.queue = 'events@plant'\n")
-        parent = hop("trigger", ROOT, shop, PROGRAM, "trigger", "run", "trigger.toml", "--until-empty")
+        parent = hop(api, "trigger", ROOT, shop, PROGRAM, "trigger", "run", "trigger.toml", "--until-empty")
         deadline = time.monotonic() + 60
         while "tea" not in run(plant, PROGRAM, "peek", queues[0], "--output", "json"):
             assert time.monotonic() < deadline, "the message has not arrived at the remote"
             time.sleep(0.1)
         for (name, command), destination in zip(programs.items(), queues[1:]):
-            parent = hop(name, parent, plant, *shlex.split(command), name, destination)
+            parent = hop(api, name, parent, plant, *shlex.split(command), name, destination)
         last = run(plant, PROGRAM, "peek", "done", "--output", "json")
         assert f"00-{TRACE}-{parent}-" in last, last
         assert "shop=1" in last, last
