@@ -148,7 +148,7 @@ internal static class EnlistTests
         Assert.Equal(("", "late", "late"), (orders.Texts(), shipments.Texts(), Rows(ledger)));
     }
 
-    [Test(Nightly = "it needs PostgreSQL")]
+    [Test]
     public static void TwoSessionsAtOnceRollBackWholeAndCount()
     {
         foreach (var enlisted in TestDatabase.Postgres is null ? [] : (int[])[0, 1])
@@ -168,7 +168,7 @@ internal static class EnlistTests
         }
     }
 
-    [Test(Nightly = "it needs PostgreSQL")]
+    [Test]
     public static void AHiddenRollbackDeadLettersAndASwallowedErrorDoesNot()
     {
         foreach (var isHidden in TestDatabase.Postgres is null ? [] : (bool[])[true, false])
@@ -207,7 +207,7 @@ internal static class EnlistTests
         }
     }
 
-    /// <summary>SQLite, and at night PostgreSQL and MariaDB.</summary>
+    /// <summary>SQLite, and PostgreSQL and MariaDB if the environment names them.</summary>
     private static IEnumerable<TestDatabase> Databases()
     {
         TestDatabase?[] all = [TestDatabase.Sqlite(), TestDatabase.Postgres, TestDatabase.Mariadb];
