@@ -67,7 +67,8 @@ impl Comparison<'_> {
                 return invalid(subscription.line, format!("neither the file nor the server has a queue {queue}"));
             }
         }
-        self.check_reroutes()
+        self.check_reroutes()?;
+        self.check_new_readers(&Order::new(self, &self.access_steps()))
     }
 
     /// Dropping a signing key cannot be undone, so a file that lacks one is refused.
@@ -123,10 +124,15 @@ impl Comparison<'_> {
         name.at_remote().is_some_and(|(_, remote)| self.server.machines.contains(&remote) || is_remote(remote))
     }
 
-    pub fn steps(&self) -> Vec<Step> {
+    fn access_steps(&self) -> Vec<Step> {
         let mut steps = Vec::new();
         self.members(&mut steps);
         self.permissions(&mut steps);
+        steps
+    }
+
+    pub fn steps(&self) -> Vec<Step> {
+        let mut steps = self.access_steps();
         let order = Order::new(self, &steps);
         self.remotes(&mut steps, &order);
         self.queues(&mut steps, &order);

@@ -29,6 +29,8 @@ pub struct Definitions {
     /// The machines of a server's directory. No file has them, but it may name their queues and users.
     pub(crate) machines: BTreeSet<RemoteName>,
     pub(crate) queues: BTreeMap<QueueName, Queue>,
+    /// A server's topics in which messages wait.
+    pub(crate) backlogs: BTreeSet<QueueName>,
     /// By topic and subscriber.
     pub(crate) subscriptions: BTreeMap<(QueueName, QueueName), Subscription>,
     pub(crate) resources: BTreeMap<ResourceName, Resource>,

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use handfast_protocol::{QueueName, UserName};
+use handfast_protocol::{QueueName, Rights, UserName};
 
 use crate::difference::{AccessChange, Comparison, access_changes, single};
 use crate::model::{ADMINISTRATORS, Access, EVERYONE};
@@ -54,6 +54,8 @@ struct Changes {
     lose_permissions: BTreeSet<UserName>,
     /// The queue manager counts as `dead-letter`, whose permissions it has.
     revoked_queues: BTreeSet<QueueName>,
+    /// The queues on which somebody gains more than the permissions to send.
+    granted_queues: BTreeSet<QueueName>,
     transferred_queues: Vec<QueueName>,
     new_owners: BTreeSet<(Option<QueueName>, UserName)>,
 }
@@ -80,8 +82,12 @@ impl<'a> Order<'a> {
                     changes.revoked_queues.insert(queue.clone().unwrap_or_else(QueueName::dead_letter));
                     changes.lose_permissions.insert(from.clone());
                 }
-                Request::Permission(_, AccessChange::Grant(to, _)) => _ = changes.gain_permissions.insert(to.clone()),
+                Request::Permission(queue, AccessChange::Grant(to, rights)) => {
+                    changes.granted_queues.extend(queue.clone().filter(|_| !Rights::GENERIC_WRITE.include(*rights)));
+                    changes.gain_permissions.insert(to.clone());
+                }
                 Request::Permission(queue, AccessChange::Owner(to)) => {
+                    changes.granted_queues.extend(queue.clone());
                     changes.gain_permissions.insert(to.clone());
                     changes.new_owners.insert((queue.clone(), to.clone()));
                     // An owner can always change the permissions.
@@ -101,10 +107,17 @@ impl<'a> Order<'a> {
     }
 
     /// The permissions and the subscribers of a queue that the file does not name are unknown.
-    pub fn may_lose_reader(&self, queue: &QueueName) -> bool {
-        let Changes { revoked_queues, lose_members, .. } = &self.changes;
+    fn may_concern(&self, queue: &QueueName, queues: &BTreeSet<QueueName>, groups: &BTreeSet<UserName>) -> bool {
         let is_topic = self.comparison.server.queues.get(queue).is_some_and(|queue| queue.settings.topic);
-        revoked_queues.contains(queue) || is_topic && !revoked_queues.is_empty() || !lose_members.is_empty()
+        queues.contains(queue) || is_topic && !queues.is_empty() || !groups.is_empty()
+    }
+
+    pub fn may_lose_reader(&self, queue: &QueueName) -> bool {
+        self.may_concern(queue, &self.changes.revoked_queues, &self.changes.lose_members)
+    }
+
+    pub fn may_gain_reader(&self, queue: &QueueName) -> bool {
+        self.may_concern(queue, &self.changes.granted_queues, &self.changes.gain_members)
     }
 
     pub fn may_lose_access(&self, user: &UserName) -> bool {

@@ -174,6 +174,7 @@ impl Definitions {
     async fn read_queues(&mut self, client: &Handfast) -> Result<(), RequestError> {
         for view in or_none(client.queues().await)? {
             if let Some(name) = QueueName::new(view.name).ok().filter(|_| !view.is_temporary) {
+                self.backlogs.extend((view.settings.topic && view.messages > 0).then(|| name.clone()));
                 self.add_queue(name, view.settings);
             }
         }

@@ -8,9 +8,10 @@ use handfast_protocol::{AuditAction, Filter, QueueName};
 
 use crate::Invalid;
 use crate::difference::{Comparison, change, differing};
+use crate::order::Order;
 use crate::plan::{Request, Step, SubscriptionChange};
 
-/// A subscription whose filters differ. One on demand has none.
+/// A subscription with its filters at the server and in the file. One on demand has none.
 pub(crate) struct Changed<'a> {
     pub topic: &'a QueueName,
     pub queue: &'a QueueName,
@@ -66,12 +67,30 @@ impl Route<'_> {
 }
 
 impl Comparison<'_> {
+    /// Includes the file's other subscriptions to a topic that loses a filter while messages wait in it. They may be
+    /// younger than those messages, and yet their new route.
     pub fn changed_subscriptions(&self) -> impl Iterator<Item = Changed<'_>> {
-        self.file.subscriptions.iter().filter_map(|(ends @ (topic, queue), wanted)| {
-            let (line, had, wanted) =
-                (wanted.line, self.server.subscriptions.get(ends).map(|found| &found.filters), &wanted.filters);
-            (had != Some(wanted)).then_some(Changed { topic, queue, line, had, wanted })
-        })
+        let all = self.file.subscriptions.iter().map(|(ends @ (topic, queue), wanted)| {
+            let had = self.server.subscriptions.get(ends).map(|found| &found.filters);
+            Changed { topic, queue, line: wanted.line, had, wanted: &wanted.filters }
+        });
+        let narrowed = all.clone().filter(Changed::narrows).map(|it| it.topic);
+        let rerouted: BTreeSet<_> = narrowed.filter(|topic| self.server.backlogs.contains(*topic)).collect();
+        all.filter(move |it| it.had != Some(it.wanted) || rerouted.contains(it.topic))
+    }
+
+    /// A remote copies by the old filters until it learns of the change, so a new reader would get later publications
+    /// that neither the server's definitions nor the file lets it read.
+    pub fn check_new_readers(&self, order: &Order) -> Result<(), Invalid> {
+        let mut narrowed = self.changed_subscriptions().filter(|it| self.is_outgoing(it.topic) && it.narrows());
+        let Some(Changed { topic, queue, line, .. }) = narrowed.find(|it| order.may_gain_reader(it.queue)) else {
+            return Ok(());
+        };
+        let reason = format!(
+            "{queue} loses a filter of {topic} and may gain a reader, who could get copies by the old filter; apply \
+             the filters first, and new permissions and memberships once {topic} is empty and those copies are received"
+        );
+        Err(Invalid { line, reason })
     }
 
     /// Refuses the changes that cannot take effect at one moment, so that a message could take two routes or none.
@@ -214,6 +233,18 @@ mod tests {
         let [any, one, other] = ["priority>=0", "a=b", "c=d"].map(|text| Filter::new(&[text]).unwrap());
         use SubscriptionChange::{Add, Remove, Replace};
         assert_eq!(Vec::from_iter(changes), [Replace(any.clone()), Add(one), Add(other), Remove(any)]);
+    }
+
+    #[test]
+    fn no_reader_is_added_while_a_remote_may_have_the_old_filter() {
+        let server = definitions(&[("q", "[queues.q]\n[queues.r]\n[users.eve]")]);
+        for (queue, permission, is_refused) in
+            [("q", "PeekMessage", true), ("q", "WriteMessage", false), ("r", "PeekMessage", false)]
+        {
+            let text = format!("filters = [['a=b']]\n[queues.{queue}]\npermissions.eve = ['{permission}']");
+            let checked = Comparison { file: &definitions(&[("q", &text)]), server: &server }.check();
+            assert_eq!(checked.err().map(|it| it.reason.contains("gain a reader")), is_refused.then_some(true));
+        }
     }
 
     #[test]

@@ -105,6 +105,26 @@ fn filters_change_together_and_take_over_what_waits_in_the_topic() {
 }
 
 #[test]
+fn a_younger_subscription_takes_over_what_waits_for_a_removed_filter() {
+    let server = Server::start();
+    server.run_all(&[
+        "queue create prices --topic --closed receives",
+        "queue create old",
+        "queue create new",
+        "subscribe prices old",
+        "send prices moves",
+        "subscribe prices new",
+    ]);
+    let file = r#"subscriptions = [
+        { topic = "prices", queue = "old", filters = [["a=b"]] },
+        { topic = "prices", queue = "new" },
+    ]"#;
+    assert_eq!(changes(&apply(&server, file, &[]).json()).len(), 2);
+    server.run_all(&["queue set prices --closed none"]);
+    assert_eq!(server.run(&["receive", "new", "--wait", "30s"]).ok().trim(), "moves");
+}
+
+#[test]
 fn a_remote_gets_changed_filters_in_one_request() {
     let server = Server::start();
     server.run_all(&["remote add hq", "queue create orders", "subscribe prices@hq orders"]);

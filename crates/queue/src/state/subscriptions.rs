@@ -169,7 +169,7 @@ impl State {
     }
 
     /// The filters begin no later than those that their topic loses, because any of them may be the new route of a
-    /// message that waits there (Q28).
+    /// message that waits there (Q28). A subscription that keeps its filters also keeps its user.
     pub(super) fn apply_set_filters(
         &mut self,
         overlay: &mut Overlay<'_>,
@@ -187,9 +187,10 @@ impl State {
         let mut undo = Vec::new();
         let checked = filters.into_iter().try_for_each(|(id, wanted)| {
             self.check_ends(id)?;
-            let mut subscription = match id.topic.is_outgoing() {
-                true => self.with_remote_filters(id, Some(wanted), user)?,
-                false => self.with_filters(id, wanted, user, SubscriptionKind::Local)?,
+            let mut subscription = match self.subscription(id) {
+                _ if id.topic.is_outgoing() => self.with_remote_filters(id, Some(wanted), user)?,
+                Some(before) if before.filters().eq(&wanted) => before.clone(),
+                _ => self.with_filters(id, wanted, user, SubscriptionKind::Local)?,
             };
             if let Some(from) = lost_from.get(&id.topic) {
                 subscription.alternatives.iter_mut().for_each(|new| new.from = earliest(new.from, *from));

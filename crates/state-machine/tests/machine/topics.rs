@@ -100,6 +100,10 @@ fn setting_filters_needs_the_permissions_for_each_subscription() {
     assert_eq!(states(&mut world, UserId::ADMINISTRATOR, "prices").unwrap(), []);
     world.get_as(ann, set(&["mine"])).unwrap();
     assert_eq!(states(&mut world, UserId::ADMINISTRATOR, "prices").unwrap(), [SubscriptionState::Active]);
+    // The same filters leave the subscription with its user.
+    grant(&mut world, Some("prices"), "ann", Rights::NONE, Rights::RECEIVE_MESSAGE);
+    world.get(set(&["mine"])).unwrap();
+    assert_eq!(states(&mut world, UserId::ADMINISTRATOR, "prices").unwrap(), [SubscriptionState::Suspended]);
     world.check();
 }
 
