@@ -7,6 +7,7 @@ use handfast_client::{Handfast, RefusalCode, RequestError};
 use handfast_protocol::settings::FormValues;
 use handfast_protocol::{Filter, QueueName, RemoteName, ResourceKind, Rights, SettingsInForce, UserName};
 
+use crate::difference::Comparison;
 use crate::model::{Access, Definitions, Group, Permissions, Queue, Remote, Resource, Subscription, User, defaults_of};
 
 /// The number of requests for permissions that are in flight together.
@@ -85,6 +86,9 @@ pub(crate) async fn read_for(client: &Handfast, file: &Definitions) -> Result<De
     let topics: BTreeSet<&QueueName> = file.subscriptions.keys().map(|(topic, _)| topic).collect();
     let topics: Vec<QueueName> = topics.into_iter().filter(|name| server.queues.contains_key(name)).cloned().collect();
     server.read_subscriptions(client, &topics).await?;
+    if (Comparison { file, server: &server }).changed_subscriptions().any(|changed| changed.narrows()) {
+        server.read_routes(client, file, topics.into_iter().collect()).await?;
+    }
     let guarded = file
         .queues
         .iter()
@@ -213,6 +217,26 @@ impl Definitions {
             }
         }
         Ok(())
+    }
+
+    /// Reads the subscriptions of all topics that are linked with the file's, except those in `read`. Two changes can
+    /// race along a route that the file does not name.
+    async fn read_routes(
+        &mut self,
+        client: &Handfast,
+        file: &Definitions,
+        mut read: BTreeSet<QueueName>,
+    ) -> Result<(), RequestError> {
+        loop {
+            let links = self.subscriptions.keys().chain(file.subscriptions.keys());
+            let is_topic = |name: &&QueueName| self.queues.get(*name).is_some_and(|queue| queue.settings.topic);
+            let topics = links.flat_map(|(topic, queue)| [topic, queue]).filter(is_topic);
+            let next: Vec<QueueName> = topics.filter(|name| read.insert((*name).clone())).cloned().collect();
+            if next.is_empty() {
+                return Ok(());
+            }
+            self.read_subscriptions(client, &next).await?;
+        }
     }
 
     async fn read_access(&mut self, client: &Handfast, names: Vec<QueueName>) -> Result<(), RequestError> {

@@ -125,6 +125,25 @@ fn a_younger_subscription_takes_over_what_waits_for_a_removed_filter() {
 }
 
 #[test]
+fn a_race_is_refused_along_subscriptions_that_the_file_does_not_name() {
+    let server = Server::start();
+    server.run_all(&[
+        "queue create prices --topic",
+        "queue create east --topic",
+        "queue create west --topic",
+        "queue create orders",
+        "subscribe prices east",
+        "subscribe prices west",
+        "subscribe east orders",
+    ]);
+    let file = r#"subscriptions = [
+        { topic = "prices", queue = "east", filters = [["a=b"]] },
+        { topic = "west", queue = "orders" },
+    ]"#;
+    assert!(apply(&server, file, &[]).refused(1).contains("could drop or repeat messages"));
+}
+
+#[test]
 fn a_remote_gets_changed_filters_in_one_request() {
     let server = Server::start();
     server.run_all(&["remote add hq", "queue create orders", "subscribe prices@hq orders"]);
