@@ -1,12 +1,12 @@
 #!/bin/sh
 # Cross-compiles `handfast` for arm64 with little optimisation, and prints the directory that has it in target/, and its
-# compilers, libraries and QEMU in root/. Those are packages of Debian 12, which are unpacked and not installed.
+# compilers, libraries and QEMU in sysroot/. Those are packages of Debian 12, which are unpacked and not installed.
 set -eu
 cd "$(dirname -- "$0")/.."
 exec 3>&1 >&2 </dev/null
 
 export HANDFAST_CACHE="${HANDFAST_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/handfast}/arm64"
-root=$HANDFAST_CACHE/root
+root=$HANDFAST_CACHE/sysroot
 
 apt() {
     apt-get -qq -o Dir::State::Lists="$PWD/lists" -o Dir::State::status=/dev/null -o Dir::Cache="$PWD" \

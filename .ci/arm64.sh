@@ -18,10 +18,10 @@ if [ $# = 0 ]; then
 fi
 arm=$1/target/aarch64-unknown-linux-gnu/ci/handfast
 x86=$HANDFAST_PROGRAM
-export QEMU_LD_PREFIX="$1/root/usr/aarch64-linux-gnu"
+export QEMU_LD_PREFIX="$1/sysroot/usr/aarch64-linux-gnu"
 mount -t binfmt_misc none /proc/sys/fs/binfmt_misc
 # 0xb7 is the machine of an ELF header.
-printf ':arm64:M:18:\\xb7\\x00::%s:F' "$1/root/usr/bin/qemu-aarch64-static" >/proc/sys/fs/binfmt_misc/register
+printf ':arm64:M:18:\\xb7\\x00::%s:F' "$1/sysroot/usr/bin/qemu-aarch64-static" >/proc/sys/fs/binfmt_misc/register
 # All servers end with this script, which is the first process of its namespace. Its caller then removes their data.
 trap - EXIT
 cd "$scratch"
