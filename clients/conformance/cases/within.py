@@ -403,7 +403,7 @@ def test_a_late_rejection_counts_where_a_write_lock_hides_the_rollback(
     db.run("rollback")
     db.insert("later")
     db.run("begin immediate")
-    with fails("rolled-back", "refused", retryable=False) as raised:
+    with fails("rolled-back", "refused", "database", retryable=False) as raised:
         tx.call("leave")
     db.run("rollback")
     # A rollback that cannot be a rejection waits only a second for its blame.
