@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::task::{Context, Poll, ready};
 
 use handfast_state_machine::{Refusal, Response};
@@ -35,6 +35,13 @@ pub enum ResponseBody {
     Shell(v1::Reply),
 }
 
+/// What the client's `Hello` has told about the responses that it understands.
+#[derive(Debug, Default)]
+pub struct Negotiated {
+    pub version: AtomicU32,
+    pub closes_guard_first: AtomicBool,
+}
+
 /// The stream of responses to one client. `window` limits the client's open requests, and each sent response releases
 /// its units. Dropping the stream closes the window, which ends the task that reads requests.
 #[derive(Debug)]
@@ -46,21 +53,20 @@ pub struct ResponseStream {
     /// The units of the last message, which are released at the next poll.
     units: usize,
     window: Arc<Semaphore>,
-    /// The wire version that was negotiated with the client.
-    version: Arc<AtomicU32>,
+    negotiated: Arc<Negotiated>,
 }
 
 impl ResponseStream {
     pub fn new(
         responses: mpsc::Receiver<SessionResponse>,
         window: Arc<Semaphore>,
-        version: Arc<AtomicU32>,
+        negotiated: Arc<Negotiated>,
     ) -> ResponseStream {
-        ResponseStream { responses, taken: Vec::new(), messages: VecDeque::new(), units: 0, window, version }
+        ResponseStream { responses, taken: Vec::new(), messages: VecDeque::new(), units: 0, window, negotiated }
     }
 
     pub fn version(&self) -> u32 {
-        self.version.load(Ordering::Relaxed)
+        self.negotiated.version.load(Ordering::Relaxed)
     }
 }
 
@@ -74,8 +80,7 @@ impl Stream for ResponseStream {
             if ready!(this.responses.poll_recv_many(context, &mut this.taken, RESPONSES_PER_MESSAGE)) == 0 {
                 return Poll::Ready(None);
             }
-            let version = this.version.load(Ordering::Relaxed);
-            cut(this.taken.drain(..).map(|resp| frame(resp, version)), &mut this.messages);
+            cut(this.taken.drain(..).map(|resp| frame(resp, &this.negotiated)), &mut this.messages);
         }
         let next = this.messages.pop_front();
         Poll::Ready(next.map(|(message, units)| {
@@ -92,12 +97,19 @@ impl Drop for ResponseStream {
 }
 
 /// Encodes a response, and returns it with the units of its request.
-fn frame(SessionResponse { frame: id, units, response }: SessionResponse, version: u32) -> (v1::ServerFrame, usize) {
-    let reply = match *response {
+fn frame(
+    SessionResponse { frame: id, units, response }: SessionResponse,
+    negotiated: &Negotiated,
+) -> (v1::ServerFrame, usize) {
+    let mut reply = match *response {
         ResponseBody::StateMachine(Ok(resp)) => convert::reply(resp),
         ResponseBody::StateMachine(Err(refusal)) => convert::refusal(&refusal),
         ResponseBody::Shell(reply) => reply,
     };
+    if negotiated.closes_guard_first.load(Ordering::Relaxed) {
+        convert::without_guard_test(&mut reply);
+    }
+    let version = negotiated.version.load(Ordering::Relaxed);
     (v1::ServerFrame { id, reply: Some(convert::for_version(version, reply)) }, units as usize)
 }
 

@@ -3,7 +3,7 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
 use handfast_client::{InProcess, ServerFrames};
@@ -18,7 +18,7 @@ use tonic::Status;
 
 use super::convert::{self, ConnectionRequest, Decoded, OLDEST};
 use super::registry::{Registration, SessionId, SessionInfo, Transport};
-use super::responses::{ResponseBody, ResponseStream, SessionResponse};
+use super::responses::{Negotiated, ResponseBody, ResponseStream, SessionResponse};
 use super::unary::AdminService;
 use super::upgrade::cluster_heartbeat;
 use crate::auth::authenticator::Principal;
@@ -80,7 +80,7 @@ impl Sessions {
         // Each response holds at least one unit of the window, so this channel never fills up.
         let (replies, answered) = mpsc::channel(SESSION_UNITS_MAX);
         let window = Arc::new(Semaphore::new(SESSION_UNITS_MAX));
-        let version = Arc::new(AtomicU32::new(OLDEST));
+        let negotiated = Arc::new(Negotiated { version: OLDEST.into(), closes_guard_first: false.into() });
         let (registration, closing) = self.resources.stats.sessions.register(SessionInfo {
             id: SessionId { epoch: epochs.borrow().unwrap_or(0), connection },
             user: principal.user,
@@ -98,7 +98,7 @@ impl Sessions {
             principal,
             responses: replies,
             window: Arc::clone(&window),
-            version: Arc::clone(&version),
+            negotiated: Arc::clone(&negotiated),
         };
         let mut stopping = self.stopping.clone();
         tokio::spawn(async move {
@@ -114,7 +114,7 @@ impl Sessions {
             drop(reader);
             drop(closed);
         });
-        ResponseStream::new(answered, window, version)
+        ResponseStream::new(answered, window, negotiated)
     }
 }
 
@@ -144,7 +144,7 @@ struct Reader {
     principal: Principal,
     responses: mpsc::Sender<SessionResponse>,
     window: Arc<Semaphore>,
-    version: Arc<AtomicU32>,
+    negotiated: Arc<Negotiated>,
 }
 
 impl Reader {
@@ -236,7 +236,8 @@ impl Reader {
                 tracing::debug!(client = hello.client, version = hello.version, "session");
                 self.registration.name_client(&hello.client);
                 let version = hello.version.clamp(OLDEST, VERSION);
-                self.version.store(version, Ordering::Relaxed);
+                self.negotiated.version.store(version, Ordering::Relaxed);
+                self.negotiated.closes_guard_first.store(convert::closes_guard_first(&hello.client), Ordering::Relaxed);
                 let mut welcome = self.resources.identity.welcome(version);
                 welcome.name = self.resources.stats.cluster.manager_name().map(ToString::to_string).unwrap_or_default();
                 if let Some(heartbeat) = cluster_heartbeat(self.resources.stats.cluster.is_member(), version) {

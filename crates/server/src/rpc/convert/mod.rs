@@ -26,7 +26,9 @@ mod transactions;
 
 pub use inspection::{ConnectionQuery, ConnectionRequest};
 pub(super) use inspection::{encode_connection, encode_held};
-pub use older::{OLDEST, delivery_for_version, for_version, result_for_version};
+pub use older::{
+    OLDEST, closes_guard_first, delivery_for_version, for_version, result_for_version, without_guard_test,
+};
 pub(super) use receiving::encode_key;
 pub use refusal::{malformed, refusal, refused, stopping};
 pub use request::{ClusterRequest, Decoded, request};

@@ -85,6 +85,23 @@ pub fn for_version(version: u32, mut reply: v1::Reply) -> v1::Reply {
     reply
 }
 
+/// Whether the client with this `Hello.client` can close PostgreSQL's guard before it inserts the marker row, as
+/// `Ambient.Enlist` of 0.1.0 does. It has the same wire version as its successor.
+pub fn closes_guard_first(client: &str) -> bool {
+    client.starts_with("handfast-dotnet 0.1.0 ")
+}
+
+/// Makes the opening SQL work without the guard. A rollback that overtakes the insert then causes a dead letter.
+pub fn without_guard_test(reply: &mut v1::Reply) {
+    if let Some(Answer::Enlisted(enlisted)) = &mut reply.answer
+        && let [_, insert] = &mut enlisted.sql[..]
+        && let Some((before, test)) = insert.split_once(" AND EXISTS (SELECT FROM pg_catalog.pg_cursors ")
+        && let Some((_, after)) = test.split_once(')')
+    {
+        *insert = format!("{before}{after}");
+    }
+}
+
 fn known_reasons(version: u32, answer: &mut Answer) {
     let messages = match answer {
         Answer::Received(message) => std::slice::from_mut(message.as_mut()),
@@ -163,6 +180,28 @@ mod tests {
         for (kind, since) in [("mysql-marker", 3), ("mysql-two-phase", 10), ("participant", 10)] {
             assert_eq!([1, since - 1, since].map(|version| told(kind, version)), ["service", "service", kind]);
         }
+    }
+
+    #[test]
+    fn the_marker_of_an_older_dotnet_client_needs_no_guard() {
+        use handfast_protocol::{Resource, ResourceName, marker::Anchor};
+        let resource = Resource {
+            name: ResourceName::new("shop").unwrap(),
+            kind: ResourceKind::PostgresMarker,
+            address: String::new(),
+            id: uuid::Uuid::nil(),
+            schema: "public".to_owned(),
+            foreign_keys: false,
+            passwords_bound: true,
+        };
+        let database = handfast_drivers::databases::of(resource.kind).unwrap();
+        let sql = database.within_sql(&resource, Anchor::row(1), 7, None).opening;
+        assert!(sql[1].contains("handfast_7"));
+        let mut reply = v1::Reply { answer: Some(Answer::Enlisted(v1::Enlisted { sql, ..v1::Enlisted::default() })) };
+        without_guard_test(&mut reply);
+        let Some(Answer::Enlisted(v1::Enlisted { sql, .. })) = reply.answer else { panic!("{reply:?}") };
+        assert!(sql[0].contains("handfast_7") && !sql[1].contains("handfast_7"), "{sql:?}");
+        assert_eq!(sql[1].matches('(').count(), sql[1].matches(')').count());
     }
 
     #[test]
