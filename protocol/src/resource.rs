@@ -184,6 +184,12 @@ pub mod marker {
             crate::GlobalId { coordinator, incarnation, epoch: (token >> 64) as u64, sequence: token as u64 }
         }
     }
+
+    /// The key of the row which records that the closing SQL has not found the marker of `id` (P129). The inverted id
+    /// of the coordinator is no valid UUID, so the key is outside of every range that is deleted or verified.
+    pub fn absence_row(id: crate::GlobalId) -> crate::GlobalId {
+        crate::GlobalId { coordinator: crate::CoordinatorId(uuid::Uuid::from_u128(!id.coordinator.0.as_u128())), ..id }
+    }
 }
 
 /// The name of a branch in PostgreSQL's `PREPARE TRANSACTION`, and at a participant. It is known before the branch is

@@ -6,7 +6,8 @@ use std::io;
 
 use futures_util::future::BoxFuture;
 use handfast_db::RollbackCause;
-use handfast_protocol::{Blame, ResourceName};
+use handfast_drivers::databases;
+use handfast_protocol::{Blame, Resource, ResourceName};
 use handfast_wire::v1;
 use tokio::time::error::Elapsed;
 use tokio::time::timeout;
@@ -49,6 +50,10 @@ pub(crate) struct Within {
     resource: ResourceName,
     /// The statement that shows whether the program's connection works.
     probe: String,
+    /// The database, if only the closing SQL can find its marker absent.
+    needs_closing: Option<Box<Resource>>,
+    /// Whether the prepare has failed, and the server could not tell whether the marker is absent.
+    may_be_absent: bool,
     /// Whether the opening SQL has run.
     is_open: bool,
     /// The response to the prepare: the closing SQL, or the refusal of an absent marker.
@@ -163,7 +168,10 @@ impl Transaction {
     pub async fn check_marker(&mut self) -> Result<Vec<String>, RequestError> {
         let ask = Ask::CheckMarker(v1::CheckMarker { gtrid: self.id.to_string(), probes: true });
         match timeout(COMMIT_ANSWERED_WITHIN, self.own.session.send_request(ask)).await {
-            Ok(Ok(Answer::MarkerOpen(open))) => Ok(open.sql),
+            Ok(Ok(Answer::MarkerOpen(open))) => {
+                self.within.iter_mut().for_each(|within| within.may_be_absent |= !open.sql.is_empty());
+                Ok(open.sql)
+            }
             Ok(Err(RequestError::Refused(refused))) if refused.code == RefusalCode::MarkerAbsent => {
                 if let Some(within) = &mut self.within {
                     within.prepared.get_or_insert(Err(refused.clone()));
@@ -194,7 +202,17 @@ impl Transaction {
         let refusal = enlisted.as_ref().err().filter(|error| !error.is_retryable());
         let blame = refusal.map(|error| v1::Blame::unknown(error.to_string()));
         let probe = enlisted.as_ref().map(|enlisted| enlisted.probe.clone()).unwrap_or_default();
-        self.within = Some(Within { resource, probe, is_open: false, prepared: None, blame });
+        let needs_closing = enlisted.as_ref().ok().filter(|enlisted| enlisted.needs_closing);
+        let needs_closing = needs_closing.and_then(|it| Resource::try_from(it.resource.clone()?).ok()).map(Box::new);
+        self.within = Some(Within {
+            resource,
+            probe,
+            needs_closing,
+            may_be_absent: false,
+            is_open: false,
+            prepared: None,
+            blame,
+        });
         Ok(enlisted?.sql)
     }
 
@@ -202,6 +220,13 @@ impl Transaction {
     #[doc(hidden)]
     pub fn probe_sql(&self) -> &str {
         self.within.as_ref().map_or("", |within| &within.probe)
+    }
+
+    /// The statement that precedes the closing SQL of a program which may swallow its error. Used by the HTTP API.
+    #[doc(hidden)]
+    pub fn absence_sql(&self) -> Option<String> {
+        let resource = self.within.as_ref()?.needs_closing.as_deref()?;
+        databases::of(resource.kind)?.absence_sql(resource, self.id)
     }
 
     async fn enlist_within(&mut self, resource: &ResourceName) -> Result<v1::Enlisted, RequestError> {
@@ -285,10 +310,14 @@ impl Transaction {
         self.within.as_ref().is_some_and(Within::is_prepared)
     }
 
-    /// The refusal of a prepare that has found the marker absent. Used by the HTTP API.
+    /// The failure of a prepare that has found the marker absent, or could not rule that out. Used by the HTTP API.
     #[doc(hidden)]
-    pub fn absent_marker(&self) -> Option<&Refused> {
-        self.within.as_ref()?.prepared.as_ref()?.as_ref().err()
+    pub fn absent_marker(&self) -> Option<&str> {
+        let within = self.within.as_ref()?;
+        match &within.prepared {
+            Some(prepared) => prepared.as_ref().err().map(|refused| refused.text.as_str()),
+            None => within.may_be_absent.then_some("its prepare has failed, and its rows may be stored"),
+        }
     }
 
     /// Returns a handle that asks for the outcome over this transaction's session. Used by the HTTP API.

@@ -360,6 +360,19 @@ def test_a_rollback_in_the_body_dead_letters_despite_a_swallowed_error(hf: Handl
     assert job.stored() == REJECTED._replace(rows=["later"])
 
 
+@on("sqlite", "virtuoso")
+def test_a_swallowed_error_of_the_closing_sql_dead_letters(hf: Handle, job: Job, db: Framework) -> None:
+    tx = job.enter(hf)
+    db.run("rollback")
+    db.run("begin")
+    db.insert("later")
+    assert tx.start("leave").error()
+    db.run("commit")
+    with fails("rolled-back"):
+        tx.commit()
+    assert job.stored() == REJECTED._replace(rows=["later"])
+
+
 @pytest.mark.needs("transactions")
 @on("postgres", "sqlite", "virtuoso", nightly=("mariadb",))
 def test_a_rollback_in_the_body_dead_letters_despite_a_refused_send(hf: Handle, job: Job, db: Framework) -> None:

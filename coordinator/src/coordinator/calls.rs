@@ -2,7 +2,7 @@
 //! Each response is routed to its handler.
 
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::marker::Anchor;
+use handfast_protocol::marker::{Anchor, absence_row};
 use handfast_protocol::{GlobalId, Outcome, RequestId, ResourceKind, ResourceName, Xid};
 use handfast_store::StoreError;
 
@@ -40,6 +40,10 @@ pub(super) enum ResourceCall {
         id: GlobalId,
         request: RequestId,
         probes: bool,
+    },
+    /// Reads the absence row of a transaction that has rolled back (P129).
+    ReadAbsence {
+        id: GlobalId,
     },
     /// The two calls of a round (P127).
     Check {
@@ -127,6 +131,9 @@ impl Coordinator {
                 ResourceRequest::Inspect { ids, is_prompt: true }
             }
             ResourceCall::CheckForOwner { id, .. } => ResourceRequest::Inspect { ids: vec![*id], is_prompt: true },
+            ResourceCall::ReadAbsence { id } => {
+                ResourceRequest::Inspect { ids: vec![absence_row(*id)], is_prompt: true }
+            }
             ResourceCall::Check { ids } => ResourceRequest::Inspect { ids: ids.clone(), is_prompt: false },
             ResourceCall::FenceAll { ids } => {
                 self.attachments.get_mut(name).expect("only attached resources are called").fencing.extend(ids);
@@ -163,6 +170,7 @@ impl Coordinator {
             | ResourceCall::Prepare { .. }
             | ResourceCall::CheckPrepares { .. }
             | ResourceCall::CheckForOwner { .. }
+            | ResourceCall::ReadAbsence { .. }
             | ResourceCall::Check { .. }
             | ResourceCall::FenceAll { .. }
             | ResourceCall::Undo { .. }
@@ -213,6 +221,7 @@ impl Coordinator {
             ResourceCall::CheckForOwner { id, request, probes } => {
                 self.checked_for_owner(cx, (request, id, probes), &name, result)
             }
+            ResourceCall::ReadAbsence { id } => self.absence_read(cx, id, result),
             ResourceCall::Check { ids } => self.markers_checked(cx, &name, ids, result),
             ResourceCall::FenceAll { ids } => self.all_fenced(cx, &name, ids, result)?,
             ResourceCall::Undo { id } => self.undone(cx, id, &name, &result),
@@ -260,7 +269,9 @@ fn check_response_type(
         ResourceCall::CheckPrepares { ids, anchors } => {
             matches!(&reply, ResourceResponse::Inspected(found) if found.len() == ids.len() + anchors.len())
         }
-        ResourceCall::CheckForOwner { .. } => matches!(&reply, ResourceResponse::Inspected(found) if found.len() == 1),
+        ResourceCall::CheckForOwner { .. } | ResourceCall::ReadAbsence { .. } => {
+            matches!(&reply, ResourceResponse::Inspected(found) if found.len() == 1)
+        }
         ResourceCall::Check { ids } => {
             matches!(&reply, ResourceResponse::Inspected(found) if found.len() == ids.len())
         }

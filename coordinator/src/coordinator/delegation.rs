@@ -237,7 +237,8 @@ impl Coordinator {
                 match marker {
                     Outcome::RolledBack if !self.identity.made(id) => self.marker_is_missing(cx, id, name),
                     Outcome::RolledBack if self.awaits_blame(cx, id) => {}
-                    _ => self.conclude(cx, id, marker, false),
+                    Outcome::RolledBack => self.conclude_rolled_back(cx, id),
+                    Outcome::Committed => self.conclude(cx, id, marker, false),
                 }
                 return Ok(());
             }

@@ -24,7 +24,7 @@ fn has_special_schema(resource: &Resource) -> bool {
     resource.kind != ResourceKind::OdbcMarker && resource.schema.contains(SPECIAL_CHARACTERS)
 }
 
-const ENDED_EARLY: &str =
+pub(super) const ENDED_EARLY: &str =
     "the database's transaction had ended before the prepare; rows that were written after its end may be stored";
 
 #[derive(Debug, Clone)]
@@ -353,7 +353,8 @@ impl Coordinator {
             self.timers.set(cx.now.after(OPEN_AWAITED_FOR), Timer::Open(id));
         }
         match phase {
-            Phase::Delegated | Phase::InDoubt if is_fenced || is(Mutant::BelievesRollback) && !is_ahead => {
+            Phase::Delegated | Phase::InDoubt if is_fenced => self.conclude_rolled_back(cx, id),
+            Phase::Delegated | Phase::InDoubt if is(Mutant::BelievesRollback) && !is_ahead => {
                 self.conclude(cx, id, Outcome::RolledBack, false);
             }
             Phase::Delegated | Phase::InDoubt | Phase::Holding => self.check_now(cx, id),
@@ -404,13 +405,14 @@ impl Coordinator {
         let Some(transaction) = self.transactions.get(&id) else { return };
         if matches!(transaction.phase, Phase::Delegated | Phase::InDoubt) {
             if transaction.connection.is_some() {
-                let may_reject = transaction.early.as_ref().is_some_and(|early| early.may_reject_late);
+                let may_reject =
+                    transaction.early.as_ref().is_some_and(|early| early.may_reject_late && !early.has_reported);
                 if may_reject && cx.now < transaction.deadline && transaction.resolvers.is_empty() {
                     return self.timers.set(cx.now.after(BLAME_AWAITED_FOR), Timer::Blame(id));
                 }
                 self.assume_blame(cx, id);
             }
-            self.conclude(cx, id, Outcome::RolledBack, false);
+            self.conclude_rolled_back(cx, id);
         }
     }
 }

@@ -5,6 +5,7 @@
 //! The response to a durable change is sent only after the event that reports the change as applied (D3).
 
 mod aborts;
+mod absence;
 mod attaching;
 mod attachment;
 mod begin;

@@ -143,6 +143,10 @@ impl Coordinator {
             }
         }
         if let Some(outcome) = forced {
+            // The database has already told the outcome, and only the blame is missing.
+            if self.transactions[&id].fence.is_rolled_back {
+                return self.conclude(cx, id, Outcome::RolledBack, false);
+            }
             let resource =
                 self.transactions[&id].last.clone().expect("only a transaction with a last resource is delegated");
             cx.out.push(Action::Note(Note::Forced { id, outcome, resource }));

@@ -80,6 +80,10 @@ impl Database for Odbc {
         Sql::of_or_generic(resource).within(id, anchor)
     }
 
+    fn absence_sql(&self, resource: &Resource, id: GlobalId) -> Option<String> {
+        Sql::of_or_generic(resource).absence(id)
+    }
+
     fn anchor_sql(&self, resource: &Resource) -> AnchorSql {
         Sql::of_or_generic(resource).anchor()
     }

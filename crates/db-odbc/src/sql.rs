@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use handfast_db::{AnchorSql, WithinSql};
-use handfast_protocol::marker::{Anchor, COMMITTED};
+use handfast_protocol::marker::{Anchor, COMMITTED, absence_row};
 use handfast_protocol::{CoordinatorId, GlobalId, Incarnation, Resource};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -102,16 +102,23 @@ impl Sql {
             None => self.insert_marker(&key),
         });
         if !self.setup.sees_open {
-            closing.insert(
-                0,
-                self.named(&format!(
-                    "{INSERT} SELECT {key}, NULL, 0 FROM {{resource}} WHERE NOT EXISTS \
-                 (SELECT 1 FROM {{outcome}} WHERE gtrid = {key} AND outcome = '{COMMITTED}')"
-                )),
-            );
+            closing.insert(0, self.insert_if_absent(id, &format!("{key}, NULL")));
         }
         let probe = self.named(&format!("{INSERT} SELECT {key}, '{COMMITTED}', 0 FROM {{resource}} WHERE 1 = 0"));
         WithinSql { needs_closing: !closing.is_empty(), opening, closing, probe }
+    }
+
+    pub fn absence(&self, id: GlobalId) -> Option<String> {
+        (!self.setup.sees_open).then(|| self.insert_if_absent(id, &format!("{}, '{COMMITTED}'", key(absence_row(id)))))
+    }
+
+    /// Inserts a row with this key and outcome, unless the marker of `id` is there.
+    fn insert_if_absent(&self, id: GlobalId, values: &str) -> String {
+        self.named(&format!(
+            "{INSERT} SELECT {values}, 0 FROM {{resource}} WHERE NOT EXISTS \
+             (SELECT 1 FROM {{outcome}} WHERE gtrid = {} AND outcome = '{COMMITTED}')",
+            key(id)
+        ))
     }
 
     pub fn anchor(&self) -> AnchorSql {

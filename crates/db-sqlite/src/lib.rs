@@ -97,6 +97,10 @@ impl Database for Sqlite {
         coordinator::within_sql(resource, id, anchor)
     }
 
+    fn absence_sql(&self, _resource: &Resource, id: GlobalId) -> Option<String> {
+        Some(coordinator::absence_sql(id))
+    }
+
     fn anchor_sql(&self, resource: &Resource) -> AnchorSql {
         coordinator::anchor_sql(resource)
     }

@@ -79,6 +79,11 @@ pub trait Database: Debug + Send + Sync {
 
     fn anchor_sql(&self, resource: &Resource) -> AnchorSql;
 
+    /// Where only the closing SQL sees that a marker is gone: a statement that then inserts the absence row (P129).
+    fn absence_sql(&self, _resource: &Resource, _id: GlobalId) -> Option<String> {
+        None
+    }
+
     /// Opens a connection outside any Handfast transaction, retrying for up to `within` while the server is
     /// unreachable.
     async fn connect_admin(&self, address: &str, within: Duration) -> Result<Box<dyn AdminConnection>, AdminError>;

@@ -110,7 +110,7 @@ pub async fn prepare(
     let transaction = in_use.transaction();
     let was_prepared = transaction.is_prepared();
     let closing = match transaction.closing_sql().await {
-        Ok(sql) => Ok(sql),
+        Ok(sql) => Ok(transaction.absence_sql().into_iter().chain(sql).collect()),
         Err(WithinError::Request(error)) if error.code() == Some(RefusalCode::MarkerAbsent) => Err(error.into()),
         // An absent marker comes before every other reason (P129).
         Err(error) => match transaction.check_marker().await {

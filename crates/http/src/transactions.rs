@@ -219,7 +219,7 @@ async fn commit_with(
     last: Option<(QueueName, RequestMessages)>,
 ) -> Result<KnownOutcome, Problem> {
     // A program that goes on to commit has seen no failure, so its later statements may have been stored (P129).
-    if let Some(reason) = transaction.absent_marker().map(|refused| refused.text.clone()) {
+    if let Some(reason) = transaction.absent_marker().map(str::to_owned) {
         transaction.rollback(Blame::Reject { error: reason.clone() }).await?;
         return Ok(KnownOutcome::RolledBack { reason });
     }

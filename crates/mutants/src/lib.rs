@@ -144,6 +144,8 @@ mutants! {
     ReturnsWithoutCoordinator = "returns-without-coordinator",
     /// A coordinator's scan does not renew the holds of its branches (P136).
     ReturnsDespiteScans = "returns-despite-scans",
+    /// The messages return although the closing SQL has stored an absence row (P129).
+    IgnoresAbsenceRow = "ignores-absence-row",
     /// A prepare is accepted although its anchor is gone (P137).
     IgnoresAnchor = "ignores-anchor",
     /// An exclusive reader receives ahead while other transactions than those of its chain hold messages (C2).

@@ -108,6 +108,7 @@ impl Harness {
             ["crash"] => self.crash(0, 0),
             ["crash", "keeping", kept] => self.crash(kept.parse().unwrap(), 0),
             ["crash", "beginning", "after", before_first] => self.crash(0, before_first.parse().unwrap()),
+            ["received", transaction] => self.coordinator.note_receives(parse::id(transaction), || true),
             ["settle"] => {
                 let mut out = Vec::new();
                 self.coordinator.settle(&mut out);

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use handfast_db::{AnchorSql, WithinSql, insert_marker, marker_states};
-use handfast_protocol::marker::{Anchor, COMMITTED, OUTCOME_TABLE, RESOURCE_TABLE};
+use handfast_protocol::marker::{Anchor, COMMITTED, OUTCOME_TABLE, RESOURCE_TABLE, absence_row};
 use handfast_protocol::{GlobalId, MarkerState, Resource};
 use rusqlite::{Connection, ErrorCode, OptionalExtension, TransactionBehavior};
 
@@ -30,6 +30,14 @@ pub fn within_sql(resource: &Resource, id: GlobalId, anchor: Option<Anchor>) -> 
         probe: "PRAGMA handfast_probe".to_owned(),
         needs_closing: true,
     }
+}
+
+pub fn absence_sql(id: GlobalId) -> String {
+    let (marker, row) = (id.to_gtrid(), absence_row(id).to_gtrid());
+    format!(
+        "INSERT INTO {OUTCOME_TABLE} (gtrid, outcome) SELECT X'{row}', '{COMMITTED}' WHERE NOT EXISTS \
+         (SELECT 1 FROM {OUTCOME_TABLE} WHERE gtrid = X'{marker}' AND outcome = '{COMMITTED}')"
+    )
 }
 
 pub fn anchor_sql(resource: &Resource) -> AnchorSql {

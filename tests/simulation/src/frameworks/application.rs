@@ -106,6 +106,7 @@ impl World {
                 self.request(at, Step::Asking(id), Request::Coordinator(coordinator::Request::Report { id, report }));
             }
             Step::Closing(id) => {
+                self.swallow_absence(at, id);
                 self.database.close(at, id);
                 // A sender may call `within` again in the same transaction of the database.
                 let goes_on = !self.applications[at].receives && self.random.coin();
@@ -170,7 +171,7 @@ impl World {
                 return self.applications[at].enter(Step::Idle);
             }
         };
-        self.attempts.insert(id, Attempt { work, ..Attempt::default() });
+        self.attempts.insert(id, Attempt { work, began_at: self.now, ..Attempt::default() });
         let (resource, Application { marker, anchor, .. }) = (names::ledger(), &self.applications[at]);
         let enlist = coordinator::Request::EnlistEarly { id, dependent: 0, resource, marker: *marker, anchor: *anchor };
         self.request(at, Step::Enlisting(id), Request::Coordinator(enlist));
@@ -216,6 +217,23 @@ impl World {
         self.applications[at].enter(step);
     }
 
+    /// A program without a client library has written after a rollback, and swallows the error of its closing SQL (P129).
+    /// The server only learns of that from a program that is in time and has its session.
+    fn swallow_absence(&mut self, at: usize, id: GlobalId) {
+        let (application, attempt) = (&self.applications[at], self.attempts.get_mut(&id).expect("it has begun"));
+        let is_heard = application.connection.is_some() && self.now < attempt.began_at.after(2 * TIMEOUT);
+        let [order, _] = rows_of(&attempt.work);
+        if application.receives && is_heard && self.database.store_without_marker(OrderRow { order, id }) {
+            attempt.has_absence_row = true;
+            self.expect_rejection(id);
+        }
+    }
+
+    fn expect_rejection(&mut self, id: GlobalId) {
+        let (message, reason) = (self.attempts[&id].work.clone(), "Rejected".to_owned());
+        self.note("driver", Fact::ExpectedDeadLetter { message, reason, may: true });
+    }
+
     fn report(&mut self, at: usize, id: GlobalId, end: End) {
         let request = match (end, self.applications[at].receives) {
             (End::Commit, false) => return self.applications[at].enter(Step::Idle),
@@ -248,8 +266,7 @@ impl World {
     pub(super) fn commit_database(&mut self, at: usize) {
         for id in self.database.commit(at) {
             if !self.attempts[&id].is_prepared {
-                let (message, reason) = (self.attempts[&id].work.clone(), "Rejected".to_owned());
-                self.note("driver", Fact::ExpectedDeadLetter { message, reason, may: true });
+                self.expect_rejection(id);
             }
         }
     }

@@ -4,7 +4,8 @@
 use std::collections::BTreeMap;
 
 use handfast_coordinator::CallId;
-use handfast_protocol::{GlobalId, ResourceKind, ResourceRequest, ResourceResponse};
+use handfast_protocol::marker::absence_row;
+use handfast_protocol::{GlobalId, MarkerState, ResourceKind, ResourceRequest, ResourceResponse};
 
 use crate::database::{Change, Image, OrderRow};
 
@@ -120,6 +121,18 @@ impl Database {
         if self.is_open(id) {
             self.open.entry(application).and_modify(|transaction| transaction.unclosed -= 1);
         }
+    }
+
+    /// Commits a row after the rollback of its marker, with the absence row that the closing SQL adds at SQLite. Returns
+    /// whether that was possible.
+    pub fn store_without_marker(&mut self, row: OrderRow) -> bool {
+        let is_absent = self.live.marker_state(row.id, self.is_open(row.id)) == MarkerState::Absent;
+        let is_possible = self.kind == ResourceKind::SqliteMarker && is_absent && self.rows().all(|it| it.id != row.id);
+        if is_possible {
+            let id = absence_row(row.id);
+            self.apply_durably(&Change::Decide { id, rows: vec![OrderRow { id, ..row }] });
+        }
+        is_possible
     }
 
     /// Commits without a flush, and returns the markers that are now stored.

@@ -14,6 +14,7 @@ use std::time::Duration;
 use handfast_checker::check_history;
 use handfast_checker::history::{DeadLetter, EventKind, Fact, Finding, History, Message, Row};
 use handfast_coordinator::{self as coordinator, CallId, EarlyMarker, KnownOutcome};
+use handfast_protocol::marker::absence_row;
 use handfast_protocol::{CallFailed, ConnectionId, GlobalId, Properties, Resource, ResourceKind, RollbackReason};
 use handfast_protocol::{QueueName, ResourceRequest, ResourceResponse, Timestamp};
 use handfast_queue::leader::{self, NewMessage};
@@ -54,7 +55,9 @@ pub struct Reached {
 struct Attempt {
     /// The name of its rows and its send, which is that of its order if it has received one.
     work: String,
+    began_at: Timestamp,
     is_prepared: bool,
+    has_absence_row: bool,
     told: Option<KnownOutcome>,
     is_of_earlier_epoch: bool,
     is_unanchored: bool,
@@ -281,6 +284,7 @@ impl World {
         let mut forgotten = Vec::new();
         for (id, attempt) in &mut self.attempts {
             let is_dead = matches!(attempt.told, Some(KnownOutcome::RolledBack(RollbackReason::RowsStored { .. })));
+            forgotten.extend((attempt.has_absence_row && attempt.told.is_none()).then(|| absence_row(*id).to_string()));
             if !std::mem::replace(&mut attempt.is_of_earlier_epoch, true) && !attempt.is_prepared {
                 forgotten.extend((!is_dead && !self.database.has_guard()).then(|| id.to_string()));
             }

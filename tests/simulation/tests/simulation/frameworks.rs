@@ -61,6 +61,7 @@ fn each_mutant_is_detected() {
         (Mutant::ReturnsWhileOpen, "times"),
         (Mutant::ReturnsStored, "times"),
         (Mutant::ReturnsBeforeInsert, "times"),
+        (Mutant::IgnoresAbsenceRow, "times"),
         (Mutant::IgnoresAnchor, "anchor"),
     ];
     for (mutant, fault) in expected {

@@ -133,6 +133,7 @@ const OF_OTHERS: &[&str] = &[
     "returns-before-owner",
     "returns-without-coordinator",
     "returns-despite-scans",
+    "ignores-absence-row",
     "ignores-anchor",
     "reads-past-other-chain",
     "grows-after-rollback",

@@ -7,7 +7,7 @@ use std::fs;
 use handfast_simulation::plan::Mutant;
 
 /// The rule, the fault that it prevents, and the mutants that cause this fault, or tests as `FILE::FUNCTION`.
-const RULES: [(&str, &str, &[&str]); 169] = [
+const RULES: [(&str, &str, &[&str]); 170] = [
     ("P1", "a delayed message about an old transaction ends a new transaction", &["reuses-transaction-ids"]),
     (
         "P2",
@@ -110,6 +110,7 @@ const RULES: [(&str, &str, &[&str]); 169] = [
             "clients/conformance/cases/within.py::test_a_rollback_in_the_body_dead_letters_despite_a_failed_dependent",
         ],
     ),
+    ("P129", "the program swallows the error and commits, and its rows repeat", &["ignores-absence-row"]),
     (
         "P136",
         "the program commits and dies, and the message returns at the other server",

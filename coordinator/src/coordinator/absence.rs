@@ -1,0 +1,52 @@
+//! Absence rows (P129). Where an absent marker can look open, only the closing SQL finds it gone. A program without a
+//! client library can swallow that error, so its closing SQL also writes a row, which commits with its own later rows.
+
+use handfast_mutants::{Mutant, is};
+use handfast_protocol::{CountedBlame, GlobalId, MarkerState, Outcome};
+
+use super::calls::ResourceCall;
+use super::early::ENDED_EARLY;
+use super::timer::Timer;
+use super::transaction::{LiveTransaction, Phase};
+use super::{Context, Coordinator};
+use crate::limits::BLAME_AWAITED_FOR;
+use crate::{CallFailed, ResourceResponse};
+
+impl Coordinator {
+    /// Concludes a transaction whose fence has rolled back, once no more blame is expected from its owner.
+    pub(super) fn conclude_rolled_back(&mut self, cx: &mut Context<'_>, id: GlobalId) {
+        let transaction = self.transactions.get_mut(&id).expect("the caller found it");
+        let may_reject = transaction.early.as_ref().is_some_and(|early| early.may_reject_late);
+        if !may_reject || matches!(transaction.blame, Some(CountedBlame::Reject { .. })) {
+            return self.conclude(cx, id, Outcome::RolledBack, false);
+        }
+        transaction.fence.is_rolled_back = true;
+        if !std::mem::replace(&mut transaction.fence.in_flight, true) {
+            let name = transaction.last.clone().expect("it has an early marker");
+            self.enqueue(cx, &name, ResourceCall::ReadAbsence { id });
+        }
+    }
+
+    pub(super) fn absence_read(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: GlobalId,
+        result: Result<ResourceResponse, CallFailed>,
+    ) {
+        let is_undecided = |found: &&mut LiveTransaction| matches!(found.phase, Phase::Delegated | Phase::InDoubt);
+        let Some(transaction) = self.transactions.get_mut(&id).filter(is_undecided) else { return };
+        match result {
+            Ok(found) => {
+                if found == ResourceResponse::Inspected(vec![MarkerState::Stored]) && !is(Mutant::IgnoresAbsenceRow) {
+                    transaction.blame = Some(CountedBlame::Reject { error: ENDED_EARLY.to_owned() });
+                }
+                self.conclude(cx, id, Outcome::RolledBack, false);
+            }
+            Err(failure) => {
+                (transaction.fence.in_flight, transaction.fence.failure) = (false, Some(failure.clone()));
+                self.timers.set(cx.now.after(BLAME_AWAITED_FOR), Timer::Blame(id));
+                self.database_unavailable(cx, id, &failure);
+            }
+        }
+    }
+}
