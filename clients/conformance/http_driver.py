@@ -100,7 +100,7 @@ def of_database(error: Exception) -> ProgramError:
     blame, code = "unknown", error.args[0]
     if isinstance(error, (psycopg.IntegrityError, sqlite3.IntegrityError)) or code in CHECK_FAILED:
         blame = "message"
-    elif isinstance(error, psycopg.errors.SerializationFailure):
+    elif isinstance(error, psycopg.errors.SerializationFailure) or code == "40001":
         blame = "outage"
     return ProgramError("database", str(error), blame=blame)
 
@@ -203,7 +203,7 @@ class Commands:
         try:
             tx.prepare()
         except ProgramError as error:
-            if error.code == "MARKER_ABSENT" or error.kind == "database":
+            if error.code == "MARKER_ABSENT" or (error.kind == "database" and error.blame != "outage"):
                 with contextlib.suppress(ProgramError):
                     tx.execute(tx.probe)
                     error.blame = "reject"

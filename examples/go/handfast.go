@@ -118,6 +118,10 @@ func (tx *Transaction) inDatabase(ctx context.Context, resource string, db *sql.
 			return problem
 		}
 	}
+	// A conflict says nothing about the marker row, although the probe may work after it.
+	if blame(err) == "outage" {
+		return err
+	}
 	// Without the marker row, the statements violate a constraint. A transaction that has merely failed refuses the probe.
 	var statement interface{ SQLState() string }
 	isViolation := errors.As(err, &statement) && statement.SQLState()[:2] == "23"

@@ -21,8 +21,9 @@ use crate::limits::COMMIT_ANSWERED_WITHIN;
 use crate::outcome::InDoubt;
 use crate::session::{Answer, Ask, expect_response};
 
-/// The SQLSTATE of the closing SQL without a marker row. Drivers have no common way to show it except `Debug`.
+/// The SQLSTATE of the closing SQL without a marker row.
 const NOT_NULL_VIOLATION: &str = "23502";
+const SERIALIZATION_FAILURE: &str = "40001";
 
 /// The first protocol version with early markers.
 const WITHIN_SINCE: u32 = 14;
@@ -310,14 +311,17 @@ impl Transaction {
         self.within.as_ref().is_some_and(Within::is_prepared)
     }
 
-    /// The failure of a prepare that has found the marker absent, or could not rule that out. Used by the HTTP API.
+    /// Rejects the messages if a failed prepare has found the marker absent, or could not rule that out. Used by the
+    /// HTTP API.
     #[doc(hidden)]
-    pub fn absent_marker(&self) -> Option<&str> {
-        let within = self.within.as_ref()?;
-        match &within.prepared {
-            Some(prepared) => prepared.as_ref().err().map(|refused| refused.text.as_str()),
-            None => within.may_be_absent.then_some("its prepare has failed, and its rows may be stored"),
-        }
+    pub fn reject_if_marker_may_be_absent(&mut self) {
+        let error = match &self.within {
+            Some(Within { prepared: Some(Err(refused)), .. }) => refused.text.clone(),
+            Some(Within { may_be_absent: true, .. }) => "its prepare has failed, and its rows may be stored".to_owned(),
+            _ => return,
+        };
+        self.own.fail(RollbackCause::Server { reason: error.clone() });
+        self.blame_within(Blame::Reject { error }.into());
     }
 
     /// Returns a handle that asks for the outcome over this transaction's session. Used by the HTTP API.
@@ -349,10 +353,15 @@ async fn works_without_marker<D: ?Sized, T, E>(
     execute: &mut impl for<'a> FnMut(&'a mut D, &'a str) -> BoxFuture<'a, Result<T, E>>,
 ) -> bool {
     // At PostgreSQL behind ODBC, the closing SQL's own failure would make the probe fail.
-    let has_code = format!("{error:?}")
-        .split(|c: char| !c.is_ascii_hexdigit())
-        .any(|code| code.trim_start_matches('E') == NOT_NULL_VIOLATION);
-    has_code || execute(database, probe).await.is_ok()
+    has_sqlstate(error, NOT_NULL_VIOLATION)
+        // A conflict says nothing about the marker row, although the probe may work after it.
+        || !has_sqlstate(error, SERIALIZATION_FAILURE) && execute(database, probe).await.is_ok()
+}
+
+/// Drivers have no common way to show it except `Debug`.
+fn has_sqlstate(error: &WithinError, state: &str) -> bool {
+    let WithinError::Sql { cause, .. } = error else { return false };
+    format!("{cause:?}").split(|c: char| !c.is_ascii_hexdigit()).any(|code| code.trim_start_matches('E') == state)
 }
 
 fn is_timeout(error: &(dyn Error + 'static)) -> bool {
@@ -371,4 +380,20 @@ async fn run<D: ?Sized, T, E: Into<SqlError>>(
         execute(database, &statement).await.map_err(Into::into)?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+
+    use super::*;
+
+    #[test]
+    fn a_conflict_of_the_closing_sql_is_no_sign_of_an_absent_marker() {
+        let is_absent = |cause: &str| {
+            let error = WithinError::Sql { resource: ResourceName::new("shop").unwrap(), cause: cause.into() };
+            works_without_marker(&error, "", &mut (), &mut |(), _| async { Ok::<_, ()>(()) }.boxed()).now_or_never()
+        };
+        assert_eq!(["state 22023", "state 40001"].map(is_absent), [Some(true), Some(false)]);
+    }
 }

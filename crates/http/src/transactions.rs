@@ -219,10 +219,7 @@ async fn commit_with(
     last: Option<(QueueName, RequestMessages)>,
 ) -> Result<KnownOutcome, Problem> {
     // A program that goes on to commit has seen no failure, so its later statements may have been stored (P129).
-    if let Some(reason) = transaction.absent_marker().map(str::to_owned) {
-        transaction.rollback(Blame::Reject { error: reason.clone() }).await?;
-        return Ok(KnownOutcome::RolledBack { reason });
-    }
+    transaction.reject_if_marker_may_be_absent();
     let mut _reservation = None;
     if let Some((queue, RequestMessages { messages, options, reservation })) = last {
         _reservation = Some(reservation);
