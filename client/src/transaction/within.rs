@@ -7,7 +7,7 @@ use std::io;
 use futures_util::future::BoxFuture;
 use handfast_db::RollbackCause;
 use handfast_drivers::databases;
-use handfast_protocol::{Blame, Resource, ResourceName};
+use handfast_protocol::{Blame, GlobalId, Resource, ResourceName};
 use handfast_wire::v1;
 use tokio::time::error::Elapsed;
 use tokio::time::timeout;
@@ -88,6 +88,19 @@ impl Handfast {
         let mut transaction = self.begin().await?;
         transaction.within(resource, database, execute).await?;
         Ok(transaction)
+    }
+
+    /// Whether a database's commit has decided this transaction, which must have ended. Used by the HTTP API.
+    #[doc(hidden)]
+    pub async fn was_delegated(&self, id: GlobalId) -> Result<bool, RequestError> {
+        // The server refuses a report on any other transaction (P5).
+        let report = v1::ReportOutcome { gtrid: id.to_string(), committed: false, ahead: false };
+        match self.session.send_request(Ask::ReportOutcome(report)).await {
+            Err(error) if matches!(error.code(), Some(RefusalCode::TransactionNotActive | RefusalCode::Invalid)) => {
+                Ok(false)
+            }
+            answer => answer.map(|_| true),
+        }
     }
 }
 

@@ -787,10 +787,12 @@ def test_each_route_can_be_repeated_and_the_commit_is_optional(server: Handfast,
     closing = tx.post("prepare")
     assert tx.post("prepare") == closing
     assert status_of(tx.post, f"messages?queue={job.shipments}", b"late") == 400
+    assert status_of(tx.post, f"commit?queue={job.shipments}", b"late") == 400
     db.run(*closing["sql"], "commit")
     assert job.stored() == DONE
     assert status_of(tx.roll_back, "unknown", "a bug") == 409
     assert tx.post("commit")["outcome"] == "committed"
+    assert status_of(tx.post, f"commit?queue={job.shipments}", b"late") == 400
 
 
 @pytest.mark.needs("http")

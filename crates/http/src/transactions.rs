@@ -195,13 +195,20 @@ pub async fn commit(
         Ok(mut in_use) => {
             if last.is_some() && in_use.transaction().is_prepared() {
                 in_use.put_back();
-                let text =
-                    format!("transaction {id} is prepared; send before the prepare, and commit without messages");
-                return Err(Problem::new(StatusCode::CONFLICT, RefusalCode::TransactionNotActive, text));
+                return Err(sent_after_prepare(id));
             }
             commit_with(in_use.end(), last).await?
         }
-        Err(NotOpen::Unknown) => caller.client().await?.outcome(id.transaction).await?,
+        Err(NotOpen::Unknown) => {
+            let client = caller.client().await?;
+            let known = client.outcome(id.transaction).await?;
+            // A prepared transaction commits without this request, which is then no repetition.
+            let has_committed = matches!(known, KnownOutcome::Committed | KnownOutcome::Heuristic(_));
+            if last.is_some() && has_committed && client.was_delegated(id.transaction).await? {
+                return Err(sent_after_prepare(id));
+            }
+            known
+        }
         Err(reason) => return Err(not_open(id, reason)),
     };
     match known {
@@ -247,6 +254,13 @@ async fn commit_with(
             None => in_doubt(),
         },
     })
+}
+
+fn sent_after_prepare(id: Party) -> Problem {
+    Problem::malformed(format!(
+        "these messages were not sent, because transaction {id} was prepared and follows its database; send before the \
+         prepare, and commit without messages"
+    ))
 }
 
 fn not_committed(id: Party, known: &KnownOutcome) -> Problem {
