@@ -7,6 +7,7 @@
 //! - a transaction whose client skipped waiting for phase two and then lost its session, because the client's next
 //!   transaction may overtake it
 //! - messages that an unfinished purge had locked and that became available again after a restart
+//! - a receive that has passed an expired message and did not commit, because a crash can undo that expiry
 //! - priorities, and the order in which a database commits prepared rows
 //! - the order of delivery from a keyed queue (see A41)
 //! - queues from which an operator has moved messages
@@ -18,6 +19,7 @@ use crate::analysis::{Analysis, OpResult, Seen, Send, Step};
 use crate::history::{Fact, Message, Outcome, State};
 
 const PURGED: &str = "Purged";
+const EXPIRED: &str = "ReceiveTimeout";
 
 pub fn check(analysis: &Analysis<'_>, verdict: &mut Verdict) {
     let mut sends: Vec<_> = analysis.sends().collect();
@@ -119,7 +121,7 @@ fn delivery_order(analysis: &Analysis<'_>, sends: &[&Send<'_>], verdict: &mut Ve
     let dead_letters = analysis.dead_letters.iter();
     let dead_lettered: BTreeSet<(&str, &str)> =
         dead_letters.map(|dead_letter| (dead_letter.queue.as_str(), dead_letter.message.key.as_str())).collect();
-    let purges = purges(analysis);
+    let (purges, expiring) = (expected_for(analysis, PURGED), expected_for(analysis, EXPIRED));
     let when =
         |send: &Send<'_>| first.get(&(send.queue, send.message.key.as_str(), send.message.by.as_deref())).copied();
     let mut before: BTreeMap<(&str, &str), &Send<'_>> = BTreeMap::new();
@@ -135,6 +137,7 @@ fn delivery_order(analysis: &Analysis<'_>, sends: &[&Send<'_>], verdict: &mut Ve
             purges.get(key).is_some_and(|moments| moments.iter().any(|invoked| seen < *invoked && *invoked < taken));
         let is_overtaken = may_be_overtaken(analysis, earlier, later.moment.number);
         if seen < taken && is_clear && !is_kept && !is_overtaken && !dead_lettered.contains(&(queue, key)) {
+            let out = if expiring.contains_key(key) { consumed(analysis, later).unwrap_or(usize::MAX) } else { out };
             let is_first = when(earlier).is_some_and(|(invoked, _)| invoked < out);
             verdict.check(is_first, || {
                 format!("{} was delivered from {queue} before {key}, which was sent first", later.message.key)
@@ -143,18 +146,27 @@ fn delivery_order(analysis: &Analysis<'_>, sends: &[&Send<'_>], verdict: &mut Ve
     }
 }
 
-/// The events at which purges were asked for, by the messages that they may remove.
-fn purges<'a>(analysis: &'a Analysis<'_>) -> BTreeMap<&'a str, Vec<usize>> {
-    let mut purges: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
+/// The event at which the message was handed out to the receive that has committed.
+fn consumed(analysis: &Analysis<'_>, send: &Send<'_>) -> Option<usize> {
+    let receive = analysis.receives.iter().find(|receive| {
+        (receive.queue, identity(receive.message)) == (send.queue, identity(send.message))
+            && receive.transaction.is_none_or(|transaction| analysis.is_committed(transaction))
+    });
+    receive.map(|receive| receive.moment.number)
+}
+
+/// The events from which each message may be dead-lettered for this reason, such as the requests for purges.
+fn expected_for<'a>(analysis: &'a Analysis<'_>, wanted: &str) -> BTreeMap<&'a str, Vec<usize>> {
+    let mut expected: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
     for seen in &analysis.facts {
         match seen.what {
-            Fact::ExpectedDeadLetter { message, reason, .. } if reason == PURGED => {
-                purges.entry(message).or_default().push(seen.moment.number);
+            Fact::ExpectedDeadLetter { message, reason, .. } if reason == wanted => {
+                expected.entry(message).or_default().push(seen.moment.number);
             }
             _ => {}
         }
     }
-    purges
+    expected
 }
 
 /// The event since which everybody can see the message in its queue. The queue manager has committed it by then. If it held the

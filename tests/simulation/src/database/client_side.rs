@@ -291,7 +291,10 @@ impl Database {
         if !self.profile.is_embedded {
             return;
         }
-        for written in self.written.iter_mut().filter(|written| written.waiting.as_ref().is_some_and(&is_of)) {
+        // Of a commit with several changes, only the last has the answer.
+        let commits = self.written.split_inclusive_mut(|written| written.waiting.is_some());
+        let left = commits.filter(|commit| commit.last().and_then(|last| last.waiting.as_ref()).is_some_and(&is_of));
+        for written in left.flatten().filter(|written| written.waiting.is_some() || !written.is_visible) {
             written.waiting = None;
             written.is_visible = true;
             self.live.apply(&written.change);

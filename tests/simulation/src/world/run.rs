@@ -1,5 +1,9 @@
 //! The main loop: chooses the next event, and decides when a run ends.
 
+use handfast_protocol::QueuePart;
+use handfast_queue::QueueId;
+use handfast_queue::leader::limits::{SPREAD_STEP_MAX, SPREAD_STEPS};
+
 use super::cluster::ClusterStep;
 use super::event::{Channel, SimEvent};
 use super::{RunError, RunResult, Visited, World};
@@ -191,9 +195,19 @@ impl World {
 
     /// Nothing can happen now, so time moves on to the next event. Fails if there is none, or if the run takes too long.
     pub(super) fn pass_time(&mut self) -> Result<(), RunError> {
+        if self.has_long_retry() {
+            self.liveness = LIVENESS + SPREAD_STEP_MAX * (SPREAD_STEPS - 1);
+        }
         let stays = !self.advance();
         let passed = self.now.since(self.last_fault_at);
-        if stays || passed > LIVENESS { Err(RunError::NotDone(passed)) } else { Ok(()) }
+        if stays || passed > self.liveness { Err(RunError::NotDone(passed)) } else { Ok(()) }
+    }
+
+    /// Whether a message waits in `+later`, because it has timed out together with others (P135, Q11).
+    fn has_long_retry(&self) -> bool {
+        let processes = self.servers.values().filter_map(|server| server.process.as_ref());
+        let mut queues = processes.flat_map(|process| process.node().state().queue.queues_from(QueueId(0)));
+        queues.any(|queue| queue.id.part() == Some(QueuePart::Later) && queue.messages > 0)
     }
 
     /// Moves time on to the next event. Returns false if there is none.
@@ -228,7 +242,7 @@ impl World {
             && is_late_enough
             && is_done
             && self.clusters_are_calm()
-            && (self.is_clean() || self.now.since(self.last_fault_at) > LIVENESS / 2)
+            && (self.is_clean() || self.now.since(self.last_fault_at) > self.liveness - LIVENESS / 2)
     }
 
     /// Whether the run ends before the moment of the next fault.

@@ -7,7 +7,7 @@ use handfast_simulation::plan::{Mutant, Plan};
 use handfast_simulation::swarm;
 use handfast_simulation::trial::try_plan;
 
-const FOUND: [(&str, &str); 6] = [
+const FOUND: [(&str, &str); 9] = [
     (
         "the loss of a client's old connection, heard after its new one had asked for commit, kept the go from it: the client \
          waited with SQLite locked, the coordinator for the lock",
@@ -33,6 +33,21 @@ const FOUND: [(&str, &str); 6] = [
         "a learner that had caught up without a quorum got no vote when the third member came back",
         "two-phase orders=1 clients=1 attempts=5 imported=1 ballast=390 combined=1 moves=1 journal=2 cluster=1 \
          seed=2602936625090189691 only=4,7,9,10,12,15,16,26,27,28,34,35,37,40,43,46,48,56,59,62,64,69,79,83,106,111",
+    ),
+    (
+        "the checker expected the order of a receive that had passed an expired message, although a crash undid both",
+        "standalone-two-phase orders=27 clients=3 work=0 attempts=2 expiring=6 imported=16 ballast=175 combined=2 \
+         moves=1 letters=1 cluster=1 seed=12519049343152911615 only=1,2,3,5,6,7,10,11,12,15,16,17,18,19,20",
+    ),
+    (
+        "the simulated SQLite kept the lock of a crashed server's fence for several transactions",
+        "marker-sqlite orders=77 clients=3 flush-every=13 attempts=1 imported=42 ballast=1199 onward=1 combined=4 \
+         invoices=1 settings=1 journal=1 cluster=1 seed=9852356647159532077 only=1,3,4,6,7,8,9,10,11,12,13,16,17",
+    ),
+    (
+        "the workers left while an order waited in +later",
+        "standalone-marker orders=19 clients=3 attempts=3 imported=11 onward=1 combined=4 journal=2 \
+         seed=7182016256318098109 only=1,2,6,7,8,9,10,11,12,13,14,15,16,17,19,21,22,26",
     ),
 ];
 

@@ -86,7 +86,7 @@ impl Worker {
             }
             (Step::EndingBranch, Response::Queue(leader::Response::Done)) => self.make_ready(),
             (Step::Looking, Response::Queue(leader::Response::Queue(view))) => {
-                if view.messages == 0 && self.was_last {
+                if view.messages + view.scheduled == 0 && self.was_last {
                     self.step = Step::Finished;
                     self.actions.push(ClientAction::Leave);
                 } else {
