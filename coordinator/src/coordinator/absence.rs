@@ -2,7 +2,7 @@
 //! client library can swallow that error, so its closing SQL also writes a row, which commits with its own later rows.
 
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::{CountedBlame, GlobalId, MarkerState, Outcome};
+use handfast_protocol::{CountedBlame, GlobalId, MarkerState, Outcome, ResourceKind};
 
 use super::calls::ResourceCall;
 use super::early::ENDED_EARLY;
@@ -12,17 +12,26 @@ use super::{Context, Coordinator};
 use crate::limits::BLAME_AWAITED_FOR;
 use crate::{CallFailed, ResourceResponse};
 
+/// Whether an absent marker can look open at this kind of database.
+pub(super) fn hides_absence(kind: ResourceKind) -> bool {
+    matches!(kind, ResourceKind::SqliteMarker | ResourceKind::OdbcMarker)
+}
+
 impl Coordinator {
     /// Concludes a transaction whose fence has rolled back, once no more blame is expected from its owner.
     pub(super) fn conclude_rolled_back(&mut self, cx: &mut Context<'_>, id: GlobalId) {
         let transaction = self.transactions.get_mut(&id).expect("the caller found it");
-        let may_reject = transaction.early.as_ref().is_some_and(|early| early.may_reject_late);
+        let name = transaction.last.clone().expect("it was delegated");
+        let may_reject = match &transaction.early {
+            Some(early) => early.may_reject_late,
+            // The log does not say whether the marker of an earlier epoch is early.
+            None => transaction.reached.delegated.is_none() && hides_absence(self.attachments[&name].resource.kind),
+        };
         if !may_reject || matches!(transaction.blame, Some(CountedBlame::Reject { .. })) {
             return self.conclude(cx, id, Outcome::RolledBack, false);
         }
         transaction.fence.is_rolled_back = true;
         if !std::mem::replace(&mut transaction.fence.in_flight, true) {
-            let name = transaction.last.clone().expect("it has an early marker");
             self.enqueue(cx, &name, ResourceCall::ReadAbsence { id });
         }
     }

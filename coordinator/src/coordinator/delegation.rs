@@ -197,7 +197,10 @@ impl Coordinator {
         }
         let phase = self.transactions.get(&id).map(|transaction| transaction.phase);
         match (result, phase) {
-            (Ok(ResourceResponse::Fenced(outcome)), _) => self.marker_decided(cx, id, name, outcome)?,
+            (Ok(ResourceResponse::Fenced(outcome)), _) => {
+                self.transactions.entry(id).and_modify(|transaction| transaction.fence.in_flight = false);
+                self.marker_decided(cx, id, name, outcome)?;
+            }
             (Err(_), Some(Phase::InDoubt)) if is(Mutant::TakesUnreachableForRollback) => {
                 self.conclude(cx, id, Outcome::RolledBack, false);
             }

@@ -9,6 +9,7 @@ use handfast_protocol::{
 };
 use handfast_store::StoreError;
 
+use super::absence::hides_absence;
 use super::dependents::OWNER;
 use super::timer::Timer;
 use super::transaction::{LiveTransaction, Phase};
@@ -187,10 +188,8 @@ impl Coordinator {
         let is_unprepared = |found: &&mut LiveTransaction| found.is_within() && found.phase == Phase::Active;
         let Some(transaction) = self.transactions.get_mut(&id).filter(is_unprepared) else { return };
         let kind = transaction.last.as_ref().map(|name| self.attachments[name].resource.kind);
-        // At these databases, an absent marker can look open.
-        transaction.early_mut().may_reject_late =
-            matches!(kind, Some(ResourceKind::SqliteMarker | ResourceKind::OdbcMarker))
-                && (transaction.branches.values().any(|branch| branch.kind == ResourceKind::Service) || has_received());
+        transaction.early_mut().may_reject_late = kind.is_some_and(hides_absence)
+            && (transaction.branches.values().any(|branch| branch.kind == ResourceKind::Service) || has_received());
     }
 
     pub(super) fn within(&self, id: GlobalId) -> Box<Within> {

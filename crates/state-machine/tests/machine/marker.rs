@@ -59,6 +59,7 @@ fn recover(world: &mut World, outcomes: &[(GlobalId, Outcome)]) {
     }
     for (id, outcome) in absent {
         world.told(|request| *request == ResourceRequest::Fence { id }, Ok(ResourceResponse::Fenced(outcome)));
+        world.told(is_check, Ok(ResourceResponse::Inspected(vec![MarkerState::Absent])));
     }
 }
 
