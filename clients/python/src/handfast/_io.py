@@ -488,7 +488,7 @@ class Asyncio:
         return stream, lambda: timer.cancel()
 
 
-class AsyncioStream(asyncio.Protocol):
+class AsyncioStream(asyncio.BufferedProtocol):
     """Buffers incoming bytes itself, so that cancelling a reader loses no data."""
 
     def __init__(self) -> None:
@@ -498,6 +498,8 @@ class AsyncioStream(asyncio.Protocol):
         self._loop = asyncio.get_running_loop()
         self._reader: asyncio.Future[None] | None = None
         self._lost: str | None = None
+        # For a plain protocol, asyncio allocates 256 KiB for each read, which glibc may map and unmap every time.
+        self._buffer = memoryview(bytearray(READ_BYTES))
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
@@ -507,8 +509,11 @@ class AsyncioStream(asyncio.Protocol):
         self.is_private = is_protected or (peer is not None and is_here(peer))
         _streams.add(self)
 
-    def data_received(self, data: bytes) -> None:
-        self.received += data
+    def get_buffer(self, sizehint: int) -> memoryview:
+        return self._buffer
+
+    def buffer_updated(self, nbytes: int) -> None:
+        self.received += self._buffer[:nbytes]
         self._wake()
 
     def connection_lost(self, error: Exception | None) -> None:
