@@ -79,7 +79,8 @@ impl Ending {
         if let Role::Dependent(_) = self.role {
             return self.fail(finish::misuse("only the owner commits; a dependent calls finish")).await;
         }
-        if let Some(within) = self.within.take() {
+        if let Some(mut within) = self.within.take() {
+            within.check_skipped_prepare(&self.session, self.id).await;
             return self.commit_within(&within).await;
         }
         if let Some(decision) = self.decision.take() {

@@ -19,7 +19,7 @@ use crate::error::{Cause, RefusalCode, Refused, RequestError, Unreadable};
 use crate::handfast::Handfast;
 use crate::limits::COMMIT_ANSWERED_WITHIN;
 use crate::outcome::InDoubt;
-use crate::session::{Answer, Ask, expect_response};
+use crate::session::{Answer, Ask, Session, expect_response};
 
 /// The SQLSTATE of the closing SQL without a marker row.
 const NOT_NULL_VIOLATION: &str = "23502";
@@ -29,6 +29,7 @@ const SERIALIZATION_FAILURE: &str = "40001";
 const WITHIN_SINCE: u32 = 14;
 
 const SECOND_WITHIN: &str = "within was called twice; begin a new transaction for each transaction of the database";
+const SKIPPED_PREPARE: &str = "commit was requested without prepare, and its rows may be stored";
 
 type SqlError = Box<dyn Error + Send + Sync>;
 
@@ -57,6 +58,8 @@ pub(crate) struct Within {
     may_be_absent: bool,
     /// Whether the opening SQL has run.
     is_open: bool,
+    /// Whether the database is enlisted, and the prepare has not been tried.
+    needs_prepare: bool,
     /// The response to the prepare: the closing SQL, or the refusal of an absent marker.
     prepared: Option<Result<Vec<String>, Refused>>,
     /// The failure that this client has seen, for a rollback that names none. A rejection always counts.
@@ -73,6 +76,23 @@ impl Within {
         let prevails =
             |seen: &&v1::Blame| seen.kind() == Kind::Reject || matches!(named.kind(), Kind::None | Kind::Outage);
         self.blame.as_ref().filter(prevails).cloned().unwrap_or(named)
+    }
+
+    /// Precedes a commit request. If the program has skipped the prepare, nobody has looked for a rollback in its work,
+    /// so this rejects the messages unless the marker is open or an outage explains its absence (P129).
+    pub async fn check_skipped_prepare(&mut self, session: &Session, id: GlobalId) {
+        if !std::mem::take(&mut self.needs_prepare) {
+            return;
+        }
+        let ask = Ask::CheckMarker(v1::CheckMarker { gtrid: id.to_string(), probes: false });
+        let may_be_absent = match timeout(COMMIT_ANSWERED_WITHIN, session.send_request(ask)).await {
+            Ok(Ok(Answer::MarkerOpen(open))) => !open.sql.is_empty(),
+            Ok(Err(error)) => error.code() == Some(RefusalCode::MarkerAbsent),
+            Ok(Ok(_)) | Err(_) => false,
+        };
+        if may_be_absent {
+            self.blame = Some(Blame::Reject { error: SKIPPED_PREPARE.to_owned() }.into());
+        }
     }
 }
 
@@ -111,7 +131,7 @@ impl Transaction {
     ///
     /// Call this before your first write, and [`Self::prepare`] before your commit. Afterwards [`Self::commit`] and
     /// [`Self::rollback`] only ask the server what the database has done. If you commit there without `prepare`,
-    /// PostgreSQL refuses; at the other databases, the received messages become dead letters.
+    /// PostgreSQL refuses. At the other databases, or with [`Self::commit`], the received messages become dead letters.
     pub async fn within<D: ?Sized, T, E: Into<SqlError>>(
         &mut self,
         resource: &str,
@@ -122,7 +142,8 @@ impl Transaction {
         self.own.enter("within").map_err(WithinError::RollbackOnly)?;
         let result = run(sql, database, &mut execute).await;
         self.own.leave();
-        self.within.as_mut().expect("it has enlisted").is_open = result.is_ok();
+        let within = self.within.as_mut().expect("it has enlisted");
+        (within.is_open, within.needs_prepare) = (result.is_ok(), result.is_ok());
         result.map_err(|cause| self.sql_failed(cause))
     }
 
@@ -224,6 +245,7 @@ impl Transaction {
             needs_closing,
             may_be_absent: false,
             is_open: false,
+            needs_prepare: enlisted.is_ok(),
             prepared: None,
             blame,
         });
@@ -262,10 +284,11 @@ impl Transaction {
     /// The server's part of [`Self::prepare`]. A repetition has the same result. Used by the HTTP API.
     #[doc(hidden)]
     pub async fn closing_sql(&mut self) -> Result<Vec<String>, WithinError> {
-        let Some(within) = &self.within else {
+        let Some(within) = &mut self.within else {
             let text = "there is nothing to prepare; enlist a database with within first".to_owned();
             return Err(RequestError::from(Refused { code: RefusalCode::Invalid, text, expected: 0 }).into());
         };
+        within.needs_prepare = false;
         if let Some(prepared) = within.prepared.clone() {
             return prepared.map_err(|refused| RequestError::from(refused).into());
         }
@@ -335,6 +358,12 @@ impl Transaction {
         };
         self.own.fail(RollbackCause::Server { reason: error.clone() });
         self.blame_within(Blame::Reject { error }.into());
+    }
+
+    /// Whether a database was enlisted, and no prepare has succeeded. Used by the HTTP API.
+    #[doc(hidden)]
+    pub fn lacks_prepare(&self) -> bool {
+        self.within.is_some() && !self.is_prepared()
     }
 
     /// Returns a handle that asks for the outcome over this transaction's session. Used by the HTTP API.

@@ -286,21 +286,29 @@ def test_a_commit_in_the_body_dead_letters_without_a_guard(hf: Handle, job: Job,
     assert job.stored() == REJECTED_WITH_ROW
 
 
-def commit_without_prepare(job: Job, db: Framework, tx: Handle) -> None:
+@pytest.fixture
+def unprepared(driver: Driver) -> Stored:
+    """What a commit leaves after an unprepared rollback. Only a client that runs the body knows that it has failed."""
+    return REJECTED if driver.call("hello")["client"] in ("rust", "http") else RETURNED
+
+
+def commit_without_prepare(job: Job, db: Framework, tx: Handle, if_refused: Stored = RETURNED) -> None:
     """The framework commits although `within` has failed. Only PostgreSQL has a guard that refuses this."""
     is_guarded = job.database.kind == "postgres"
     assert bool(db.start("commit").error()) == is_guarded
     with fails("rolled-back", retryable=None if is_guarded else False):
         tx.commit()
-    assert job.stored() == (RETURNED if is_guarded else REJECTED_WITH_ROW)
+    assert job.stored() == (if_refused if is_guarded else REJECTED_WITH_ROW)
 
 
 @on(*ALL)
-def test_a_swallowed_error_of_within_stores_no_row_twice(hf: Handle, job: Job, db: Framework) -> None:
+def test_a_swallowed_error_of_within_stores_no_row_twice(
+    hf: Handle, job: Job, db: Framework, unprepared: Stored
+) -> None:
     tx = job.enter(hf)
     with fails("application"):
         tx.call("leave", text="a bug")
-    commit_without_prepare(job, db, tx)
+    commit_without_prepare(job, db, tx, unprepared)
 
 
 @first("postgres")
@@ -700,14 +708,14 @@ def test_queue_work_after_the_prepare_is_refused(hf: Handle, job: Job, db: Frame
 
 
 @first("postgres")
-def test_a_commit_without_the_prepare_rolls_back(hf: Handle, job: Job, db: Framework) -> None:
+def test_a_commit_without_the_prepare_rolls_back(hf: Handle, job: Job, db: Framework, unprepared: Stored) -> None:
     tx = job.enter(hf)
     db.run("rollback")
     with fails("rolled-back", "invalid"):
         tx.commit()
     tx.start("leave", text="a bug").answer.result()
     tx.start("rollback").error()
-    assert job.stored() == RETURNED
+    assert job.stored() == unprepared
 
 
 # The databases of one MariaDB server share their transactions, so there the marker row reaches the right one.
@@ -746,6 +754,20 @@ def status_of(request: Callable[..., object], *args: object) -> int:
     with pytest.raises(ProgramError) as raised:
         request(*args)
     return raised.value.status
+
+
+@pytest.mark.needs("http")
+@on("postgres", "sqlite", nightly=("mariadb",))
+@pytest.mark.parametrize(("prepares", "body", "status"), [(False, b"", 409), (False, b"{}", 400), (True, b"{}", 400)])
+def test_any_commit_request_after_a_hidden_rollback_rejects(
+    server: Handfast, job: Job, db: Framework, prepares: bool, body: bytes, status: int
+) -> None:
+    tx = receive_over_http(server, job)
+    db.run("begin", *tx.post(f"enlist?resource={job.database.name}")["sql"], "rollback")
+    db.insert("later")
+    assert not prepares or status_of(tx.post, "prepare") == 409
+    assert status_of(tx.post, "commit", body) == status
+    assert job.stored() == REJECTED._replace(rows=["later"])
 
 
 @pytest.mark.needs("http")

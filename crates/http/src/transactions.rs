@@ -176,20 +176,15 @@ pub async fn commit(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Problem> {
-    const NO_QUEUE: &str = "specify the queue for the messages, as in ?queue=orders";
     gateway.transactions.named(&headers, Some(id), caller.user())?;
     if id.dependent.is_some() {
         return Err(Problem::malformed(format!(
             "only the owner commits; finish with: POST /v1/transactions/{id}/finish"
         )));
     }
-    let last = match target.queue()? {
-        Some(queue) => Some((queue, read_messages(&gateway.bodies, caller.user(), &scheduling, &headers, body).await?)),
-        None if gateway.bodies.is_empty(caller.user(), &headers, body).await? && scheduling.options()?.is_none() => {
-            refuse_properties(&headers, NO_QUEUE)?;
-            None
-        }
-        None => return Err(Problem::malformed(NO_QUEUE)),
+    let last = match last_messages(&gateway, caller.user(), (target, scheduling), &headers, body).await {
+        Ok(last) => last,
+        Err(problem) => return Err(refuse_commit(&gateway.transactions, id, caller.user(), problem).await),
     };
     let known = match gateway.transactions.take(id, caller.user()) {
         Ok(mut in_use) => {
@@ -219,6 +214,37 @@ pub async fn commit(
     }
 }
 
+/// Reads the messages of a commit request, with their queue.
+async fn last_messages(
+    gateway: &Gateway,
+    user: UserId,
+    (target, scheduling): (Target, Scheduling),
+    headers: &HeaderMap,
+    body: Body,
+) -> Result<Option<(QueueName, RequestMessages)>, Problem> {
+    const NO_QUEUE: &str = "specify the queue for the messages, as in ?queue=orders";
+    match target.queue()? {
+        Some(queue) => Ok(Some((queue, read_messages(&gateway.bodies, user, &scheduling, headers, body).await?))),
+        None if gateway.bodies.is_empty(user, headers, body).await? && scheduling.options()?.is_none() => {
+            refuse_properties(headers, NO_QUEUE).map(|()| None)
+        }
+        None => Err(Problem::malformed(NO_QUEUE)),
+    }
+}
+
+/// A malformed commit request leaves its transaction open, unless that has a database and is not prepared. The request
+/// then shows that the program has gone on, and a timeout would return messages whose rows may be stored (P129).
+async fn refuse_commit(table: &TransactionTable, id: Party, user: UserId, problem: Problem) -> Problem {
+    if let Ok(mut in_use) = table.take(id, user) {
+        if in_use.transaction().lacks_prepare() {
+            _ = commit_with(in_use.end(), None).await;
+        } else {
+            in_use.put_back();
+        }
+    }
+    problem
+}
+
 /// Sends the final messages and commits, or rolls back if they are refused. The bodies hold their memory reservation
 /// until the commit completes.
 async fn commit_with(
@@ -228,7 +254,9 @@ async fn commit_with(
     // A program that goes on to commit has seen no failure, so its later statements may have been stored (P129).
     transaction.reject_if_marker_may_be_absent();
     let mut _reservation = None;
-    if let Some((queue, RequestMessages { messages, options, reservation })) = last {
+    if let Some((queue, RequestMessages { messages, options, reservation })) =
+        last.filter(|_| !transaction.lacks_prepare())
+    {
         _reservation = Some(reservation);
         if options == SendOptions::new() {
             transaction.count_no_refusals();

@@ -46,6 +46,10 @@ internal sealed class EnlistedDatabase(string resource, DbConnection connection,
         {
             await RunAsync(sql, enlisted).ConfigureAwait(false);
         }
+        catch (DbException error) when (transaction.TransactionInformation.Status == TransactionStatus.Aborted)
+        {
+            throw new TransactionAbortedException("the scope has timed out or was rolled back during Enlist", error);
+        }
         catch (DbException error) when (!DatabaseError.Of(error).IsOutage)
         {
             throw Refuse($"is not in the scope's transaction at that database ({error.Message}); {Remedy}", error);
