@@ -758,15 +758,15 @@ def status_of(request: Callable[..., object], *args: object) -> int:
 
 @pytest.mark.needs("http")
 @on("postgres", "sqlite", nightly=("mariadb",))
-@pytest.mark.parametrize(("prepares", "body", "status"), [(False, b"", 409), (False, b"{}", 400), (True, b"{}", 400)])
+@pytest.mark.parametrize(("prepares", "query", "body"), [(False, "", b""), (False, "?a=1", b""), (True, "", b"{}")])
 def test_any_commit_request_after_a_hidden_rollback_rejects(
-    server: Handfast, job: Job, db: Framework, prepares: bool, body: bytes, status: int
+    server: Handfast, job: Job, db: Framework, prepares: bool, query: str, body: bytes
 ) -> None:
     tx = receive_over_http(server, job)
     db.run("begin", *tx.post(f"enlist?resource={job.database.name}")["sql"], "rollback")
     db.insert("later")
     assert not prepares or status_of(tx.post, "prepare") == 409
-    assert status_of(tx.post, "commit", body) == status
+    assert status_of(tx.post, f"commit{query}", body) == (400 if query or body else 409)
     assert job.stored() == REJECTED._replace(rows=["later"])
 
 

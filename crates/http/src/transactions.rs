@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::body::Body;
-use axum::extract::State;
+use axum::extract::{FromRequestParts, MatchedPath, Request, State};
 use axum::http::{HeaderMap, StatusCode};
+use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use handfast_client::{Blame, CommitOutcome, KnownOutcome, RefusalCode, SendOptions, Transaction};
 use handfast_json::{MessageCancelled, MessageSent, TransactionOutcome};
@@ -176,15 +177,20 @@ pub async fn commit(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Problem> {
+    const NO_QUEUE: &str = "specify the queue for the messages, as in ?queue=orders";
     gateway.transactions.named(&headers, Some(id), caller.user())?;
     if id.dependent.is_some() {
         return Err(Problem::malformed(format!(
             "only the owner commits; finish with: POST /v1/transactions/{id}/finish"
         )));
     }
-    let last = match last_messages(&gateway, caller.user(), (target, scheduling), &headers, body).await {
-        Ok(last) => last,
-        Err(problem) => return Err(refuse_commit(&gateway.transactions, id, caller.user(), problem).await),
+    let last = match target.queue()? {
+        Some(queue) => Some((queue, read_messages(&gateway.bodies, caller.user(), &scheduling, &headers, body).await?)),
+        None if gateway.bodies.is_empty(caller.user(), &headers, body).await? && scheduling.options()?.is_none() => {
+            refuse_properties(&headers, NO_QUEUE)?;
+            None
+        }
+        None => return Err(Problem::malformed(NO_QUEUE)),
     };
     let known = match gateway.transactions.take(id, caller.user()) {
         Ok(mut in_use) => {
@@ -214,35 +220,27 @@ pub async fn commit(
     }
 }
 
-/// Reads the messages of a commit request, with their queue.
-async fn last_messages(
-    gateway: &Gateway,
-    user: UserId,
-    (target, scheduling): (Target, Scheduling),
-    headers: &HeaderMap,
-    body: Body,
-) -> Result<Option<(QueueName, RequestMessages)>, Problem> {
-    const NO_QUEUE: &str = "specify the queue for the messages, as in ?queue=orders";
-    match target.queue()? {
-        Some(queue) => Ok(Some((queue, read_messages(&gateway.bodies, user, &scheduling, headers, body).await?))),
-        None if gateway.bodies.is_empty(user, headers, body).await? && scheduling.options()?.is_none() => {
-            refuse_properties(headers, NO_QUEUE).map(|()| None)
-        }
-        None => Err(Problem::malformed(NO_QUEUE)),
-    }
-}
-
 /// A malformed commit request leaves its transaction open, unless that has a database and is not prepared. The request
 /// then shows that the program has gone on, and a timeout would return messages whose rows may be stored (P129).
-async fn refuse_commit(table: &TransactionTable, id: Party, user: UserId, problem: Problem) -> Problem {
-    if let Ok(mut in_use) = table.take(id, user) {
+pub async fn end_after_refused_commit(State(gateway): State<Gateway>, request: Request, next: Next) -> Response {
+    if !request.extensions().get::<MatchedPath>().is_some_and(|path| path.as_str().ends_with("/{id}/commit")) {
+        return next.run(request).await;
+    }
+    let (mut parts, body) = request.into_parts();
+    let named = <(Caller, TransactionInPath)>::from_request_parts(&mut parts, &gateway).await.ok();
+    let response = next.run(Request::from_parts(parts, body)).await;
+    if let Some((caller, TransactionInPath(id))) = named
+        && !matches!(response.status(), StatusCode::OK | StatusCode::CONFLICT | StatusCode::METHOD_NOT_ALLOWED)
+        && id.dependent.is_none()
+        && let Ok(mut in_use) = gateway.transactions.take(id, caller.user())
+    {
         if in_use.transaction().lacks_prepare() {
             _ = commit_with(in_use.end(), None).await;
         } else {
             in_use.put_back();
         }
     }
-    problem
+    response
 }
 
 /// Sends the final messages and commits, or rolls back if they are refused. The bodies hold their memory reservation

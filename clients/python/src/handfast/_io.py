@@ -498,8 +498,9 @@ class AsyncioStream(asyncio.BufferedProtocol):
         self._loop = asyncio.get_running_loop()
         self._reader: asyncio.Future[None] | None = None
         self._lost: str | None = None
-        # For a plain protocol, asyncio allocates 256 KiB for each read, which glibc may map and unmap every time.
-        self._buffer = memoryview(bytearray(READ_BYTES))
+        # For a plain protocol, asyncio allocates this much for each read, which glibc may map and unmap every time.
+        # With less, asyncio's TLS can drop the last bytes before the end of the stream.
+        self._buffer = memoryview(bytearray(256 << 10))
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)

@@ -48,7 +48,7 @@ internal sealed class EnlistedDatabase(string resource, DbConnection connection,
         }
         catch (DbException error) when (transaction.TransactionInformation.Status == TransactionStatus.Aborted)
         {
-            throw new TransactionAbortedException("the scope has timed out or was rolled back during Enlist", error);
+            throw Refuse("was not enlisted, because the scope has timed out or was rolled back", error);
         }
         catch (DbException error) when (!DatabaseError.Of(error).IsOutage)
         {
