@@ -36,6 +36,17 @@ def test_rows_and_messages_commit_together(hf: Handle, queue: Queue, database: D
     assert queue.texts() == ["one again", "two again"]
 
 
+@on("postgres", "mariadb", "sqlite")
+def test_a_temporary_table_works_after_a_join(hf: Handle, queue: Queue, database: Database, db: Connection) -> None:
+    tx = hf.begin()
+    db.join(tx)
+    for sql in ("create temporary table draft as select 'row' as body", "insert into booking select body from draft"):
+        db.start_execute(tx, sql).result()
+    tx.send(queue, "order")
+    tx.commit()
+    assert (database.bodies(), queue.texts()) == (["row"], ["order"])
+
+
 @on(*KINDS)
 def test_a_rollback_undoes_the_rows_and_a_refused_value_counts_an_attempt(
     hf: Handle, queue: Queue, database: Database, db: Connection
