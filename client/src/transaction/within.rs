@@ -29,7 +29,7 @@ const SERIALIZATION_FAILURE: &str = "40001";
 const WITHIN_SINCE: u32 = 14;
 
 const SECOND_WITHIN: &str = "within was called twice; begin a new transaction for each transaction of the database";
-const SKIPPED_PREPARE: &str = "commit was requested without prepare, and its rows may be stored";
+const SKIPPED_PREPARE: &str = "its work has ended without a valid prepare, and its rows may be stored";
 
 type SqlError = Box<dyn Error + Send + Sync>;
 
@@ -78,10 +78,10 @@ impl Within {
         self.blame.as_ref().filter(prevails).cloned().unwrap_or(named)
     }
 
-    /// Precedes a commit request. If the program has skipped the prepare, nobody has looked for a rollback in its work,
-    /// so this rejects the messages unless the marker is open or an outage explains its absence (P129).
+    /// If the program has finished its work without a prepare, nobody has looked for a rollback in it. This makes the
+    /// blame a rejection, unless the marker is open or an outage explains its absence (P129).
     pub async fn check_skipped_prepare(&mut self, session: &Session, id: GlobalId) {
-        if !std::mem::take(&mut self.needs_prepare) {
+        if !self.needs_prepare {
             return;
         }
         let ask = Ask::CheckMarker(v1::CheckMarker { gtrid: id.to_string(), probes: false });
@@ -358,6 +358,14 @@ impl Transaction {
         };
         self.own.fail(RollbackCause::Server { reason: error.clone() });
         self.blame_within(Blame::Reject { error }.into());
+    }
+
+    /// Follows a malformed request to prepare. Used by the HTTP API.
+    #[doc(hidden)]
+    pub async fn check_skipped_prepare(&mut self) {
+        if let Some(within) = &mut self.within {
+            within.check_skipped_prepare(&self.own.session, self.id).await;
+        }
     }
 
     /// Whether a database was enlisted, and no prepare has succeeded. Used by the HTTP API.

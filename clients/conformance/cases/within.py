@@ -771,6 +771,24 @@ def test_any_commit_request_after_a_hidden_rollback_rejects(
 
 
 @pytest.mark.needs("http")
+@on("postgres", "sqlite", nightly=("mariadb",))
+@pytest.mark.parametrize("has_rolled_back", [False, True])
+def test_a_malformed_prepare_hides_no_rollback(
+    server: Handfast, job: Job, db: Framework, has_rolled_back: bool
+) -> None:
+    tx = receive_over_http(server, job)
+    db.run("begin", *tx.post(f"enlist?resource={job.database.name}")["sql"])
+    if has_rolled_back:
+        db.run("rollback")
+    db.insert("order")
+    assert status_of(tx.post, "prepare?a=1") == 400
+    if not has_rolled_back:
+        db.run(*tx.post("prepare")["sql"], "rollback")
+    tx.roll_back("unknown", "it has failed")
+    assert job.stored() == (REJECTED_WITH_ROW if has_rolled_back else RETURNED)
+
+
+@pytest.mark.needs("http")
 @on("postgres", "sqlite", nightly=("mariadb", "virtuoso"))
 @pytest.mark.parametrize("has_rolled_back", [False, True])
 def test_a_prepare_reports_a_rollback_despite_a_failed_dependent(

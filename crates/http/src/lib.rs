@@ -46,6 +46,7 @@ mod stalls;
 mod subscriptions;
 mod transaction_table;
 mod transactions;
+mod unprepared;
 mod users;
 
 use std::fmt::Display;
@@ -118,7 +119,7 @@ pub fn routes(sessions: Sessions, body_bytes_max: usize) -> Router {
         .fallback(no_such_path)
         .method_not_allowed_fallback(no_such_method)
         .layer(from_fn_with_state(gateway.clone(), accepted::refuse_others))
-        .layer(from_fn_with_state(gateway.clone(), transactions::end_after_refused_commit))
+        .layer(from_fn_with_state(gateway.clone(), unprepared::check_after_refusal))
         .layer(from_fn_with_state(gateway.clone(), forms::take))
         .with_state(gateway)
 }

@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::body::Body;
-use axum::extract::{FromRequestParts, MatchedPath, Request, State};
+use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
-use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use handfast_client::{Blame, CommitOutcome, KnownOutcome, RefusalCode, SendOptions, Transaction};
 use handfast_json::{MessageCancelled, MessageSent, TransactionOutcome};
@@ -220,32 +219,9 @@ pub async fn commit(
     }
 }
 
-/// A malformed commit request leaves its transaction open, unless that has a database and is not prepared. The request
-/// then shows that the program has gone on, and a timeout would return messages whose rows may be stored (P129).
-pub async fn end_after_refused_commit(State(gateway): State<Gateway>, request: Request, next: Next) -> Response {
-    if !request.extensions().get::<MatchedPath>().is_some_and(|path| path.as_str().ends_with("/{id}/commit")) {
-        return next.run(request).await;
-    }
-    let (mut parts, body) = request.into_parts();
-    let named = <(Caller, TransactionInPath)>::from_request_parts(&mut parts, &gateway).await.ok();
-    let response = next.run(Request::from_parts(parts, body)).await;
-    if let Some((caller, TransactionInPath(id))) = named
-        && !matches!(response.status(), StatusCode::OK | StatusCode::CONFLICT | StatusCode::METHOD_NOT_ALLOWED)
-        && id.dependent.is_none()
-        && let Ok(mut in_use) = gateway.transactions.take(id, caller.user())
-    {
-        if in_use.transaction().lacks_prepare() {
-            _ = commit_with(in_use.end(), None).await;
-        } else {
-            in_use.put_back();
-        }
-    }
-    response
-}
-
 /// Sends the final messages and commits, or rolls back if they are refused. The bodies hold their memory reservation
 /// until the commit completes.
-async fn commit_with(
+pub async fn commit_with(
     (mut transaction, session): (Transaction, SessionWatch),
     last: Option<(QueueName, RequestMessages)>,
 ) -> Result<KnownOutcome, Problem> {
