@@ -8,6 +8,7 @@ use handfast_protocol::settings::SETTINGS;
 use handfast_protocol::{AuditAction, QueueName, RemoteName, Rights, RightsOn, Settings, SettingsInForce, UserName};
 
 use crate::Invalid;
+use crate::interim::Interim;
 use crate::model::{ADMINISTRATORS, Access, Definitions, EVERYONE, MACHINES, Permissions, Referred, Remote, Resource};
 use crate::order::Order;
 use crate::plan::{Request, Step};
@@ -235,9 +236,11 @@ impl Comparison<'_> {
     /// when all queues exist. A dead-letter queue that may lose a reader is set by a later step of its own.
     fn queues(&self, steps: &mut Vec<Step>, order: &Order) {
         let mut sets = Vec::new();
+        let interim = Interim::new(self);
         for (name, queue) in &self.file.queues {
             let mut before = self.server.queues.get(name).map(|found| found.settings.clone());
-            let mut wanted = queue.settings.clone();
+            let meanwhile = interim.settings(name, before.as_ref(), &queue.settings);
+            let mut wanted = meanwhile.clone();
             if order.may_lose_reader(&wanted.dead_letter_queue().unwrap_or_else(QueueName::dead_letter)) {
                 wanted.dead_letter = before.as_ref().and_then(|before| before.dead_letter.clone());
             }
@@ -250,14 +253,16 @@ impl Comparison<'_> {
                 steps.push(step(AuditAction::QueueCreate, name, detail, Request::CreateQueue(name.clone(), settings)));
                 before = Some(first);
             }
-            let (settings, detail) = setting_changes(&before.unwrap_or_default(), &wanted);
-            if !settings.is_empty() {
-                sets.push(step(AuditAction::QueueSet, name, detail, Request::SetQueue(name.clone(), settings)));
-            }
-            let (settings, detail) = setting_changes(&wanted, &queue.settings);
-            if !settings.is_empty() {
-                sets.push(step(AuditAction::QueueSet, name, detail, Request::SetDeadLetter(name.clone(), settings)));
-            }
+            let mut set =
+                |from: &SettingsInForce, to: &SettingsInForce, request: fn(QueueName, Settings) -> Request| {
+                    let (settings, detail) = setting_changes(from, to);
+                    if !settings.is_empty() {
+                        sets.push(step(AuditAction::QueueSet, name, detail, request(name.clone(), settings)));
+                    }
+                };
+            set(&before.unwrap_or_default(), &wanted, Request::SetQueue);
+            set(&wanted, &meanwhile, Request::SetDeadLetter);
+            set(&meanwhile, &queue.settings, Request::FinishQueue);
         }
         steps.extend(sets);
     }

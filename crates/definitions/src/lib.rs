@@ -5,6 +5,7 @@
 //! ordinary requests of a client, so the server authorizes and audits each change.
 
 mod difference;
+mod interim;
 mod model;
 mod order;
 mod parse;

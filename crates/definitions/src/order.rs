@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use handfast_protocol::{QueueName, Rights, UserName};
+use handfast_protocol::{Closed, QueueName, Rights, UserName};
 
 use crate::difference::{AccessChange, Comparison, access_changes, single};
 use crate::model::{ADMINISTRATORS, Access, EVERYONE};
@@ -28,14 +28,18 @@ enum Stage {
     Losses,
     /// Filters and dead-letter settings that both add and remove messages.
     ReplacedSources,
-    /// A plan with a replaced source has all gains here.
+    /// A plan with a replaced source has its gains here.
     LateGrants,
     LateJoins,
     NewSources,
+    NewTopicsOpen,
     /// The creator of a queue may lose its permissions here.
     NewQueuesAccess,
     /// New certificates, and the users of remotes.
     Identities,
+    /// A queue accepts sends before a paused topic copies to it.
+    FinalQueueSettings,
+    FinalTopicSettings,
     /// They come late, because a database may be down.
     Resources,
     /// The user who applies the file may need these for all other steps.
@@ -48,6 +52,8 @@ enum Stage {
 #[derive(Default)]
 struct Changes {
     gain_members: BTreeSet<UserName>,
+    /// Whether somebody besides the caller joins a group, which may be one of publishers.
+    others_join: bool,
     lose_members: BTreeSet<UserName>,
     leave_groups: BTreeSet<UserName>,
     gain_permissions: BTreeSet<UserName>,
@@ -56,6 +62,8 @@ struct Changes {
     revoked_queues: BTreeSet<QueueName>,
     /// The queues on which somebody gains more than the permissions to send.
     granted_queues: BTreeSet<QueueName>,
+    /// The queues to which somebody besides the caller may send afterwards, and not before.
+    gain_senders: BTreeSet<QueueName>,
     transferred_queues: Vec<QueueName>,
     new_owners: BTreeSet<(Option<QueueName>, UserName)>,
 }
@@ -72,7 +80,10 @@ impl<'a> Order<'a> {
         let (server, mut changes) = (comparison.server, Changes::default());
         for step in steps {
             match &step.request {
-                Request::Membership { group, joins: true, .. } => _ = changes.gain_members.insert(group.clone()),
+                Request::Membership { user, group, joins: true } => {
+                    changes.others_join |= !server.is_caller(user);
+                    changes.gain_members.insert(group.clone());
+                }
                 Request::Membership { user, group, .. } => {
                     changes.leave_groups.insert(user.clone());
                     // No step can give an administrator more access.
@@ -83,6 +94,8 @@ impl<'a> Order<'a> {
                     changes.lose_permissions.insert(from.clone());
                 }
                 Request::Permission(queue, AccessChange::Grant(to, rights)) => {
+                    let sends = rights.include(Rights::WRITE_MESSAGE) && !server.is_caller(to);
+                    changes.gain_senders.extend(queue.clone().filter(|_| sends));
                     changes.granted_queues.extend(queue.clone().filter(|_| !Rights::GENERIC_WRITE.include(*rights)));
                     changes.gain_permissions.insert(to.clone());
                 }
@@ -140,10 +153,18 @@ impl<'a> Order<'a> {
             steps.extend(changes.into_iter().map(|change| single(Some(queue), change)));
         }
         steps.sort_by_cached_key(|step| match self.stage(&step.request, of_subscriptions) {
-            Stage::Gains | Stage::BlockedGrants if replaces_source => Stage::LateGrants,
+            Stage::Gains | Stage::BlockedGrants if replaces_source && !self.only_sends(&step.request) => {
+                Stage::LateGrants
+            }
             Stage::BlockedJoins if replaces_source => Stage::LateJoins,
             stage => stage,
         });
+    }
+
+    /// Whether the request only permits sends to a plain queue. In a gap, a remote's messages would be refused for good.
+    fn only_sends(&self, request: &Request) -> bool {
+        let Request::Permission(Some(queue), AccessChange::Grant(_, rights)) = request else { return false };
+        Rights::GENERIC_WRITE.include(*rights) && !self.comparison.server.queues[queue].settings.topic
     }
 
     fn stage(&self, request: &Request, of_subscriptions: Stage) -> Stage {
@@ -189,6 +210,13 @@ impl<'a> Order<'a> {
             Request::Subscription { .. } | Request::SetFilters(_) => of_subscriptions,
             Request::SetDeadLetter(queue, _) if server.queues.contains_key(queue) => Stage::ReplacedSources,
             Request::SetDeadLetter(..) => Stage::NewSources,
+            Request::FinishQueue(name, _) => match server.queues.get(name) {
+                None => Stage::NewTopicsOpen,
+                Some(queue) if queue.settings.topic && queue.settings.closed != Closed::None => {
+                    Stage::FinalTopicSettings
+                }
+                Some(_) => Stage::FinalQueueSettings,
+            },
             Request::Access(..) => Stage::NewQueuesAccess,
             Request::Resource(..) => Stage::Resources,
         }
@@ -196,13 +224,20 @@ impl<'a> Order<'a> {
 
     /// All subscriptions share one stage, and so keep their order.
     fn stage_of_subscriptions(&self) -> Stage {
-        let may_lose_user = |Changed { topic, queue, .. }| {
-            let target = self.comparison.server.queues.get(queue).and_then(|queue| queue.settings.dead_letter_queue());
-            self.changes.revoked_queues.contains(topic)
-                || [queue, &target.unwrap_or_else(QueueName::dead_letter)].iter().any(|it| self.may_lose_reader(it))
+        let Comparison { file, server } = self.comparison;
+        let may_lose_user = |it: Changed| {
+            let targets = [server, file].map(|side| side.queues.get(it.queue)?.settings.dead_letter_queue());
+            let targets = targets.into_iter().map(|target| target.unwrap_or_else(QueueName::dead_letter));
+            self.changes.revoked_queues.contains(it.topic)
+                || it.widens() && targets.chain([it.queue.clone()]).any(|queue| self.may_lose_reader(&queue))
         };
+        // A new publisher's messages must find their filters.
+        let precedes_gains = |it: Changed| it.narrows() || self.changes.gain_senders.contains(it.topic);
         let changed = || self.comparison.changed_subscriptions();
-        match (changed().any(|it| it.narrows()), changed().filter(Changed::widens).any(may_lose_user)) {
+        match (changed().any(precedes_gains), changed().any(may_lose_user)) {
+            (false, false) if self.changes.others_join && changed().any(|it| server.queues.contains_key(it.topic)) => {
+                Stage::EarlyFilters
+            }
             (false, _) => Stage::NewSources,
             (true, false) => Stage::EarlyFilters,
             (true, true) => Stage::ReplacedSources,
@@ -287,6 +322,36 @@ mod tests {
         let [server, file] = [server, file].map(|text| Definitions::parse(text.as_bytes()).unwrap());
         let steps = Comparison { file: &file, server: &server }.steps();
         steps.into_iter().flat_map(|step| step.changes).map(|it| format!("{} {}", it.action, it.detail)).collect()
+    }
+
+    /// The topic `p` and its subscriber `q`, with these keys.
+    fn route(topic: &str, queue: &str, filters: &str) -> String {
+        format!(
+            "[queues.p]\ntopic = true\n{topic}\n[queues.q]\n{queue}\n\
+             [[subscriptions]]\ntopic = 'p'\nqueue = 'q'\nfilters = [{filters}]"
+        )
+    }
+
+    #[test]
+    fn a_topic_reopens_and_a_subscriber_tightens_after_the_filters_change() {
+        let server = route("closed = 'both'", "closed = 'sends'", "['k=a']");
+        let expected = [
+            "queue.set closed: sends -> none",
+            "subscribe queue: q; filter: k=b",
+            "unsubscribe queue: q; filter: k=a",
+            "queue.set require: none -> encrypted",
+            "queue.set closed: both -> none",
+        ];
+        assert_eq!(details(&server, &route("", "require = 'encrypted'", "['k=b']")), expected);
+    }
+
+    #[test]
+    fn a_new_topic_and_a_new_publisher_wait_for_the_filters() {
+        let (first, subscribe) = (route("", "", "['k=a']"), "subscribe queue: q; filter: k=");
+        let created = details("[queues.q]", &first);
+        assert_eq!(created[1..], [&format!("{subscribe}a"), "queue.set closed: sends -> none"]);
+        let second = route("permissions.ann = ['WriteMessage']", "", "['k=a'], ['k=b']");
+        assert_eq!(details(&first, &second), [&format!("{subscribe}b"), "queue.grant ann: none -> WriteMessage"]);
     }
 
     #[test]

@@ -57,6 +57,8 @@ pub(crate) enum Request {
     CreateQueue(QueueName, Settings),
     SetQueue(QueueName, Settings),
     SetDeadLetter(QueueName, Settings),
+    /// Replaces the [interim](crate::interim) settings.
+    FinishQueue(QueueName, Settings),
     Subscription {
         topic: QueueName,
         queue: QueueName,
@@ -183,11 +185,11 @@ impl Request {
 
     /// The kind of a step depends on what the server has, which can change between two attempts.
     fn has_object_of(&self, other: &Request) -> bool {
-        use Request::{Access, CreateQueue, Permission, Remote, RemoteUser, SetDeadLetter, SetQueue};
+        use Request::{Access, CreateQueue, FinishQueue, Permission, Remote, RemoteUser, SetDeadLetter, SetQueue};
         match (self, other) {
             (
-                CreateQueue(one, _) | SetQueue(one, _) | SetDeadLetter(one, _),
-                CreateQueue(other, _) | SetQueue(other, _) | SetDeadLetter(other, _),
+                CreateQueue(one, _) | SetQueue(one, _) | SetDeadLetter(one, _) | FinishQueue(one, _),
+                CreateQueue(other, _) | SetQueue(other, _) | SetDeadLetter(other, _) | FinishQueue(other, _),
             ) => one == other,
             (Remote(one, _) | RemoteUser(one, _), Remote(other, _) | RemoteUser(other, _)) => one == other,
             (Access(one, _) | Permission(one, _), Access(other, _) | Permission(other, _)) => one == other,
@@ -213,9 +215,9 @@ impl Request {
                 client.add_remote_with(name.as_str(), options).await
             }
             Request::CreateQueue(name, settings) => client.create_queue_with(name.as_str(), settings.clone()).await,
-            Request::SetQueue(name, settings) | Request::SetDeadLetter(name, settings) => {
-                client.set_queue(name.as_str(), settings.clone()).await
-            }
+            Request::SetQueue(name, settings)
+            | Request::SetDeadLetter(name, settings)
+            | Request::FinishQueue(name, settings) => client.set_queue(name.as_str(), settings.clone()).await,
             Request::Subscription { topic, queue, change } => {
                 let (topic, queue) = (topic.as_str(), queue.as_str());
                 fn conditions(filter: &Filter) -> Vec<&str> {

@@ -46,11 +46,10 @@ impl<'a> Links<'a> {
     }
 }
 
-/// A changed subscription, with all topics before it and all queues behind it.
+/// A changed subscription, with all topics before it.
 struct Route<'a> {
     changed: Changed<'a>,
     sources: BTreeSet<&'a QueueName>,
-    targets: BTreeSet<&'a QueueName>,
     /// The topics and subscribers of the subscriptions that change at remotes with it.
     requested: Vec<(&'a QueueName, &'a QueueName)>,
 }
@@ -61,8 +60,7 @@ impl Route<'_> {
     fn races_with(&self, other: &Route) -> bool {
         let is_at_remote =
             self.requested.iter().any(|own| other.requested.iter().any(|it| own.0 == it.0 && own.1 != it.1));
-        let shares_ends = || !self.sources.is_disjoint(&other.sources) && !self.targets.is_disjoint(&other.targets);
-        is_at_remote || self.changed.topic != other.changed.topic && shares_ends()
+        is_at_remote || self.changed.topic != other.changed.topic && !self.sources.is_disjoint(&other.sources)
     }
 }
 
@@ -110,15 +108,13 @@ impl Comparison<'_> {
         }
         let before = &self.server.subscriptions;
         let upstream: Links = before.keys().map(|(topic, queue)| (queue, topic)).collect();
-        let downstream: Links =
-            before.keys().chain(self.file.subscriptions.keys()).map(|(topic, queue)| (topic, queue)).collect();
         let on_demand = before.iter().filter(|(_, it)| it.filters.is_empty());
         let on_demand: Links = on_demand.map(|((topic, queue), _)| (queue, topic)).collect();
         let routes = self.changed_subscriptions().map(|changed| {
             let Changed { topic, queue, .. } = changed;
             let own = self.is_outgoing(topic).then_some((topic, queue));
             let requested = on_demand.of(topic).map(|remote| (remote, topic)).chain(own).collect();
-            Route { sources: upstream.reached(topic), targets: downstream.reached(queue), requested, changed }
+            Route { sources: upstream.reached(topic), requested, changed }
         });
         let routes: Vec<Route> = routes.collect();
         let widened: Vec<&Route> = routes.iter().filter(|route| route.changed.widens()).collect();
@@ -254,10 +250,12 @@ mod tests {
         let check = |file| Comparison { file: &file, server: &server }.check_reroutes();
         assert_eq!(check(definitions(&[("q", new)])), Ok(()));
         assert!(check(definitions(&[("q", new), ("r", old)])).unwrap_err().reason.contains("while r gains one"));
-        for (upstream, subscriber, is_refused) in [("on-demand = true", "r", true), ("", "q", true), ("", "r", false)] {
-            let server = definitions(&[("q", old), ("m", upstream)]);
+        for (linked, how, subscriber) in
+            [("m", "on-demand = true", "r"), ("m", "", "q"), ("m", "", "r"), ("n", "", "q")]
+        {
+            let server = definitions(&[("q", old), (linked, how)]);
             let file = definitions(&[("q", &format!("{new}\n[[subscriptions]]\ntopic = 'm'\nqueue = '{subscriber}'"))]);
-            assert_eq!(Comparison { file: &file, server: &server }.check_reroutes().is_err(), is_refused);
+            assert_eq!(Comparison { file: &file, server: &server }.check_reroutes().is_err(), linked == "m");
         }
         let chain = |first: &str, second: &str| {
             definitions(&[("m", &format!("{first}\n[[subscriptions]]\ntopic = 'm'\nqueue = 'q'\n{second}"))])
