@@ -245,6 +245,9 @@ class Commands:
         def execute(sql: str) -> object:
             return None if command.get("execute") == "nothing" else db.cursor().execute(sql)
 
+        if isinstance(target, handfast.AsyncHandfast) and "odbc" in type(db).__module__:
+            # No default anchor fits an ODBC resource, so the guide tells such a program to connect first.
+            await target.connect()
         block = target.within(command["resource"], execute)
         tx = await self._call(block.__aenter__ if self._is_asyncio else block.__enter__)
         self._bodies[command.get("name") or command["on"]] = block
