@@ -8,7 +8,6 @@ use handfast_protocol::settings::SETTINGS;
 use handfast_protocol::{AuditAction, QueueName, RemoteName, Rights, RightsOn, Settings, SettingsInForce, UserName};
 
 use crate::Invalid;
-use crate::interim::Interim;
 use crate::model::{ADMINISTRATORS, Access, Definitions, EVERYONE, MACHINES, Permissions, Referred, Remote, Resource};
 use crate::order::Order;
 use crate::plan::{Request, Step};
@@ -137,7 +136,13 @@ impl Comparison<'_> {
         let order = Order::new(self, &steps);
         self.remotes(&mut steps, &order);
         self.queues(&mut steps, &order);
-        steps.extend(self.subscriptions());
+        for layer in &order.interim.inner_topics {
+            let opens =
+                |step: &mut Step| matches!(&step.request, Request::FinishQueue(name, _) if layer.contains(name));
+            let opening: Vec<Step> = steps.extract_if(.., opens).collect();
+            steps.extend(self.subscriptions(|topic| layer.contains(topic)).into_iter().chain(opening));
+        }
+        steps.extend(self.subscriptions(|topic| !order.interim.is_inner(topic)));
         self.resources(&mut steps);
         order.sort(&mut steps);
         steps
@@ -236,10 +241,9 @@ impl Comparison<'_> {
     /// when all queues exist. A dead-letter queue that may lose a reader is set by a later step of its own.
     fn queues(&self, steps: &mut Vec<Step>, order: &Order) {
         let mut sets = Vec::new();
-        let interim = Interim::new(self);
         for (name, queue) in &self.file.queues {
             let mut before = self.server.queues.get(name).map(|found| found.settings.clone());
-            let meanwhile = interim.settings(name, before.as_ref(), &queue.settings);
+            let meanwhile = order.interim.settings(name, before.as_ref(), &queue.settings);
             let mut wanted = meanwhile.clone();
             if order.may_lose_reader(&wanted.dead_letter_queue().unwrap_or_else(QueueName::dead_letter)) {
                 wanted.dead_letter = before.as_ref().and_then(|before| before.dead_letter.clone());
@@ -264,6 +268,11 @@ impl Comparison<'_> {
             set(&wanted, &meanwhile, Request::SetDeadLetter);
             set(&meanwhile, &queue.settings, Request::FinishQueue);
         }
+        // A topic pauses before its subscribers close.
+        let pauses = |name: &QueueName| {
+            self.file.queues[name].settings.closed.to_receives() && self.is_topic(name) == Some(true)
+        };
+        sets.sort_by_key(|step| !matches!(&step.request, Request::SetQueue(name, _) if pauses(name)));
         steps.extend(sets);
     }
 

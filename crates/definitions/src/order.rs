@@ -4,9 +4,10 @@
 
 use std::collections::BTreeSet;
 
-use handfast_protocol::{Closed, QueueName, Rights, UserName};
+use handfast_protocol::{QueueName, Rights, UserName};
 
 use crate::difference::{AccessChange, Comparison, access_changes, single};
+use crate::interim::Interim;
 use crate::model::{ADMINISTRATORS, Access, EVERYONE};
 use crate::plan::{Request, Step};
 use crate::subscriptions::Changed;
@@ -37,7 +38,7 @@ enum Stage {
     NewQueuesAccess,
     /// New certificates, and the users of remotes.
     Identities,
-    /// A queue accepts sends before a paused topic copies to it.
+    /// A subscriber accepts sends before a paused topic copies to it.
     FinalQueueSettings,
     FinalTopicSettings,
     /// They come late, because a database may be down.
@@ -70,6 +71,7 @@ struct Changes {
 
 pub(crate) struct Order<'a> {
     comparison: &'a Comparison<'a>,
+    pub interim: Interim<'a>,
     changes: Changes,
     own_certificates: BTreeSet<&'a String>,
 }
@@ -116,7 +118,7 @@ impl<'a> Order<'a> {
         }
         let callers = server.users.iter().filter(|(name, _)| server.is_caller(name));
         let own_certificates = callers.flat_map(|(_, user)| user.certificates.iter().flatten()).collect();
-        Order { comparison, changes, own_certificates }
+        Order { comparison, interim: Interim::new(comparison), changes, own_certificates }
     }
 
     /// The permissions and the subscribers of a queue that the file does not name are unknown.
@@ -210,11 +212,10 @@ impl<'a> Order<'a> {
             Request::Subscription { .. } | Request::SetFilters(_) => of_subscriptions,
             Request::SetDeadLetter(queue, _) if server.queues.contains_key(queue) => Stage::ReplacedSources,
             Request::SetDeadLetter(..) => Stage::NewSources,
+            Request::FinishQueue(name, _) if self.interim.is_inner(name) => of_subscriptions,
             Request::FinishQueue(name, _) => match server.queues.get(name) {
                 None => Stage::NewTopicsOpen,
-                Some(queue) if queue.settings.topic && queue.settings.closed != Closed::None => {
-                    Stage::FinalTopicSettings
-                }
+                Some(queue) if queue.settings.topic && !self.interim.is_subscriber(name) => Stage::FinalTopicSettings,
                 Some(_) => Stage::FinalQueueSettings,
             },
             Request::Access(..) => Stage::NewQueuesAccess,
@@ -352,6 +353,25 @@ mod tests {
         assert_eq!(created[1..], [&format!("{subscribe}a"), "queue.set closed: sends -> none"]);
         let second = route("permissions.ann = ['WriteMessage']", "", "['k=a'], ['k=b']");
         assert_eq!(details(&first, &second), [&format!("{subscribe}b"), "queue.grant ann: none -> WriteMessage"]);
+    }
+
+    #[test]
+    fn a_topic_opens_after_its_subscriptions_and_before_those_of_its_source() {
+        let text = |closed: &str, links: &[(&str, &str)]| {
+            let topics =
+                ["a", "b", "c"].map(|name| format!("queues.{name} = {{ topic = true, closed = '{closed}' }}\n"));
+            let links = links.iter().map(|(from, to)| format!("[[subscriptions]]\ntopic = '{from}'\nqueue = '{to}'\n"));
+            Definitions::parse(topics.into_iter().chain(links).collect::<String>().as_bytes()).unwrap()
+        };
+        let links = [("a", "b"), ("b", "c"), ("c", "q")];
+        for (existing, expected) in [
+            (0, "subscribe c, queue.set c, subscribe b, queue.set b, subscribe a, queue.set a"),
+            (2, "queue.set b, subscribe c, queue.set c, queue.set a"),
+        ] {
+            let steps = Comparison { file: &text("none", &links), server: &text("sends", &links[..existing]) }.steps();
+            let changes = steps.into_iter().flat_map(|step| step.changes);
+            assert_eq!(Vec::from_iter(changes.map(|it| format!("{} {}", it.action, it.object))).join(", "), expected);
+        }
     }
 
     #[test]

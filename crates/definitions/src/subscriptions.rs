@@ -141,8 +141,10 @@ impl Comparison<'_> {
         self.changed_subscriptions().partition(|it| reroutes && can_be_set(it))
     }
 
-    pub fn subscriptions(&self) -> Vec<Step> {
-        let (together, singly) = self.together_and_singly();
+    pub fn subscriptions(&self, has_topic: impl Fn(&QueueName) -> bool) -> Vec<Step> {
+        let (mut together, mut singly) = self.together_and_singly();
+        together.retain(|it| has_topic(it.topic));
+        singly.retain(|it| has_topic(it.topic));
         let (mut steps, mut removals) = (Vec::new(), Vec::new());
         singly.iter().for_each(|changed| changed.single_steps(&mut steps, &mut removals));
         if !together.is_empty() {
@@ -221,7 +223,7 @@ mod tests {
     #[test]
     fn a_narrowed_subscription_never_ends_at_an_older_server() {
         let (server, file) = (definitions(&[("q", "")]), definitions(&[("q", "filters = [['a=b'], ['c=d']]")]));
-        let steps = Comparison { file: &file, server: &server }.subscriptions();
+        let steps = Comparison { file: &file, server: &server }.subscriptions(|_| true);
         let changes = steps.into_iter().map(|step| match step.request {
             Request::Subscription { change, .. } => change,
             other => panic!("{other:?}"),
