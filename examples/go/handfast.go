@@ -155,7 +155,8 @@ func (s statements) run(ctx context.Context, t *sql.Tx) error {
 	return nil
 }
 
-// blame tells the server how to count a failure against the message.
+// blame tells the server how to count a failure against the message. With go-sql-driver/mysql, read the field SQLState
+// of its MySQLError instead of the method.
 func blame(failure error) string {
 	var statement interface{ SQLState() string }
 	var problem *Problem

@@ -789,6 +789,23 @@ def test_a_malformed_prepare_hides_no_rollback(
 
 
 @pytest.mark.needs("http")
+@on("sqlite")
+@pytest.mark.parametrize(("query", "is_corrected"), [("resource=typo", False), ("a=1", False), ("a=1", True)])
+def test_a_prepare_after_a_refused_enlist_rejects(
+    server: Handfast, job: Job, db: Framework, query: str, is_corrected: bool
+) -> None:
+    tx = receive_over_http(server, job)
+    assert status_of(tx.post, f"enlist?{query}") in (400, 404)
+    if is_corrected:
+        db.run("begin", *tx.post(f"enlist?resource={job.database.name}")["sql"])
+        db.run(*tx.post("prepare")["sql"], "rollback")
+    else:
+        assert status_of(tx.post, "prepare") == 400
+    assert status_of(tx.post, "commit") == 409
+    assert job.stored() == (RETURNED if is_corrected else REJECTED)
+
+
+@pytest.mark.needs("http")
 @on("postgres", "sqlite", nightly=("mariadb", "virtuoso"))
 @pytest.mark.parametrize("has_rolled_back", [False, True])
 def test_a_prepare_reports_a_rollback_despite_a_failed_dependent(

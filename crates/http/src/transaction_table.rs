@@ -25,8 +25,17 @@ struct Held {
     last_received: Option<Received>,
     /// The database that the last request has enlisted, with its opening SQL.
     opening: Option<(ResourceName, Vec<String>)>,
+    enlistment: Enlistment,
     session: SessionWatch,
     _permit: SessionPermit,
+}
+
+/// Whether a transaction has a database.
+#[derive(Debug, Clone, Copy)]
+pub enum Enlistment {
+    NotAsked,
+    Refused,
+    Done,
 }
 
 /// The table of open transactions. Its lock is never held across an await or while a transaction is dropped.
@@ -94,7 +103,14 @@ impl TransactionTable {
             id,
             user,
             (ends, Instant::now() + transaction.time_left()),
-            Held { transaction, last_received: last_of(received), opening: None, session, _permit: permit },
+            Held {
+                transaction,
+                last_received: last_of(received),
+                opening: None,
+                enlistment: Enlistment::NotAsked,
+                session,
+                _permit: permit,
+            },
         );
         let value = |text: String| HeaderValue::try_from(text).expect("an id and a time are ASCII");
         [(TRANSACTION, value(id.to_string())), (DEADLINE, value(ends.to_string()))]
@@ -153,6 +169,10 @@ impl InUse<'_> {
         self.held.as_ref().expect("the transaction is held until the request ends").session.client()
     }
 
+    pub fn enlistment(&mut self) -> &mut Enlistment {
+        &mut self.held.as_mut().expect("the transaction is held until the request ends").enlistment
+    }
+
     /// The opening SQL of this database, if no request has used the transaction since its enlist.
     pub fn opening(&self, name: &ResourceName) -> Option<Vec<String>> {
         let (enlisted, sql) = self.held.as_ref()?.opening.as_ref()?;
@@ -164,7 +184,7 @@ impl InUse<'_> {
         let due = Instant::now() + self.transaction().time_left() + SERVER_TIMEOUT_AWAITED_FOR;
         self.table.open().set_due(self.id, Some(due));
         if let Some(held) = &mut self.held {
-            held.opening = Some((name, sql));
+            (held.opening, held.enlistment) = (Some((name, sql)), Enlistment::Done);
         }
         self.put_back();
     }
