@@ -8,6 +8,7 @@ use handfast_protocol::settings::SETTINGS;
 use handfast_protocol::{AuditAction, QueueName, RemoteName, Rights, RightsOn, Settings, SettingsInForce, UserName};
 
 use crate::Invalid;
+use crate::interim::Interim;
 use crate::model::{ADMINISTRATORS, Access, Definitions, EVERYONE, MACHINES, Permissions, Referred, Remote, Resource};
 use crate::order::Order;
 use crate::plan::{Request, Step};
@@ -136,13 +137,15 @@ impl Comparison<'_> {
         let order = Order::new(self, &steps);
         self.remotes(&mut steps, &order);
         self.queues(&mut steps, &order);
-        for layer in &order.interim.inner_topics {
+        let Interim { layers, inner_topics, .. } = &order.interim;
+        for layer in layers {
+            let inner = layer & inner_topics;
             let opens =
-                |step: &mut Step| matches!(&step.request, Request::FinishQueue(name, _) if layer.contains(name));
+                |step: &mut Step| matches!(&step.request, Request::FinishQueue(name, _) if inner.contains(name));
             let opening: Vec<Step> = steps.extract_if(.., opens).collect();
             steps.extend(self.subscriptions(|topic| layer.contains(topic)).into_iter().chain(opening));
         }
-        steps.extend(self.subscriptions(|topic| !order.interim.is_inner(topic)));
+        steps.extend(self.subscriptions(|topic| !layers.iter().any(|layer| layer.contains(topic))));
         self.resources(&mut steps);
         order.sort(&mut steps);
         steps

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use handfast_protocol::{Closed, QueueName, Require, SettingsInForce};
 
 use crate::difference::Comparison;
-use crate::subscriptions::Changed;
+use crate::subscriptions::{Changed, Links};
 
 /// No message passes more topics than this.
 const LAYERS_MAX: usize = 8;
@@ -14,33 +14,31 @@ const LAYERS_MAX: usize = 8;
 pub(crate) struct Interim<'a> {
     /// Only those of local topics. A remote's copies wait while their queue is closed.
     subscribers: BTreeSet<&'a QueueName>,
+    /// All queues behind a subscription that loses a filter.
     narrowed_subscribers: BTreeSet<&'a QueueName>,
-    widened_topics: BTreeSet<&'a QueueName>,
-    /// The new or closed topics that gain both a source and a subscriber, and so must open between the two. Each layer
-    /// precedes that of its sources.
-    pub inner_topics: Vec<BTreeSet<&'a QueueName>>,
+    /// All topics before a subscription that gains one.
+    pub widened_topics: BTreeSet<&'a QueueName>,
+    /// Those of them that are new or closed, and have a source. They open between the subscriptions behind and before them.
+    pub inner_topics: BTreeSet<&'a QueueName>,
+    /// The inner topics and all queues behind them. Each layer precedes those of its sources.
+    pub layers: Vec<BTreeSet<&'a QueueName>>,
 }
 
 impl<'a> Interim<'a> {
     pub fn new(comparison: &'a Comparison<'a>) -> Interim<'a> {
         let Comparison { file, server } = comparison;
         let all = server.subscriptions.keys().chain(file.subscriptions.keys());
+        let local = all.filter(|(topic, _)| !comparison.is_outgoing(topic));
+        let downstream: Links = local.clone().map(|(topic, queue)| (topic, queue)).collect();
+        let upstream: Links = local.clone().map(|(topic, queue)| (queue, topic)).collect();
+        let subscribers: BTreeSet<_> = local.map(|(_, queue)| queue).collect();
         let changed = || comparison.changed_subscriptions().filter(|it| !comparison.is_outgoing(it.topic));
-        let widened: Vec<Changed> = changed().filter(Changed::widens).collect();
-        let widened_topics: BTreeSet<_> = widened.iter().map(|it| it.topic).collect();
-        let is_inner = |name: &&QueueName| {
-            widened_topics.contains(name) && is_new_or_closed(server.queues.get(*name).map(|queue| &queue.settings))
-        };
-        Interim {
-            subscribers: all.filter(|(topic, _)| !comparison.is_outgoing(topic)).map(|(_, queue)| queue).collect(),
-            narrowed_subscribers: changed().filter(Changed::narrows).map(|it| it.queue).collect(),
-            inner_topics: layers(widened.iter().map(|it| it.queue).filter(is_inner).collect(), &widened),
-            widened_topics,
-        }
-    }
-
-    pub fn is_inner(&self, name: &QueueName) -> bool {
-        self.inner_topics.iter().any(|layer| layer.contains(name))
+        let narrowed_subscribers = downstream.reached(changed().filter(Changed::narrows).map(|it| it.queue));
+        let widened_topics = upstream.reached(changed().filter(Changed::widens).map(|it| it.topic));
+        let mut inner_topics = &widened_topics & &subscribers;
+        inner_topics.retain(|name| is_new_or_closed(server.queues.get(*name).map(|queue| &queue.settings)));
+        let layers = layers(downstream.reached(inner_topics.iter().copied()), &downstream);
+        Interim { subscribers, narrowed_subscribers, widened_topics, inner_topics, layers }
     }
 
     pub fn is_subscriber(&self, name: &QueueName) -> bool {
@@ -87,14 +85,14 @@ fn is_new_or_closed(old: Option<&SettingsInForce>) -> bool {
 }
 
 /// The last layer takes a cycle, or the rest of a chain that is too long for any message.
-fn layers<'a>(mut topics: BTreeSet<&'a QueueName>, links: &[Changed<'a>]) -> Vec<BTreeSet<&'a QueueName>> {
+fn layers<'a>(mut queues: BTreeSet<&'a QueueName>, downstream: &Links<'a>) -> Vec<BTreeSet<&'a QueueName>> {
     let mut layers = Vec::new();
-    while !topics.is_empty() {
-        let is_between = |it: &&Changed| topics.contains(it.topic) && topics.contains(it.queue);
-        let may_go_on = layers.len() < LAYERS_MAX;
-        let sources = links.iter().filter(|it| may_go_on && is_between(it)).map(|it| it.topic).collect();
-        layers.push(&topics - &sources);
-        topics = sources;
+    while !queues.is_empty() {
+        let is_source =
+            |name: &&QueueName| layers.len() < LAYERS_MAX && downstream.of(name).any(|to| queues.contains(to));
+        let (sources, layer) = queues.iter().copied().partition(is_source);
+        layers.push(layer);
+        queues = sources;
     }
     layers
 }
@@ -110,5 +108,51 @@ fn combined(one: Require, other: Require, by: fn(bool, bool) -> bool) -> Require
         (true, false) => Require::Signed,
         (false, true) => Require::Encrypted,
         (true, true) => Require::Both,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Definitions;
+
+    const TOPICS: [&str; 3] = ["a", "b", "c"];
+    const LINKS: [(&str, &str); 6] = [("a", "b"), ("a", "c"), ("a", "q"), ("b", "c"), ("b", "q"), ("c", "q")];
+
+    fn subsets<T: Copy>(all: &[T]) -> impl Iterator<Item = Vec<T>> {
+        (0..1 << all.len()).map(|bits| (0..all.len()).filter(|at| bits >> at & 1 == 1).map(|at| all[at]).collect())
+    }
+
+    fn definitions(closed: &[&str], links: &[(&str, &str)]) -> Definitions {
+        let setting = |name| if closed.contains(&name) { "sends" } else { "none" };
+        let topics = TOPICS.map(|name| format!("queues.{name} = {{ topic = true, closed = '{}' }}\n", setting(name)));
+        let links = links.iter().map(|(from, to)| format!("[[subscriptions]]\ntopic = '{from}'\nqueue = '{to}'\n"));
+        Definitions::parse(topics.into_iter().chain(links).collect::<String>().as_bytes()).unwrap()
+    }
+
+    fn leads_to(links: &[(&str, &str)], from: &str, to: &str) -> bool {
+        from == to || links.iter().any(|link| link.0 == from && leads_to(links, link.1, to))
+    }
+
+    #[test]
+    fn a_topic_opens_after_all_subscriptions_behind_it_and_before_those_that_lead_to_it() {
+        for links in subsets(&LINKS) {
+            let file = definitions(&[], &links);
+            for (old, closed) in subsets(&links).flat_map(|old| subsets(&TOPICS).map(move |it| (old.clone(), it))) {
+                let steps = Comparison { file: &file, server: &definitions(&closed, &old) }.steps();
+                let changes = Vec::from_iter(steps.into_iter().flat_map(|step| step.changes));
+                let place = |topic: &str, detail: &str| {
+                    changes.iter().position(|it| it.object == topic && it.detail.starts_with(detail)).unwrap()
+                };
+                for (from, to) in links.iter().filter(|link| !old.contains(link)) {
+                    for topic in &closed {
+                        let opens_first = place(topic, "closed") < place(from, &format!("queue: {to}"));
+                        let is_wrong =
+                            if opens_first { leads_to(&links, topic, from) } else { leads_to(&links, to, topic) };
+                        assert!(!is_wrong, "{topic} of {closed:?}, from {old:?} to {links:?}");
+                    }
+                }
+            }
+        }
     }
 }

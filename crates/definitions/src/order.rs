@@ -212,7 +212,7 @@ impl<'a> Order<'a> {
             Request::Subscription { .. } | Request::SetFilters(_) => of_subscriptions,
             Request::SetDeadLetter(queue, _) if server.queues.contains_key(queue) => Stage::ReplacedSources,
             Request::SetDeadLetter(..) => Stage::NewSources,
-            Request::FinishQueue(name, _) if self.interim.is_inner(name) => of_subscriptions,
+            Request::FinishQueue(name, _) if self.interim.inner_topics.contains(name) => of_subscriptions,
             Request::FinishQueue(name, _) => match server.queues.get(name) {
                 None => Stage::NewTopicsOpen,
                 Some(queue) if queue.settings.topic && !self.interim.is_subscriber(name) => Stage::FinalTopicSettings,
@@ -233,9 +233,9 @@ impl<'a> Order<'a> {
                 || it.widens() && targets.chain([it.queue.clone()]).any(|queue| self.may_lose_reader(&queue))
         };
         // A new publisher's messages must find their filters.
-        let precedes_gains = |it: Changed| it.narrows() || self.changes.gain_senders.contains(it.topic);
+        let gains_publisher = self.changes.gain_senders.iter().any(|it| self.interim.widened_topics.contains(it));
         let changed = || self.comparison.changed_subscriptions();
-        match (changed().any(precedes_gains), changed().any(may_lose_user)) {
+        match (gains_publisher || changed().any(|it| it.narrows()), changed().any(may_lose_user)) {
             (false, false) if self.changes.others_join && changed().any(|it| server.queues.contains_key(it.topic)) => {
                 Stage::EarlyFilters
             }
@@ -347,31 +347,22 @@ mod tests {
     }
 
     #[test]
+    fn a_queue_closes_after_its_topic_has_lost_a_filter() {
+        let text = |queue: &str, filter: &str| {
+            route("", queue, "['k=a']")
+                + &format!("\n[[subscriptions]]\ntopic = 'o'\nqueue = 'p'\nfilters = [{filter}]")
+        };
+        let changes = details(&text("", "['k=a'], ['k=b']"), &text("closed = 'sends'", "['k=b']"));
+        assert_eq!(changes, ["unsubscribe queue: p; filter: k=a", "queue.set closed: none -> sends"]);
+    }
+
+    #[test]
     fn a_new_topic_and_a_new_publisher_wait_for_the_filters() {
         let (first, subscribe) = (route("", "", "['k=a']"), "subscribe queue: q; filter: k=");
         let created = details("[queues.q]", &first);
         assert_eq!(created[1..], [&format!("{subscribe}a"), "queue.set closed: sends -> none"]);
         let second = route("permissions.ann = ['WriteMessage']", "", "['k=a'], ['k=b']");
         assert_eq!(details(&first, &second), [&format!("{subscribe}b"), "queue.grant ann: none -> WriteMessage"]);
-    }
-
-    #[test]
-    fn a_topic_opens_after_its_subscriptions_and_before_those_of_its_source() {
-        let text = |closed: &str, links: &[(&str, &str)]| {
-            let topics =
-                ["a", "b", "c"].map(|name| format!("queues.{name} = {{ topic = true, closed = '{closed}' }}\n"));
-            let links = links.iter().map(|(from, to)| format!("[[subscriptions]]\ntopic = '{from}'\nqueue = '{to}'\n"));
-            Definitions::parse(topics.into_iter().chain(links).collect::<String>().as_bytes()).unwrap()
-        };
-        let links = [("a", "b"), ("b", "c"), ("c", "q")];
-        for (existing, expected) in [
-            (0, "subscribe c, queue.set c, subscribe b, queue.set b, subscribe a, queue.set a"),
-            (2, "queue.set b, subscribe c, queue.set c, queue.set a"),
-        ] {
-            let steps = Comparison { file: &text("none", &links), server: &text("sends", &links[..existing]) }.steps();
-            let changes = steps.into_iter().flat_map(|step| step.changes);
-            assert_eq!(Vec::from_iter(changes.map(|it| format!("{} {}", it.action, it.object))).join(", "), expected);
-        }
     }
 
     #[test]

@@ -21,7 +21,7 @@ pub(crate) struct Changed<'a> {
 }
 
 /// Subscriptions as a graph, in one direction.
-struct Links<'a>(BTreeMap<&'a QueueName, Vec<&'a QueueName>>);
+pub(crate) struct Links<'a>(BTreeMap<&'a QueueName, Vec<&'a QueueName>>);
 
 impl<'a> FromIterator<(&'a QueueName, &'a QueueName)> for Links<'a> {
     fn from_iter<T: IntoIterator<Item = (&'a QueueName, &'a QueueName)>>(pairs: T) -> Links<'a> {
@@ -32,13 +32,14 @@ impl<'a> FromIterator<(&'a QueueName, &'a QueueName)> for Links<'a> {
 }
 
 impl<'a> Links<'a> {
-    fn of(&self, from: &QueueName) -> impl Iterator<Item = &'a QueueName> {
+    pub fn of(&self, from: &QueueName) -> impl Iterator<Item = &'a QueueName> {
         self.0.get(from).into_iter().flatten().copied()
     }
 
     /// Includes `from`.
-    fn reached(&self, from: &'a QueueName) -> BTreeSet<&'a QueueName> {
-        let (mut open, mut seen) = (vec![from], BTreeSet::from([from]));
+    pub fn reached(&self, from: impl IntoIterator<Item = &'a QueueName>) -> BTreeSet<&'a QueueName> {
+        let mut seen = BTreeSet::from_iter(from);
+        let mut open = Vec::from_iter(seen.iter().copied());
         while let Some(next) = open.pop() {
             open.extend(self.of(next).filter(|to| seen.insert(to)));
         }
@@ -114,7 +115,7 @@ impl Comparison<'_> {
             let Changed { topic, queue, .. } = changed;
             let own = self.is_outgoing(topic).then_some((topic, queue));
             let requested = on_demand.of(topic).map(|remote| (remote, topic)).chain(own).collect();
-            Route { sources: upstream.reached(topic), requested, changed }
+            Route { sources: upstream.reached([topic]), requested, changed }
         });
         let routes: Vec<Route> = routes.collect();
         let widened: Vec<&Route> = routes.iter().filter(|route| route.changed.widens()).collect();
