@@ -16,10 +16,12 @@ use crate::subscriptions::Changed;
 enum Stage {
     RemovedCertificates,
     Objects,
-    /// They may do everything afterwards, and must exist before the old ones leave.
-    NewAdministrators,
+    /// The user who applies the file may need them for early filters.
+    OwnGrants,
     /// Changed filters that bring no new message to anybody who loses access.
     EarlyFilters,
+    /// They may do everything afterwards, and must exist before the old ones leave.
+    NewAdministrators,
     /// Permissions and memberships. They precede the losses, so that access that only changes its path has no gap.
     Gains,
     /// A member of a group that gains a permission, or a permission of a group that gains a member.
@@ -53,8 +55,8 @@ enum Stage {
 #[derive(Default)]
 struct Changes {
     gain_members: BTreeSet<UserName>,
-    /// Whether somebody besides the caller joins a group, which may be one of publishers.
-    others_join: bool,
+    /// Each user besides the caller, with a group that it joins.
+    joins_of_others: Vec<(UserName, UserName)>,
     lose_members: BTreeSet<UserName>,
     leave_groups: BTreeSet<UserName>,
     gain_permissions: BTreeSet<UserName>,
@@ -83,7 +85,7 @@ impl<'a> Order<'a> {
         for step in steps {
             match &step.request {
                 Request::Membership { user, group, joins: true } => {
-                    changes.others_join |= !server.is_caller(user);
+                    changes.joins_of_others.extend((!server.is_caller(user)).then(|| (user.clone(), group.clone())));
                     changes.gain_members.insert(group.clone());
                 }
                 Request::Membership { user, group, .. } => {
@@ -102,6 +104,8 @@ impl<'a> Order<'a> {
                     changes.gain_permissions.insert(to.clone());
                 }
                 Request::Permission(queue, AccessChange::Owner(to)) => {
+                    let is_other = !server.is_caller(to) && to.as_str() != ADMINISTRATORS;
+                    changes.gain_senders.extend(queue.clone().filter(|_| is_other));
                     changes.granted_queues.extend(queue.clone());
                     changes.gain_permissions.insert(to.clone());
                     changes.new_owners.insert((queue.clone(), to.clone()));
@@ -136,11 +140,14 @@ impl<'a> Order<'a> {
     }
 
     pub fn may_lose_access(&self, user: &UserName) -> bool {
+        self.changes.leave_groups.contains(user)
+            || self.changes.lose_permissions.iter().any(|grantee| self.includes(grantee, user))
+    }
+
+    /// Whether the user has the grantee's permissions before the plan.
+    fn includes(&self, grantee: &UserName, user: &UserName) -> bool {
         let groups = self.comparison.server.users.get(user).and_then(|user| user.groups.as_ref());
-        let has_user = |name: &UserName| {
-            name == user || name.as_str() == EVERYONE || groups.is_some_and(|groups| groups.contains(name))
-        };
-        self.changes.leave_groups.contains(user) || self.changes.lose_permissions.iter().any(has_user)
+        grantee == user || grantee.as_str() == EVERYONE || groups.is_some_and(|groups| groups.contains(grantee))
     }
 
     /// The steps of one stage keep their order.
@@ -194,6 +201,9 @@ impl<'a> Order<'a> {
             Request::Membership { group, .. } => loss(changes.gain_permissions.contains(group)),
             Request::Permission(queue, change) => match change {
                 AccessChange::Owner(to) if to.as_str() == ADMINISTRATORS => Stage::BlockingLosses,
+                AccessChange::Grant(to, _) if server.is_caller(to) && of_subscriptions == Stage::EarlyFilters => {
+                    Stage::OwnGrants
+                }
                 AccessChange::Grant(to, _) | AccessChange::Owner(to) => grant(to),
                 AccessChange::Revoke(from, _) if server.is_caller(from) => Stage::OwnPermissions,
                 // A new owner gets FullControl, so this must follow.
@@ -223,6 +233,15 @@ impl<'a> Order<'a> {
         }
     }
 
+    fn gains_sender(&self, name: &QueueName) -> bool {
+        let mut senders = self.comparison.server.queues.get(name).map(|it| it.access.granted()).unwrap_or_default();
+        senders.retain(|_, rights| rights.include(Rights::WRITE_MESSAGE));
+        let is_new = |(user, group): &(UserName, UserName)| {
+            senders.contains_key(group) && !senders.keys().any(|sender| self.includes(sender, user))
+        };
+        self.changes.gain_senders.contains(name) || self.changes.joins_of_others.iter().any(is_new)
+    }
+
     /// All subscriptions share one stage, and so keep their order.
     fn stage_of_subscriptions(&self) -> Stage {
         let Comparison { file, server } = self.comparison;
@@ -233,10 +252,11 @@ impl<'a> Order<'a> {
                 || it.widens() && targets.chain([it.queue.clone()]).any(|queue| self.may_lose_reader(&queue))
         };
         // A new publisher's messages must find their filters.
-        let gains_publisher = self.changes.gain_senders.iter().any(|it| self.interim.widened_topics.contains(it));
+        let gains_publisher = self.interim.widened_topics.iter().any(|topic| self.gains_sender(topic));
+        let others_join = !self.changes.joins_of_others.is_empty();
         let changed = || self.comparison.changed_subscriptions();
         match (gains_publisher || changed().any(|it| it.narrows()), changed().any(may_lose_user)) {
-            (false, false) if self.changes.others_join && changed().any(|it| server.queues.contains_key(it.topic)) => {
+            (false, false) if others_join && changed().any(|it| server.queues.contains_key(it.topic)) => {
                 Stage::EarlyFilters
             }
             (false, _) => Stage::NewSources,
@@ -363,6 +383,19 @@ mod tests {
         assert_eq!(created[1..], [&format!("{subscribe}a"), "queue.set closed: sends -> none"]);
         let second = route("permissions.ann = ['WriteMessage']", "", "['k=a'], ['k=b']");
         assert_eq!(details(&first, &second), [&format!("{subscribe}b"), "queue.grant ann: none -> WriteMessage"]);
+    }
+
+    #[test]
+    fn a_new_owner_or_member_that_can_publish_waits_for_the_filters() {
+        let (one, two, subscribe) = ("['k=a']", "['k=a'], ['k=b']", "subscribe queue: q; filter: k=b");
+        let changes = details(&route("", "", one), &route("owner = 'ann'", "", two));
+        assert_eq!(changes, [subscribe, "queue.owner owner: administrators -> ann"]);
+        let text = |ann: &str, eve: &str, filters| {
+            format!("groups = ['writers', 'readers']\nusers = {{ ann.groups = [{ann}], eve.groups = [{eve}] }}\n")
+                + &route("permissions.writers = ['WriteMessage']", "", filters)
+        };
+        let changes = details(&text("", "'readers'", one), &text("'writers'", "", two));
+        assert_eq!(changes, ["user.leave group: readers", subscribe, "user.join group: writers"]);
     }
 
     #[test]

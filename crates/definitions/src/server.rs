@@ -8,6 +8,7 @@ use handfast_protocol::settings::FormValues;
 use handfast_protocol::{Filter, QueueName, RemoteName, ResourceKind, Rights, SettingsInForce, UserName};
 
 use crate::difference::Comparison;
+use crate::interim::Interim;
 use crate::model::{Access, Definitions, Group, Permissions, Queue, Remote, Resource, Subscription, User, defaults_of};
 
 /// The number of requests for permissions that are in flight together.
@@ -86,15 +87,24 @@ pub(crate) async fn read_for(client: &Handfast, file: &Definitions) -> Result<De
     let topics: BTreeSet<&QueueName> = file.subscriptions.keys().map(|(topic, _)| topic).collect();
     let topics: Vec<QueueName> = topics.into_iter().filter(|name| server.queues.contains_key(name)).cloned().collect();
     server.read_subscriptions(client, &topics).await?;
+    let topics: BTreeSet<QueueName> = topics.into_iter().collect();
     if (Comparison { file, server: &server }).changed_subscriptions().any(|changed| changed.narrows()) {
-        server.read_routes(client, file, topics.into_iter().collect()).await?;
+        server.read_routes(client, file, topics.clone()).await?;
     }
     let guarded = file
         .queues
         .iter()
         .filter(|(name, queue)| queue.access != Access::default() && server.queues.contains_key(name));
-    let guarded = guarded.map(|(name, _)| name.clone()).collect();
+    let guarded: Vec<QueueName> = guarded.map(|(name, _)| name.clone()).collect();
+    let may_add_publisher = !guarded.is_empty() || !file.users.is_empty();
     server.read_access(client, guarded).await?;
+    if may_add_publisher && (Comparison { file, server: &server }).changed_subscriptions().any(|it| it.widens()) {
+        match server.read_publishers(client, file, topics).await {
+            // This only improves the order of the steps, so it must not ask for more permissions than they do.
+            Err(error) if error.code() == Some(RefusalCode::AccessDenied) => {}
+            result => result?,
+        }
+    }
     Ok(server)
 }
 
@@ -237,6 +247,20 @@ impl Definitions {
             }
             self.read_subscriptions(client, &next).await?;
         }
+    }
+
+    /// Reads the topics whose messages can reach a new filter, and their permissions.
+    async fn read_publishers(
+        &mut self,
+        client: &Handfast,
+        file: &Definitions,
+        read: BTreeSet<QueueName>,
+    ) -> Result<(), RequestError> {
+        self.read_routes(client, file, read).await?;
+        let comparison = Comparison { file, server: self };
+        let topics = Interim::new(&comparison).widened_topics.into_iter();
+        let topics = topics.filter(|name| self.queues.contains_key(*name)).cloned().collect();
+        self.read_access(client, topics).await
     }
 
     async fn read_access(&mut self, client: &Handfast, names: Vec<QueueName>) -> Result<(), RequestError> {
