@@ -7,12 +7,13 @@
 //! - a transaction whose client skipped waiting for phase two and then lost its session, because the client's next
 //!   transaction may overtake it
 //! - messages that an unfinished purge had locked and that became available again after a restart
-//! - a receive that has passed an expired message and did not commit, because a crash can undo that expiry
+//! - a receive that has passed an expired message and did not commit, if a new epoch may have undone that expiry
 //! - priorities, and the order in which a database commits prepared rows
 //! - the order of delivery from a keyed queue (see A41)
 //! - queues from which an operator has moved messages
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use super::Verdict;
 use crate::analysis::{Analysis, OpResult, Seen, Send, Step};
@@ -137,13 +138,20 @@ fn delivery_order(analysis: &Analysis<'_>, sends: &[&Send<'_>], verdict: &mut Ve
             purges.get(key).is_some_and(|moments| moments.iter().any(|invoked| seen < *invoked && *invoked < taken));
         let is_overtaken = may_be_overtaken(analysis, earlier, later.moment.number);
         if seen < taken && is_clear && !is_kept && !is_overtaken && !dead_lettered.contains(&(queue, key)) {
-            let out = if expiring.contains_key(key) { consumed(analysis, later).unwrap_or(usize::MAX) } else { out };
+            let is_revived = expiring.contains_key(key)
+                && when(earlier).is_some_and(|(_, revived)| has_new_epoch(analysis, invoked..revived));
+            let out = if is_revived { consumed(analysis, later).unwrap_or(usize::MAX) } else { out };
             let is_first = when(earlier).is_some_and(|(invoked, _)| invoked < out);
             verdict.check(is_first, || {
                 format!("{} was delivered from {queue} before {key}, which was sent first", later.message.key)
             });
         }
     }
+}
+
+fn has_new_epoch(analysis: &Analysis<'_>, events: Range<usize>) -> bool {
+    let mut facts = analysis.facts.iter().filter(|seen| events.contains(&seen.moment.number));
+    facts.any(|seen| matches!(seen.what, Fact::Recovered { .. } | Fact::Leads { .. }))
 }
 
 /// The event at which the message was handed out to the receive that has committed.

@@ -155,8 +155,8 @@ pub struct World {
     /// For each of the plan's faults that have been injected: the number of steps before it.
     injected_at: Vec<u64>,
     last_fault_at: Timestamp,
-    /// The time after the last fault in which all jobs must be done.
-    liveness: std::time::Duration,
+    /// Until when a message has waited in `+later`.
+    retried_at: Timestamp,
     auditor_response: Option<Result<Response, Refusal>>,
     pub history: History,
     pub probes: Probes,

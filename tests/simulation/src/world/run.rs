@@ -195,12 +195,18 @@ impl World {
 
     /// Nothing can happen now, so time moves on to the next event. Fails if there is none, or if the run takes too long.
     pub(super) fn pass_time(&mut self) -> Result<(), RunError> {
-        if self.has_long_retry() {
-            self.liveness = LIVENESS + SPREAD_STEP_MAX * (SPREAD_STEPS - 1);
-        }
         let stays = !self.advance();
-        let passed = self.now.since(self.last_fault_at);
-        if stays || passed > self.liveness { Err(RunError::NotDone(passed)) } else { Ok(()) }
+        if self.has_long_retry() {
+            self.retried_at = self.now;
+        }
+        let passed = self.undisturbed_for();
+        if stays || passed > LIVENESS { Err(RunError::NotDone(passed)) } else { Ok(()) }
+    }
+
+    /// The time since the last fault, or since the end of a retry delay that it can have caused.
+    fn undisturbed_for(&self) -> std::time::Duration {
+        let latest = self.last_fault_at.after(SPREAD_STEP_MAX * (SPREAD_STEPS - 1));
+        self.now.since(self.retried_at.clamp(self.last_fault_at, latest))
     }
 
     /// Whether a message waits in `+later`, because it has timed out together with others (P135, Q11).
@@ -242,7 +248,7 @@ impl World {
             && is_late_enough
             && is_done
             && self.clusters_are_calm()
-            && (self.is_clean() || self.now.since(self.last_fault_at) > self.liveness - LIVENESS / 2)
+            && (self.is_clean() || self.undisturbed_for() > LIVENESS / 2)
     }
 
     /// Whether the run ends before the moment of the next fault.

@@ -76,7 +76,7 @@ impl World {
             steps: 0,
             injected_at: Vec::new(),
             last_fault_at: START_TIME,
-            liveness: crate::limits::LIVENESS,
+            retried_at: START_TIME,
             auditor_response: None,
             history: History::default(),
             probes: Probes::of_one_run(),
