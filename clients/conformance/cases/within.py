@@ -6,7 +6,9 @@ import contextlib
 import time
 from dataclasses import replace
 from typing import Callable, NamedTuple
+from urllib.parse import urlsplit
 
+import private_servers
 import pytest
 from driver import Driver, Failed, Handle, fails
 from http_driver import ProgramError, Server, Transaction
@@ -309,6 +311,21 @@ def test_a_swallowed_error_of_within_stores_no_row_twice(
     with fails("application"):
         tx.call("leave", text="a bug")
     commit_without_prepare(job, db, tx, unprepared)
+
+
+@first("mariadb")
+def test_a_commit_after_a_restart_of_the_server_stores_no_row_twice(
+    server: Handfast, hf: Handle, job: Job, db: Framework
+) -> None:
+    tx = job.enter(hf)
+    server.kill()
+    server.start()
+    assert tx.start("leave").error()
+    db.start("commit").error()
+    server.await_resource(job.database.name)
+    with fails("rolled-back"):
+        tx.commit()
+    assert job.stored() == (RETURNED if job.database.kind == "postgres" else REJECTED_WITH_ROW)
 
 
 @first("postgres")
@@ -768,6 +785,27 @@ def test_any_commit_request_after_a_hidden_rollback_rejects(
     assert not prepares or status_of(tx.post, "prepare") == 409
     assert status_of(tx.post, f"commit{query}", body) == (400 if query or body else 409)
     assert job.stored() == REJECTED._replace(rows=["later"])
+
+
+@pytest.mark.needs("http")
+def test_only_a_restart_of_postgres_since_the_enlist_explains_an_absent_marker(
+    driver: Driver, server: Handfast, queues: Queues
+) -> None:
+    process = private_servers.Database()
+    with private_servers.postgres(process) as url:
+        database = Database("restarting", "postgres", urlsplit(url).port or 0, "postgres")
+        database.empty()
+        server.add(database.name, "--database", url)
+        reset = "select pg_stat_reset_shared('bgwriter')"
+        for event, stored in (process.crash, RETURNED), (lambda: database.run(reset), REJECTED):
+            db = Framework(driver, database)
+            job = Job(queues, database, db)
+            tx = receive_over_http(server, job)
+            db.run("begin", *tx.post(f"enlist?resource={database.name}")["sql"], "rollback")
+            event()
+            assert status_of(tx.post, "commit") == 409
+            assert job.stored() == stored
+        server.run("resource", "remove", database.name)
 
 
 @pytest.mark.needs("http")

@@ -1,6 +1,8 @@
 //! Attaches resources. Before a resource is used in an epoch, the coordinator verifies that it is the registered
 //! database and that it knows this coordinator (P3).
 
+use std::time::Duration;
+
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{RequestId, ResourceName, Timestamp};
 
@@ -55,6 +57,13 @@ impl Coordinator {
             attachment.last_up = Some(now);
         }
         attachment.outage = failure;
+    }
+
+    pub(super) fn note_uptime(&mut self, now: Timestamp, resource: &Resource, uptime: Duration) {
+        if let Some(attachment) = self.attachments.get_mut(&resource.name).filter(|found| found.resource == *resource) {
+            let started_at = now.0.checked_sub(Timestamp(0).after(uptime).0).map(Timestamp);
+            attachment.failed_at = attachment.failed_at.max(started_at);
+        }
     }
 
     pub(super) fn set_standbys(&mut self, resource: &Resource, has_standbys: bool) {

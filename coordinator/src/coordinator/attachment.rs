@@ -26,7 +26,7 @@ pub(super) struct Attachment {
     pub outage: Option<CallFailed>,
     /// The time of the last successful attach or health check in this epoch.
     pub last_up: Option<Timestamp>,
-    /// The time of the last failed call.
+    /// The time of the last failed call, or of the last known restart.
     pub failed_at: Option<Timestamp>,
     pub attach_attempts: u32,
     /// The transactions that currently use the resource. At a two-phase resource, each holds a slot.

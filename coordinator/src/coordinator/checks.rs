@@ -149,7 +149,7 @@ impl Coordinator {
         let (failed_at, mut has_had_outage) = (self.attachments[name].failed_at, false);
         if let Some(transaction) = self.transactions.get_mut(&id) {
             transaction.early_mut().owners_check = OwnersCheck::Answered;
-            has_had_outage = failed_at >= Some(transaction.began_at);
+            has_had_outage = failed_at >= Some(transaction.early_mut().enlisted_at);
         }
         let is_live = self.transactions.contains_key(&id);
         let unavailable = |problem: String| Err(RequestRefused::NotAttached { name: name.clone(), problem });

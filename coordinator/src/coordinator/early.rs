@@ -6,6 +6,7 @@ use handfast_mutants::{Mutant, is};
 use handfast_protocol::marker::Anchor;
 use handfast_protocol::{
     Caller, CountedBlame, GlobalId, MarkerState, Outcome, RequestId, ResourceKind, ResourceName, RollbackReason,
+    Timestamp,
 };
 use handfast_store::StoreError;
 
@@ -31,9 +32,10 @@ pub(super) const ENDED_EARLY: &str =
 #[derive(Debug, Clone)]
 pub(super) struct Early {
     pub marker: EarlyMarker,
-    /// The lowest number that no other early marker at the resource had.
+    /// The lowest number that no other early marker at the resource had, or 0 for one of an earlier epoch.
     pub number: u32,
     pub anchor: Option<Anchor>,
+    pub enlisted_at: Timestamp,
     /// Whether the client will not insert the marker from now on. Only then is "absent" final without a fence (P128).
     pub is_past_insert: bool,
     /// Whether the owner has reported, or requested a rollback, since the prepare.
@@ -45,6 +47,23 @@ pub(super) struct Early {
     /// While this is set, a rollback's messages stay locked even if the marker is absent (P129).
     pub awaited: Option<Awaited>,
     pub owners_check: OwnersCheck,
+}
+
+impl Early {
+    pub fn new(marker: EarlyMarker, number: u32, anchor: Option<Anchor>, enlisted_at: Timestamp) -> Early {
+        Early {
+            marker,
+            number,
+            anchor,
+            enlisted_at,
+            is_past_insert: false,
+            has_reported: false,
+            may_reject_late: false,
+            has_owners_blame: false,
+            awaited: None,
+            owners_check: OwnersCheck::NotAsked,
+        }
+    }
 }
 
 /// Why a rollback waits for the owner's own request.
@@ -121,18 +140,11 @@ impl Coordinator {
         if transaction.early.is_none() {
             let numbers = &mut self.attachments.get_mut(name).expect("it has joined").checks.numbers;
             let number = (1..).find(|number| numbers.insert(*number)).expect("the early markers are limited");
-            transaction.early = Some(Early {
-                marker,
-                number,
-                anchor,
-                is_past_insert: false,
-                has_reported: false,
-                may_reject_late: false,
-                has_owners_blame: false,
-                awaited: None,
-                owners_check: OwnersCheck::NotAsked,
-            });
+            transaction.early = Some(Early::new(marker, number, anchor, cx.now));
             cx.out.push(Action::HoldLocal { id });
+            if kind != Some(ResourceKind::PostgresMarker) {
+                cx.out.push(Action::LogLocks { id, resource: name.clone() });
+            }
         }
         match marker {
             EarlyMarker::Joined => self.respond_enlisted(cx, caller.request, id, name),

@@ -1,5 +1,7 @@
 //! The coordinator's inputs (events) and outputs (actions).
 
+use std::time::Duration;
+
 use handfast_protocol::{Caller, ConnectionId, CountedBlame, GlobalId, RequestId, ResourceName, RollbackReason};
 
 use super::note::Note;
@@ -45,6 +47,11 @@ pub enum Event {
         resource: Box<Resource>,
         has_standbys: bool,
     },
+    /// The time since a database's last restart. It precedes the result of a check that finds a marker absent (P125).
+    Uptime {
+        resource: Box<Resource>,
+        uptime: Duration,
+    },
     Disconnected {
         connection: ConnectionId,
     },
@@ -87,6 +94,12 @@ pub enum Action {
     /// the messages (P128).
     HoldLocal {
         id: GlobalId,
+    },
+    /// No guard keeps the application from committing the early marker at this resource. The host must log the local
+    /// branch's locks before it responds to an enlist or a receive (P144).
+    LogLocks {
+        id: GlobalId,
+        resource: ResourceName,
     },
     /// The local branch after [`Action::HoldLocal`] must refuse further work, for this reason.
     CloseLocal {

@@ -87,7 +87,7 @@ impl Coordinator {
     /// unfinished at the resource, that may still enlist it, or whose row is being queried.
     fn unneeded(&self, cx: &Context<'_>, name: &ResourceName) -> Option<GlobalId> {
         let attachment = self.attachments.get(name)?;
-        let needed = [&self.unrecorded, &attachment.markers.unended, &attachment.fencing];
+        let needed = [&self.unrecorded, &self.kept_markers, &attachment.markers.unended, &attachment.fencing];
         let ours = |ids: &&BTreeSet<GlobalId>| ids.range(self.lowest()..).find(|id| self.identity.made(**id)).copied();
         let needed = needed.iter().filter_map(ours).chain(self.forced(cx, name));
         Some(needed.min().map_or(self.own_id(self.sequence), preceding))

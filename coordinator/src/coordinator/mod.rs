@@ -18,6 +18,7 @@ mod dependents;
 mod early;
 mod event;
 mod joins;
+mod logged_locks;
 mod markers;
 mod note;
 mod operator;
@@ -74,6 +75,8 @@ pub struct Coordinator {
     transactions: BTreeMap<GlobalId, LiveTransaction>,
     /// The live transactions that are not logged yet. They may still enlist any resource (P14).
     unrecorded: BTreeSet<GlobalId>,
+    /// The transactions whose locks the host has logged, also if they have ended (P144).
+    kept_markers: BTreeSet<GlobalId>,
     /// The transactions that each connection leads.
     led: BTreeMap<ConnectionId, BTreeSet<GlobalId>>,
     /// The live transactions that each connection has joined as a dependent.
@@ -138,6 +141,7 @@ impl Coordinator {
             sequence: before_first,
             transactions: BTreeMap::new(),
             unrecorded: BTreeSet::new(),
+            kept_markers: BTreeSet::new(),
             led: BTreeMap::new(),
             shared: BTreeMap::new(),
             joining: BTreeSet::new(),
@@ -196,6 +200,10 @@ impl Coordinator {
             Event::Called { call, result } => self.called(&mut cx, call, result),
             Event::Replication { resource, has_standbys } => {
                 self.set_standbys(&resource, has_standbys);
+                Ok(())
+            }
+            Event::Uptime { resource, uptime } => {
+                self.note_uptime(now, &resource, uptime);
                 Ok(())
             }
             Event::Probed { resource, failure } => {

@@ -71,6 +71,10 @@ impl Coordinator {
                     KnownOutcome::Undecided(transaction.state())
                 }
                 Phase::Ending { outcome } => ended_as(cx.state, id, outcome),
+                // Its client may keep the marker open until it has this answer (P144).
+                Phase::Holding if id.epoch < self.identity.epoch => {
+                    KnownOutcome::RolledBack(RollbackReason::EpochEnded)
+                }
                 // Until a check has failed, the client learns whether the rows are stored by waiting for it.
                 Phase::Holding if transaction.early.is_none() || transaction.fence.failure.is_some() => {
                     KnownOutcome::RolledBack(transaction.reason.clone())
@@ -95,7 +99,7 @@ impl Coordinator {
             _ if self.is_unknown(id) => Ok(KnownOutcome::Undecided(crate::TransactionState::InDoubt)),
             _ if self.identity.made(id) && !self.has_issued(id) => Err(RequestRefused::NotActive { id }),
             Recorded::Forgotten => Ok(KnownOutcome::Forgotten),
-            Recorded::Unknown if id.epoch < self.identity.epoch => {
+            Recorded::Unknown if id.epoch < self.identity.epoch && !self.reasons.has(id) => {
                 Ok(KnownOutcome::RolledBack(RollbackReason::EpochEnded))
             }
             Recorded::Unknown => Ok(KnownOutcome::RolledBack(self.reasons.of(id))),

@@ -152,7 +152,7 @@ impl Coordinator {
     /// Returns what the transaction is waiting for. A blocked resource takes precedence.
     fn waits<'a>(&'a self, live: &'a LiveTransaction) -> Waits<'a> {
         let mut open = live.branches.iter().filter(|(_, branch)| branch.phase.is_open()).map(|(name, _)| name);
-        let pending = live.last.iter().filter(|_| live.phase == Phase::InDoubt);
+        let pending = live.last.iter().filter(|_| matches!(live.phase, Phase::InDoubt | Phase::Holding));
         let blocked = |name: &&ResourceName| {
             let attach_state = self.attachments.get(*name).map(|attachment| attachment.attach_state);
             matches!(attach_state, Some(AttachState::Blocked { .. }))
@@ -183,7 +183,8 @@ impl Coordinator {
 
     fn fence_problem(&self, name: &ResourceName, phase: Phase) -> Option<String> {
         let attachment = self.attachments.get(name)?;
-        let pending = phase == Phase::InDoubt && attachment.attach_state != AttachState::Attached;
+        let pending =
+            matches!(phase, Phase::InDoubt | Phase::Holding) && attachment.attach_state != AttachState::Attached;
         if pending { attachment.problem_text() } else { None }
     }
 }

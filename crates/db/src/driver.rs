@@ -2,6 +2,7 @@
 //! errors.
 
 use std::error::Error;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use handfast_protocol::limits::ERROR_TEXT_BYTES_MAX;
@@ -19,6 +20,11 @@ pub trait Driver: Send + Sync {
     /// Whether commits waited for synchronous standbys at the last attach or scan (P124).
     fn has_standbys(&self) -> bool {
         false
+    }
+
+    /// The time since the database's last start or crash recovery, if it tells that.
+    async fn uptime(&self) -> Option<Duration> {
+        None
     }
 
     /// Whether applications could run the SQL of an anchor at the last attach (P137).

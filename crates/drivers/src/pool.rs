@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
+use handfast_db::limits::CALL_TIMEOUT;
 use handfast_db::{
     BranchStatus, CallError, Driver, Finding, InstallError, Installed, Registration, Secrets, Target, catch_panic,
 };
@@ -11,7 +13,7 @@ use handfast_protocol::{
     CallFailed, CoordinatorId, GlobalId, Identity, Incarnation, Resource, ResourceKind, ResourceName, ResourceRequest,
     ResourceResponse,
 };
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::limits::DRIVERS;
 use super::registration::{examine, install};
@@ -46,7 +48,7 @@ impl Drivers {
         Drivers { member: number, ..self }
     }
 
-    /// Sends one request to a resource, and returns within [`handfast_db::limits::CALL_TIMEOUT`].
+    /// Sends one request to a resource, and returns within [`CALL_TIMEOUT`].
     pub async fn call(&self, resource: &Resource, request: ResourceRequest) -> Result<ResourceResponse, CallFailed> {
         // The driver is kept after a panic, because it may hold the lock that excludes copies of this server (P3).
         let called = catch_panic(async { self.ready(resource).call(request).await }).await;
@@ -102,6 +104,12 @@ impl Drivers {
     /// See [`Driver::allows_anchors`].
     pub fn allows_anchors(&self, resource: &Resource) -> bool {
         self.lock().get(&resource.name).is_none_or(|ready| ready.driver.allows_anchors())
+    }
+
+    /// See [`Driver::uptime`].
+    pub async fn uptime(&self, resource: &Resource) -> Option<Duration> {
+        let driver = Arc::clone(&self.lock().get(&resource.name)?.driver);
+        timeout(CALL_TIMEOUT, catch_panic(driver.uptime())).await.ok()?.ok()?
     }
 
     /// See [`Driver::has_standbys`].

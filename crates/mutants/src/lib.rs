@@ -138,6 +138,12 @@ mutants! {
     ReturnsStored = "returns-stored",
     /// The messages of a rollback return without a fence, although the client may still insert the marker (P128).
     ReturnsBeforeInsert = "returns-before-insert",
+    /// The locks of an unguarded early marker are not logged (P144).
+    ForgetsLocks = "forgets-locks",
+    /// An enlist or a receive is answered before these locks are durable (P144).
+    RespondsBeforeLocks = "responds-before-locks",
+    /// A marker row is deleted while the log still has its transaction's locks (P144).
+    ClearsMarkerOfLocks = "clears-marker-of-locks",
     /// The messages of a join that somebody else rolls back return before their owner can reject them (P129).
     ReturnsBeforeOwner = "returns-before-owner",
     /// Another coordinator's branch returns its messages at a timeout or a disconnect, without that coordinator (P136).

@@ -9,7 +9,8 @@ mod envelope;
 use std::time::Duration;
 
 use bytes::Bytes;
-use handfast_protocol::{CoordinatorId, Incarnation, MessageId, Timestamp};
+use handfast_protocol::{CoordinatorId, GlobalId, Incarnation, MessageId, ResourceName, Timestamp};
+use handfast_queue::{MessageKey, QueueId};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -18,6 +19,7 @@ use crate::clock::Gap;
 use crate::command::{Batch, Command};
 use crate::identity::Identity;
 use crate::limits::{ENTRY_CAPACITY_MAX, RECORD_BYTES_MAX};
+use crate::logged_locks::LoggedLocks;
 
 const VERSION: u8 = 1;
 
@@ -93,6 +95,8 @@ const ACCESS: u8 = 7;
 const DIRECTORY: u8 = 9;
 const AUDIT: u8 = 10;
 const REPAIR_CLOCK: u8 = 11;
+const KEEP_LOCKS: u8 = 12;
+const FORGET_LOCKS: u8 = 13;
 
 /// The size of an entry's header: version, epoch, time, number and command count, all little-endian.
 const HEAD_BYTES: usize = 1 + 8 + 8 + 8 + 4;
@@ -197,6 +201,14 @@ fn encode_command(command: &Command, bytes: &mut Vec<u8>) {
         Command::RepairClock { offset, gap } => {
             bytes.push(REPAIR_CLOCK);
             part(bytes, |bytes| put(bytes, &(Timestamp(0).after(*offset).0, gap.start.0, gap.millis)));
+        }
+        Command::KeepLocks(locks) => {
+            bytes.push(KEEP_LOCKS);
+            part(bytes, |bytes| bytes.extend_from_slice(&encode_locks(locks)));
+        }
+        Command::ForgetLocks { id, parts } => {
+            bytes.push(FORGET_LOCKS);
+            part(bytes, |bytes| put(bytes, &(&id.to_bytes()[..], parts)));
         }
         Command::Audit(command) => {
             bytes.push(AUDIT);
@@ -313,6 +325,11 @@ fn decode_command(rest: &mut Bytes) -> Result<Command, BatchUnreadable> {
             let gap = Gap { start: Timestamp(start), millis };
             Ok(Command::RepairClock { offset: Duration::from_millis(offset), gap })
         }
+        KEEP_LOCKS => Ok(Command::KeepLocks(Box::new(decode_locks(&next_part(rest)?)?))),
+        FORGET_LOCKS => {
+            let ((id, parts), _) = take::<(Vec<u8>, u32)>(&next_part(rest)?)?;
+            Ok(Command::ForgetLocks { id: decode_id(&id)?, parts })
+        }
         AUDIT => Ok(Command::Audit(Box::new(audit::decode_command(&next_part(rest)?)?))),
         other => Err(BatchUnreadable::Kind(other)),
     }
@@ -382,6 +399,34 @@ pub(crate) fn decode_received_messages(bytes: &Bytes) -> Result<(Vec<(MessageId,
     let (ReceivedMessagesV1 { named, more }, _) = take(&versioned(bytes)?)?;
     let message = |(manager, ordinal, queue)| (MessageId { manager: Uuid::from_bytes(manager), ordinal }, queue);
     Ok((named.into_iter().map(message).collect(), more))
+}
+
+#[derive(Serialize, Deserialize)]
+struct LocksV1 {
+    id: Vec<u8>,
+    part: u32,
+    resource: String,
+    /// The queue, priority level and sequence of each message.
+    messages: Vec<(u32, u8, u64)>,
+}
+
+pub(crate) fn encode_locks(locks: &LoggedLocks) -> Bytes {
+    let (id, resource) = (locks.id.to_bytes().into(), locks.resource.to_string());
+    let messages = locks.messages.iter().map(|key| (key.queue.0, key.priority_level, key.sequence)).collect();
+    let mut bytes = vec![VERSION];
+    put(&mut bytes, &LocksV1 { id, part: locks.part, resource, messages });
+    bytes.into()
+}
+
+pub(crate) fn decode_locks(bytes: &Bytes) -> Result<LoggedLocks, BatchUnreadable> {
+    let (LocksV1 { id, part, resource, messages }, _) = take(&versioned(bytes)?)?;
+    let resource = ResourceName::new(resource).map_err(|error| BatchUnreadable::Record(error.to_string()))?;
+    let key = |(queue, priority_level, sequence)| MessageKey { queue: QueueId(queue), priority_level, sequence };
+    Ok(LoggedLocks { id: decode_id(&id)?, part, resource, messages: messages.into_iter().map(key).collect() })
+}
+
+fn decode_id(bytes: &[u8]) -> Result<GlobalId, BatchUnreadable> {
+    GlobalId::from_bytes(bytes).ok_or_else(|| BatchUnreadable::Record("a gtrid has the wrong length".to_owned()))
 }
 
 pub(crate) fn encode_number(number: u64) -> Bytes {

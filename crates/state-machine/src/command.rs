@@ -5,13 +5,14 @@ use std::time::Duration;
 use handfast_access as access;
 use handfast_coordinator as coordinator;
 use handfast_directory as directory;
-use handfast_protocol::{Incarnation, Timestamp};
+use handfast_protocol::{GlobalId, Incarnation, Timestamp};
 use handfast_queue as queue;
 use uuid::Uuid;
 
 use crate::attachment::{Approach, Attached};
 use crate::audit::{AuditCommand, Audited};
 use crate::clock::Gap;
+use crate::logged_locks::LoggedLocks;
 
 /// One log entry: commands that were validated in one epoch and are applied together with one timestamp.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -56,6 +57,12 @@ pub enum Command {
         gap: Gap,
     },
     Directory(Box<directory::Command>),
+    /// Stores locks that the next leader must take again (P144).
+    KeepLocks(Box<LoggedLocks>),
+    ForgetLocks {
+        id: GlobalId,
+        parts: u32,
+    },
 }
 
 /// The result of applying one command.
@@ -84,6 +91,7 @@ pub enum Applied {
     Directory {
         has_effect: bool,
     },
+    Locks,
 }
 
 impl Applied {

@@ -1,5 +1,7 @@
 //! The inputs (events) and outputs (actions) of a [`crate::Node`].
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use handfast_coordinator as coordinator;
 use handfast_directory as directory;
@@ -52,6 +54,11 @@ pub enum Event {
     Replication {
         resource: Box<coordinator::Resource>,
         has_standbys: bool,
+    },
+    /// The time since a database's last restart. It precedes the result of a check that finds a marker absent (P125).
+    Uptime {
+        resource: Box<coordinator::Resource>,
+        uptime: Duration,
     },
     BarrierPassed {
         barrier: u64,

@@ -32,6 +32,7 @@ use crate::step_context::StepContext;
 use audit::Auditor;
 use continuation::Continuation;
 use entries::Entries;
+use logged_locks::{AwaitingLocks, Logging};
 use machines::Envelopes;
 use outages::Probes;
 use rollbacks::{Awaited, Rollbacks};
@@ -54,6 +55,7 @@ mod fetches;
 mod hops;
 mod inspection;
 mod local_branches;
+mod logged_locks;
 mod machines;
 mod opened_envelopes;
 mod outages;
@@ -90,6 +92,8 @@ pub(crate) struct Leader {
     beginning: BTreeMap<RequestId, (GlobalId, Duration)>,
     rollbacks: Rollbacks,
     probes: Probes,
+    logging: BTreeMap<GlobalId, Logging>,
+    awaiting_locks: AwaitingLocks,
     shown: ReadableBodies,
     /// A reusable buffer for the queue leader's actions. It is empty between steps.
     spare: Vec<leader::Action>,
@@ -128,6 +132,8 @@ impl Leader {
             beginning: BTreeMap::new(),
             rollbacks: Rollbacks::default(),
             probes: Probes::default(),
+            logging: BTreeMap::new(),
+            awaiting_locks: BTreeMap::new(),
             shown: ReadableBodies::default(),
             spare: Vec::new(),
             forwarder: Forwarder::new(identity.epoch, identity.manager_id.as_u128() as u64 ^ identity.incarnation.0),
@@ -143,6 +149,7 @@ impl Leader {
         let mut actions = Vec::new();
         leader.coordinator.start(&context.state.coordinator, context.now, &mut actions);
         leader.carry_coordinator(context, actions, None, out)?;
+        leader.resume_locks(context, out)?;
         Ok(leader)
     }
 
@@ -500,7 +507,10 @@ impl Leader {
                         Ok(response) => self.answer_of_coordinator(context, response, out)?,
                         Err(refused) => Err(refused.into()),
                     };
-                    self.rollbacks.respond(count, request, response, out);
+                    match self.log_before(context, &response, out) {
+                        Some(record) => self.respond_after(record, request, response),
+                        None => self.rollbacks.respond(count, request, response, out),
+                    }
                 }
                 coordinator::Action::Call { call, resource, request: req } => {
                     out.push(Action::Call { call, resource, request: req })
@@ -510,12 +520,17 @@ impl Leader {
                 coordinator::Action::HoldLocal { id } => {
                     self.manager.hold_messages(&crate::state::local_branch(id), true)
                 }
+                coordinator::Action::LogLocks { id, resource } => self.start_logging(context, id, resource, out),
                 coordinator::Action::CloseLocal { id, reason } => {
                     self.rollback_local(context, id, reason, None, &[], out)?;
                 }
                 coordinator::Action::RollbackLocal { id, reason, blame, resources } => {
                     self.manager.hold_messages(&crate::state::local_branch(id), false);
+                    if !matches!(blame, Some(handfast_queue::Blame::Reject { .. })) {
+                        self.forget_locks(context, id, out);
+                    }
                     count = self.rollback_local(context, id, reason, blame, &resources, out)?;
+                    self.forget_locks(context, id, out);
                 }
             }
         }

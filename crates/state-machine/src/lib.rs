@@ -33,6 +33,7 @@ pub mod inspection;
 mod leader;
 pub mod limits;
 mod local;
+mod logged_locks;
 mod lost_commits;
 mod node;
 mod own_names;
@@ -62,6 +63,7 @@ pub use envelopes::{
 pub use event::{Action, Entry, Event, Recovery};
 pub use fatal::Fatal;
 pub use handfast_forwarder::{Reference, StreamId};
+pub use logged_locks::LoggedLocks;
 pub use node::{Broken, Node};
 pub use remotes::{
     Fetched, LinkAction, LinkEvent, Outbound, OutboundBundle, OutboundMessage, Probed, RemoteQueueView, RemoteRequest,

@@ -5,7 +5,7 @@ use std::time::Duration;
 /// The highest feature level whose commands this binary can apply (P31). A new command, or a new meaning of an existing
 /// one, takes the next level. The cluster's level is part of the state, and no command above it is proposed. A binary
 /// with a lower level stops rather than misinterpret the data.
-pub const FEATURE_LEVEL: u16 = 20;
+pub const FEATURE_LEVEL: u16 = 21;
 
 /// The feature level from which the log's time can be repaired (P109).
 pub const CLOCK_REPAIR_LEVEL: u16 = 14;
@@ -15,6 +15,12 @@ pub const WITHIN_LEVEL: u16 = 15;
 
 /// The feature level from which a delegation records its chain (C5).
 pub const CHAIN_LEVEL: u16 = 16;
+
+/// The feature level from which the locks of an unguarded early marker are logged (P144).
+pub const LOGGED_LOCKS_LEVEL: u16 = 21;
+
+/// This many logged locks stay well below [`RECORD_BYTES_MAX`].
+pub const LOCKS_PER_RECORD: usize = 1_000;
 
 /// A smaller step of a clock, such as a leap second, is followed at once and raises no alert.
 pub const CLOCK_TOLERANCE: Duration = Duration::from_secs(5);

@@ -263,6 +263,9 @@ impl<S: Store> Node<S> {
             Event::Replication { resource, has_standbys } => {
                 leader.step_coordinator(context, coordinator::Event::Replication { resource, has_standbys }, out)?;
             }
+            Event::Uptime { resource, uptime } => {
+                leader.step_coordinator(context, coordinator::Event::Uptime { resource, uptime }, out)?;
+            }
             Event::Probed { resource, failure } => {
                 leader.step_coordinator(context, coordinator::Event::Probed { resource, failure }, out)?;
             }

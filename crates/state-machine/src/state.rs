@@ -26,6 +26,7 @@ use crate::event::Entry;
 use crate::fatal::{Fatal, unreadable};
 use crate::identity::{Identity, before_first_id};
 use crate::limits::FEATURE_LEVEL;
+use crate::logged_locks::LoggedLocks;
 use crate::lost_commits;
 use crate::received_messages::ReceivedMessages;
 use crate::standing_permissions::SettingChange;
@@ -236,6 +237,14 @@ impl State {
             }
             Command::RepairClock { offset, gap } => {
                 Applied::RepairClock { has_effect: self.calendar.repair(overlay, offset, gap) }
+            }
+            Command::KeepLocks(locks) => {
+                locks.keep(overlay);
+                Applied::Locks
+            }
+            Command::ForgetLocks { id, parts } => {
+                LoggedLocks::forget(overlay, id, parts);
+                Applied::Locks
             }
             Command::Audit(command) => {
                 let follows_effect = earlier.last().is_some_and(|applied| command.follows(applied, self.level()));

@@ -169,6 +169,8 @@ fn steps(command: &Command, applied: &Applied, branches: &BTreeMap<GlobalId, Vec
             | Command::Access(_)
             | Command::Audit(_)
             | Command::RepairClock { .. }
+            | Command::KeepLocks(_)
+            | Command::ForgetLocks { .. }
             | Command::Directory(_),
             _,
         ) => Vec::new(),
@@ -188,6 +190,8 @@ fn prepares(command: &Command) -> Option<&Xid> {
         | Command::Access(_)
         | Command::Audit(_)
         | Command::RepairClock { .. }
+        | Command::KeepLocks(_)
+        | Command::ForgetLocks { .. }
         | Command::Directory(_) => None,
     }
 }

@@ -11,6 +11,7 @@ pub fn action(action: &Action) -> String {
         Action::RollbackLocal { id, reason, blame: Some(CountedBlame::Reject { .. }), .. } => {
             format!("roll back local {} and reject its messages: {reason}", id_text(*id))
         }
+        Action::LogLocks { id, .. } => format!("log locks {}", id_text(*id)),
         Action::HoldLocal { id } => format!("hold local {}", id_text(*id)),
         Action::CloseLocal { id, reason } => format!("close local {}: {reason}", id_text(*id)),
         Action::RollbackLocal { id, reason, .. } => {

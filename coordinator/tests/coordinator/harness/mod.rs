@@ -167,6 +167,7 @@ impl Harness {
                 Action::Response { .. }
                 | Action::RollbackLocal { .. }
                 | Action::HoldLocal { .. }
+                | Action::LogLocks { .. }
                 | Action::CloseLocal { .. }
                 | Action::Note(_) => {}
             }

@@ -162,7 +162,9 @@ impl World {
                 Action::Call { call, resource, request: req } => self.calls.push((call, resource, req)),
                 Action::RollbackLocal { id, .. } => self.roll_back_local(id),
                 Action::Barrier { barrier } => self.barriers.push_back(barrier),
-                Action::HoldLocal { .. } | Action::CloseLocal { .. } => unreachable!("no client has an early marker"),
+                Action::HoldLocal { .. } | Action::LogLocks { .. } | Action::CloseLocal { .. } => {
+                    unreachable!("no client has an early marker")
+                }
                 Action::Note(_) => {}
             }
         }

@@ -76,7 +76,7 @@ pub enum Fact {
     /// The prepare of `within` has succeeded. The process commits its transactions in the order of these facts, and
     /// they all send to one queue.
     EarlyPrepared { transaction: String },
-    /// A new epoch has begun before the client knew the outcome, and no guard prevents a commit without a prepare.
+    /// A new epoch has begun before the client knew the outcome, and it has written outside of the transaction.
     EarlyForgotten { transaction: String },
     /// The coordinator gave the transaction up because of its timeout.
     TimedOut { transaction: String },

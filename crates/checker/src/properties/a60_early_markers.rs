@@ -1,6 +1,6 @@
 //! A60: whatever a framework does with a transaction that has an early marker, rows are stored at most once, no message
 //! is gone without its rows and its send or a dead letter, and the sends of successive prepares stay in order (P125 to
-//! P128). Not checked: rows that were committed without a prepare, if a new epoch has forgotten their transaction.
+//! P128, P144). Not checked: rows from outside of the transaction, if a new epoch has begun before their rejection.
 
 use std::collections::{BTreeMap, BTreeSet};
 

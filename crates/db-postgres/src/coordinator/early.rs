@@ -2,6 +2,7 @@
 //! the transaction or a rollback to an earlier savepoint releases (P125).
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use handfast_db::{AnchorSql, WithinSql, insert_marker, marker_states};
 use handfast_protocol::marker::Anchor;
@@ -47,6 +48,15 @@ pub async fn allows_anchors(session: &Session) -> Result<bool, Failure> {
     let allows = "SELECT current_setting('standard_conforming_strings') = 'on' AND EXISTS (SELECT FROM \
                   pg_catalog.pg_language WHERE lanname = 'plpgsql' AND has_language_privilege('public', oid, 'USAGE'))";
     Ok(session.client.query_typed_one(allows, &[]).await?.try_get(0)?)
+}
+
+/// A crash recovery keeps the postmaster, and resets the statistics. After an administrator's reset, older sessions remain.
+pub async fn uptime(session: &Session) -> Result<Option<Duration>, Failure> {
+    let uptime = "SELECT date_part('epoch', clock_timestamp() - since) \
+                  FROM (SELECT greatest(pg_postmaster_start_time(), stats_reset) AS since FROM pg_stat_bgwriter) AS up \
+                  WHERE NOT EXISTS (SELECT FROM pg_stat_activity WHERE datid IS NOT NULL AND backend_start < since)";
+    let seconds = session.client.query_typed_opt(uptime, &[]).await?.map(|row| row.try_get(0)).transpose()?;
+    Ok(seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()))
 }
 
 /// The guard is a cursor `WITH HOLD`, which a commit must evaluate and cannot. Only the closing SQL removes it.

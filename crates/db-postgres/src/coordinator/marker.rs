@@ -3,6 +3,7 @@
 //! committing later (P12).
 
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use handfast_db::{Driver, Secrets, Sessions, fenced_outcomes};
@@ -112,6 +113,13 @@ impl Driver for PostgresMarker {
 
     fn allows_anchors(&self) -> bool {
         self.allows_anchors.load(Ordering::Relaxed)
+    }
+
+    async fn uptime(&self) -> Option<Duration> {
+        let lease = self.sessions.take().await.ok()?;
+        let uptime = super::early::uptime(&lease.session).await.ok()?;
+        lease.give_back();
+        uptime
     }
 
     fn has_standbys(&self) -> bool {

@@ -1,16 +1,19 @@
 //! Branches that have rolled back, but keep their messages locked until their coordinator has checked whether the
-//! application has stored its rows all the same (P128, P136).
+//! application has stored its rows all the same (P128, P136, P144).
 
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::{RollbackReason, Timestamp, Xid};
+use handfast_protocol::{RollbackReason, Timestamp, UserId, Xid};
+use handfast_store::{Store, StoreError};
 
 use super::Manager;
 use super::branch::{BranchId, LiveBranch, Phase};
 use super::completion::RespondTo;
 use super::context::StepContext;
 use super::limits::HELD_UNSCANNED_FOR;
+use super::locks::Owner;
 use super::timers::Timer;
-use crate::Blame;
+use crate::state::State;
+use crate::{Blame, MessageKey, StageId};
 
 impl Manager {
     /// While this is set, a rollback of the local coordinator's branch ends its work, but keeps its messages locked.
@@ -25,6 +28,43 @@ impl Manager {
     /// Whether the branch has rolled back, and still locks its messages.
     pub fn keeps_locks(&self, xid: &Xid) -> bool {
         self.branches.find(xid).is_some_and(|(_, branch)| branch.phase == Phase::Held)
+    }
+
+    /// The messages that a branch in memory has received.
+    pub fn locks_of(&self, xid: &Xid) -> Vec<MessageKey> {
+        self.branches.find(xid).into_iter().flat_map(|(_, branch)| branch.locked()).collect()
+    }
+
+    /// The branch in memory that has received this message.
+    pub fn receiver_of(&self, key: &MessageKey) -> Option<&Xid> {
+        match self.locks.get(key)?.owner {
+            Owner::Branch(id) => self.branches.get(id).map(|branch| &branch.xid),
+            Owner::Command => None,
+        }
+    }
+
+    /// Locks the messages of an earlier epoch's local branch again, except those that were removed. Call this before
+    /// the first step.
+    pub fn resume_hold<'k>(
+        &mut self,
+        (state, store, now): (&State, &dyn Store, Timestamp),
+        xid: Xid,
+        keys: impl Iterator<Item = &'k MessageKey>,
+    ) -> Result<(), StoreError> {
+        // It stages nothing, and must not fail for lack of memory.
+        let mut branch = LiveBranch::new(xid, UserId::ADMINISTRATOR, now, Timestamp::MAX, StageId(0));
+        (branch.phase, branch.holds_messages, branch.charge) = (Phase::Held, true, 0);
+        let id = self.branches.insert(branch);
+        let receives = &mut self.branches.get_mut(id).expect("it was inserted above").receives;
+        for &key in keys {
+            let is_free = !self.locks.contains(&key) && state.holder(&key).is_none();
+            if is_free && state.message(store, &key)?.is_some() {
+                receives.entry(key.queue).or_default().insert(key);
+                self.locks.lock_since(key, Owner::Branch(id), now);
+                self.locks.note_returning(key);
+            }
+        }
+        Ok(())
     }
 
     /// Renews the holds of the branches whose coordinator scans now, and returns their xids.

@@ -28,6 +28,8 @@ fn names(command: &Command) -> Vec<&'static str> {
         Command::Directory(command) => vec![of_directory(command)],
         Command::Audit(_) => vec!["audit"],
         Command::RepairClock { .. } => vec!["repair-clock"],
+        Command::KeepLocks(_) => vec!["keep-locks"],
+        Command::ForgetLocks { .. } => vec!["forget-locks"],
         Command::Access(command) => vec![of_access(command)],
     }
 }

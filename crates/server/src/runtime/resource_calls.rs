@@ -5,6 +5,7 @@ use std::sync::Arc;
 use handfast_coordinator::{CallId, Resource, ResourceRequest, ResourceResponse};
 use handfast_crash_points::{CrashPoint, reach_about};
 use handfast_drivers::Drivers;
+use handfast_protocol::MarkerState;
 use handfast_state_machine::Event;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -30,11 +31,15 @@ pub async fn carry_calls(core: Core, drivers: Arc<Drivers>, mut calls: mpsc::Rec
                 let (core, drivers) = (core.clone(), Arc::clone(&drivers));
                 open.spawn(async move {
                     let question = name_of(&request);
+                    let is_prompt = matches!(request, ResourceRequest::Inspect { is_prompt: true, .. });
                     reach_about(CrashPoint::Asking, || [question]);
                     let result = drivers.call(&resource, request).await;
                     reach_about(CrashPoint::Asked, || [question]);
                     if let Ok(ResourceResponse::Attached { .. }) = result {
                         report_replication(&core, &drivers, &resource).await;
+                    }
+                    if is_prompt && let Ok(ResourceResponse::Inspected(found)) = &result {
+                        report_uptime(&core, &drivers, &resource, found).await;
                     }
                     (call, result)
                 });
@@ -48,6 +53,15 @@ pub async fn carry_calls(core: Core, drivers: Arc<Drivers>, mut calls: mpsc::Rec
                 Err(error) => std::panic::resume_unwind(error.into_panic()),
             },
         }
+    }
+}
+
+/// A restart explains an absent marker, and can be so quick that no call fails (P125).
+async fn report_uptime(core: &Core, drivers: &Drivers, resource: &Resource, found: &[MarkerState]) {
+    if found == [MarkerState::Absent]
+        && let Some(uptime) = drivers.uptime(resource).await
+    {
+        core.event(Event::Uptime { resource: Box::new(resource.clone()), uptime }).await.ok();
     }
 }
 

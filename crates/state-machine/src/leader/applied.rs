@@ -97,6 +97,14 @@ impl Leader {
             (Continuation::Directory(ticket), Applied::Directory { has_effect }) => {
                 self.directory_applied(context, *ticket, has_effect, out)
             }
+            (Continuation::KeepLocks { id, part }, Applied::Locks) => {
+                self.locks_logged(id, part, out);
+                Ok(())
+            }
+            (Continuation::ForgetLocks { id }, Applied::Locks) => {
+                self.coordinator.keep_marker(id, false);
+                Ok(())
+            }
             (continuation, applied) => unreachable!("{continuation:?} waits for another result than {applied:?}"),
         }
     }

@@ -109,7 +109,10 @@ impl Leader {
                 response.map(Response::Queue).map_err(Refusal::Queue)
             }
         };
-        out.push(Action::Response { request, response });
+        match self.log_before(context, &response, out) {
+            Some(record) => self.respond_after(record, request, response),
+            None => out.push(Action::Response { request, response }),
+        }
         unbegun
     }
 }

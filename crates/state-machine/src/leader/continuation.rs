@@ -47,6 +47,13 @@ pub(super) enum Continuation {
         request: RequestId,
     },
     Directory(Box<Ticket>),
+    KeepLocks {
+        id: GlobalId,
+        part: u32,
+    },
+    ForgetLocks {
+        id: GlobalId,
+    },
 }
 
 /// What the leader does once an audit record is applied, besides logging it.

@@ -25,6 +25,8 @@ impl Leader {
         let tests = self.envelopes.tests.values().map(|test| test.request);
         out.extend(tests.map(|request| Action::Response { request, response: Err(Refusal::NotLeader) }));
         out.extend(self.rollbacks.into_responses());
+        let unlogged = self.awaiting_locks.into_values().flatten();
+        out.extend(unlogged.map(|(request, _)| Action::Response { request, response: Err(Refusal::Unknown) }));
         directory::settle(*self.directory, out);
         let mut actions = Vec::new();
         self.manager.settle(&mut actions);

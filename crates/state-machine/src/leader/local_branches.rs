@@ -110,6 +110,8 @@ impl Leader {
         (id, outcome): (GlobalId, Outcome),
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
+        // This comes first, so that no epoch finds logged locks of a concluded transaction.
+        self.forget_locks(context, id, out);
         let rolled_back = (outcome == Outcome::RolledBack).then(|| Box::new((id, self.coordinator.blame_of(id))));
         let xid = local_branch(id);
         let continuation = Continuation::Coordinator { proposal, rolled_back };

@@ -1,11 +1,12 @@
-//! Early markers, when the queues end a transaction's local branch by themselves (P128).
+//! Early markers, when the queues end a transaction's local branch by themselves (P128), and over restarts (P144).
 
 use std::time::Duration;
 
-use handfast_coordinator::{EarlyMarker, Request, RequestRefused, ResourceResponse, Response};
-use handfast_protocol::{GlobalId, MarkerState, ResourceKind, ResourceName, RollbackReason};
+use handfast_coordinator::{EarlyMarker, KnownOutcome, Request, RequestRefused, ResourceResponse, Response};
+use handfast_protocol::{GlobalId, Incarnation, MarkerState, ResourceKind, ResourceName, RollbackReason};
 use handfast_queue::leader;
-use handfast_state_machine::{Event, Refusal};
+use handfast_state_machine::limits::LOGGED_LOCKS_LEVEL;
+use handfast_state_machine::{Event, Refusal, local_branch};
 
 use crate::marker::is_check;
 use crate::world::{World, queue, resource};
@@ -52,4 +53,56 @@ fn p128_a_lost_lease_returns_no_message_before_the_check() {
     world.told(is_check, Ok(ResourceResponse::Inspected(vec![MarkerState::Stored])));
     assert_eq!((world.count("orders"), world.count("dead-letter")), (0, 1));
     world.check();
+}
+
+/// A server that has restarted while a transaction with an early marker had two orders, one from after its enlist.
+fn restarted(level: u16, kind: ResourceKind) -> (World, GlobalId) {
+    let mut world = World::at_level(level);
+    world.create("orders");
+    world.add(resource("ledger", kind));
+    ["one", "two"].into_iter().for_each(|body| world.send(None, "orders", body));
+    let id = world.begin();
+    world.receive(Some(id), "orders").unwrap();
+    enlist(&mut world, id).unwrap();
+    world.receive(Some(id), "orders").unwrap();
+    (world.crash(0), id)
+}
+
+#[test]
+fn p144_rows_that_are_stored_after_restarts_make_dead_letters() {
+    let (world, id) = restarted(LOGGED_LOCKS_LEVEL, ResourceKind::MysqlMarker);
+    let mut world = world.crash(0);
+    assert_eq!(world.receive(None, "orders"), None);
+    let rolled_back = Response::Outcome(KnownOutcome::RolledBack(RollbackReason::EpochEnded));
+    assert_eq!(world.coordinator(Request::Outcome { id, wait: Duration::ZERO }), Ok(rolled_back));
+    world.attach();
+    world.told(is_check, Ok(ResourceResponse::Inspected(vec![MarkerState::Stored])));
+    assert_eq!((world.count("orders"), world.count("dead-letter")), (0, 2));
+    world.check();
+    let stored = KnownOutcome::RolledBack(RollbackReason::RowsStored { resource: "ledger".to_owned() });
+    assert_eq!(world.coordinator(Request::Outcome { id, wait: Duration::ZERO }), Ok(Response::Outcome(stored)));
+    let list = Request::ListTransactions { in_doubt: false, after: None, limit: 1 };
+    assert_eq!(world.crash(0).coordinator(list), Ok(Response::Transactions(Vec::new())));
+}
+
+#[test]
+fn p144_nothing_stays_locked_under_a_guard_below_the_level_or_after_a_restore() {
+    let guarded = restarted(LOGGED_LOCKS_LEVEL, ResourceKind::PostgresMarker).0;
+    let older = restarted(LOGGED_LOCKS_LEVEL - 1, ResourceKind::MysqlMarker).0;
+    let restored = restarted(LOGGED_LOCKS_LEVEL, ResourceKind::MysqlMarker).0.copy(Incarnation(99));
+    for mut world in [guarded, older, restored] {
+        assert_eq!(world.receive(None, "orders").as_deref(), Some("one"));
+    }
+}
+
+#[test]
+fn p144_a_receive_after_the_enlist_is_answered_only_when_its_lock_is_logged() {
+    let (mut world, id) = reading();
+    enlist(&mut world, id).unwrap();
+    world.send(None, "orders", "two");
+    let xid = Some(local_branch(id));
+    let receive = leader::Request::Receive { xid, queue: queue("orders"), wait: Duration::ZERO, in_order: false };
+    let request = world.send_request(handfast_state_machine::Request::Queue(receive));
+    world.step(Event::Follow);
+    assert_eq!(world.response(request), Some(Err(Refusal::Unknown)));
 }

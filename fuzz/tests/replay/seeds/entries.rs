@@ -14,7 +14,7 @@ use handfast_queue as queue;
 use handfast_queue::command::RemovalFate;
 use handfast_queue::topic::{Recipients, SubscriptionId, TopicCommand};
 use handfast_queue::{BodyId, MessageKey, OutgoingMessage, QueueId, StageId, Work};
-use handfast_state_machine::{Approach, Batch, Command, Gap, encode_batch, local_branch};
+use handfast_state_machine::{Approach, Batch, Command, Gap, LoggedLocks, encode_batch, local_branch};
 use uuid::Uuid;
 
 use super::{Seed, id, seed};
@@ -24,6 +24,8 @@ pub fn seeds() -> Vec<Seed> {
     let queues = queue_commands().into_iter().map(Command::Queue);
     let coordinators = coordinator_commands().into_iter().map(Command::Coordinator);
     let gap = Gap { start: Timestamp(7), millis: 9 };
+    let messages = vec![MessageKey { queue: QueueId(1), priority_level: 4, sequence: 2 }];
+    let locks = LoggedLocks { id: id(), part: 0, resource: ResourceName::new("ledger").unwrap(), messages };
     let batches = [
         ("machine", batch(machine_commands())),
         ("queues", batch(queues.collect())),
@@ -31,6 +33,7 @@ pub fn seeds() -> Vec<Seed> {
         ("access", batch(access_commands().into_iter().map(Command::Access).collect())),
         ("audit", batch(audit_commands())),
         ("clock", batch(vec![Command::RepairClock { offset: Duration::ZERO, gap }])),
+        ("locks", batch(vec![Command::KeepLocks(Box::new(locks)), Command::ForgetLocks { id: id(), parts: 1 }])),
         ("nothing", batch(Vec::new())),
     ];
     let mut seeds: Vec<Seed> =

@@ -22,7 +22,6 @@ pub const UNBLOCKED: &str = "no statement waits for a prepared transaction";
 pub const CONSUMED: &str = "the message is consumed";
 pub const LATE_OPENING: &str = "the opening SQL meets a `rolled_back` row";
 pub const LATE_COMMIT: &str = "a commit without a prepare makes a dead letter";
-pub const FORGOTTEN: &str = "a new epoch returns a message whose rows were committed without a prepare";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Variant {
@@ -64,11 +63,14 @@ pub enum OutcomeMutant {
     ClearsHeldMarker,
     /// A client starts the body although it has requested the rollback during the opening SQL.
     WorksAfterRollback,
+    /// A new epoch returns the message without a check.
+    ForgetsLock,
 }
 
 impl OutcomeMutant {
     /// Each mutant with a variant in which it violates a property.
-    pub const ALL: [(OutcomeMutant, Variant, &str); 13] = [
+    pub const ALL: [(OutcomeMutant, Variant, &str); 14] = [
+        (OutcomeMutant::ForgetsLock, Variant::Unguarded, ONCE),
         (OutcomeMutant::TrustsFailedProbe, Variant::Unseen, ONCE),
         (OutcomeMutant::ReadsRowFirst, Variant::Unguarded, ONCE),
         (OutcomeMutant::DelegatesUnchecked, Variant::Unguarded, WHOLE),
@@ -139,10 +141,7 @@ impl Model for Early {
     fn properties(&self) -> Vec<Property<Early>> {
         let mut properties = vec![
             Property::<Early>::always(WHOLE, |_, world| !world.is(Fate::Consumed) || world.database.rows == WRITES),
-            // Only the guard protects a transaction that a new epoch has forgotten.
-            Property::<Early>::always(ONCE, |model, world| {
-                !world.repeats_rows() || world.is(Fate::Forgotten) && model.variant != Variant::Guarded
-            }),
+            Property::<Early>::always(ONCE, |_, world| !world.repeats_rows()),
             Property::<Early>::always(DEAD, |_, world| !world.is(Fate::DeadLetter) || world.database.has_committed),
             Property::<Early>::always(UNBLOCKED, |_, world| {
                 (world.phase, world.fence) != (Phase::Delegated, Fence::Sent) || world.database.open.is_none()
@@ -152,9 +151,6 @@ impl Model for Early {
         ];
         if self.variant != Variant::Guarded {
             properties.push(Property::<Early>::sometimes(LATE_COMMIT, |_, world| world.is(Fate::DeadLetter)));
-            if self.restarts {
-                properties.push(Property::<Early>::sometimes(FORGOTTEN, |_, world| world.repeats_rows()));
-            }
         }
         properties
     }

@@ -15,7 +15,7 @@ fn an_early_marker_keeps_every_property_whatever_the_framework_does() {
             states += explore(Early { variant, restarts, mutant: None }, &name, Early::has_ended);
         }
     }
-    assert_eq!(states, 53_438, "if the model has changed, update this number");
+    assert_eq!(states, 47_513, "if the model has changed, update this number");
 }
 
 #[test]
@@ -27,7 +27,8 @@ fn p127_successive_transactions_conclude_in_order() {
 #[test]
 fn every_mutant_is_found_by_its_property() {
     for (mutant, variant, expected) in OutcomeMutant::ALL {
-        let checker = Early { variant, restarts: false, mutant: Some(mutant) }.checker().spawn_bfs().join();
+        let restarts = mutant == OutcomeMutant::ForgetsLock;
+        let checker = Early { variant, restarts, mutant: Some(mutant) }.checker().spawn_bfs().join();
         let steps = checker.discovery(expected).map(|path| path.into_actions());
         println!("{mutant:?}: \"{expected}\" after {steps:?}");
         assert!(steps.is_some(), "{mutant:?} is not found");

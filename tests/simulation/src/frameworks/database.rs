@@ -47,7 +47,7 @@ impl Database {
     }
 
     /// Whether a commit fails before the closing SQL.
-    pub fn has_guard(&self) -> bool {
+    fn has_guard(&self) -> bool {
         self.kind == ResourceKind::PostgresMarker
     }
 

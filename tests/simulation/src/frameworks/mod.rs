@@ -1,7 +1,7 @@
-//! Simulates applications whose transactions have early markers (P125 to P128, P137). Their frameworks commit, roll
-//! back and swallow errors at any step. Meanwhile applications die, transactions time out, the server's calls are late
-//! or fail, the database loses power, and in half of the runs the server crashes. The checker judges rows and messages
-//! (A60).
+//! Simulates applications whose transactions have early markers (P125 to P128, P137, P144). Their frameworks commit,
+//! roll back and swallow errors at any step. Meanwhile applications die, transactions time out, the server's calls are
+//! late or fail, the database loses power, and in half of the runs the server crashes. The checker judges rows and
+//! messages (A60).
 
 mod application;
 pub(crate) mod database;
@@ -15,7 +15,7 @@ use handfast_checker::check_history;
 use handfast_checker::history::{DeadLetter, EventKind, Fact, Finding, History, Message, Row};
 use handfast_coordinator::{self as coordinator, CallId, EarlyMarker, KnownOutcome};
 use handfast_protocol::marker::absence_row;
-use handfast_protocol::{CallFailed, ConnectionId, GlobalId, Properties, Resource, ResourceKind, RollbackReason};
+use handfast_protocol::{CallFailed, ConnectionId, GlobalId, Properties, Resource, ResourceKind};
 use handfast_protocol::{QueueName, ResourceRequest, ResourceResponse, Timestamp};
 use handfast_queue::leader::{self, NewMessage};
 use handfast_queue::{SettingsInForce, StoredMessage};
@@ -59,7 +59,6 @@ struct Attempt {
     is_prepared: bool,
     has_absence_row: bool,
     told: Option<KnownOutcome>,
-    is_of_earlier_epoch: bool,
     is_unanchored: bool,
 }
 
@@ -201,6 +200,7 @@ impl World {
             15..=16 => self.fail_calls(),
             17..=18 => self.database.lose_power(),
             19 if restarts => self.restart(),
+            20 if restarts => self.stall_log()?,
             _ => self.pause_applications()?,
         }
         self.collect();
@@ -215,6 +215,21 @@ impl World {
             (0..self.calls.len()).rev().try_for_each(|at| self.execute(at))?;
             self.respond();
         }
+        Ok(())
+    }
+
+    /// The server commits no entry while the applications commit at the database and marker rows fall due. Then it
+    /// crashes.
+    fn stall_log(&mut self) -> Result<(), Violation> {
+        for application in 0..self.applications.len() {
+            (0..3).for_each(|_| self.go_on(application));
+            self.commit_database(application);
+        }
+        for _ in 0..self.draw(5) {
+            self.pass(Duration::from_secs(61));
+            self.pause_applications()?;
+        }
+        self.restart();
         Ok(())
     }
 
@@ -281,14 +296,8 @@ impl World {
         let (more, kept) = (self.draw(3), self.draw(20));
         self.server.crash(self.now, more, kept);
         (0..self.applications.len()).for_each(|application| self.lose_session(application));
-        let mut forgotten = Vec::new();
-        for (id, attempt) in &mut self.attempts {
-            let is_dead = matches!(attempt.told, Some(KnownOutcome::RolledBack(RollbackReason::RowsStored { .. })));
-            forgotten.extend((attempt.has_absence_row && attempt.told.is_none()).then(|| absence_row(*id).to_string()));
-            if !std::mem::replace(&mut attempt.is_of_earlier_epoch, true) && !attempt.is_prepared {
-                forgotten.extend((!is_dead && !self.database.has_guard()).then(|| id.to_string()));
-            }
-        }
+        let unread = self.attempts.iter().filter(|(_, attempt)| attempt.has_absence_row && attempt.told.is_none());
+        let forgotten: Vec<String> = unread.map(|(id, _)| absence_row(*id).to_string()).collect();
         forgotten.into_iter().for_each(|transaction| self.note("server", Fact::EarlyForgotten { transaction }));
     }
 

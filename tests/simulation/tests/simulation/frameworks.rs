@@ -61,6 +61,9 @@ fn each_mutant_is_detected() {
         (Mutant::ReturnsWhileOpen, "times"),
         (Mutant::ReturnsStored, "times"),
         (Mutant::ReturnsBeforeInsert, "times"),
+        (Mutant::ForgetsLocks, "times"),
+        (Mutant::RespondsBeforeLocks, "times"),
+        (Mutant::ClearsMarkerOfLocks, "times"),
         (Mutant::IgnoresAbsenceRow, "times"),
         (Mutant::IgnoresAnchor, "anchor"),
     ];

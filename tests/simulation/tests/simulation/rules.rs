@@ -7,7 +7,7 @@ use std::fs;
 use handfast_simulation::plan::Mutant;
 
 /// The rule, the fault that it prevents, and the mutants that cause this fault, or tests as `FILE::FUNCTION`.
-const RULES: [(&str, &str, &[&str]); 170] = [
+const RULES: [(&str, &str, &[&str]); 173] = [
     ("P1", "a delayed message about an old transaction ends a new transaction", &["reuses-transaction-ids"]),
     (
         "P2",
@@ -97,6 +97,13 @@ const RULES: [(&str, &str, &[&str]); 170] = [
     ("P128", "a timeout returns the message, and the application commits afterwards", &["returns-while-open"]),
     ("P128", "the rows are written at each delivery", &["returns-stored"]),
     ("P128", "the message returns, and a slow client inserts the marker and commits", &["returns-before-insert"]),
+    (
+        "P144",
+        "the server restarts, the application swallows the error and commits, and its rows repeat",
+        &["forgets-locks"],
+    ),
+    ("P144", "a crash loses the record of a message whose rows are stored", &["responds-before-locks"]),
+    ("P144", "a crash loses the dead letter, and the next leader finds no marker", &["clears-marker-of-locks"]),
     (
         "P129",
         "a refused send hides the absent marker, and the rows repeat",

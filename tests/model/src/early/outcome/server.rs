@@ -77,7 +77,9 @@ impl Early {
             (ServerStep::Restart, Phase::Active | Phase::Preparing | Phase::Refused | Phase::Held { .. })
                 if self.restarts =>
             {
-                world.enter(Phase::Ended(Fate::Forgotten));
+                // Without a guard, the lock was logged before the enlist was answered (P144).
+                let is_logged = self.variant != Variant::Guarded && !self.is(OutcomeMutant::ForgetsLock);
+                world.enter(if is_logged { Phase::Held { is_requested: false } } else { Phase::Ended(Fate::Returned) });
             }
             _ => return None,
         }

@@ -76,8 +76,6 @@ pub(super) enum Phase {
 pub(super) enum Fate {
     Consumed,
     Returned,
-    /// Returned by a new epoch, which knows nothing of the transaction.
-    Forgotten,
     DeadLetter,
 }
 
@@ -105,7 +103,7 @@ impl World {
     }
 
     pub(super) fn repeats_rows(&self) -> bool {
-        (self.is(Fate::Returned) || self.is(Fate::Forgotten)) && self.database.rows > 0
+        self.is(Fate::Returned) && self.database.rows > 0
     }
 
     /// Enters a phase, in which the answers to earlier calls count for nothing.
