@@ -5,7 +5,8 @@ from __future__ import annotations
 import ast
 import asyncio
 import re
-from contextlib import closing
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -43,6 +44,7 @@ class Shop:
         code = found[1].replace("%s", "?") if self._database.kind == "sqlite" else found[1]
         for written, name in (("shop", self._database.name), ("orders", self.orders), ("shipments", self._shipments)):
             code = code.replace(f'"{written}"', f'"{name}"')
+        self.variables: dict[str, Any] = variables
         return eval(compile(code, heading, "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT), variables)
 
     def stored(self) -> tuple[list[str], ...]:
@@ -51,19 +53,28 @@ class Shop:
         return self._database.bodies(), left(self._hf, self._shipments), left(self._hf, self._dead)
 
 
-def test_flask_sqlalchemy(server: Handfast, hf: handfast.Handfast, database: Database) -> None:
-    database.run("drop table booking", "create table booking (body varchar(99) check (body not like '% bad'))")
-    shop, app, worker = Shop(hf, database), flask.Flask(__name__), Worker(server.url)
+@contextmanager
+def flask_shop(server: Handfast, hf: handfast.Handfast, database: Database) -> Iterator[Shop]:
+    shop, app = Shop(hf, database), flask.Flask(__name__)
     app.config["SQLALCHEMY_DATABASE_URI"] = url(database)
     db: Any = flask_sqlalchemy.SQLAlchemy(app)
     booking = type("Booking", (db.Model,), {"body": db.Column(db.String, primary_key=True)})
-    shop.run("Flask-SQLAlchemy", app=app, db=db, hf=hf, worker=worker, Booking=booking)
-    assert [app.test_client().post(f"/orders/{each}").status_code for each in ("bad", "lamp")] == [500, 201]
-    eventually(lambda: hf.peek(shop.orders))
-    hf.send(shop.orders, "bad")
-    worker.run(until_empty=True)
-    with app.app_context():
-        db.engine.dispose()
+    shop.run("Flask-SQLAlchemy", app=app, db=db, hf=hf, worker=Worker(server.url), Booking=booking)
+    try:
+        yield shop
+    finally:
+        with app.app_context():
+            db.engine.dispose()
+
+
+def test_flask_sqlalchemy(server: Handfast, hf: handfast.Handfast, database: Database) -> None:
+    database.run("drop table booking", "create table booking (body varchar(99) check (body not like '% bad'))")
+    with flask_shop(server, hf, database) as shop:
+        client = shop.variables["app"].test_client()
+        assert [client.post(f"/orders/{each}").status_code for each in ("bad", "lamp")] == [500, 201]
+        eventually(lambda: hf.peek(shop.orders))
+        hf.send(shop.orders, "bad")
+        shop.variables["worker"].run(until_empty=True)
     assert shop.stored() == (["ordered lamp", "shipped lamp"], ["lamp"], ["bad"])
 
 
