@@ -5,6 +5,8 @@
 mod certificates;
 #[cfg(all(feature = "aws-lc-rs", feature = "databases"))]
 mod databases;
+#[cfg(all(feature = "aws-lc-rs", feature = "databases"))]
+mod events;
 mod json;
 mod provider;
 mod server;

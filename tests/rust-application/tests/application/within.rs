@@ -22,6 +22,16 @@ async fn book(handfast: Handfast, pool: PgPool) -> Result<(), Box<dyn Error + Se
     Ok(())
 }
 
+/// Registers the database, and creates the guide's queues.
+pub async fn open_shop(server: &Server, postgres: &PostgresServer) -> Handfast {
+    let handfast = Handfast::connect(&server.plain_url).await.unwrap();
+    handfast.add_resource("shop", ResourceKind::PostgresMarker, &postgres.url()).await.unwrap();
+    for queue in ["orders", "shipments"] {
+        handfast.create_queue(queue, QueueSettings::default()).await.unwrap();
+    }
+    handfast
+}
+
 #[test]
 fn the_guide_has_the_tested_lines() {
     let guide = include_str!("../../../../docs/guides/frameworks.md");
@@ -36,11 +46,7 @@ async fn messages_follow_the_transaction_of_sqlx() {
     // The first commit fails after the prepare.
     postgres.psql("create table booking (body text unique deferrable initially deferred)").unwrap();
     postgres.psql("insert into booking values ('lamp')").unwrap();
-    let handfast = Handfast::connect(&server.plain_url).await.unwrap();
-    handfast.add_resource("shop", ResourceKind::PostgresMarker, &postgres.url()).await.unwrap();
-    for queue in ["orders", "shipments"] {
-        handfast.create_queue(queue, QueueSettings::default()).await.unwrap();
-    }
+    let handfast = open_shop(&server, &postgres).await;
     handfast.send("orders", Message::text("\"lamp\"")).await.unwrap();
     let pool = PgPool::connect(&postgres.url()).await.unwrap();
 
