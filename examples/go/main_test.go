@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"database/sql"
+	"errors"
+	"net/http"
 	"os"
 	"slices"
 	"strings"
@@ -21,7 +23,19 @@ type shop struct {
 	db     *sql.DB
 }
 
-var ctx = context.Background()
+type step = func(*sql.Tx) error
+
+// stored is the rows, and the only message with its queue.
+type stored struct {
+	rows, queue string
+	message     message
+}
+
+var (
+	ctx      = context.Background()
+	done     = stored{"lamp", "shipments", message{Body: "lamp"}}
+	returned = stored{"", "orders", message{Body: "lamp", Abandoned: 1}}
+)
 
 func newShop(t *testing.T, orders ...string) shop {
 	db, err := sql.Open("postgres", os.Getenv("DATABASE_URL"))
@@ -30,7 +44,7 @@ func newShop(t *testing.T, orders ...string) shop {
 	s.must(db.Exec("create table booking (body text check (body <> 'bad'))"))
 	t.Cleanup(func() { s.must(db.Exec("drop table booking")) })
 	for _, queue := range []string{"dead", "shipments", "orders"} {
-		settings := map[string]string{"orders": `{"dead_letter": "dead"}`}[queue]
+		settings := map[string]string{"orders": `{"dead_letter": "dead", "retry": "1ms"}`}[queue]
 		s.must(s.server.request(ctx, "PUT", "/queues/"+queue, []byte(settings), nil))
 		t.Cleanup(func() { s.must(s.server.request(ctx, "DELETE", "/queues/"+queue+"?discard=true", nil, nil)) })
 	}
@@ -70,22 +84,47 @@ func (s shop) wantRows(want string) {
 	}
 }
 
-// runFailing receives an order and runs these statements, whose errors it swallows. The transaction must fail.
-func (s shop) runFailing(statements ...string) {
+func (s shop) receive() *Transaction {
 	s.Helper()
 	tx, _, err := s.server.Receive(ctx, "orders")
 	s.must(nil, err)
-	err = tx.Run(ctx, "shop", s.db, func(t *sql.Tx) error {
+	return tx
+}
+
+// work is a body that books and ships a lamp, and then takes a last step.
+func (s shop) work(tx *Transaction, last step) step {
+	return func(t *sql.Tx) error {
+		s.must(t.Exec("insert into booking values ('lamp')"))
+		s.must(nil, tx.Send(ctx, "shipments", []byte("lamp")))
+		return last(t)
+	}
+}
+
+func (s shop) wantStored(want stored) {
+	s.Helper()
+	// The queues that are to be empty come last, because only a message can be awaited.
+	s.wantMessages(want.queue, want.message)
+	for _, queue := range []string{"orders", "shipments", "dead"} {
+		var shown struct{ Messages int }
+		s.must(s.server.request(ctx, "GET", "/queues/"+queue, nil, &shown))
+		if queue != want.queue && shown.Messages != 0 {
+			s.Errorf("%s has %d messages, want none", queue, shown.Messages)
+		}
+	}
+	s.wantRows(want.rows)
+}
+
+// swallow runs these statements, and ignores their errors.
+func swallow(statements ...string) step {
+	return func(t *sql.Tx) error {
 		for _, statement := range statements {
 			_, _ = t.Exec(statement)
 		}
-		return tx.Send(ctx, "shipments", []byte("never"))
-	})
-	if err == nil {
-		s.Error("the transaction has committed")
+		return nil
 	}
-	s.wantMessages("shipments")
 }
+
+func fail(*sql.Tx) error { return errors.New("a bug") }
 
 func TestOrdersAreBookedAndShipped(t *testing.T) {
 	s := newShop(t, "desk", "lamp")
@@ -115,18 +154,81 @@ func TestAnUnreachableDatabaseCountsNothing(t *testing.T) {
 	s.wantMessages("orders", message{Body: "lamp"})
 }
 
-func TestASwallowedErrorReturnsTheOrder(t *testing.T) {
-	s := newShop(t, "lamp")
-	s.runFailing("insert into booking values ('lamp')", "insert into booking values ('bad')")
-	s.wantRows("")
-	s.wantMessages("orders", message{Body: "lamp", Abandoned: 1})
+func TestEventsInTheBody(t *testing.T) {
+	dead := func(rows string) stored { return stored{rows, "dead", message{Body: "lamp", Attempts: 1}} }
+	const later = "insert into booking values ('later')"
+	for _, event := range []struct {
+		name string
+		last step
+		want stored
+	}{
+		{"a swallowed error", swallow("insert into booking values ('bad')"), returned},
+		// After these methods, database/sql refuses all statements, so no row can follow.
+		{"Commit", (*sql.Tx).Commit, returned},
+		{"Rollback", (*sql.Tx).Rollback, returned},
+		{"a row after a refused COMMIT", swallow("commit", later), dead("later")},
+		{"a row after a ROLLBACK", swallow("rollback", later), dead("later")},
+	} {
+		t.Run(event.name, func(t *testing.T) {
+			s := newShop(t, "lamp")
+			tx := s.receive()
+			if tx.Run(ctx, "shop", s.db, s.work(tx, event.last)) == nil {
+				t.Error("the transaction has committed")
+			}
+			s.wantStored(event.want)
+		})
+	}
 }
 
-func TestARowAfterARollbackDeadLettersTheOrder(t *testing.T) {
+func TestASavepointUndoesRowsButNoSends(t *testing.T) {
 	s := newShop(t, "lamp")
-	s.runFailing("rollback", "insert into booking values ('lamp')")
-	s.wantRows("lamp")
-	s.wantMessages("dead", message{Body: "lamp", Attempts: 1})
+	tx := s.receive()
+	s.must(nil, tx.Run(ctx, "shop", s.db, func(t *sql.Tx) error {
+		s.must(t.Exec("savepoint own"))
+		return s.work(tx, swallow("rollback to own"))(t)
+	}))
+	s.wantStored(stored{"", "shipments", done.message})
+}
+
+func TestASecondRunChangesNothing(t *testing.T) {
+	for want, last := range map[stored]step{done: swallow(), returned: fail} {
+		t.Run(want.queue, func(t *testing.T) {
+			s := newShop(t, "lamp")
+			tx := s.receive()
+			_ = tx.Run(ctx, "shop", s.db, s.work(tx, last))
+			if tx.Run(ctx, "shop", s.db, s.work(tx, swallow())) == nil {
+				t.Error("the second run has committed")
+			}
+			s.wantStored(want)
+		})
+	}
+}
+
+// HTTP has no session, so a worker that dies only makes no further request. The crash test also kills the server.
+func TestMessagesFollowTheCommitOfAWorkerThatDies(t *testing.T) {
+	s := newShop(t, "lamp")
+	tx := s.receive()
+	s.must(nil, tx.inDatabase(ctx, "shop", s.db, s.work(tx, swallow())))
+	s.wantStored(done)
+}
+
+func TestTheOrderReturnsFromAWorkerThatDiesBeforeThePrepare(t *testing.T) {
+	if os.Getenv("HANDFAST_NIGHTLY") == "" {
+		t.Skip("nightly: it waits for the transaction's deadline")
+	}
+	s := newShop(t, "lamp")
+	header, err := s.server.request(ctx, "POST", "/transactions?timeout=5s", nil, nil)
+	s.must(nil, err)
+	id := header.Get("Handfast-Transaction")
+	receive, err := http.NewRequest("POST", s.server.URL+"/v1/queues/orders/receive", nil)
+	s.must(nil, err)
+	receive.Header.Set("Handfast-Transaction", id)
+	response, err := http.DefaultClient.Do(receive)
+	s.must(nil, err)
+	response.Body.Close()
+	tx := &Transaction{s.server, "/transactions/" + id}
+	_ = tx.inDatabase(ctx, "shop", s.db, s.work(tx, fail))
+	s.wantStored(returned)
 }
 
 func TestTheGuideQuotesThisProgram(t *testing.T) {
