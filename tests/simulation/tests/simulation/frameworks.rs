@@ -69,7 +69,9 @@ fn each_mutant_is_detected() {
     ];
     for (mutant, fault) in expected {
         choose(Some(mutant));
-        let seen = (0..2_000).find(|seed| play(*seed).is_err_and(|violation| violation.fact.contains(fault)));
+        // The first two seeds reach the rarest states, and save most of the search.
+        let mut seeds = [88, 136].into_iter().chain(0..2_000);
+        let seen = seeds.find(|seed| play(*seed).is_err_and(|violation| violation.fact.contains(fault)));
         choose(None);
         println!("{mutant:?}: seed {seen:?}");
         assert!(seen.is_some(), "{mutant:?}");
