@@ -31,6 +31,8 @@ pub struct Definitions {
     pub(crate) queues: BTreeMap<QueueName, Queue>,
     /// A server's topics in which messages wait.
     pub(crate) backlogs: BTreeSet<QueueName>,
+    /// A server's topics that lead to a filter which the file adds, also by subscriptions that were not kept.
+    pub(crate) widened_topics: BTreeSet<QueueName>,
     /// By topic and subscriber.
     pub(crate) subscriptions: BTreeMap<(QueueName, QueueName), Subscription>,
     pub(crate) resources: BTreeMap<ResourceName, Resource>,

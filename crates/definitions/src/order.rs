@@ -2,7 +2,7 @@
 //! server's definitions nor the file gives. Access leads from a certificate to a user, a group, a queue and the queue's
 //! sources. What is added to such a path therefore follows what is removed from it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use handfast_protocol::{QueueName, Rights, UserName};
 
@@ -16,12 +16,10 @@ use crate::subscriptions::Changed;
 enum Stage {
     RemovedCertificates,
     Objects,
-    /// The user who applies the file may need them for early filters.
-    OwnGrants,
-    /// Changed filters that bring no new message to anybody who loses access.
-    EarlyFilters,
     /// They may do everything afterwards, and must exist before the old ones leave.
     NewAdministrators,
+    /// Changed filters that bring no new message to anybody who loses access.
+    EarlyFilters,
     /// Permissions and memberships. They precede the losses, so that access that only changes its path has no gap.
     Gains,
     /// A member of a group that gains a permission, or a permission of a group that gains a member.
@@ -36,6 +34,9 @@ enum Stage {
     LateJoins,
     NewSources,
     NewTopicsOpen,
+    /// Gains that would otherwise let somebody publish before the new sources exist.
+    NewPublishers,
+    PublishersJoins,
     /// The creator of a queue may lose its permissions here.
     NewQueuesAccess,
     /// New certificates, and the users of remotes.
@@ -51,12 +52,14 @@ enum Stage {
     OwnAdministration,
 }
 
+type Senders<'a> = BTreeMap<&'a QueueName, Vec<UserName>>;
+
 /// What a plan changes about memberships and permissions.
 #[derive(Default)]
 struct Changes {
     gain_members: BTreeSet<UserName>,
-    /// Each user besides the caller, with a group that it joins.
-    joins_of_others: Vec<(UserName, UserName)>,
+    /// Whether somebody besides the caller joins a group, which may be one of publishers.
+    others_join: bool,
     lose_members: BTreeSet<UserName>,
     leave_groups: BTreeSet<UserName>,
     gain_permissions: BTreeSet<UserName>,
@@ -85,7 +88,7 @@ impl<'a> Order<'a> {
         for step in steps {
             match &step.request {
                 Request::Membership { user, group, joins: true } => {
-                    changes.joins_of_others.extend((!server.is_caller(user)).then(|| (user.clone(), group.clone())));
+                    changes.others_join |= !server.is_caller(user);
                     changes.gain_members.insert(group.clone());
                 }
                 Request::Membership { user, group, .. } => {
@@ -104,8 +107,6 @@ impl<'a> Order<'a> {
                     changes.gain_permissions.insert(to.clone());
                 }
                 Request::Permission(queue, AccessChange::Owner(to)) => {
-                    let is_other = !server.is_caller(to) && to.as_str() != ADMINISTRATORS;
-                    changes.gain_senders.extend(queue.clone().filter(|_| is_other));
                     changes.granted_queues.extend(queue.clone());
                     changes.gain_permissions.insert(to.clone());
                     changes.new_owners.insert((queue.clone(), to.clone()));
@@ -155,19 +156,68 @@ impl<'a> Order<'a> {
         let of_subscriptions = self.stage_of_subscriptions();
         let replaces_source =
             steps.iter().any(|step| self.stage(&step.request, of_subscriptions) == Stage::ReplacedSources);
-        // The former owner must go before a source is replaced, and the new one must come after that.
-        for queue in self.changes.transferred_queues.iter().filter(|_| replaces_source) {
+        let unrouted = if of_subscriptions == Stage::NewSources { self.unrouted_topics() } else { BTreeMap::new() };
+        let is_late = |request: &Request| self.adds_publisher(request, &unrouted);
+        let late_owners: BTreeMap<QueueName, UserName> = (steps.iter())
+            .filter_map(|step| match &step.request {
+                Request::Permission(Some(queue), AccessChange::Owner(to)) if is_late(&step.request) => {
+                    Some((queue.clone(), to.clone()))
+                }
+                _ => None,
+            })
+            .collect();
+        // The former owner must go before a source changes, also if the new one must come after that.
+        let has_late_owner = |queue: &&QueueName| replaces_source || late_owners.contains_key(queue);
+        for queue in self.changes.transferred_queues.iter().filter(has_late_owner) {
             let unowned = Access { owner: UserName::new(ADMINISTRATORS).ok(), permissions: None };
             let changes = access_changes(Some(queue), &self.comparison.server.queues[queue].access, &unowned);
             steps.extend(changes.into_iter().map(|change| single(Some(queue), change)));
         }
+        let joins_late_owner = |request: &Request| match request {
+            Request::Membership { group, .. } => late_owners.values().any(|owner| owner == group),
+            _ => false,
+        };
         steps.sort_by_cached_key(|step| match self.stage(&step.request, of_subscriptions) {
+            Stage::Gains | Stage::BlockedGrants if is_late(&step.request) => Stage::NewPublishers,
+            Stage::BlockedJoins if is_late(&step.request) || joins_late_owner(&step.request) => Stage::PublishersJoins,
             Stage::Gains | Stage::BlockedGrants if replaces_source && !self.only_sends(&step.request) => {
                 Stage::LateGrants
             }
             Stage::BlockedJoins if replaces_source => Stage::LateJoins,
             stage => stage,
         });
+    }
+
+    /// The existing topics that lead to a new filter, each with those who may send to it before the plan.
+    fn unrouted_topics(&self) -> Senders<'a> {
+        let server = self.comparison.server;
+        let with_senders = |name: &'a QueueName| {
+            let mut granted = server.queues.get(name)?.access.granted();
+            granted.retain(|_, rights| rights.include(Rights::WRITE_MESSAGE));
+            Some((name, granted.into_keys().collect()))
+        };
+        self.interim.widened_topics.iter().copied().chain(&server.widened_topics).filter_map(with_senders).collect()
+    }
+
+    /// Whether a gain lets somebody besides the caller send to one of these topics for the first time.
+    fn adds_publisher(&self, request: &Request, topics: &Senders<'_>) -> bool {
+        let server = self.comparison.server;
+        let is_new = |name: &UserName, senders: &[UserName]| {
+            let has_caller = server.is_caller(name) || server.caller.iter().any(|caller| self.includes(name, caller));
+            !has_caller && !senders.iter().any(|sender| self.includes(sender, name))
+        };
+        match request {
+            Request::Membership { user, group, .. } => {
+                topics.values().any(|senders| senders.contains(group) && is_new(user, senders))
+            }
+            Request::Permission(_, AccessChange::Grant(_, rights)) if !rights.include(Rights::WRITE_MESSAGE) => false,
+            // Among the gains, a revocation restricts a new owner, and must stay behind that change.
+            Request::Permission(
+                Some(topic),
+                AccessChange::Grant(to, _) | AccessChange::Owner(to) | AccessChange::Revoke(to, _),
+            ) => topics.get(topic).is_some_and(|senders| is_new(to, senders)),
+            _ => false,
+        }
     }
 
     /// Whether the request only permits sends to a plain queue. In a gap, a remote's messages would be refused for good.
@@ -201,9 +251,6 @@ impl<'a> Order<'a> {
             Request::Membership { group, .. } => loss(changes.gain_permissions.contains(group)),
             Request::Permission(queue, change) => match change {
                 AccessChange::Owner(to) if to.as_str() == ADMINISTRATORS => Stage::BlockingLosses,
-                AccessChange::Grant(to, _) if server.is_caller(to) && of_subscriptions == Stage::EarlyFilters => {
-                    Stage::OwnGrants
-                }
                 AccessChange::Grant(to, _) | AccessChange::Owner(to) => grant(to),
                 AccessChange::Revoke(from, _) if server.is_caller(from) => Stage::OwnPermissions,
                 // A new owner gets FullControl, so this must follow.
@@ -233,15 +280,6 @@ impl<'a> Order<'a> {
         }
     }
 
-    fn gains_sender(&self, name: &QueueName) -> bool {
-        let mut senders = self.comparison.server.queues.get(name).map(|it| it.access.granted()).unwrap_or_default();
-        senders.retain(|_, rights| rights.include(Rights::WRITE_MESSAGE));
-        let is_new = |(user, group): &(UserName, UserName)| {
-            senders.contains_key(group) && !senders.keys().any(|sender| self.includes(sender, user))
-        };
-        self.changes.gain_senders.contains(name) || self.changes.joins_of_others.iter().any(is_new)
-    }
-
     /// All subscriptions share one stage, and so keep their order.
     fn stage_of_subscriptions(&self) -> Stage {
         let Comparison { file, server } = self.comparison;
@@ -252,11 +290,10 @@ impl<'a> Order<'a> {
                 || it.widens() && targets.chain([it.queue.clone()]).any(|queue| self.may_lose_reader(&queue))
         };
         // A new publisher's messages must find their filters.
-        let gains_publisher = self.interim.widened_topics.iter().any(|topic| self.gains_sender(topic));
-        let others_join = !self.changes.joins_of_others.is_empty();
+        let gains_publisher = self.changes.gain_senders.iter().any(|it| self.interim.widened_topics.contains(it));
         let changed = || self.comparison.changed_subscriptions();
         match (gains_publisher || changed().any(|it| it.narrows()), changed().any(may_lose_user)) {
-            (false, false) if others_join && changed().any(|it| server.queues.contains_key(it.topic)) => {
+            (false, false) if self.changes.others_join && changed().any(|it| server.queues.contains_key(it.topic)) => {
                 Stage::EarlyFilters
             }
             (false, _) => Stage::NewSources,
@@ -390,12 +427,14 @@ mod tests {
         let (one, two, subscribe) = ("['k=a']", "['k=a'], ['k=b']", "subscribe queue: q; filter: k=b");
         let changes = details(&route("", "", one), &route("owner = 'ann'", "", two));
         assert_eq!(changes, [subscribe, "queue.owner owner: administrators -> ann"]);
+        let changes = details(&route("owner = 'bob'", "", one), &route("owner = 'ann'", "", two));
+        assert_eq!(changes, ["queue.owner owner: bob -> administrators", subscribe, "queue.owner owner: bob -> ann"]);
         let text = |ann: &str, eve: &str, filters| {
-            format!("groups = ['writers', 'readers']\nusers = {{ ann.groups = [{ann}], eve.groups = [{eve}] }}\n")
+            format!("groups = ['writers', 'a', 'b']\nusers = {{ ann.groups = [{ann}], eve.groups = [{eve}] }}\n")
                 + &route("permissions.writers = ['WriteMessage']", "", filters)
         };
-        let changes = details(&text("", "'readers'", one), &text("'writers'", "", two));
-        assert_eq!(changes, ["user.leave group: readers", subscribe, "user.join group: writers"]);
+        let changes = details(&text("", "'a'", one), &text("'writers'", "'b'", two));
+        assert_eq!(changes, ["user.join group: b", "user.leave group: a", subscribe, "user.join group: writers"]);
     }
 
     #[test]

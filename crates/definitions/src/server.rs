@@ -99,11 +99,7 @@ pub(crate) async fn read_for(client: &Handfast, file: &Definitions) -> Result<De
     let may_add_publisher = !guarded.is_empty() || !file.users.is_empty();
     server.read_access(client, guarded).await?;
     if may_add_publisher && (Comparison { file, server: &server }).changed_subscriptions().any(|it| it.widens()) {
-        match server.read_publishers(client, file, topics).await {
-            // This only improves the order of the steps, so it must not ask for more permissions than they do.
-            Err(error) if error.code() == Some(RefusalCode::AccessDenied) => {}
-            result => result?,
-        }
+        server.read_publishers(client, file, topics).await?;
     }
     Ok(server)
 }
@@ -249,18 +245,27 @@ impl Definitions {
         }
     }
 
-    /// Reads the topics whose messages can reach a new filter, and their permissions.
+    /// Reads the topics whose messages can reach a new filter, and their permissions, as far as the user may.
     async fn read_publishers(
         &mut self,
         client: &Handfast,
         file: &Definitions,
         read: BTreeSet<QueueName>,
     ) -> Result<(), RequestError> {
-        self.read_routes(client, file, read).await?;
+        let unless_hidden = |error: RequestError| match error.code() {
+            Some(RefusalCode::AccessDenied | RefusalCode::QueueNotFound) => Ok(()),
+            _ => Err(error),
+        };
+        let named = self.subscriptions.clone();
+        self.read_routes(client, file, read).await.or_else(unless_hidden)?;
         let comparison = Comparison { file, server: self };
         let topics = Interim::new(&comparison).widened_topics.into_iter();
-        let topics = topics.filter(|name| self.queues.contains_key(*name)).cloned().collect();
-        self.read_access(client, topics).await
+        self.widened_topics = topics.filter(|name| self.queues.contains_key(*name)).cloned().collect();
+        self.subscriptions = named;
+        for topic in self.widened_topics.clone() {
+            self.read_access(client, vec![topic]).await.or_else(unless_hidden)?;
+        }
+        Ok(())
     }
 
     async fn read_access(&mut self, client: &Handfast, names: Vec<QueueName>) -> Result<(), RequestError> {
