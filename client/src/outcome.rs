@@ -102,10 +102,13 @@ impl InDoubt {
 
     /// Queries the coordinator once, waiting up to five seconds for a decision.
     pub async fn ask_again(&self) -> Result<KnownOutcome, RequestError> {
+        Ok(known(&self.ask().await?))
+    }
+
+    async fn ask(&self) -> Result<v1::TransactionOutcome, RequestError> {
         let ask = v1::AskOutcome { gtrid: self.id.to_string(), wait_ms: millis(OUTCOME_WAIT) };
         let answer = self.session.send_request(Ask::AskOutcome(ask)).await?;
-        let outcome = expect_response!(self.session, answer, Outcome, "ask outcome")?;
-        Ok(known(&outcome))
+        expect_response!(self.session, answer, Outcome, "ask outcome")
     }
 
     pub(crate) fn runtime(&self) -> Handle {
@@ -116,9 +119,14 @@ impl InDoubt {
     pub(crate) async fn ask_until(self, deadline: Instant) -> CommitOutcome {
         let asking = async {
             loop {
-                match self.ask_again().await {
-                    Ok(KnownOutcome::Undecided { .. }) => {}
-                    Ok(known) => return self.conclude(known),
+                match self.ask().await {
+                    Ok(outcome) => match known(&outcome) {
+                        KnownOutcome::Undecided { .. } => {}
+                        KnownOutcome::RolledBack { .. } => {
+                            return CommitOutcome::RolledBack { why: cause_of(&outcome) };
+                        }
+                        known => return self.conclude(known),
+                    },
                     // The session paces the attempts to reach a server that is away.
                     Err(error) if error.is_retryable() => {
                         tracing::debug!(id = %self.id, %error, "outcome not known yet")

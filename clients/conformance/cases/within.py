@@ -313,6 +313,20 @@ def test_a_swallowed_error_of_within_stores_no_row_twice(
     commit_without_prepare(job, db, tx, unprepared)
 
 
+@pytest.mark.needs("transactions")
+@on("sqlite")
+def test_stored_rows_are_not_retryable_after_a_lost_response(
+    far: Handle, proxy: Proxy, job: Job, db: Framework
+) -> None:
+    tx = job.enter(far)
+    db.run("commit")
+    assert tx.start("leave").error()
+    proxy.lose_answer_to = ANY
+    with fails("rolled-back", retryable=False):
+        tx.commit()
+    assert job.stored() == REJECTED_WITH_ROW
+
+
 @first("mariadb")
 def test_a_commit_after_a_restart_of_the_server_stores_no_row_twice(
     server: Handfast, hf: Handle, job: Job, db: Framework
@@ -323,9 +337,10 @@ def test_a_commit_after_a_restart_of_the_server_stores_no_row_twice(
     assert tx.start("leave").error()
     db.start("commit").error()
     server.await_resource(job.database.name)
-    with fails("rolled-back"):
+    is_guarded = job.database.kind == "postgres"
+    assert job.stored() == (RETURNED if is_guarded else REJECTED_WITH_ROW)
+    with fails("rolled-back", retryable=None if is_guarded else False):
         tx.commit()
-    assert job.stored() == (RETURNED if job.database.kind == "postgres" else REJECTED_WITH_ROW)
 
 
 @first("postgres")
