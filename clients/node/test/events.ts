@@ -41,7 +41,8 @@ after(async () => {
 });
 await pool.query(TABLES);
 servers.run("resource", "add", "shop", "--database", url);
-await eventually(() => !/"attached": ?false/.test(servers.run("resource", "list", "--output", "json")));
+const isAttached = (): boolean => !/"attached": ?false/.test(servers.run("resource", "list", "--output", "json"));
+await eventually(isAttached);
 await Promise.all(["orders", "shipments"].map((queue) => hf.createQueue(queue, { retry: 1 })));
 
 const NOTHING = { counts: [] as number[][], rows: [] as string[], shipments: [] as string[], dead: [] as string[] };
@@ -200,6 +201,36 @@ function testEndsOfTheFramework(db: Framework): void {
   });
 }
 
+function testDeathsOfTheServer(db: Framework): void {
+  const nightly = { skip: !process.env.HANDFAST_NIGHTLY };
+  const kill = () => servers.kill();
+  /** The server stays down until the framework has ended its transaction. */
+  const handle = (run: (tx: Transaction, open: Open) => Promise<unknown>) =>
+    withOrder(async (tx) => {
+      try {
+        await db.transaction((open) => run(tx, open));
+      } finally {
+        await servers.restart();
+        await eventually(isAttached);
+      }
+    });
+
+  test("a server that dies before the prepare rolls back", nightly, async () => {
+    await assert.rejects(handle((tx, open) => work(tx, open, kill)), { retryable: true });
+    await assertStored({ counts: [[0, 0]] });
+  });
+
+  test("a server that dies after the prepare follows the database's commit", nightly, async () => {
+    await handle((tx, open) => work(tx, open).then(kill));
+    await assertStored(DONE);
+  });
+
+  test("a server that dies after the prepare follows the database's rollback", nightly, async () => {
+    await assert.rejects(handle((tx, open) => work(tx, open).then(kill).then(fail)), BUG);
+    await assertStored({ counts: [[0, 0]] });
+  });
+}
+
 /** `title` is the framework's heading in the guide, and `file` the path of its source within `test`. */
 export function testFramework(title: string, file: string, open: Opener): void {
   describe(title, async () => {
@@ -220,5 +251,6 @@ export function testFramework(title: string, file: string, open: Opener): void {
     });
     testFailuresOfTheBody(db);
     testEndsOfTheFramework(db);
+    testDeathsOfTheServer(db);
   });
 }

@@ -24,6 +24,10 @@ export interface Servers {
   databases: Record<"postgres" | "mariadb" | "sqlite", string>;
   /** Runs a command of the program, and returns its output. */
   run(...words: string[]): string;
+  /** Kills Handfast alone. */
+  kill(): Promise<void>;
+  /** Kills Handfast if it runs, and starts it with the same data and address. */
+  restart(): Promise<void>;
   stop(): Promise<void>;
 }
 
@@ -47,13 +51,18 @@ export async function startServer(): Promise<Omit<Servers, "databases"> & { dire
   const program = process.env.HANDFAST_PROGRAM;
   assert(program, "set HANDFAST_PROGRAM to the path of the handfast program");
   const directory = mkdtempSync(join(tmpdir(), "handfast-node-"));
-  const serve = ["serve", "--data", join(directory, "data"), "--name", "hub", "--listen", "127.0.0.1:0"];
+  const serve = ["serve", "--data", join(directory, "data"), "--name", "hub"];
   const env = { ...process.env, ODBCINI: join(directory, "odbc.ini"), ODBCSYSINI: directory };
-  const server = spawn(program, serve, { env, stdio: ["ignore", "pipe", "ignore"] });
-  const exit = once(server, "exit");
-  const stop = async (): Promise<void> => {
+  const listen = (address: string) =>
+    spawn(program, [...serve, "--listen", address], { env, stdio: ["ignore", "pipe", "ignore"] });
+  let server = listen("127.0.0.1:0");
+  let exit = once(server, "exit");
+  const kill = async (): Promise<void> => {
     server.kill("SIGKILL");
     await exit;
+  };
+  const stop = async (): Promise<void> => {
+    await kill();
     rmSync(directory, { recursive: true });
   };
   const [, , url = ""] = await firstWords(server.stdout).catch(async (error: unknown) => {
@@ -62,7 +71,13 @@ export async function startServer(): Promise<Omit<Servers, "databases"> & { dire
   });
   const run = (...words: string[]): string =>
     execFileSync(program, ["--server", url, ...words], { env, encoding: "utf8", stdio: "pipe" });
-  return { url, directory, run, stop };
+  const restart = async (): Promise<void> => {
+    await kill();
+    server = listen(new URL(url).host);
+    exit = once(server, "exit");
+    await firstWords(server.stdout);
+  };
+  return { url, directory, run, kill, restart, stop };
 }
 
 export async function startServers({ hasMariadb = true } = {}): Promise<Servers> {
