@@ -1,16 +1,19 @@
 package handfast.spring;
 
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import handfast.Child;
 import handfast.Handfast;
+import handfast.JoinException;
 import handfast.Message;
 import handfast.Received;
 import handfast.TestDatabase;
 import handfast.TestServer;
 import handfast.jms.HandfastConnectionFactory;
+import handfast.jms.Internals;
 import io.micrometer.observation.ObservationRegistry;
 import jakarta.jms.ConnectionFactory;
 import jakarta.jms.JMSContext;
@@ -24,6 +27,7 @@ import jakarta.transaction.Status;
 import jakarta.transaction.Synchronization;
 import java.io.IOException;
 import java.lang.reflect.Proxy;
+import java.nio.channels.SocketChannel;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
@@ -829,6 +833,29 @@ class ListenerTest {
         assertEquals(prepared ? 1 : 2, DELIVERIES.get());
     }
 
+    @ParameterizedTest
+    @CsvSource({"false, false, 2", "true, false, 1", "true, true, 2"})
+    void messagesFollowTheDatabaseIfTheConnectionToTheServerIsLost(boolean prepared, boolean commitFails,
+            int deliveries) throws Exception {
+        AtomicInteger losses = new AtomicInteger();
+        assertEquals(DONE, deliverWithFirst((entities, session) -> {
+            SocketChannel socket = Internals.socket(session);
+            Runnable disconnect = () -> {
+                assertDoesNotThrow(() -> socket.shutdownInput().shutdownOutput());
+                losses.incrementAndGet();
+            };
+            if (commitFails) {
+                jdbc.update("insert into booking values ('order')");
+            }
+            if (prepared) {
+                afterPrepare(entities, disconnect);
+            } else {
+                beforeCompletion(disconnect);
+            }
+        }));
+        assertEquals(List.of(1, deliveries), List.of(losses.get(), DELIVERIES.get()));
+    }
+
     @Test
     void aConnectionThatIsLostAfterThePrepareReturnsTheMessage() throws Exception {
         assertEquals(DONE, deliverWithFirst((entities, session) ->
@@ -877,6 +904,16 @@ class ListenerTest {
     private HandfastListenerContainerFactory factory(DataSource dataSource) {
         ConnectionFactory jms = context.getBean(ConnectionFactory.class);
         return new HandfastListenerContainerFactory(jms, "shop", manager, dataSource);
+    }
+
+    @Test
+    void theWithinOfAClientOutsideOfATransactionFailsBeforeItsBody() throws Exception {
+        JoinException error = assertThrows(JoinException.class, () -> hf.within("shop", jdbc::execute, tx -> {
+            jdbc.update("insert into booking values ('never')");
+            return tx.send("shipments", Message.text("never"));
+        }));
+        assertTrue(error.getMessage().contains("needs an open transaction"), error.getMessage());
+        assertEquals(DONE, deliver((entities, session) -> { }));
     }
 
     /** The guide to frameworks quotes these lines. */
