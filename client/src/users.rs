@@ -159,7 +159,19 @@ impl Handfast {
     }
 
     pub async fn set_queue_owner(&self, queue: &str, owner: &str) -> Result<(), RequestError> {
-        self.change_access(Change::SetOwner(v1::SetOwner { queue: queue.to_owned(), owner: owner.to_owned() })).await
+        self.set_queue_owner_without(queue, owner, Rights::NONE).await
+    }
+
+    /// Used by definitions. From feature level 21, the owner does not gain the permissions `withheld`.
+    #[doc(hidden)]
+    pub async fn set_queue_owner_without(
+        &self,
+        queue: &str,
+        owner: &str,
+        withheld: Rights,
+    ) -> Result<(), RequestError> {
+        let (queue, owner) = (queue.to_owned(), owner.to_owned());
+        self.change_access(Change::SetOwner(v1::SetOwner { queue, owner, withheld: withheld.0 })).await
     }
 
     pub(crate) async fn change_access(&self, change: Change) -> Result<(), RequestError> {

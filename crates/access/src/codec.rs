@@ -52,6 +52,7 @@ enum CommandForm {
     DropSigningKey { user: u32, id: [u8; 8] },
     GrantForeign { on: u32, to: String, give: u32, take: u32 },
     NoteDefinitions { digest: [u8; 32] },
+    SetRestrictedOwner { on: u32, owner: u32, withheld: u32 },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -132,7 +133,10 @@ pub fn encode_command(command: &Command, into: &mut Vec<u8>) {
             CommandForm::BindCertificate { name: name.clone(), user: user.map(|user| user.0) }
         }
         Command::Grant { on, to, give, take } => CommandForm::Grant { on: on.0, to: to.0, give: give.0, take: take.0 },
-        Command::SetOwner { on, owner } => CommandForm::SetOwner { on: on.0, owner: owner.0 },
+        Command::SetOwner { on, owner, withheld: Rights::NONE } => CommandForm::SetOwner { on: on.0, owner: owner.0 },
+        Command::SetOwner { on, owner, withheld } => {
+            CommandForm::SetRestrictedOwner { on: on.0, owner: owner.0, withheld: withheld.0 }
+        }
         Command::BindCoordinator { coordinator, user } => {
             CommandForm::BindCoordinator { coordinator: *coordinator.0.as_bytes(), user: user.0 }
         }
@@ -164,7 +168,12 @@ pub fn decode_command(bytes: &[u8]) -> Result<Command, Unreadable> {
         CommandForm::Grant { on, to, give, take } => {
             Command::Grant { on: On(on), to: UserId(to), give: Rights(give), take: Rights(take) }
         }
-        CommandForm::SetOwner { on, owner } => Command::SetOwner { on: On(on), owner: UserId(owner) },
+        CommandForm::SetOwner { on, owner } => {
+            Command::SetOwner { on: On(on), owner: UserId(owner), withheld: Rights::NONE }
+        }
+        CommandForm::SetRestrictedOwner { on, owner, withheld } => {
+            Command::SetOwner { on: On(on), owner: UserId(owner), withheld: Rights(withheld) }
+        }
         CommandForm::BindCoordinator { coordinator, user } => {
             Command::BindCoordinator { coordinator: CoordinatorId(Uuid::from_bytes(coordinator)), user: UserId(user) }
         }
@@ -288,12 +297,13 @@ mod tests {
             Command::RemoveKey { key: KeyHash([7; 32]) },
             Command::BindCertificate { name: "CN=ann".to_owned(), user: None },
             Command::Grant { on: On(5), to: ann, give: Rights::WRITE_MESSAGE, take: Rights::NONE },
-            Command::SetOwner { on: On::MANAGER, owner: ann },
+            Command::SetOwner { on: On::MANAGER, owner: ann, withheld: Rights::NONE },
             Command::BindCoordinator { coordinator: CoordinatorId(Uuid::from_u128(5 << 120)), user: ann },
             Command::AddSigningKey { user: ann, key: EncodedKey::from_point(&[4; 65]).unwrap() },
             Command::DropSigningKey { user: ann, id: KeyId([7; 8]) },
             Command::GrantForeign { on: On(5), to: UserName::new("@b").unwrap(), give: Rights(4), take: Rights::NONE },
             Command::NoteDefinitions { digest: [7; 32] },
+            Command::SetOwner { on: On(5), owner: ann, withheld: Rights(4) },
         ]
     }
 
@@ -316,7 +326,7 @@ mod tests {
             bytes.truncate(5);
             bytes
         });
-        let expected: [&[u8]; 14] = [
+        let expected: [&[u8]; 15] = [
             &[1, 0, 3, b'a', b'n'],
             &[1, 1, 16, 1, 17],
             &[1, 2, 16, 18],
@@ -331,6 +341,7 @@ mod tests {
             &[1, 11, 16, 7, 7],
             &[1, 12, 5, 2, b'@'],
             &[1, 13, 7, 7, 7],
+            &[1, 14, 5, 16, 4],
         ];
         assert_eq!(written.collect::<Vec<_>>(), expected);
     }

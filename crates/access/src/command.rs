@@ -46,9 +46,11 @@ pub enum Command {
         give: Rights,
         take: Rights,
     },
+    /// The owner gains all permissions that are not `withheld`.
     SetOwner {
         on: On,
         owner: UserId,
+        withheld: Rights,
     },
     /// Binds the coordinator to this user, unless it is already bound (S9).
     BindCoordinator {

@@ -59,6 +59,7 @@ pub enum Request {
     SetOwner {
         queue: QueueName,
         owner: UserName,
+        withheld: Rights,
     },
     /// Only the server itself makes this request.
     NoteDefinitions {

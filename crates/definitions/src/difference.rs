@@ -315,7 +315,8 @@ impl Comparison<'_> {
 /// One request about a queue's owner or permissions.
 #[derive(Debug, PartialEq)]
 pub(crate) enum AccessChange {
-    Owner(UserName),
+    /// With the permissions that the owner must not gain. Their revocation follows all the same, for older servers.
+    Owner(UserName, Rights),
     Grant(UserName, Rights),
     Revoke(UserName, Rights),
 }
@@ -336,7 +337,8 @@ pub(crate) fn access_changes(
         && before.named_owner() != wanted.named_owner()
     {
         let detail = changed("owner", before.named_owner().map_or(ADMINISTRATORS, UserName::as_str), owner);
-        changes.push((change(AuditAction::QueueOwner, queue, detail), AccessChange::Owner(owner.clone())));
+        let withheld = wanted.granted().get(owner).map_or(Rights::NONE, |rights| Rights::FULL_CONTROL & !*rights);
+        changes.push((change(AuditAction::QueueOwner, queue, detail), AccessChange::Owner(owner.clone(), withheld)));
         granted.extend(wanted.named_owner().map(|owner| (owner.clone(), Rights::FULL_CONTROL)));
     }
     if wanted.permissions.is_none() {

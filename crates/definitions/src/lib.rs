@@ -10,6 +10,7 @@ mod model;
 mod order;
 mod parse;
 mod plan;
+mod publishers;
 mod render;
 mod screen;
 mod server;

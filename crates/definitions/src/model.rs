@@ -31,8 +31,6 @@ pub struct Definitions {
     pub(crate) queues: BTreeMap<QueueName, Queue>,
     /// A server's topics in which messages wait.
     pub(crate) backlogs: BTreeSet<QueueName>,
-    /// A server's topics that lead to a filter which the file adds, also by subscriptions that were not kept.
-    pub(crate) widened_topics: BTreeSet<QueueName>,
     /// By topic and subscriber.
     pub(crate) subscriptions: BTreeMap<(QueueName, QueueName), Subscription>,
     pub(crate) resources: BTreeMap<ResourceName, Resource>,
@@ -105,6 +103,12 @@ impl Definitions {
     pub(crate) fn is_caller(&self, name: &UserName) -> bool {
         let mut groups = self.users.get(name).into_iter().flat_map(|user| user.groups.iter().flatten());
         self.caller.as_ref().map_or_else(|| groups.any(|group| group.as_str() == ADMINISTRATORS), |it| it == name)
+    }
+
+    /// Whether the user has the grantee's permissions.
+    pub(crate) fn includes(&self, grantee: &UserName, user: &UserName) -> bool {
+        let groups = self.users.get(user).and_then(|user| user.groups.as_ref());
+        grantee == user || grantee.as_str() == EVERYONE || groups.is_some_and(|groups| groups.contains(grantee))
     }
 
     pub fn remotes(&self) -> impl Iterator<Item = &RemoteName> {

@@ -2,14 +2,15 @@
 //! server's definitions nor the file gives. Access leads from a certificate to a user, a group, a queue and the queue's
 //! sources. What is added to such a path therefore follows what is removed from it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use handfast_protocol::{QueueName, Rights, UserName};
 
 use crate::difference::{AccessChange, Comparison, access_changes, single};
 use crate::interim::Interim;
-use crate::model::{ADMINISTRATORS, Access, EVERYONE};
+use crate::model::{ADMINISTRATORS, Access};
 use crate::plan::{Request, Step};
+use crate::publishers::NewPublishers;
 use crate::subscriptions::Changed;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -51,8 +52,6 @@ enum Stage {
     OwnGroupsAndCertificates,
     OwnAdministration,
 }
-
-type Senders<'a> = BTreeMap<&'a QueueName, Vec<UserName>>;
 
 /// What a plan changes about memberships and permissions.
 #[derive(Default)]
@@ -106,7 +105,7 @@ impl<'a> Order<'a> {
                     changes.granted_queues.extend(queue.clone().filter(|_| !Rights::GENERIC_WRITE.include(*rights)));
                     changes.gain_permissions.insert(to.clone());
                 }
-                Request::Permission(queue, AccessChange::Owner(to)) => {
+                Request::Permission(queue, AccessChange::Owner(to, _)) => {
                     changes.granted_queues.extend(queue.clone());
                     changes.gain_permissions.insert(to.clone());
                     changes.new_owners.insert((queue.clone(), to.clone()));
@@ -142,13 +141,7 @@ impl<'a> Order<'a> {
 
     pub fn may_lose_access(&self, user: &UserName) -> bool {
         self.changes.leave_groups.contains(user)
-            || self.changes.lose_permissions.iter().any(|grantee| self.includes(grantee, user))
-    }
-
-    /// Whether the user has the grantee's permissions before the plan.
-    fn includes(&self, grantee: &UserName, user: &UserName) -> bool {
-        let groups = self.comparison.server.users.get(user).and_then(|user| user.groups.as_ref());
-        grantee == user || grantee.as_str() == EVERYONE || groups.is_some_and(|groups| groups.contains(grantee))
+            || self.changes.lose_permissions.iter().any(|grantee| self.comparison.server.includes(grantee, user))
     }
 
     /// The steps of one stage keep their order.
@@ -156,68 +149,24 @@ impl<'a> Order<'a> {
         let of_subscriptions = self.stage_of_subscriptions();
         let replaces_source =
             steps.iter().any(|step| self.stage(&step.request, of_subscriptions) == Stage::ReplacedSources);
-        let unrouted = if of_subscriptions == Stage::NewSources { self.unrouted_topics() } else { BTreeMap::new() };
-        let is_late = |request: &Request| self.adds_publisher(request, &unrouted);
-        let late_owners: BTreeMap<QueueName, UserName> = (steps.iter())
-            .filter_map(|step| match &step.request {
-                Request::Permission(Some(queue), AccessChange::Owner(to)) if is_late(&step.request) => {
-                    Some((queue.clone(), to.clone()))
-                }
-                _ => None,
-            })
-            .collect();
+        let late = NewPublishers::new(self.comparison, steps, of_subscriptions == Stage::NewSources);
         // The former owner must go before a source changes, also if the new one must come after that.
-        let has_late_owner = |queue: &&QueueName| replaces_source || late_owners.contains_key(queue);
-        for queue in self.changes.transferred_queues.iter().filter(has_late_owner) {
+        for queue in self.changes.transferred_queues.iter().filter(|it| replaces_source || late.has_owner_of(it)) {
             let unowned = Access { owner: UserName::new(ADMINISTRATORS).ok(), permissions: None };
             let changes = access_changes(Some(queue), &self.comparison.server.queues[queue].access, &unowned);
             steps.extend(changes.into_iter().map(|change| single(Some(queue), change)));
         }
-        let joins_late_owner = |request: &Request| match request {
-            Request::Membership { group, .. } => late_owners.values().any(|owner| owner == group),
-            _ => false,
-        };
-        steps.sort_by_cached_key(|step| match self.stage(&step.request, of_subscriptions) {
-            Stage::Gains | Stage::BlockedGrants if is_late(&step.request) => Stage::NewPublishers,
-            Stage::BlockedJoins if is_late(&step.request) || joins_late_owner(&step.request) => Stage::PublishersJoins,
-            Stage::Gains | Stage::BlockedGrants if replaces_source && !self.only_sends(&step.request) => {
-                Stage::LateGrants
-            }
+        let stage_of = |request: &Request| match self.stage(request, of_subscriptions) {
+            Stage::Gains | Stage::BlockedGrants if late.includes(request) => Stage::NewPublishers,
+            Stage::BlockedJoins if late.includes(request) => Stage::PublishersJoins,
+            Stage::Gains | Stage::BlockedGrants if replaces_source && !self.only_sends(request) => Stage::LateGrants,
             Stage::BlockedJoins if replaces_source => Stage::LateJoins,
             stage => stage,
-        });
-    }
-
-    /// The existing topics that lead to a new filter, each with those who may send to it before the plan.
-    fn unrouted_topics(&self) -> Senders<'a> {
-        let server = self.comparison.server;
-        let with_senders = |name: &'a QueueName| {
-            let mut granted = server.queues.get(name)?.access.granted();
-            granted.retain(|_, rights| rights.include(Rights::WRITE_MESSAGE));
-            Some((name, granted.into_keys().collect()))
         };
-        self.interim.widened_topics.iter().copied().chain(&server.widened_topics).filter_map(with_senders).collect()
-    }
-
-    /// Whether a gain lets somebody besides the caller send to one of these topics for the first time.
-    fn adds_publisher(&self, request: &Request, topics: &Senders<'_>) -> bool {
-        let server = self.comparison.server;
-        let is_new = |name: &UserName, senders: &[UserName]| {
-            let has_caller = server.is_caller(name) || server.caller.iter().any(|caller| self.includes(name, caller));
-            !has_caller && !senders.iter().any(|sender| self.includes(sender, name))
-        };
-        match request {
-            Request::Membership { user, group, .. } => {
-                topics.values().any(|senders| senders.contains(group) && is_new(user, senders))
-            }
-            Request::Permission(_, AccessChange::Grant(_, rights)) if !rights.include(Rights::WRITE_MESSAGE) => false,
-            // Among the gains, a revocation restricts a new owner, and must stay behind that change.
-            Request::Permission(
-                Some(topic),
-                AccessChange::Grant(to, _) | AccessChange::Owner(to) | AccessChange::Revoke(to, _),
-            ) => topics.get(topic).is_some_and(|senders| is_new(to, senders)),
-            _ => false,
-        }
+        let mut staged = Vec::from_iter(steps.drain(..).map(|step| (stage_of(&step.request), step)));
+        staged.extend(late.losses_of_owners().map(|step| (Stage::BlockingLosses, step)));
+        staged.sort_by_key(|(stage, _)| *stage);
+        steps.extend(staged.into_iter().map(|(_, step)| step));
     }
 
     /// Whether the request only permits sends to a plain queue. In a gap, a remote's messages would be refused for good.
@@ -250,8 +199,8 @@ impl<'a> Order<'a> {
             },
             Request::Membership { group, .. } => loss(changes.gain_permissions.contains(group)),
             Request::Permission(queue, change) => match change {
-                AccessChange::Owner(to) if to.as_str() == ADMINISTRATORS => Stage::BlockingLosses,
-                AccessChange::Grant(to, _) | AccessChange::Owner(to) => grant(to),
+                AccessChange::Owner(to, _) if to.as_str() == ADMINISTRATORS => Stage::BlockingLosses,
+                AccessChange::Grant(to, _) | AccessChange::Owner(to, _) => grant(to),
                 AccessChange::Revoke(from, _) if server.is_caller(from) => Stage::OwnPermissions,
                 // A new owner gets FullControl, so this must follow.
                 AccessChange::Revoke(from, _) if changes.new_owners.contains(&(queue.clone(), from.clone())) => {
@@ -435,6 +384,33 @@ mod tests {
         };
         let changes = details(&text("", "'a'", one), &text("'writers'", "'b'", two));
         assert_eq!(changes, ["user.join group: b", "user.leave group: a", subscribe, "user.join group: writers"]);
+    }
+
+    #[test]
+    fn a_grant_that_includes_the_caller_waits_at_a_topic_whose_route_is_unknown() {
+        let parse = |upstream: &str, filters| {
+            let text = format!("[queues.o]\ntopic = true\n{upstream}\n") + &route("", "", filters);
+            Definitions::parse(text.as_bytes()).unwrap()
+        };
+        let server = Definitions { caller: UserName::new("ann").ok(), ..parse("", "['k=a']") };
+        let file = parse("permissions.everyone = ['WriteMessage']", "['k=a'], ['k=b']");
+        let changes = Comparison { file: &file, server: &server }.steps().into_iter().flat_map(|step| step.changes);
+        assert_eq!(Vec::from_iter(changes.map(|it| it.action)), ["subscribe", "queue.grant"]);
+    }
+
+    #[test]
+    fn a_gain_does_not_wait_if_it_adds_no_publisher_or_the_caller_would_lose_its_authority() {
+        let parse = |permission: &str, filters| {
+            let users = "groups = ['staff']\nusers = { ann.groups = ['staff'], bob = {} }";
+            let text = format!("{users}\n[queues.o]\ntopic = true\npermissions.{permission} = ['FullControl']\n");
+            Definitions::parse((text + &route("", "", filters)).as_bytes()).unwrap()
+        };
+        for (caller, from, to) in [("bob", "ann", "staff"), ("ann", "staff", "bob")] {
+            let server = Definitions { caller: UserName::new(caller).ok(), ..parse(from, "['k=a']") };
+            let steps = Comparison { file: &parse(to, "['k=a'], ['k=b']"), server: &server }.steps();
+            let actions = Vec::from_iter(steps.iter().map(|step| step.changes[0].action.as_str()));
+            assert_eq!(actions, ["queue.grant", "queue.revoke", "subscribe"]);
+        }
     }
 
     #[test]

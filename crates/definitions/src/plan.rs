@@ -251,7 +251,12 @@ impl AccessChange {
     async fn send(&self, client: &Handfast, queue: Option<&QueueName>) -> Result<(), RequestError> {
         let queue = queue.map(QueueName::as_str);
         match self {
-            AccessChange::Owner(owner) => client.set_queue_owner(queue.unwrap_or_default(), owner.as_str()).await,
+            AccessChange::Owner(owner, withheld) => {
+                // The caller may need them for the other steps.
+                let is_caller = !withheld.is_empty() && client.own_user().await? == owner.as_str();
+                let withheld = if is_caller { Rights::NONE } else { *withheld };
+                client.set_queue_owner_without(queue.unwrap_or_default(), owner.as_str(), withheld).await
+            }
             AccessChange::Grant(to, rights) => client.grant(queue, to.as_str(), *rights, Rights::NONE).await,
             AccessChange::Revoke(from, rights) => client.grant(queue, from.as_str(), Rights::NONE, *rights).await,
         }

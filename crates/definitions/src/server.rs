@@ -8,7 +8,6 @@ use handfast_protocol::settings::FormValues;
 use handfast_protocol::{Filter, QueueName, RemoteName, ResourceKind, Rights, SettingsInForce, UserName};
 
 use crate::difference::Comparison;
-use crate::interim::Interim;
 use crate::model::{Access, Definitions, Group, Permissions, Queue, Remote, Resource, Subscription, User, defaults_of};
 
 /// The number of requests for permissions that are in flight together.
@@ -87,19 +86,17 @@ pub(crate) async fn read_for(client: &Handfast, file: &Definitions) -> Result<De
     let topics: BTreeSet<&QueueName> = file.subscriptions.keys().map(|(topic, _)| topic).collect();
     let topics: Vec<QueueName> = topics.into_iter().filter(|name| server.queues.contains_key(name)).cloned().collect();
     server.read_subscriptions(client, &topics).await?;
-    let topics: BTreeSet<QueueName> = topics.into_iter().collect();
     if (Comparison { file, server: &server }).changed_subscriptions().any(|changed| changed.narrows()) {
-        server.read_routes(client, file, topics.clone()).await?;
+        server.read_routes(client, file, topics.into_iter().collect()).await?;
     }
     let guarded = file
         .queues
         .iter()
         .filter(|(name, queue)| queue.access != Access::default() && server.queues.contains_key(name));
-    let guarded: Vec<QueueName> = guarded.map(|(name, _)| name.clone()).collect();
-    let may_add_publisher = !guarded.is_empty() || !file.users.is_empty();
+    let guarded = guarded.map(|(name, _)| name.clone()).collect();
     server.read_access(client, guarded).await?;
-    if may_add_publisher && (Comparison { file, server: &server }).changed_subscriptions().any(|it| it.widens()) {
-        server.read_publishers(client, file, topics).await?;
+    if !file.users.is_empty() && (Comparison { file, server: &server }).changed_subscriptions().next().is_some() {
+        server.read_publishers(client).await?;
     }
     Ok(server)
 }
@@ -245,25 +242,15 @@ impl Definitions {
         }
     }
 
-    /// Reads the topics whose messages can reach a new filter, and their permissions, as far as the user may.
-    async fn read_publishers(
-        &mut self,
-        client: &Handfast,
-        file: &Definitions,
-        read: BTreeSet<QueueName>,
-    ) -> Result<(), RequestError> {
-        let unless_hidden = |error: RequestError| match error.code() {
-            Some(RefusalCode::AccessDenied | RefusalCode::QueueNotFound) => Ok(()),
-            _ => Err(error),
-        };
-        let named = self.subscriptions.clone();
-        self.read_routes(client, file, read).await.or_else(unless_hidden)?;
-        let comparison = Comparison { file, server: self };
-        let topics = Interim::new(&comparison).widened_topics.into_iter();
-        self.widened_topics = topics.filter(|name| self.queues.contains_key(*name)).cloned().collect();
-        self.subscriptions = named;
-        for topic in self.widened_topics.clone() {
-            self.read_access(client, vec![topic]).await.or_else(unless_hidden)?;
+    /// Reads the permissions of all topics as far as the user may, because a group's new member may publish to any.
+    async fn read_publishers(&mut self, client: &Handfast) -> Result<(), RequestError> {
+        let is_unread = |queue: &Queue| queue.settings.topic && queue.access.permissions.is_none();
+        for (name, topic) in self.queues.iter_mut().filter(|(_, queue)| is_unread(queue)) {
+            match access_of(client, Some(name)).await {
+                Ok(access) => topic.access = access,
+                Err(error) if matches!(error.code(), Some(RefusalCode::QueueNotFound | RefusalCode::AccessDenied)) => {}
+                Err(error) => return Err(error),
+            }
         }
         Ok(())
     }

@@ -19,6 +19,9 @@ pub const CHAIN_LEVEL: u16 = 16;
 /// The feature level from which the locks of an unguarded early marker are logged (P144).
 pub const LOGGED_LOCKS_LEVEL: u16 = 21;
 
+/// The feature level from which a new owner can gain less than FullControl.
+pub const RESTRICTED_OWNER_LEVEL: u16 = 21;
+
 /// This many logged locks stay well below [`RECORD_BYTES_MAX`].
 pub const LOCKS_PER_RECORD: usize = 1_000;
 

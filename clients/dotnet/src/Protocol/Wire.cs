@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: 60ae26624015f807e7fde887935726cb685ebb3148837eb80702865e8575e354
+// Digest of its definitions: 96abf2d3246db594de044adc663f636fdcb55f15fe5a03e58645febdd19b0001
 namespace Handfast;
 
 /// <summary>The fields of the protocol's messages, and the values of its enums.</summary>
@@ -444,6 +444,7 @@ internal static class Wire
     {
         public const TextField Queue = (TextField)1;
         public const TextField Owner = (TextField)2;
+        public const NumberField Withheld = (NumberField)3;
     }
 
     internal static class AddSigningKey

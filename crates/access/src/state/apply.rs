@@ -46,7 +46,7 @@ impl State {
             }
             Command::Grant { on, to, give, take } => self.grant(overlay, on, to, give, take)?,
             Command::GrantForeign { on, to, give, take } => self.grant_foreign(overlay, on, to, give, take)?,
-            Command::SetOwner { on, owner } => self.set_owner(overlay, on, owner)?,
+            Command::SetOwner { on, owner, withheld } => self.set_owner(overlay, on, owner, withheld)?,
             Command::NoteDefinitions { digest } => {
                 self.note_definitions(overlay, digest);
                 Done::Changed
@@ -233,7 +233,13 @@ impl State {
     }
 
     /// Transfers ownership. The former owner keeps its permissions until they are revoked.
-    fn set_owner(&mut self, overlay: &mut Overlay<'_>, on: On, owner: UserId) -> Result<Done, Refused> {
+    fn set_owner(
+        &mut self,
+        overlay: &mut Overlay<'_>,
+        on: On,
+        owner: UserId,
+        withheld: Rights,
+    ) -> Result<Done, Refused> {
         if owner != UserId::ADMINISTRATORS {
             self.check_member(owner)?;
         }
@@ -242,7 +248,8 @@ impl State {
             self.set_grant(overlay, on, before, Grant { owns: false, ..line });
         }
         if owner != UserId::ADMINISTRATORS {
-            self.set_grant(overlay, on, owner, Grant { rights: Rights::FULL_CONTROL, owns: true });
+            let had = self.lines.get(&(on, owner)).map_or(Rights::NONE, |line| line.rights);
+            self.set_grant(overlay, on, owner, Grant { rights: Rights::FULL_CONTROL & (had | !withheld), owns: true });
         }
         Ok(Done::Changed)
     }

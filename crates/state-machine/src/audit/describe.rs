@@ -288,15 +288,14 @@ fn of_access(context: StepContext<'_>, request: &access::Request) -> Option<Chan
             Change::new(AuditAction::UserCertificate, name, changed("user", &before, &listed(user)))
         }
         Request::Grant { on, to, give, take } => return of_grant(context, on.as_ref(), to, *give, *take),
-        Request::SetOwner { queue, owner } => {
+        Request::SetOwner { queue, owner, withheld } => {
             let before = context.state.queue.queue_named(queue).and_then(|record| users.owner(On(record.id.0)));
             let before = users.name_of(before.unwrap_or(UserId::ADMINISTRATORS));
-            return on_queue(
-                context,
-                AuditAction::QueueOwner,
-                queue,
-                changed("owner", before.as_str(), owner.as_str()),
-            );
+            let mut detail = changed("owner", before.as_str(), owner.as_str());
+            if !withheld.is_empty() && context.state.level() >= crate::limits::RESTRICTED_OWNER_LEVEL {
+                detail += &format!("; does not gain: {}", withheld.to_names(RightsOn::Queue).join(", "));
+            }
+            return on_queue(context, AuditAction::QueueOwner, queue, detail);
         }
         Request::ListMembers
         | Request::ListSigningKeys { .. }

@@ -15,7 +15,7 @@ use super::authorization::rights_on_part;
 use super::continuation::Continuation;
 use crate::command::Command;
 use crate::event::Action;
-use crate::limits::DEFINITIONS_LEVEL;
+use crate::limits::{DEFINITIONS_LEVEL, RESTRICTED_OWNER_LEVEL};
 use crate::request::{Denied, Refusal, Response};
 use crate::step_context::StepContext;
 
@@ -50,7 +50,8 @@ impl Leader {
         req: &access::Request,
         out: &mut Vec<Action>,
     ) -> Result<Option<QueueId>, StoreError> {
-        let (access::Request::Grant { on: Some(queue), to, .. } | access::Request::SetOwner { queue, owner: to }) = req
+        let (access::Request::Grant { on: Some(queue), to, .. } | access::Request::SetOwner { queue, owner: to, .. }) =
+            req
         else {
             return Ok(None);
         };
@@ -185,7 +186,10 @@ fn resolve_names(
         Request::Grant { on, to, give, take } => {
             Command::Grant { to: member(&to)?, on: place(on.as_ref())?, give, take }
         }
-        Request::SetOwner { queue, owner } => Command::SetOwner { owner: member(&owner)?, on: place(Some(&queue))? },
+        Request::SetOwner { queue, owner, withheld } => {
+            let withheld = if context.state.level() < RESTRICTED_OWNER_LEVEL { Rights::NONE } else { withheld };
+            Command::SetOwner { owner: member(&owner)?, on: place(Some(&queue))?, withheld }
+        }
         Request::ListMembers => return Ok(ResolvedRequest::Known(access::Response::Members(members(context)))),
         Request::ShowRights { on } => {
             let rights = match place(on.as_ref()) {

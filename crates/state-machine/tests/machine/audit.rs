@@ -81,7 +81,11 @@ fn each_change_has_its_record_with_old_and_new_values() {
     };
     let (count, since, before) = (Some(5), None, None);
     for request in [
-        Request::Access(access::Request::SetOwner { queue: queue("orders"), owner: name("ann") }),
+        Request::Access(access::Request::SetOwner {
+            queue: queue("orders"),
+            owner: name("ann"),
+            withheld: Rights::NONE,
+        }),
         Request::Access(access::Request::Join { name: name("ann"), group: name("administrators") }),
         Request::Access(access::Request::BindCertificate { name: "CN=ann".into(), user: Some(name("ann")) }),
         subscription(SubscriptionChange::Add(Filter::new(&["region=emea"]).unwrap())),

@@ -391,7 +391,7 @@ fn of_access() -> Vec<Row> {
         (
             "set-owner",
             Given::Queue(Rights::TAKE_QUEUE_OWNERSHIP),
-            A::SetOwner { queue: queue("orders"), owner: name("bob") },
+            A::SetOwner { queue: queue("orders"), owner: name("bob"), withheld: Rights::NONE },
             Q_ONLY,
         ),
         ("signing-key", Given::Manager(Rights::SET_PERMISSIONS), A::AddSigningKey { user: name("eve"), key }, GIVEN),

@@ -284,3 +284,15 @@ fn s10_a_body_is_read_through_its_message() {
     assert!(world.get_as(ann, read.clone()).is_ok());
     assert_eq!(world.get_as(bob, read), refused);
 }
+
+#[test]
+fn a_new_owner_never_has_the_permissions_that_are_withheld() {
+    let mut world = World::new();
+    world.create("orders");
+    let ann = add(&mut world, "ann");
+    let (owner, withheld) = (UserName::new("ann").unwrap(), Rights::WRITE_MESSAGE);
+    world.get(Request::Access(access::Request::SetOwner { queue: queue("orders"), owner, withheld })).unwrap();
+    let send = leader::Request::Send { xid: None, producer: None, messages: vec![message("orders", "one")] };
+    assert!(matches!(world.get_as(ann, Request::Queue(send)), Err(Refusal::Denied(_))));
+    assert!(world.get_as(ann, receive(Duration::ZERO)).is_ok());
+}

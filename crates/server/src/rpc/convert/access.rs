@@ -48,7 +48,11 @@ pub fn change(wire: v1::ChangeAccess) -> Result<Decoded, Malformed> {
             give: Rights(grant.give),
             take: Rights(grant.take),
         },
-        Change::SetOwner(set) => Request::SetOwner { queue: QueueName::new(set.queue)?, owner: user(&set.owner)? },
+        Change::SetOwner(set) => Request::SetOwner {
+            queue: QueueName::new(set.queue)?,
+            owner: user(&set.owner)?,
+            withheld: Rights(set.withheld),
+        },
     };
     Ok(Decoded::StateMachine(StateMachine::Access(request)))
 }
