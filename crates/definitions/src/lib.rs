@@ -6,6 +6,7 @@
 
 mod difference;
 mod interim;
+mod kept;
 mod model;
 mod order;
 mod parse;

@@ -12,6 +12,9 @@ pub(crate) const ADMINISTRATORS: &str = "administrators";
 pub(crate) const EVERYONE: &str = "everyone";
 pub(crate) const MACHINES: &str = "machines";
 
+/// The user of a local administrator, and of every client while authentication is off.
+const LOCAL: &str = "administrator";
+
 pub(crate) type Permissions = BTreeMap<UserName, Rights>;
 
 /// Where an `Option` is `None`, a file leaves the server's value as it is. Each `line` is that of the file, or 0.
@@ -103,6 +106,11 @@ impl Definitions {
     pub(crate) fn is_caller(&self, name: &UserName) -> bool {
         let mut groups = self.users.get(name).into_iter().flat_map(|user| user.groups.iter().flatten());
         self.caller.as_ref().map_or_else(|| groups.any(|group| group.as_str() == ADMINISTRATORS), |it| it == name)
+    }
+
+    pub(crate) fn is_called_by_administrator(&self) -> bool {
+        let group = UserName::new(ADMINISTRATORS).ok();
+        self.caller.iter().zip(group).any(|(caller, group)| caller.as_str() == LOCAL || self.includes(&group, caller))
     }
 
     /// Whether the user has the grantee's permissions.

@@ -38,6 +38,8 @@ enum Stage {
     /// Gains that would otherwise let somebody publish before the new sources exist.
     NewPublishers,
     PublishersJoins,
+    /// If gains come late, so do the losses that they make up for.
+    KeptAccess,
     /// The creator of a queue may lose its permissions here.
     NewQueuesAccess,
     /// New certificates, and the users of remotes.
@@ -164,7 +166,20 @@ impl<'a> Order<'a> {
             stage => stage,
         };
         let mut staged = Vec::from_iter(steps.drain(..).map(|step| (stage_of(&step.request), step)));
-        staged.extend(late.losses_of_owners().map(|step| (Stage::BlockingLosses, step)));
+        let mut early = Vec::from_iter(late.losses_of_owners().map(|step| (Stage::BlockingLosses, step)));
+        let late_gains = [Stage::LateGrants, Stage::LateJoins, Stage::NewPublishers, Stage::PublishersJoins];
+        // Without a changed subscription, the permissions of groups have not been read.
+        if staged.iter().any(|(stage, _)| late_gains.contains(stage))
+            && self.comparison.changed_subscriptions().next().is_some()
+        {
+            for (stage, step) in staged.iter_mut().filter(|(stage, _)| *stage == Stage::Losses) {
+                if let Some(urgent) = self.comparison.split_loss(&step.request) {
+                    early.extend(urgent.into_iter().map(|step| (Stage::Losses, step)));
+                    *stage = Stage::KeptAccess;
+                }
+            }
+        }
+        staged.extend(early);
         staged.sort_by_key(|(stage, _)| *stage);
         steps.extend(staged.into_iter().map(|(_, step)| step));
     }
@@ -410,6 +425,28 @@ mod tests {
             let steps = Comparison { file: &parse(to, "['k=a'], ['k=b']"), server: &server }.steps();
             let actions = Vec::from_iter(steps.iter().map(|step| step.changes[0].action.as_str()));
             assert_eq!(actions, ["queue.grant", "queue.revoke", "subscribe"]);
+        }
+    }
+
+    #[test]
+    fn a_reader_that_becomes_a_publisher_on_another_path_has_no_gap() {
+        let parse = |groups: &str, permission: &str, filters| {
+            let users = format!("users = {{ ann.groups = [{groups}], root.groups = ['administrators'] }}");
+            let topic = format!("permissions.staff = ['PeekMessage', 'WriteMessage']\n{permission}");
+            let text = format!("groups = ['readers', 'staff']\n{users}\n") + &route(&topic, "", filters);
+            Definitions { caller: UserName::new("root").ok(), ..Definitions::parse(text.as_bytes()).unwrap() }
+        };
+        let readers = "permissions.readers = ['PeekMessage']";
+        for (groups, before, after, expected) in [
+            ("", "permissions.ann = ['PeekMessage']", "", "subscribe user.join queue.revoke"),
+            ("", "permissions.ann = ['FullControl']", "", "user.join queue.revoke subscribe"),
+            ("", "permissions.ann = ['GenericRead']", "", "part subscribe user.join queue.revoke"),
+            ("'readers'", readers, readers, "subscribe user.join user.leave"),
+        ] {
+            let (server, file) = (parse(groups, before, "['k=a']"), parse("'staff'", after, "['k=a'], ['k=b']"));
+            let steps = Comparison { file: &file, server: &server }.steps();
+            let actions = steps.iter().map(|step| step.changes.first().map_or("part", |it| it.action.as_str()));
+            assert_eq!(Vec::from_iter(actions).join(" "), expected);
         }
     }
 

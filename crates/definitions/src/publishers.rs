@@ -96,8 +96,7 @@ impl<'a> NewPublishers<'a> {
     /// Whether the caller may need this grantee's permissions for other steps.
     fn caller_depends_on(&self, grantee: &UserName) -> bool {
         let server = self.comparison.server;
-        let is_administrator = |user| UserName::new(ADMINISTRATORS).is_ok_and(|group| server.includes(&group, user));
-        server.caller.iter().any(|caller| self.has_member(grantee, caller) && !is_administrator(caller))
+        !server.is_called_by_administrator() && server.caller.iter().any(|caller| self.has_member(grantee, caller))
     }
 
     fn has_member(&self, grantee: &UserName, user: &UserName) -> bool {

@@ -96,7 +96,7 @@ pub(crate) async fn read_for(client: &Handfast, file: &Definitions) -> Result<De
     let guarded = guarded.map(|(name, _)| name.clone()).collect();
     server.read_access(client, guarded).await?;
     if !file.users.is_empty() && (Comparison { file, server: &server }).changed_subscriptions().next().is_some() {
-        server.read_publishers(client).await?;
+        server.read_other_access(client).await?;
     }
     Ok(server)
 }
@@ -242,12 +242,11 @@ impl Definitions {
         }
     }
 
-    /// Reads the permissions of all topics as far as the user may, because a group's new member may publish to any.
-    async fn read_publishers(&mut self, client: &Handfast) -> Result<(), RequestError> {
-        let is_unread = |queue: &Queue| queue.settings.topic && queue.access.permissions.is_none();
-        for (name, topic) in self.queues.iter_mut().filter(|(_, queue)| is_unread(queue)) {
+    /// Reads the permissions of all queues as far as the user may. They tell what a change of groups means.
+    async fn read_other_access(&mut self, client: &Handfast) -> Result<(), RequestError> {
+        for (name, queue) in self.queues.iter_mut().filter(|(_, queue)| queue.access.permissions.is_none()) {
             match access_of(client, Some(name)).await {
-                Ok(access) => topic.access = access,
+                Ok(access) => queue.access = access,
                 Err(error) if matches!(error.code(), Some(RefusalCode::QueueNotFound | RefusalCode::AccessDenied)) => {}
                 Err(error) => return Err(error),
             }
