@@ -378,7 +378,11 @@ fn expectations(plan: &Plan) -> Expectations {
         // A message that moves is in no journal.
         journaled: if plan.scenario.journal == 1 && plan.scenario.moves == 0 { of(&all[..1]) } else { Vec::new() },
         drained: of(&all[..if onward > 0 { 2 } else { 1 }]),
-        healthy_within: Some(HEALTHY.as_micros() as u64),
+        // At SQLite, the outcome of `within` needs the write lock (P127), which any paused client may hold.
+        healthy_within: match plan.scenario {
+            Scenario { commit_mode: CommitMode::MarkerSqlite, early: 2, clients: 2.., .. } => None,
+            _ => Some(HEALTHY.as_micros() as u64),
+        },
         // Under the nemesis time may jump while a server starts.
         starts_within: plan.scenario.random_faults.is_none().then_some(STARTS.as_micros() as u64),
         required: REQUIRED.map(str::to_owned).to_vec(),

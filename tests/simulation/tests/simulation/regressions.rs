@@ -7,7 +7,12 @@ use handfast_simulation::plan::{Mutant, Plan};
 use handfast_simulation::swarm;
 use handfast_simulation::trial::try_plan;
 
-const FOUND: [(&str, &str); 9] = [
+const FOUND: [(&str, &str); 10] = [
+    (
+        "within was judged as if it could end without SQLite's write lock, which a paused client held",
+        "marker-sqlite orders=32 clients=2 attempts=1 imported=13 combined=1 journal=1 early=2 cluster=1 \
+         seed=2509189180976401038 only=8",
+    ),
     (
         "the loss of a client's old connection, heard after its new one had asked for commit, kept the go from it: the client \
          waited with SQLite locked, the coordinator for the lock",
