@@ -127,7 +127,7 @@ class QueuesBranch(QueueOperations):
 class _Noted(functools.partial):  # type: ignore[type-arg]
     """Unlike a wrapper function, a `partial` still counts as a coroutine function for `inspect` and mocks."""
 
-    def __get__(self, instance: object, owner: type | None = None) -> object:
+    def __get__(self, instance: object, owner: type | None = None) -> Any:
         return self if instance is None else MethodType(self, instance)
 
     def __call__(self, target: AsyncQueueOperations, /, *args: Any, **options: Any) -> object:
