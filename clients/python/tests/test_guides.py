@@ -173,7 +173,10 @@ def test_each_order_is_invoiced_and_shipped_once(guide: str, tmp_path: Path, own
             wait_for_work()
 
         open_orders = "select id from shop_order except select order_id from shop_invoice"
-        wait_until(lambda: not column(open_orders), project.log)
+        # The kills leave a backlog of any length. Only a stall or a lost order keeps it from shrinking.
+        while backlog := len(column(open_orders)):
+            print(f"{backlog} open orders at {time.monotonic():.0f} s")
+            wait_until(lambda: len(column(open_orders)) <= max(backlog - 50, 0), project.log)
         project.processes[worker].terminate()
         assert project.processes[worker].wait() == 0
         assert column("select order_id from shop_invoice order by 1") == column("select id from shop_order order by 1")
