@@ -2,6 +2,7 @@
 
 mod audit;
 mod clock;
+mod configure;
 mod connections;
 mod dead_letters;
 mod foreign;

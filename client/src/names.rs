@@ -80,6 +80,7 @@ pub(crate) fn translate_request(ask: &mut Ask) -> Result<(), NameError> {
         | Ask::Resubscribe(v1::Subscribe { topic: one, queue: other, .. })
         | Ask::Unsubscribe(v1::Unsubscribe { topic: one, queue: other, .. }) => translate(one).and(translate(other)),
         Ask::SetQueue(v1::SetQueue { name, settings, .. }) => translate(name).and(translate_settings(settings)),
+        Ask::Configure(all) => all.changes.iter_mut().filter_map(|it| it.ask.as_mut()).try_for_each(translate_request),
         Ask::CreateTemporaryQueue(v1::CreateTemporaryQueue { settings }) => translate_settings(settings),
         Ask::ChangeAccess(v1::ChangeAccess {
             change:

@@ -78,7 +78,7 @@ impl Handfast {
         self.done(ask).await.map_err(|error| or_older(error, older))
     }
 
-    /// Gives each pair of a topic and a subscriber exactly these filters, all in one step. Used by definitions.
+    /// Gives each pair of a topic and a subscriber exactly these filters, all in one step.
     #[doc(hidden)]
     pub async fn set_filters(&self, all: &[(QueueName, QueueName, BTreeSet<Filter>)]) -> Result<(), RequestError> {
         let encode = |filter: &Filter| v1::Filter { conditions: filter.conditions().map(str::to_owned).collect() };

@@ -162,7 +162,7 @@ impl Handfast {
         self.set_queue_owner_without(queue, owner, Rights::NONE).await
     }
 
-    /// Used by definitions. From feature level 21, the owner does not gain the permissions `withheld`.
+    /// From feature level 21, the owner does not gain the permissions `withheld`.
     #[doc(hidden)]
     pub async fn set_queue_owner_without(
         &self,

@@ -110,3 +110,10 @@ pub const SET_FILTERS_BYTES_MAX: usize = 512 << 10;
 pub fn fit_into_one_step(subscriptions: usize, filters: impl Iterator<Item = usize>) -> bool {
     subscriptions <= SET_FILTERS_MAX && filters.map(|bytes| 16 + bytes).sum::<usize>() <= SET_FILTERS_BYTES_MAX
 }
+
+/// The changes in one `Configure` request, where each subscription of a `SetFilters` counts. The leader serves nobody else
+/// while it tries and applies them.
+pub const CONFIGURE_CHANGES_MAX: usize = 5_000;
+
+/// The size of their log entry, with the audit records. The log takes 8 MiB.
+pub const CONFIGURE_BYTES_MAX: usize = 7 << 20;

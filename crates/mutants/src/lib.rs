@@ -326,6 +326,10 @@ mutants! {
     CopiesOlderMessages = "copies-older-messages",
     /// A filter that moves to another subscription misses the messages that wait in the topic (Q28).
     ReroutesWithoutBacklog = "reroutes-without-backlog",
+    /// Each change of a `Configure` request gets a log entry of its own (S31).
+    ConfiguresInParts = "configures-in-parts",
+    /// The changes of a `Configure` request are tried without the commands that precede them in the log (S31).
+    ConfiguresOnStaleState = "configures-on-stale-state",
 
     // Delivery to other queue managers.
     /// A message may expire or be purged while it is in flight (P32).

@@ -46,6 +46,7 @@ mod authorization;
 mod chains;
 mod clock_repair;
 mod combined;
+mod configure;
 mod continuation;
 mod directory;
 mod entries;
@@ -270,6 +271,7 @@ impl Leader {
                 Ok(())
             }
             Request::Directory(req) => self.handle_directory(context, caller, *req, out),
+            Request::Configure { changes, dry_run } => self.configure(context, caller, changes, dry_run, out),
             Request::Remote(req) => self.handle_remote(context, caller, req, out),
         }
     }

@@ -10,6 +10,7 @@ use handfast_protocol::{QueueName, RemoteName, Settings};
 use handfast_queue as queue;
 use handfast_queue::leader::{Messages, NewMessage, QueueNames};
 
+use crate::remotes::RemoteRequest;
 use crate::request::Request;
 
 pub(crate) struct OwnNames<'a> {
@@ -23,7 +24,12 @@ impl OwnNames<'_> {
             Messages::Sent { messages, .. } => messages.iter_mut().for_each(|new| self.resolve_message(new)),
             Messages::Delivered(_) | Messages::BodyPart(_) | Messages::None => {}
         }
-        let Some(names) = request.queue_names_mut() else { return };
+        let Some(names) = request.queue_names_mut() else {
+            if let Request::Configure { changes, .. } = request {
+                self.resolve_changes(changes);
+            }
+            return;
+        };
         match names {
             QueueNames::One(name) => self.resolve(name),
             QueueNames::Two(first, second) => {
@@ -46,6 +52,18 @@ impl OwnNames<'_> {
                     *changes = changed;
                 }
             }
+        }
+    }
+
+    /// A remote that a change adds takes its name from then on.
+    #[cold]
+    fn resolve_changes(&self, changes: &mut [Request]) {
+        let mut names = self.names.to_vec();
+        for change in changes {
+            if let Request::Remote(RemoteRequest::Add { name, .. }) = change {
+                names.retain(|own| own != name);
+            }
+            OwnNames { names: &names, queues: self.queues }.resolve_request(change);
         }
     }
 

@@ -113,6 +113,31 @@ pub enum Request {
     },
     /// Reads or changes the directory of machines. -> [`Response::Directory`]
     Directory(Box<directory::Request>),
+    /// Makes all changes in one log entry, or none (S31). Each must pass [`Request::is_combinable`]. ->
+    /// [`access::Response::Done`]
+    Configure {
+        changes: Vec<Request>,
+        dry_run: bool,
+    },
+}
+
+impl Request {
+    /// Whether the request can be part of [`Request::Configure`].
+    pub fn is_combinable(&self) -> bool {
+        use access::Request::{Add, AddSigningKey, BindCertificate, Grant, Join, Leave, SetOwner};
+        use queues::Request::{CreateQueue, SetFilters, SetQueue, Subscription};
+        // Only `SetFilters` passes the waiting messages of a removed filter on to their new route (Q28).
+        if let Request::Queue(Subscription(request)) = self {
+            return matches!(request.change, queues::SubscriptionChange::Add(_) | queues::SubscriptionChange::OnDemand);
+        }
+        matches!(
+            self,
+            Request::Queue(CreateQueue { .. } | SetQueue { .. } | SetFilters(_))
+                | Request::Access(Add { .. } | AddSigningKey { .. } | BindCertificate { .. })
+                | Request::Access(Join { .. } | Leave { .. } | Grant { .. } | SetOwner { .. })
+                | Request::Remote(RemoteRequest::Add { .. })
+        )
+    }
 }
 
 /// A transaction that a receive has added to a chain.
@@ -221,6 +246,11 @@ pub enum Refusal {
     /// The connection has not attached, or a newer connection of the same queue manager has replaced it (P40).
     #[error("this connection is not attached for that queue manager; attach first")]
     NotAttached,
+    /// A change of [`Request::Configure`] is refused, and so none is made.
+    #[error("{cause}")]
+    Change { index: usize, cause: Box<Refusal> },
+    #[error("these changes are too many or too large for one step; make them in parts")]
+    TooManyChanges,
     /// The leadership ended before the result was known. The request may have taken effect.
     #[error("the server restarted before it could say whether this was done")]
     Unknown,

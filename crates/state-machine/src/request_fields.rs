@@ -52,6 +52,7 @@ impl Request {
             | Request::Inspect(_)
             | Request::Audit(_)
             | Request::RepairClock { .. }
+            | Request::Configure { .. }
             | Request::Directory(_) => Messages::None,
         }
     }
@@ -93,6 +94,8 @@ impl Request {
             },
             // A filter's queue is compared as text with the records, which outlive their queues.
             Request::Audit(_) => None,
+            // Each change has names of its own.
+            Request::Configure { .. } => None,
             Request::Remote(request) => match request {
                 // A delivery and its tests name a queue of the destination, without `@` and that server's name.
                 RemoteRequest::TakeIn(_)

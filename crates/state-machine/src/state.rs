@@ -189,7 +189,7 @@ impl State {
         Ok((applied, promoted))
     }
 
-    fn apply_batch(&mut self, overlay: &mut Overlay<'_>, batch: Batch) -> Result<AppliedBatch, Fatal> {
+    pub(crate) fn apply_batch(&mut self, overlay: &mut Overlay<'_>, batch: Batch) -> Result<AppliedBatch, Fatal> {
         let Batch { epoch, now, number, commands } = batch;
         let begins = matches!(commands.as_slice(), [Command::BeginEpoch { .. }]);
         let mut applied = AppliedBatch { epoch, number, results: Vec::with_capacity(commands.len()) };

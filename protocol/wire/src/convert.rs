@@ -65,6 +65,8 @@ pub enum Malformed {
     DemandWithFilter,
     #[error("too many subscriptions or filters for one step; change fewer topics at once")]
     TooManyFilters,
+    #[error("this request cannot be combined with other changes")]
+    NoChange,
     #[error("a resource id has 16 bytes, not {0}")]
     ResourceId(usize),
     #[error("{0:?} is no group of dead letters; see: handfast dead-letter groups")]

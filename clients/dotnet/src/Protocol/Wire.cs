@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: 96abf2d3246db594de044adc663f636fdcb55f15fe5a03e58645febdd19b0001
+// Digest of its definitions: 5cdf6a75be1a04ec073e4375a906bc7a4cfd48689ae3f860d398b4fedca473ce
 namespace Handfast;
 
 /// <summary>The fields of the protocol's messages, and the values of its enums.</summary>

@@ -29,14 +29,14 @@ impl Manager {
     ) -> Result<(), StoreError> {
         match self.in_flight.take(proposal) {
             Continuation::Create { request, .. } | Continuation::Subscription { request } => {
-                cx.respond(request, result.map(|_| Response::Done).map_err(RequestRefused::Refused));
+                respond_done(cx, request, result);
             }
             Continuation::CreateTemporary { request, name } => self.temporary_created(cx, request, name, result),
             Continuation::SetQueue { request, queue } => {
                 self.dirty_queues.insert(queue);
                 self.recheck_journal(queue);
                 self.end_waits_by_key(cx, queue);
-                cx.respond(request, result.map(|_| Response::Done).map_err(RequestRefused::Refused));
+                respond_done(cx, request, result);
             }
             Continuation::Send { reply, ids, bodies, staged_charge, expires, capacity, name: _ } => {
                 self.release_capacity(&capacity);
@@ -82,6 +82,7 @@ impl Manager {
             // If the command was refused, the sends to that queue are refused too.
             Continuation::OpenOutgoing { name } => {
                 self.opening.remove(&name);
+                self.reserved.remove(&name);
             }
             Continuation::Arrive { request, capacity, waits, bodies } => {
                 self.release_capacity(&capacity);
@@ -273,5 +274,11 @@ impl Manager {
             }
         };
         cx.respond(request, response);
+    }
+}
+
+fn respond_done(cx: &mut StepContext<'_>, request: Option<RequestId>, result: Result<Done, Refused>) {
+    if let Some(request) = request {
+        cx.respond(request, result.map(|_| Response::Done).map_err(RequestRefused::Refused));
     }
 }

@@ -17,18 +17,18 @@ use crate::{BodyId, Command, Loads, MessageKey, QueueId};
 #[derive(Debug, Clone)]
 pub(super) enum Continuation {
     Create {
-        request: RequestId,
+        request: Option<RequestId>,
         name: QueueName,
     },
     Subscription {
-        request: RequestId,
+        request: Option<RequestId>,
     },
     CreateTemporary {
         request: RequestId,
         name: QueueName,
     },
     SetQueue {
-        request: RequestId,
+        request: Option<RequestId>,
         queue: QueueId,
     },
     Send {
@@ -148,8 +148,8 @@ impl Continuation {
         match self {
             Continuation::Create { request, .. }
             | Continuation::Subscription { request }
-            | Continuation::CreateTemporary { request, .. }
-            | Continuation::SetQueue { request, .. }
+            | Continuation::SetQueue { request, .. } => *request,
+            Continuation::CreateTemporary { request, .. }
             | Continuation::Send { reply: SendReply::Pending(request), .. }
             | Continuation::CommitBranch { request, .. }
             | Continuation::PrepareBranch { request, .. }
@@ -200,10 +200,15 @@ impl InFlight {
     }
 
     pub fn propose(&mut self, out: &mut Vec<Action>, command: Command, continuation: Continuation) {
+        out.push(Action::Propose { proposal: self.expect(continuation), command });
+    }
+
+    #[inline]
+    pub fn expect(&mut self, continuation: Continuation) -> Proposal {
         let proposal = Proposal(self.next);
         self.next += 1;
         self.queue.push_back((proposal, continuation));
-        out.push(Action::Propose { proposal, command });
+        proposal
     }
 
     /// Records that the send which was just proposed needs no further response, and returns the ids of its messages.

@@ -93,6 +93,7 @@ mod step;
 mod subscriptions;
 mod temporary;
 mod timers;
+mod trial;
 mod waiting;
 mod window;
 mod xa;
@@ -201,6 +202,9 @@ pub struct Manager {
     /// Outgoing queues that are being created, and the number of the most recent one.
     opening: BTreeMap<QueueName, QueueId>,
     last_opened: u32,
+    /// Those that adopted commands create. They enter `opening` only when a request may create them too, because
+    /// authorization lets a name pass as that of a missing queue until its remote exists.
+    reserved: BTreeMap<QueueName, QueueId>,
     /// Set while the state contains changes whose results the leader has not processed yet.
     is_behind: bool,
     /// Whether this leader has resumed the deletes that an earlier leader started.
@@ -249,6 +253,7 @@ impl Manager {
             departures: BTreeSet::new(),
             opening: BTreeMap::new(),
             last_opened: 0,
+            reserved: BTreeMap::new(),
             is_behind: false,
             resumed: false,
         }

@@ -22,6 +22,10 @@ impl Manager {
     }
 
     pub(super) fn propose_outgoing(&mut self, cx: &mut StepContext<'_>, user: UserId, name: &QueueName) -> QueueId {
+        if let Some(&queue) = self.reserved.get(name) {
+            self.opening.insert(name.clone(), queue);
+            return queue;
+        }
         let last = self.last_opened.max(cx.state.last_outgoing());
         self.last_opened = last + 1;
         let queue = QueueId::outgoing(last + 1);

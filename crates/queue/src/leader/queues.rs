@@ -52,7 +52,7 @@ impl Manager {
         require_level_of(cx, &settings.differences(), false)?;
         let principal = if caller.user == UserId::ADMINISTRATOR { String::new() } else { caller.user.0.to_string() };
         let command = Command::CreateQueue { name: name.clone(), settings, principal };
-        self.in_flight.propose(cx.out, command, Continuation::Create { request: caller.request, name });
+        self.in_flight.propose(cx.out, command, Continuation::Create { request: Some(caller.request), name });
         Ok(None)
     }
 
@@ -98,7 +98,7 @@ impl Manager {
             Some(record) => changes.completed(&record.settings),
             None => changes.completed(&SettingsInForce::default()),
         };
-        let continuation = Continuation::SetQueue { request: caller.request, queue };
+        let continuation = Continuation::SetQueue { request: Some(caller.request), queue };
         let command = Command::SetQueue { queue, changes }.by(caller.user, cx.state.level());
         self.in_flight.propose(cx.out, command, continuation);
         Ok(None)

@@ -76,7 +76,11 @@ impl Manager {
             }
             SubscriptionChange::End => TopicCommand::Unsubscribe { id: existing_ends(cx, names)?, filter: None },
         };
-        self.in_flight.propose(cx.out, Command::Topic(command), Continuation::Subscription { request: caller.request });
+        self.in_flight.propose(
+            cx.out,
+            Command::Topic(command),
+            Continuation::Subscription { request: Some(caller.request) },
+        );
         Ok(None)
     }
 
@@ -95,7 +99,7 @@ impl Manager {
             }
         }
         let command = Command::Topic(TopicCommand::SetFilters { filters: by_id, user: caller.user });
-        self.in_flight.propose(cx.out, command, Continuation::Subscription { request: caller.request });
+        self.in_flight.propose(cx.out, command, Continuation::Subscription { request: Some(caller.request) });
         Ok(None)
     }
 

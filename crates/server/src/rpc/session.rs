@@ -258,11 +258,12 @@ impl Reader {
                 }
                 let (resources, replies) = (Arc::clone(&self.resources), self.responses.clone());
                 let principal = self.principal.clone();
-                let Ok(permit) = self.window.acquire().await else { return };
+                let units = if let Decoded::Changes(request) = &asked { units(request) } else { 1 };
+                let Ok(permit) = self.window.acquire_many(units).await else { return };
                 permit.forget();
                 tokio::spawn(async move {
                     let response = Box::new(ResponseBody::Shell(resources.answer(asked, &principal).await));
-                    put(&replies, SessionResponse { frame: id, units: 1, response });
+                    put(&replies, SessionResponse { frame: id, units, response });
                 });
             }
         }

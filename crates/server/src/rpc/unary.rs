@@ -37,6 +37,13 @@ use crate::storage::backup::back_up;
 const LIST_MEMBERS: (Rights, &str) = (Rights::GET_PROPERTIES, "list the members");
 const BACK_UP: (Rights, &str) = (Rights::NONE, "back up the server");
 
+fn adds_user(request: &Request) -> bool {
+    match request {
+        Request::Configure { changes, dry_run } => !dry_run && changes.iter().any(adds_user),
+        request => matches!(request, Request::Access(Access::Add { kind: Kind::User, .. })),
+    }
+}
+
 /// Handles the requests that need I/O or randomness and so cannot run in the state machine: registering and testing
 /// resources, testing remotes, generating keys, console logins, backups and the server's status.
 #[derive(Debug)]
@@ -46,11 +53,13 @@ pub struct AdminService {
     pub(super) role: Role,
     pub stats: Arc<ServerStats>,
     pub identity: SessionIdentity,
+    /// Changes in one step copy the state, so they take turns, and other requests are served between them.
+    changing: tokio::sync::Mutex<()>,
 }
 
 impl AdminService {
     pub fn new(stats: Arc<ServerStats>, drivers: Arc<Drivers>, identity: SessionIdentity, role: Role) -> AdminService {
-        AdminService { core: stats.core.clone(), drivers, role, stats, identity }
+        AdminService { core: stats.core.clone(), drivers, role, stats, identity, changing: tokio::sync::Mutex::new(()) }
     }
 
     /// Decodes a request. Refuses it if it is malformed, or if this server's role does not serve it.
@@ -61,6 +70,12 @@ impl AdminService {
                 Some(refusal) => Err(Box::new(refusal)),
                 None => Ok(asked),
             },
+            Decoded::Changes(Request::Configure { changes, .. }) => {
+                match changes.iter().find_map(|change| self.role.refusal(change)) {
+                    Some(refusal) => Err(Box::new(refusal)),
+                    None => Ok(asked),
+                }
+            }
             Decoded::Membership(_) => {
                 match self.role.refusal(&Request::Directory(Box::new(directory::Request::Show))) {
                     Some(refusal) => Err(Box::new(refusal)),
@@ -83,7 +98,7 @@ impl AdminService {
             | Decoded::OpenConsole
             | Decoded::Cluster(_)
             | Decoded::Connections(_)
-            | Decoded::AddUserWithoutKey { .. }
+            | Decoded::Changes(_)
             | Decoded::MakeKey(_) => Ok(asked),
         }
     }
@@ -114,14 +129,16 @@ impl AdminService {
             Decoded::OpenConsole => return self.open_console(principal),
             // The leader authorizes the resulting change.
             Decoded::MakeKey(wanted) => return self.make_key(wanted.clone(), principal).await,
-            Decoded::AddUserWithoutKey { .. } if !principal.is_own() && !self.stats.authenticator.has_users() => {
+            Decoded::Changes(request)
+                if adds_user(request) && !principal.is_own() && !self.stats.authenticator.has_users() =>
+            {
                 let text = "the first user turns authentication on, and without a key this client would be locked out; \
                             run: handfast user add NAME --administrator, and use that user's key";
                 return convert::refused(Code::Invalid, text);
             }
-            Decoded::AddUserWithoutKey { name, groups } => {
-                let add = Access::Add { name: name.clone(), kind: Kind::User, groups: groups.clone(), key: None };
-                return self.send_request(Request::Access(add), principal).await;
+            Decoded::Changes(request) => {
+                let _turn = self.changing.lock().await;
+                return self.send_request(request.clone(), principal).await;
             }
             Decoded::StateMachine(_)
             | Decoded::Hello(_)

@@ -53,6 +53,7 @@ fn of_request(context: StepContext<'_>, request: &Request) -> Result<Option<Chan
         | Request::Recover { .. }
         | Request::ListForeign { .. }
         | Request::Inspect(_)
+        | Request::Configure { .. }
         | Request::ListSubscriptions { .. } => None,
     })
 }

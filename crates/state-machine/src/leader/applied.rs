@@ -105,6 +105,11 @@ impl Leader {
                 self.coordinator.keep_marker(id, false);
                 Ok(())
             }
+            (Continuation::Configuring, Applied::Access(_)) => Ok(()),
+            (Continuation::Configured { request, own }, applied) => {
+                self.resume(context, *own, applied, out)?;
+                self.access_applied(context, Some(request), Ok(handfast_access::Done::Changed), out)
+            }
             (continuation, applied) => unreachable!("{continuation:?} waits for another result than {applied:?}"),
         }
     }

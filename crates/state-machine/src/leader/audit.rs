@@ -65,7 +65,7 @@ impl Leader {
     }
 
     /// `None` while a member of the cluster could not apply the record (P64).
-    fn entry(&self, context: StepContext<'_>, user: UserId, change: Change) -> Option<AuditEntry> {
+    pub(super) fn entry(&self, context: StepContext<'_>, user: UserId, change: Change) -> Option<AuditEntry> {
         let by = || change.by(context.state.access.name_of(user).to_string(), self.auditor.address);
         (context.state.level() >= AUDIT_LEVEL).then(by)
     }

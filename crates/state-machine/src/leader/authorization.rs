@@ -78,7 +78,7 @@ impl Leader {
         Ok(())
     }
 
-    fn authorize(
+    pub(super) fn authorize(
         &self,
         context: StepContext<'_>,
         caller: Caller,
@@ -250,7 +250,7 @@ impl Leader {
 
 /// Returns the queue on which a refused request lacks a permission, with the request's verb and that permission. A
 /// refusal that hides its queue or its dead letter (S7) does not say these.
-fn lacking<'a>(
+pub(super) fn lacking<'a>(
     context: StepContext<'a>,
     req: &Request,
     refusal: &'a Refusal,

@@ -54,6 +54,13 @@ pub(super) enum Continuation {
     ForgetLocks {
         id: GlobalId,
     },
+    /// A change of users or permissions, which the following [`Self::Configured`] concludes.
+    Configuring,
+    /// The last command of a `Configure` request, with its `own` continuation.
+    Configured {
+        request: RequestId,
+        own: Box<Continuation>,
+    },
 }
 
 /// What the leader does once an audit record is applied, besides logging it.

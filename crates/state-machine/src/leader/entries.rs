@@ -28,6 +28,8 @@ struct Filled {
     continuations: Vec<Continuation>,
     /// The time for which all commands may linger. `None` if a client is waiting for any of them.
     lingering: Option<Range<Timestamp>>,
+    /// `None` for the open entry.
+    sealed_at: Option<Timestamp>,
 }
 
 impl Entries {
@@ -79,6 +81,11 @@ impl Entries {
         self.in_flight.len() + usize::from(!self.filling.commands.is_empty())
     }
 
+    /// The time and the commands of each pending entry, if the open one is sealed `now`.
+    pub fn unapplied(&self, now: Timestamp) -> impl Iterator<Item = (Timestamp, &[Command])> {
+        self.in_flight.iter().chain([&self.filling]).map(move |it| (it.sealed_at.unwrap_or(now), &it.commands[..]))
+    }
+
     /// Seals the open entry and returns its encoding.
     pub fn seal(&mut self, epoch: u64, now: Timestamp) -> Bytes {
         let entry = self.writer.finish(epoch, now, self.number);
@@ -87,8 +94,9 @@ impl Entries {
         let next = Filled {
             commands: Vec::with_capacity(self.filling.commands.len()),
             continuations: Vec::with_capacity(self.filling.continuations.len()),
-            lingering: None,
+            ..Filled::default()
         };
+        self.filling.sealed_at = Some(now);
         self.in_flight.push_back(mem::replace(&mut self.filling, next));
         entry
     }

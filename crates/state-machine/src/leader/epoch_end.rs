@@ -40,6 +40,7 @@ impl Leader {
                 }
                 Continuation::Access { request: Some(request) }
                 | Continuation::RepairClock { request }
+                | Continuation::Configured { request, .. }
                 | Continuation::Audit(AuditContinuation::Respond(request, _))
                 | Continuation::Remote(RemoteContinuation::Changed { request: Some(request), .. }) => {
                     out.push(Action::Response { request, response: Err(Refusal::Unknown) });

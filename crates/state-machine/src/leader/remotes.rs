@@ -522,7 +522,11 @@ fn storable(context: StepContext<'_>, mut refused: Vec<BundleRefused>) -> Vec<Bu
 }
 
 /// Returns the id of the remote's user.
-fn validate_add(context: StepContext<'_>, address: &str, user: Option<UserName>) -> Result<Option<UserId>, Refusal> {
+pub(super) fn validate_add(
+    context: StepContext<'_>,
+    address: &str,
+    user: Option<UserName>,
+) -> Result<Option<UserId>, Refusal> {
     if (address.is_empty() || user.is_some()) && context.state.level() < WAY_BACK_LEVEL {
         return Err(RequestRefused::NeedsLevel { level: WAY_BACK_LEVEL }.into());
     }

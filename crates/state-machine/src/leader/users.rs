@@ -6,7 +6,7 @@ use handfast_access as access;
 use handfast_access::On;
 use handfast_protocol::{Caller, CoordinatorId, KeyId, QueueName, RemoteName, RequestId, Rights, UserId, UserName};
 use handfast_queue::QueueId;
-use handfast_queue::leader::RequestRefused;
+use handfast_queue::leader::{self, Manager, RequestRefused};
 use handfast_queue::limits::{MACHINES_LEVEL, PROTECTION_LEVEL};
 use handfast_store::StoreError;
 
@@ -28,7 +28,9 @@ impl Leader {
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         let request = caller.request;
-        let opening = self.open_for_grant(context, &req, out)?;
+        let mut actions = Vec::new();
+        let opening = open_for_grant(&mut self.manager, context, &req, &mut actions);
+        self.carry_manager(context, actions, out)?;
         match resolve_names(context, caller.user, req, opening) {
             Ok(ResolvedRequest::Change(command)) => {
                 let continuation = Continuation::Access { request: Some(request) };
@@ -40,28 +42,6 @@ impl Leader {
             Err(refusal) => out.push(Action::Response { request, response: Err(refusal) }),
         }
         Ok(())
-    }
-
-    /// Creates the outgoing queue that a grant names, if no message has created it yet (S25). The grant follows in the
-    /// log.
-    fn open_for_grant(
-        &mut self,
-        context: StepContext<'_>,
-        req: &access::Request,
-        out: &mut Vec<Action>,
-    ) -> Result<Option<QueueId>, StoreError> {
-        let (access::Request::Grant { on: Some(queue), to, .. } | access::Request::SetOwner { queue, owner: to, .. }) =
-            req
-        else {
-            return Ok(None);
-        };
-        if context.state.access.id_of(to).is_none() {
-            return Ok(None);
-        }
-        let mut actions = Vec::new();
-        let opening = self.manager.open_ahead(&context.state.queue, context.store, context.now, queue, &mut actions);
-        self.carry_manager(context, actions, out)?;
-        Ok(opening)
     }
 
     /// Binds a coordinator id to the first user who attaches with it (S9).
@@ -111,14 +91,31 @@ impl Leader {
     }
 }
 
+/// Creates the outgoing queue that a grant names, if no message has created it yet (S25). The grant follows in the log.
+pub(super) fn open_for_grant(
+    manager: &mut Manager,
+    context: StepContext<'_>,
+    req: &access::Request,
+    out: &mut Vec<leader::Action>,
+) -> Option<QueueId> {
+    let (access::Request::Grant { on: Some(queue), to, .. } | access::Request::SetOwner { queue, owner: to, .. }) = req
+    else {
+        return None;
+    };
+    if context.state.access.id_of(to).is_none() && !is_foreign(context, to) {
+        return None;
+    }
+    manager.open_ahead(&context.state.queue, context.store, context.now, queue, out)
+}
+
 /// A request whose names are resolved to ids.
-enum ResolvedRequest {
+pub(super) enum ResolvedRequest {
     Change(access::Command),
     Known(access::Response),
 }
 
 /// `opening`: the id of the queue that the request names, if that queue is being created.
-fn resolve_names(
+pub(super) fn resolve_names(
     context: StepContext<'_>,
     caller: UserId,
     req: access::Request,

@@ -147,6 +147,9 @@ fn row(request: &Request) -> Row {
         Request::ListSubscriptions { .. } => (Effect::None, Free, List, NoBodies, AnyCall, Queues),
         Request::Inspect(_) => (Effect::None, Free, List, NoBodies, AnyCall, Queues),
         Request::RepairClock { .. } => (Durable, Free, Small, NoBodies, AnyCall, AnyRole),
+        // The server checks its role for each change.
+        Request::Configure { dry_run: true, .. } => (Effect::None, Free, List, NoBodies, AnyCall, AnyRole),
+        Request::Configure { .. } => (Durable, Free, List, NoBodies, AnyCall, AnyRole),
         Request::Audit(request) => match **request {
             AuditRequest::Read(_) => (Effect::None, Free, List, NoBodies, AnyCall, AnyRole),
             AuditRequest::Record(_) => (Durable, Free, List, NoBodies, AnyCall, AnyRole),

@@ -165,6 +165,8 @@ pub(crate) fn required_permissions(request: &Request) -> Requirements<'_> {
         Request::Remote(request) => remote_permissions(request),
         Request::Directory(request) if request.is_change() => administrators("change the directory"),
         Request::Directory(_) => ANY_USER,
+        // Each change is authorized by itself.
+        Request::Configure { .. } => ANY_USER,
         Request::RepairClock { .. } => administrators("repair the time"),
         Request::Audit(request) => match **request {
             AuditRequest::Read(_) => on_manager(Rights::GET_PERMISSIONS, "read the audit log"),

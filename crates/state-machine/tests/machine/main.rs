@@ -10,6 +10,7 @@ mod cluster;
 mod codec;
 mod combined;
 mod conditions;
+mod configure;
 mod dependents;
 mod directory;
 mod early;

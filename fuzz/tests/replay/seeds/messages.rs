@@ -167,6 +167,15 @@ fn asks() -> Vec<(&'static str, Ask)> {
             }),
         ),
         (
+            "configure",
+            Ask::Configure(v1::Configure {
+                changes: vec![v1::Request {
+                    ask: Some(Ask::CreateQueue(v1::CreateQueue { name: topic(), settings: None })),
+                }],
+                dry_run: true,
+            }),
+        ),
+        (
             "set-filters",
             Ask::SetFilters(v1::SetFilters {
                 subscriptions: vec![v1::SubscriptionFilters {

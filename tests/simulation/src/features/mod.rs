@@ -20,7 +20,7 @@ use handfast_checker::check_history;
 
 use crate::delivery::Violation;
 pub(crate) use sends::message;
-pub use topics::{largest_entry, reroutes_exactly_once};
+pub use topics::{configures_all_or_nothing, largest_entry, reroutes_exactly_once};
 use world::World;
 
 /// A set of features: those of a run, or those that one message has used.

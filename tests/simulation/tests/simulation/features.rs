@@ -5,7 +5,9 @@
 use std::panic::catch_unwind;
 
 use handfast_simulation::features::{EXPRESS, Features, PARTIES, REPLIES, SIGNATURES, TIMES, TOPICS};
-use handfast_simulation::features::{Reached, features_of, is_cluster, largest_entry, play, reroutes_exactly_once};
+use handfast_simulation::features::{
+    Reached, configures_all_or_nothing, features_of, is_cluster, largest_entry, play, reroutes_exactly_once,
+};
 
 const VARIABLE: &str = "HANDFAST_FEATURES_SEEDS";
 
@@ -91,6 +93,11 @@ fn a_seed_repeats_its_run() {
 }
 
 #[test]
+fn changes_in_one_step_leave_no_message_without_a_route() {
+    (0..10).for_each(|seed| assert!(configures_all_or_nothing(seed), "seed {seed}"));
+}
+
+#[test]
 fn a_filter_moves_to_another_subscriber_without_a_gap() {
     (0..10).for_each(|seed| assert!(reroutes_exactly_once(seed), "seed {seed}"));
 }
@@ -148,7 +155,12 @@ fn each_mutant_is_detected() {
     let largest = largest_entry(BACKLOG);
     choose(Some(Mutant::ReroutesWithoutBacklog));
     let is_exact = (0..10).all(reroutes_exactly_once);
+    let are_whole = [Mutant::ConfiguresInParts, Mutant::ConfiguresOnStaleState].map(|mutant| {
+        choose(Some(mutant));
+        (0..10).all(configures_all_or_nothing)
+    });
     choose(None);
+    assert_eq!(are_whole, [false; 2]);
     assert!(largest > COPIES_MAX);
     assert!(!is_exact);
 }

@@ -179,6 +179,8 @@ const OF_OTHERS: &[&str] = &[
     "drops-refused-copies",
     "copies-older-messages",
     "reroutes-without-backlog",
+    "configures-in-parts",
+    "configures-on-stale-state",
     "reports-unapplied",
     "sessions-end-first",
     "ignores-standbys",

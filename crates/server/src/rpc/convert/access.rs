@@ -21,7 +21,8 @@ pub fn change(wire: v1::ChangeAccess) -> Result<Decoded, Malformed> {
             Request::Add { name: user(&add.name)?, kind: Kind::Group, groups: users(&add.groups)?, key: None }
         }
         Change::AddUser(add) if add.without_key => {
-            return Ok(Decoded::AddUserWithoutKey { name: user(&add.name)?, groups: users(&add.groups)? });
+            let add = Request::Add { name: user(&add.name)?, kind: Kind::User, groups: users(&add.groups)?, key: None };
+            return Ok(Decoded::Changes(StateMachine::Access(add)));
         }
         Change::AddUser(add) => {
             let whose = KeyOwner::New { name: user(&add.name)?, groups: users(&add.groups)? };

@@ -11,7 +11,18 @@ use super::{access, directory, topics, transactions};
 
 /// Encodes a refusal from the state machine.
 pub fn refusal(refusal: &Refusal) -> v1::Reply {
-    let code = match refusal {
+    let expected = match refusal {
+        Refusal::Queue(leader::RequestRefused::Refused(queue::Refused::ProducerGap { expected, .. })) => *expected,
+        Refusal::Change { index, .. } => *index as u64 + 1,
+        _ => 0,
+    };
+    answer(code_of(refusal), refusal.to_string(), expected)
+}
+
+fn code_of(refusal: &Refusal) -> Code {
+    match refusal {
+        Refusal::Change { cause, .. } => code_of(cause),
+        Refusal::TooManyChanges => Code::Invalid,
         Refusal::Queue(refused) => queue_refusal_code(refused),
         Refusal::Coordinator(refused) => transactions::refusal_code(refused),
         Refusal::Access(refused) => access::refusal_code(refused),
@@ -21,12 +32,7 @@ pub fn refusal(refusal: &Refusal) -> v1::Reply {
         Refusal::OwnCoordinator | Refusal::ReservedXid { .. } => Code::Invalid,
         Refusal::NotAttached => Code::NotLeader,
         Refusal::Unknown => Code::Unknown,
-    };
-    let expected = match refusal {
-        Refusal::Queue(leader::RequestRefused::Refused(queue::Refused::ProducerGap { expected, .. })) => *expected,
-        _ => 0,
-    };
-    answer(code, refusal.to_string(), expected)
+    }
 }
 
 /// The reply to a request that cannot be decoded.

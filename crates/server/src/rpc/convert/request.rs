@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use handfast_coordinator as coordinator;
-use handfast_protocol::{QueueName, RemoteName, ResourceKind, ResourceName, UserName};
+use handfast_protocol::{QueueName, RemoteName, ResourceKind, ResourceName};
 use handfast_queue::leader::{self, SubscriptionChange};
 use handfast_state_machine::{RemoteRequest, Request};
 use handfast_wire::v1::request::Ask;
@@ -56,10 +56,8 @@ pub enum Decoded {
     },
     /// The server generates the key, and passes only its hash to the state machine.
     MakeKey(KeyRequest),
-    AddUserWithoutKey {
-        name: UserName,
-        groups: Vec<UserName>,
-    },
+    /// It has a user without a key, or several changes. The server checks that the client is not locked out.
+    Changes(Request),
     Cluster(ClusterRequest),
     Connections(ConnectionRequest),
     Membership(MembershipRequest),
@@ -87,6 +85,18 @@ pub enum ClusterRequest {
     Transfer { name: String },
     Compare,
     Join(v1::Join),
+}
+
+fn configure(v1::Configure { changes, dry_run }: v1::Configure) -> Result<Decoded, Malformed> {
+    let decode = |change: v1::Request| match change.ask {
+        Some(Ask::Configure(_)) | None => Err(Malformed::NoChange),
+        _ => match request(change)? {
+            Decoded::StateMachine(change) | Decoded::Changes(change) if change.is_combinable() => Ok(change),
+            _ => Err(Malformed::NoChange),
+        },
+    };
+    let changes = changes.into_iter().map(decode).collect::<Result<_, _>>()?;
+    Ok(Decoded::Changes(Request::Configure { changes, dry_run }))
 }
 
 /// Validates and decodes a request from a client.
@@ -147,6 +157,7 @@ pub fn request(wire: v1::Request) -> Result<Decoded, Malformed> {
         Ask::PageQueues(wire) => inspection::page_queues(wire)?,
 
         Ask::Subscribe(wire) => topics::subscribe(wire, SubscriptionChange::Add)?,
+        Ask::Configure(wire) => return configure(wire),
         Ask::SetFilters(wire) => topics::set_filters(wire)?,
         Ask::Resubscribe(wire) if wire.on_demand => return Err(Malformed::DemandWithFilter),
         Ask::Resubscribe(wire) => topics::subscribe(wire, SubscriptionChange::Replace)?,
