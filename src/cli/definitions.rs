@@ -57,7 +57,9 @@ impl Args {
             .map_err(|cause| CommandError::Definitions(format!("cannot read {}: {cause}", file.display())))?;
         let handfast = options.connect().await?;
         let plan = Plan::new(&handfast, &bytes).await.map_err(|error| failed(error, Some(&file)))?;
-        if !dry_run {
+        if dry_run {
+            plan.check(&handfast).await.map_err(|error| failed(error, None))?;
+        } else {
             plan.apply(&handfast).await.map_err(|error| failed(error, None))?;
             warn_of_suspended(&handfast).await;
         }

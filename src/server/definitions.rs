@@ -135,11 +135,22 @@ impl DefinitionsFile {
                 _ => Err("a member runs an older version".into()),
             };
             let Err(reason) = result else { continue };
+            self.turn_authentication_on(core).await;
             tracing::warn!("the definitions {path} are not applied yet: {reason}");
             cluster.report_definitions(Some("its definitions are not applied; its log has the cause"));
             drop(tried.take());
             sleep(pause).await;
             pause = longest.min(2 * pause);
+        }
+    }
+
+    /// Adds one user of a file that was refused. Without any, every client on loopback would be an administrator.
+    async fn turn_authentication_on(&self, core: &Core) {
+        if let Some(name) = self.objects.first_user().filter(|_| !core.users().borrow().has_users()) {
+            let add =
+                Access::Add { name: name.clone(), kind: handfast_access::Kind::User, groups: Vec::new(), key: None };
+            // The next attempt repeats this.
+            core.send_request(Request::Access(add)).await.ok();
         }
     }
 

@@ -72,6 +72,8 @@ async fn compare(user: &ConsoleUser, text: &str, applies: bool) -> Result<Differ
     let changes = plan.changes();
     if applies {
         plan.apply(&user.client).await?;
+    } else {
+        plan.check(&user.client).await?;
     }
     let shown = changes.iter().take(CHANGES_SHOWN);
     Ok(Difference {

@@ -5,14 +5,16 @@ use std::fmt::Display;
 
 use handfast_json::ChangeRecord;
 use handfast_protocol::settings::SETTINGS;
-use handfast_protocol::{AuditAction, QueueName, RemoteName, Rights, RightsOn, Settings, SettingsInForce, UserName};
+use handfast_protocol::{
+    AuditAction, Closed, QueueName, RemoteName, Rights, RightsOn, Settings, SettingsInForce, UserName,
+};
 
 use crate::Invalid;
-use crate::interim::Interim;
 use crate::model::{ADMINISTRATORS, Access, Definitions, EVERYONE, MACHINES, Permissions, Referred, Remote, Resource};
-use crate::order::Order;
-use crate::plan::{Request, Step};
+use crate::order::Mode;
+use crate::plan::Step;
 use crate::render::readable;
+use crate::request::{AccessChange, Request};
 
 pub(crate) struct Comparison<'a> {
     pub file: &'a Definitions,
@@ -69,7 +71,7 @@ impl Comparison<'_> {
             }
         }
         self.check_reroutes()?;
-        self.check_new_readers(&Order::new(self, &self.access_steps()))
+        self.check_new_readers(&self.access_steps())
     }
 
     /// Dropping a signing key cannot be undone, so a file that lacks one is refused.
@@ -116,7 +118,7 @@ impl Comparison<'_> {
     }
 
     /// `None` if there is no such queue.
-    fn is_topic(&self, name: &QueueName) -> Option<bool> {
+    pub fn is_topic(&self, name: &QueueName) -> Option<bool> {
         self.file.queues.get(name).or(self.server.queues.get(name)).map(|queue| queue.settings.topic)
     }
 
@@ -132,22 +134,13 @@ impl Comparison<'_> {
         steps
     }
 
-    pub fn steps(&self) -> Vec<Step> {
+    pub fn steps(&self, mode: Mode) -> Vec<Step> {
         let mut steps = self.access_steps();
-        let order = Order::new(self, &steps);
-        self.remotes(&mut steps, &order);
-        self.queues(&mut steps, &order);
-        let Interim { layers, inner_topics, .. } = &order.interim;
-        for layer in layers {
-            let inner = layer & inner_topics;
-            let opens =
-                |step: &mut Step| matches!(&step.request, Request::FinishQueue(name, _) if inner.contains(name));
-            let opening: Vec<Step> = steps.extract_if(.., opens).collect();
-            steps.extend(self.subscriptions(|topic| layer.contains(topic)).into_iter().chain(opening));
-        }
-        steps.extend(self.subscriptions(|topic| !layers.iter().any(|layer| layer.contains(topic))));
+        self.remotes(&mut steps);
+        self.queues(&mut steps, mode);
+        self.subscriptions(&mut steps);
         self.resources(&mut steps);
-        order.sort(&mut steps);
+        self.sort(&mut steps, mode);
         steps
     }
 
@@ -185,9 +178,7 @@ impl Comparison<'_> {
         for (name, user) in &server.users {
             let wanted = file.users.get(name).and_then(|wanted| wanted.certificates.as_ref());
             for subject in user.certificates.iter().flatten() {
-                // A subject that moves must not get the new permissions of its old user. The caller still needs its own.
-                let is_removed = if bound.contains(subject) { !server.is_caller(name) } else { wanted.is_some() };
-                if is_removed && !wanted.is_some_and(|wanted| wanted.contains(subject)) {
+                if wanted.is_some() && !bound.contains(subject) {
                     let request = Request::Certificate { subject: subject.clone(), user: None };
                     steps.push(step(AuditAction::UserCertificate, subject, changed("user", name, ""), request));
                 }
@@ -195,29 +186,16 @@ impl Comparison<'_> {
         }
     }
 
-    /// A remote must not get the permissions that its new user is about to lose, so it has no user until then.
-    fn remotes(&self, steps: &mut Vec<Step>, order: &Order) {
+    fn remotes(&self, steps: &mut Vec<Step>) {
         let text = |Remote { url, user }: &Remote| match user {
             Some(user) => format!("{url} --as {user}").trim_start().to_owned(),
             None => url.clone(),
         };
         for (name, wanted) in &self.file.remotes {
             let before = self.server.remotes.get(name);
-            let keeps_user = before.is_some_and(|before| before.user == wanted.user);
-            let user = wanted.user.clone().filter(|user| keeps_user || !order.may_lose_access(user));
-            let first = Remote { user, ..wanted.clone() };
-            if before != Some(&first) {
-                let detail = changed("address", before.map(text).unwrap_or_default(), text(&first));
-                steps.push(step(AuditAction::RemoteAdd, name, detail, Request::Remote(name.clone(), first.clone())));
-            }
-            if first != *wanted {
-                let detail = changed("address", text(&first), text(wanted));
-                steps.push(step(
-                    AuditAction::RemoteAdd,
-                    name,
-                    detail,
-                    Request::RemoteUser(name.clone(), wanted.clone()),
-                ));
+            if before != Some(wanted) {
+                let detail = changed("address", before.map(text).unwrap_or_default(), text(wanted));
+                steps.push(step(AuditAction::RemoteAdd, name, detail, Request::Remote(name.clone(), wanted.clone())));
             }
         }
     }
@@ -240,20 +218,31 @@ impl Comparison<'_> {
         }
     }
 
-    /// Two queues can be each other's dead-letter queue. So a new queue gets a dead-letter queue that is new too only
-    /// when all queues exist. A dead-letter queue that may lose a reader is set by a later step of its own.
-    fn queues(&self, steps: &mut Vec<Step>, order: &Order) {
+    /// The queues without a dead-letter queue come first. Two others can be each other's, and get that setting when both
+    /// exist.
+    fn queues(&self, steps: &mut Vec<Step>, mode: Mode) {
         let mut sets = Vec::new();
-        for (name, queue) in &self.file.queues {
+        let (plain, others): (BTreeMap<_, _>, BTreeMap<_, _>) = (self.file.queues.iter())
+            .partition(|(name, queue)| queue.settings.dead_letter_queue().is_none() && !self.is_outgoing(name));
+        for (&name, queue) in plain.iter().chain(&others) {
             let mut before = self.server.queues.get(name).map(|found| found.settings.clone());
-            let meanwhile = order.interim.settings(name, before.as_ref(), &queue.settings);
-            let mut wanted = meanwhile.clone();
-            if order.may_lose_reader(&wanted.dead_letter_queue().unwrap_or_else(QueueName::dead_letter)) {
-                wanted.dead_letter = before.as_ref().and_then(|before| before.dead_letter.clone());
+            let (mut wanted, mut paused) = (queue.settings.clone(), queue.settings.clone());
+            if mode == Mode::InParts
+                && wanted.topic
+                && ![Closed::None, wanted.closed].contains(&self.closed_before(name))
+            {
+                paused.closed = if wanted.closed.to_sends() { Closed::Both } else { Closed::Receives };
+                wanted.closed = match self.closed_before(name) {
+                    Closed::Sends if wanted.closed.to_receives() => Closed::Both,
+                    before => before,
+                };
             }
             if before.is_none() && !self.is_outgoing(name) {
                 let mut first = wanted.clone();
-                if first.dead_letter_queue().is_some_and(|to| !self.server.queues.contains_key(&to)) {
+                if first
+                    .dead_letter_queue()
+                    .is_some_and(|to| !self.server.queues.contains_key(&to) && !plain.contains_key(&to))
+                {
                     first.dead_letter = None;
                 }
                 let (settings, detail) = setting_changes(&SettingsInForce::default(), &first);
@@ -268,70 +257,68 @@ impl Comparison<'_> {
                     }
                 };
             set(&before.unwrap_or_default(), &wanted, Request::SetQueue);
-            set(&wanted, &meanwhile, Request::SetDeadLetter);
-            set(&meanwhile, &queue.settings, Request::FinishQueue);
+            set(&wanted, &paused, Request::OpenTopic);
+            set(&paused, &queue.settings, Request::ResumeTopic);
         }
-        // A topic pauses before its subscribers close.
-        let pauses = |name: &QueueName| {
-            self.file.queues[name].settings.closed.to_receives() && self.is_topic(name) == Some(true)
-        };
-        sets.sort_by_key(|step| !matches!(&step.request, Request::SetQueue(name, _) if pauses(name)));
         steps.extend(sets);
+    }
+
+    /// A plan in parts creates a topic closed.
+    pub fn closed_before(&self, topic: &QueueName) -> Closed {
+        let of_new = if self.is_outgoing(topic) { Closed::None } else { Closed::Both };
+        self.server.queues.get(topic).map_or(of_new, |found| found.settings.closed)
     }
 
     fn permissions(&self, steps: &mut Vec<Step>) {
         let Comparison { file, server } = self;
+        let unshown = |queue: Option<&QueueName>, change| Step {
+            changes: Vec::new(),
+            request: Request::Permission(queue.cloned(), change),
+        };
+        let shown = |queue: Option<&QueueName>, (record, mut change): (ChangeRecord, AccessChange)| {
+            // The caller may need these permissions for the other steps.
+            if let AccessChange::Owner(owner, withheld) = &mut change
+                && server.is_caller(owner)
+            {
+                *withheld = Rights::NONE;
+            }
+            Step { changes: vec![record], ..unshown(queue, change) }
+        };
         for (name, queue) in file.queues.iter().filter(|(_, queue)| queue.access != Access::default()) {
             let before = server.queues.get(name).map(|found| &found.access);
             let changes = access_changes(Some(name), before.unwrap_or(&Access::default()), &queue.access);
-            let whole = Request::Access(Some(name.clone()), queue.access.clone());
-            // A new queue belongs to its creator, and a subscription grants a permission on an outgoing queue.
-            if before.is_none() {
-                steps.push(Step { changes: changes.into_iter().map(|(change, _)| change).collect(), request: whole });
-            } else if !changes.is_empty() {
-                steps.extend(changes.into_iter().map(|change| single(Some(name), change)));
-                let is_subscribed = || file.subscriptions.keys().any(|(topic, queue)| topic == name || queue == name);
-                steps.extend(
-                    (self.is_outgoing(name) && is_subscribed()).then(|| Step { changes: Vec::new(), request: whole }),
-                );
+            steps.extend(changes.into_iter().map(|change| shown(Some(name), change)));
+            if let Some(creator) = server.creator().filter(|_| before.is_none()) {
+                let losses = losses_of_creator(creator, &queue.access, self.is_outgoing(name));
+                steps.extend(losses.map(|change| unshown(Some(name), change)));
             }
         }
         let mut before = server.manager.clone();
-        let has_members = |definitions: &Definitions| !definitions.users.is_empty() || !definitions.groups.is_empty();
-        let gets_first_member = has_members(file) && !has_members(server);
-        if let Some(permissions) = before.permissions.as_mut().filter(|_| gets_first_member) {
-            permissions.extend(UserName::new(EVERYONE).ok().map(|everyone| (everyone, Rights::CREATE_QUEUE)));
+        // With its first member ever, a server replaces the permissions of everyone by CreateQueue.
+        if let Some(permissions) = before.permissions.as_mut().filter(|_| file.has_members() && !server.has_members()) {
+            let everyone = UserName::new(EVERYONE).expect("it is a name");
+            let wanted = file.manager.granted().get(&everyone).copied();
+            steps.extend(wanted.map(|rights| unshown(None, AccessChange::Grant(everyone.clone(), rights))));
+            let had = permissions.entry(everyone).or_default();
+            *had = *had | Rights::CREATE_QUEUE;
         }
-        let changes = access_changes(None, &before, &file.manager).into_iter();
-        if gets_first_member && file.manager.permissions.is_some() {
-            let changes = changes.map(|(change, _)| change).collect();
-            steps.push(Step { changes, request: Request::Access(None, file.manager.clone()) });
-        } else {
-            steps.extend(changes.map(|change| single(None, change)));
-        }
+        steps.extend(access_changes(None, &before, &file.manager).into_iter().map(|change| shown(None, change)));
     }
 }
 
-/// One request about a queue's owner or permissions.
-#[derive(Debug, PartialEq)]
-pub(crate) enum AccessChange {
-    /// With the permissions that the owner must not gain. Their revocation follows all the same, for older servers.
-    Owner(UserName, Rights),
-    Grant(UserName, Rights),
-    Revoke(UserName, Rights),
+/// A new queue belongs to its creator, and the creator of an outgoing queue may send to it.
+fn losses_of_creator(creator: &UserName, wanted: &Access, is_outgoing: bool) -> impl Iterator<Item = AccessChange> {
+    let is_owned = !is_outgoing && wanted.owner.is_none();
+    let has = if is_outgoing { Rights::WRITE_MESSAGE } else { Rights::FULL_CONTROL };
+    let lost = has & !wanted.granted().get(creator).copied().unwrap_or(if is_owned { has } else { Rights::NONE });
+    let administrators = wanted.owner.clone().filter(|owner| owner.as_str() == ADMINISTRATORS && !is_outgoing);
+    let revoke =
+        (wanted.permissions.is_some() && !lost.is_empty()).then(|| AccessChange::Revoke(creator.clone(), lost));
+    administrators.map(|owner| AccessChange::Owner(owner, Rights::NONE)).into_iter().chain(revoke)
 }
 
-pub(crate) fn single(queue: Option<&QueueName>, (shown, change): (ChangeRecord, AccessChange)) -> Step {
-    Step { changes: vec![shown], request: Request::Permission(queue.cloned(), change) }
-}
-
-/// `queue` is `None` for the queue manager. Revocations come last, and of those the owner's, because they may concern
-/// the user who makes them.
-pub(crate) fn access_changes(
-    queue: Option<&QueueName>,
-    before: &Access,
-    wanted: &Access,
-) -> Vec<(ChangeRecord, AccessChange)> {
+/// `queue` is `None` for the queue manager.
+fn access_changes(queue: Option<&QueueName>, before: &Access, wanted: &Access) -> Vec<(ChangeRecord, AccessChange)> {
     let (mut changes, mut granted) = (Vec::new(), before.granted());
     if let Some((queue, owner)) = queue.zip(wanted.owner.as_ref())
         && before.named_owner() != wanted.named_owner()
@@ -350,7 +337,6 @@ pub(crate) fn access_changes(
         after.entry(owner.clone()).or_insert(granted[owner]);
     }
     let on = if queue.is_some() { RightsOn::Queue } else { RightsOn::QueueManager };
-    let mut revocations = Vec::new();
     for to in granted.keys().chain(after.keys()).collect::<BTreeSet<_>>() {
         let [had, gets] = [&granted, &after].map(|permissions| permissions.get(to).copied().unwrap_or_default());
         let (give, take) = (gets & !had, had & !gets);
@@ -365,12 +351,9 @@ pub(crate) fn access_changes(
         }
         if !take.is_empty() {
             let shown = shown(AuditAction::QueueRevoke, AuditAction::UserRevoke);
-            revocations.push((shown, AccessChange::Revoke(to.clone(), take)));
+            changes.push((shown, AccessChange::Revoke(to.clone(), take)));
         }
     }
-    revocations
-        .sort_by_key(|(_, it)| matches!(it, AccessChange::Revoke(from, _) if Some(from) == before.named_owner()));
-    changes.extend(revocations);
     changes
 }
 

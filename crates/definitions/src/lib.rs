@@ -2,17 +2,15 @@
 //! secrets.
 //!
 //! [`export`] writes the file. A [`Plan`] is the difference between a file and a server, and applies it. Both use the
-//! ordinary requests of a client, so the server authorizes and audits each change.
+//! requests of a client, so the server authorizes and audits each change.
 
 mod difference;
-mod interim;
-mod kept;
 mod model;
 mod order;
 mod parse;
 mod plan;
-mod publishers;
 mod render;
+mod request;
 mod screen;
 mod server;
 mod subscriptions;
@@ -42,6 +40,11 @@ pub enum DefinitionsError {
     /// The server's definitions could not be read.
     #[error(transparent)]
     Request(#[from] RequestError),
+    #[error("{change} is refused, and nothing was changed: {cause}")]
+    Refused { change: String, cause: RequestError },
+    /// The text says why the changes cannot be made in one step.
+    #[error("{0}; nothing was changed")]
+    Inseparable(String),
     #[error("{change} has failed after {done} of {all} changes: {cause}. Applying the file again makes the rest")]
     Stopped { change: String, done: usize, all: usize, cause: RequestError },
 }
@@ -50,8 +53,10 @@ impl DefinitionsError {
     /// The failed request, unless the file is at fault.
     pub fn request(&self) -> Option<&RequestError> {
         match self {
-            DefinitionsError::Invalid(_) => None,
-            DefinitionsError::Request(cause) | DefinitionsError::Stopped { cause, .. } => Some(cause),
+            DefinitionsError::Invalid(_) | DefinitionsError::Inseparable(_) => None,
+            DefinitionsError::Request(cause)
+            | DefinitionsError::Refused { cause, .. }
+            | DefinitionsError::Stopped { cause, .. } => Some(cause),
         }
     }
 }

@@ -108,15 +108,23 @@ impl Definitions {
         self.caller.as_ref().map_or_else(|| groups.any(|group| group.as_str() == ADMINISTRATORS), |it| it == name)
     }
 
-    pub(crate) fn is_called_by_administrator(&self) -> bool {
-        let group = UserName::new(ADMINISTRATORS).ok();
-        self.caller.iter().zip(group).any(|(caller, group)| caller.as_str() == LOCAL || self.includes(&group, caller))
+    pub(crate) fn has_members(&self) -> bool {
+        !self.users.is_empty() || !self.groups.is_empty()
+    }
+
+    /// The user who owns the queues that the caller creates, unless they belong to the administrators.
+    pub(crate) fn creator(&self) -> Option<&UserName> {
+        self.caller.as_ref().filter(|caller| caller.as_str() != LOCAL)
     }
 
     /// Whether the user has the grantee's permissions.
     pub(crate) fn includes(&self, grantee: &UserName, user: &UserName) -> bool {
         let groups = self.users.get(user).and_then(|user| user.groups.as_ref());
         grantee == user || grantee.as_str() == EVERYONE || groups.is_some_and(|groups| groups.contains(grantee))
+    }
+
+    pub fn first_user(&self) -> Option<&UserName> {
+        self.users.keys().next()
     }
 
     pub fn remotes(&self) -> impl Iterator<Item = &RemoteName> {

@@ -3,15 +3,20 @@
 use std::collections::BTreeSet;
 use std::panic::resume_unwind;
 
-use handfast_client::{Handfast, NewResource, PublicKey, RemoteOptions, RequestError};
+use handfast_client::{Handfast, RefusalCode, RequestError};
 use handfast_json::ChangeRecord;
-use handfast_protocol::{EncodedKey, Filter, QueueName, RemoteName, ResourceName, Rights, Settings, UserName};
+use handfast_protocol::QueueName;
+use handfast_protocol::limits::{CONFIGURE_BYTES_MAX, CONFIGURE_CHANGES_MAX};
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
-use crate::difference::{AccessChange, Comparison, access_changes};
-use crate::model::{Access, Definitions, Remote, Resource};
+use crate::difference::Comparison;
+use crate::model::Definitions;
+use crate::order::Mode;
+use crate::request::Request;
 use crate::{DefinitionsError, Invalid, server};
+
+const TOO_OLD: &str = "this server is too old for that; upgrade it, or use the handfast command of its version";
 
 /// Parsing can take a hundred times a file's size in memory, so a server parses one file at a time.
 static PARSING: Semaphore = Semaphore::const_new(1);
@@ -22,54 +27,17 @@ pub struct Plan {
     steps: Vec<Step>,
     /// The line of a user who has a `key-file`. Such a file can only be previewed.
     key_file: Option<usize>,
+    /// An older server makes one change at a time.
+    can_combine: bool,
+    /// The file, if the server is too old to name the caller. Only a second comparison then finds the permissions that
+    /// the caller has got by creating queues.
+    again: Option<Definitions>,
 }
 
 #[derive(Debug)]
 pub(crate) struct Step {
     pub changes: Vec<ChangeRecord>,
     pub request: Request,
-}
-
-#[derive(Debug, PartialEq)]
-pub(crate) enum SubscriptionChange {
-    OnDemand,
-    Add(Filter),
-    Replace(Filter),
-    Remove(Filter),
-}
-
-#[derive(Debug, PartialEq)]
-pub(crate) enum Request {
-    AddUser(UserName),
-    AddGroup(UserName),
-    Membership {
-        user: UserName,
-        group: UserName,
-        joins: bool,
-    },
-    Certificate {
-        subject: String,
-        user: Option<UserName>,
-    },
-    SigningKey(UserName, EncodedKey),
-    Remote(RemoteName, Remote),
-    RemoteUser(RemoteName, Remote),
-    CreateQueue(QueueName, Settings),
-    SetQueue(QueueName, Settings),
-    SetDeadLetter(QueueName, Settings),
-    /// Replaces the [interim](crate::interim) settings.
-    FinishQueue(QueueName, Settings),
-    Subscription {
-        topic: QueueName,
-        queue: QueueName,
-        change: SubscriptionChange,
-    },
-    /// Each topic and subscriber with its filters.
-    SetFilters(Vec<(QueueName, QueueName, BTreeSet<Filter>)>),
-    Permission(Option<QueueName>, AccessChange),
-    /// The permissions are compared again at this step, because creating a queue or the first user grants some.
-    Access(Option<QueueName>, Access),
-    Resource(ResourceName, Resource),
 }
 
 impl Plan {
@@ -91,12 +59,14 @@ impl Plan {
 
     /// Compares a file that is parsed already with the server.
     pub async fn of(client: &Handfast, file: Definitions) -> Result<Plan, DefinitionsError> {
+        let can_combine = client.can_configure().await?;
         let server = server::read_for(client, &file).await?;
         off_thread(move || {
             let comparison = Comparison { file: &file, server: &server };
             comparison.check()?;
             let key_file = file.users.values().find(|user| user.key_file.is_some()).map(|user| user.line);
-            Ok(Plan { steps: comparison.steps(), key_file })
+            let steps = steps_of(&comparison, can_combine)?;
+            Ok(Plan { steps, key_file, can_combine, again: server.caller.is_none().then_some(file) })
         })
         .await
     }
@@ -106,9 +76,22 @@ impl Plan {
         self.steps.iter().flat_map(|step| step.changes.clone()).collect()
     }
 
-    /// Makes the changes one by one, and stops at the first that fails.
+    /// Lets the server try the changes without making them. The user of a preview need not have their permissions, so
+    /// the check ends at the first that it lacks.
+    pub async fn check(&self, client: &Handfast) -> Result<(), DefinitionsError> {
+        let part @ [_, ..] = self.part(0) else { return Ok(()) };
+        send_together(client, part, true).await.or_else(|cause| match cause.code() {
+            Some(RefusalCode::AccessDenied | RefusalCode::QueueNotFound) => Ok(()),
+            _ => Err(self.error(0, cause)),
+        })
+    }
+
+    /// Makes the changes together as far as the server can, and stops at the first part that fails.
     pub async fn apply(&self, client: &Handfast) -> Result<(), DefinitionsError> {
-        self.run(client).await.map_err(|(_, error)| error)
+        self.run(client).await.map_err(|(_, error)| error)?;
+        let creates = |step: &Step| matches!(step.request, Request::CreateQueue(..) | Request::Subscribe { .. });
+        let Some(file) = self.again.as_ref().filter(|_| self.steps.iter().any(creates)) else { return Ok(()) };
+        Plan::of(client, file.clone()).await?.run(client).await.map_err(|(_, error)| error)
     }
 
     /// Like [`Plan::apply`], for a caller that tries again by itself. `left` has the steps that the attempt before has
@@ -134,8 +117,8 @@ impl Plan {
         let is_due =
             |ends: [&QueueName; 2]| subscriptions.contains(&ends) || ends.iter().any(|it| created.contains(it));
         self.steps.retain_mut(|step| match &mut step.request {
-            Request::Access(Some(queue), _) if created.contains(queue) => true,
-            Request::Subscription { topic, queue, .. } => is_due([topic, queue]),
+            Request::Permission(Some(queue), _) if created.contains(queue) => true,
+            Request::Subscribe { topic, queue, .. } => is_due([topic, queue]),
             Request::SetFilters(all) => {
                 all.retain(|(topic, queue, _)| is_due([topic, queue]));
                 !all.is_empty()
@@ -144,22 +127,43 @@ impl Plan {
         });
     }
 
-    /// The error has the index of the step that has failed.
+    /// The error has the index of the first step of the part that has failed.
     async fn run(&self, client: &Handfast) -> Result<(), (usize, DefinitionsError)> {
         if let Some(line) = self.key_file {
             let reason = "only `handfast serve --definitions` reads a key-file".to_owned();
             return Err((0, Invalid { line, reason }.into()));
         }
-        let mut done = 0;
-        for (index, Step { changes, request }) in self.steps.iter().enumerate() {
-            if let Err(cause) = request.send(client).await {
-                let named = changes.first().map(|change| format!("{} {}", change.action, change.object));
-                let change = named.unwrap_or_else(|| "a change of permissions".to_owned());
-                return Err((index, DefinitionsError::Stopped { change, done, all: self.changes().len(), cause }));
-            }
-            done += changes.len();
+        let mut first = 0;
+        while let Some(step) = self.steps.get(first) {
+            let part = self.part(first);
+            let sent = match part {
+                [] => step.request.send_alone(client).await,
+                part => send_together(client, part, false).await,
+            };
+            sent.map_err(|cause| (first, self.error(first, cause)))?;
+            first += part.len().max(1);
         }
         Ok(())
+    }
+
+    /// The steps from `first` on that the server makes together. It is empty if that step must be sent alone.
+    fn part(&self, first: usize) -> &[Step] {
+        let rest = &self.steps[first..];
+        &rest[..if self.can_combine { fitting(rest) } else { 0 }]
+    }
+
+    /// The error of the part that begins with the step `first`.
+    fn error(&self, first: usize, cause: RequestError) -> DefinitionsError {
+        let refused = match &cause {
+            RequestError::Refused(refused) => (1..).zip(&self.steps[first..]).find(|(at, _)| *at == refused.expected),
+            _ => None,
+        };
+        let change = refused.map_or(&self.steps[first], |(_, step)| step).name();
+        if first == 0 && refused.is_some() {
+            return DefinitionsError::Refused { change, cause };
+        }
+        let [done, all] = [&self.steps[..first], &self.steps].map(|it| it.iter().map(|step| step.changes.len()).sum());
+        DefinitionsError::Stopped { change, done, all, cause }
     }
 }
 
@@ -173,93 +177,45 @@ pub(crate) async fn off_thread<T: Send + 'static>(work: impl FnOnce() -> T + Sen
     }
 }
 
-impl Request {
-    /// The topic and the subscriber of each subscription that it changes.
-    fn subscriptions(&self) -> Vec<[&QueueName; 2]> {
-        match self {
-            Request::Subscription { topic, queue, .. } => vec![[topic, queue]],
-            Request::SetFilters(all) => all.iter().map(|(topic, queue, _)| [topic, queue]).collect(),
-            _ => Vec::new(),
-        }
-    }
-
-    /// The kind of a step depends on what the server has, which can change between two attempts.
-    fn has_object_of(&self, other: &Request) -> bool {
-        use Request::{Access, CreateQueue, FinishQueue, Permission, Remote, RemoteUser, SetDeadLetter, SetQueue};
-        match (self, other) {
-            (
-                CreateQueue(one, _) | SetQueue(one, _) | SetDeadLetter(one, _) | FinishQueue(one, _),
-                CreateQueue(other, _) | SetQueue(other, _) | SetDeadLetter(other, _) | FinishQueue(other, _),
-            ) => one == other,
-            (Remote(one, _) | RemoteUser(one, _), Remote(other, _) | RemoteUser(other, _)) => one == other,
-            (Access(one, _) | Permission(one, _), Access(other, _) | Permission(other, _)) => one == other,
-            _ => self == other,
-        }
-    }
-
-    async fn send(&self, client: &Handfast) -> Result<(), RequestError> {
-        match self {
-            Request::AddUser(name) => client.add_user_without_key(name.as_str()).await,
-            Request::AddGroup(name) => client.add_group(name.as_str()).await,
-            Request::Membership { user, group, joins: true } => client.join_group(user.as_str(), group.as_str()).await,
-            Request::Membership { user, group, .. } => client.leave_group(user.as_str(), group.as_str()).await,
-            Request::Certificate { subject, user } => {
-                client.bind_certificate(subject, user.as_ref().map(UserName::as_str)).await
-            }
-            Request::SigningKey(user, key) => {
-                let key = PublicKey::from_der(key.der()).expect("the key was checked when the file was read");
-                client.add_signing_key(user.as_str(), &key).await
-            }
-            Request::Remote(name, Remote { url, user }) | Request::RemoteUser(name, Remote { url, user }) => {
-                let options = RemoteOptions::new().url(url).user(user.as_ref().map_or("", UserName::as_str));
-                client.add_remote_with(name.as_str(), options).await
-            }
-            Request::CreateQueue(name, settings) => client.create_queue_with(name.as_str(), settings.clone()).await,
-            Request::SetQueue(name, settings)
-            | Request::SetDeadLetter(name, settings)
-            | Request::FinishQueue(name, settings) => client.set_queue(name.as_str(), settings.clone()).await,
-            Request::Subscription { topic, queue, change } => {
-                let (topic, queue) = (topic.as_str(), queue.as_str());
-                fn conditions(filter: &Filter) -> Vec<&str> {
-                    filter.conditions().collect()
-                }
-                match change {
-                    SubscriptionChange::OnDemand => client.subscribe_on_demand(topic, queue).await,
-                    SubscriptionChange::Add(filter) => client.subscribe(topic, queue, &conditions(filter)).await,
-                    SubscriptionChange::Replace(filter) => client.resubscribe(topic, queue, &conditions(filter)).await,
-                    SubscriptionChange::Remove(filter) => client.unsubscribe(topic, queue, &conditions(filter)).await,
-                }
-            }
-            Request::SetFilters(all) => client.set_filters(all).await,
-            Request::Permission(queue, change) => change.send(client, queue.as_ref()).await,
-            Request::Access(queue, wanted) => {
-                let before = server::access_of(client, queue.as_ref()).await?;
-                for (_, change) in access_changes(queue.as_ref(), &before, wanted) {
-                    change.send(client, queue.as_ref()).await?;
-                }
-                Ok(())
-            }
-            Request::Resource(name, Resource { kind, address, foreign_keys }) => {
-                let resource = NewResource::new(name.as_str(), *kind, address).foreign_keys(*foreign_keys);
-                client.add_resource_with(resource).await.map(drop)
-            }
-        }
-    }
+/// Counts the steps at the beginning that fit into one request. The size of its log entry is an upper estimate.
+fn fitting<'a>(steps: impl IntoIterator<Item = &'a Step>) -> usize {
+    let (mut count, mut bytes) = (0, 0);
+    let fits = |Step { changes, request }: &&Step| {
+        let Some(ask) = request.combinable() else { return false };
+        let records = request.subscriptions().len().max(1);
+        count += records;
+        bytes += 400 * records + 4 * ask.encoded_len() + changes.first().map_or(0, |change| change.detail.len());
+        count <= CONFIGURE_CHANGES_MAX && bytes <= CONFIGURE_BYTES_MAX
+    };
+    steps.into_iter().take_while(fits).count()
 }
 
-impl AccessChange {
-    async fn send(&self, client: &Handfast, queue: Option<&QueueName>) -> Result<(), RequestError> {
-        let queue = queue.map(QueueName::as_str);
-        match self {
-            AccessChange::Owner(owner, withheld) => {
-                // The caller may need them for the other steps.
-                let is_caller = !withheld.is_empty() && client.own_user().await? == owner.as_str();
-                let withheld = if is_caller { Rights::NONE } else { *withheld };
-                client.set_queue_owner_without(queue.unwrap_or_default(), owner.as_str(), withheld).await
-            }
-            AccessChange::Grant(to, rights) => client.grant(queue, to.as_str(), *rights, Rights::NONE).await,
-            AccessChange::Revoke(from, rights) => client.grant(queue, from.as_str(), Rights::NONE, *rights).await,
-        }
+fn steps_of(comparison: &Comparison, can_combine: bool) -> Result<Vec<Step>, DefinitionsError> {
+    let steps = comparison.steps(Mode::Whole);
+    let combinable = steps.iter().filter(|step| !matches!(step.request, Request::Resource(..)));
+    if can_combine && fitting(combinable.clone()) == combinable.count() {
+        return Ok(steps);
+    }
+    let steps = comparison.steps(Mode::InParts);
+    if comparison.server.caller.is_none() && steps.iter().any(|step| matches!(step.request, Request::SetFilters(_))) {
+        return Err(DefinitionsError::Inseparable(format!("filters must change together, and {TOO_OLD}")));
+    }
+    let Some([one, other]) = comparison.inseparable(&steps).map(|both| both.map(Step::name)) else { return Ok(steps) };
+    let remedy = match can_combine {
+        true => format!("one step takes at most {CONFIGURE_CHANGES_MAX} changes; divide the file"),
+        false => TOO_OLD.to_owned(),
+    };
+    Err(DefinitionsError::Inseparable(format!("{one} and {other} must take effect together, and {remedy}")))
+}
+
+async fn send_together(client: &Handfast, steps: &[Step], dry_run: bool) -> Result<(), RequestError> {
+    client.configure(steps.iter().filter_map(|step| step.request.combinable()).collect(), dry_run).await
+}
+
+impl Step {
+    fn name(&self) -> String {
+        let named = self.changes.first().map(|change| format!("{} {}", change.action, change.object));
+        named.unwrap_or_else(|| "a change of permissions".to_owned())
     }
 }
 
@@ -269,7 +225,8 @@ mod tests {
 
     fn plan(file: &str, server: &str) -> Plan {
         let [file, server] = [file, server].map(|text| Definitions::parse(text.as_bytes()).unwrap());
-        Plan { steps: Comparison { file: &file, server: &server }.steps(), key_file: None }
+        let steps = Comparison { file: &file, server: &server }.steps(Mode::Whole);
+        Plan { steps, key_file: None, can_combine: true, again: None }
     }
 
     #[test]
@@ -281,7 +238,7 @@ mod tests {
         let mut retry = plan(&file, user);
         retry.keep(&left);
         let requests: Vec<_> = retry.steps.iter().map(|step| &step.request).collect();
-        let [Request::CreateQueue(created, _), Request::Access(Some(owned), _)] = requests[..] else {
+        let [Request::CreateQueue(created, _), Request::Permission(Some(owned), _)] = requests[..] else {
             panic!("{requests:?}")
         };
         assert_eq!([created.as_str(), owned.as_str()], ["orders"; 2]);

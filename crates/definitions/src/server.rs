@@ -34,7 +34,7 @@ pub(crate) async fn read_all(client: &Handfast) -> Result<Definitions, RequestEr
     server.read_access(client, server.queues.keys().cloned().collect()).await?;
 
     // The file of a server that has never had permissions must not revoke those of another server.
-    let has_members = !server.users.is_empty() || !server.groups.is_empty();
+    let has_members = server.has_members();
     server.manager =
         Some(access_of(client, None).await?).filter(|found| has_members || is_set(found)).unwrap_or_default();
     server.queues.retain(|name, queue| {
@@ -95,14 +95,11 @@ pub(crate) async fn read_for(client: &Handfast, file: &Definitions) -> Result<De
         .filter(|(name, queue)| queue.access != Access::default() && server.queues.contains_key(name));
     let guarded = guarded.map(|(name, _)| name.clone()).collect();
     server.read_access(client, guarded).await?;
-    if !file.users.is_empty() && (Comparison { file, server: &server }).changed_subscriptions().next().is_some() {
-        server.read_other_access(client).await?;
-    }
     Ok(server)
 }
 
 /// The owner and the permissions of a queue, or with `None` those of the queue manager.
-pub(crate) async fn access_of(client: &Handfast, queue: Option<&QueueName>) -> Result<Access, RequestError> {
+async fn access_of(client: &Handfast, queue: Option<&QueueName>) -> Result<Access, RequestError> {
     let (mut owner, mut permissions) = (None, Permissions::new());
     for line in client.rights(queue.map(QueueName::as_str)).await? {
         let Ok(name) = UserName::new(&line.name) else { continue };
@@ -240,18 +237,6 @@ impl Definitions {
             }
             self.read_subscriptions(client, &next).await?;
         }
-    }
-
-    /// Reads the permissions of all queues as far as the user may. They tell what a change of groups means.
-    async fn read_other_access(&mut self, client: &Handfast) -> Result<(), RequestError> {
-        for (name, queue) in self.queues.iter_mut().filter(|(_, queue)| queue.access.permissions.is_none()) {
-            match access_of(client, Some(name)).await {
-                Ok(access) => queue.access = access,
-                Err(error) if matches!(error.code(), Some(RefusalCode::QueueNotFound | RefusalCode::AccessDenied)) => {}
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(())
     }
 
     async fn read_access(&mut self, client: &Handfast, names: Vec<QueueName>) -> Result<(), RequestError> {

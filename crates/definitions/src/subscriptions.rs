@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use handfast_json::ChangeRecord;
 use handfast_protocol::limits::{SET_FILTERS_BYTES_MAX, SET_FILTERS_MAX, fit_into_one_step};
-use handfast_protocol::{AuditAction, Filter, QueueName};
+use handfast_protocol::{AuditAction, Filter, QueueName, Rights};
 
 use crate::Invalid;
 use crate::difference::{Comparison, change, differing};
-use crate::order::Order;
-use crate::plan::{Request, Step, SubscriptionChange};
+use crate::plan::Step;
+use crate::request::{AccessChange, Request};
 
 /// A subscription with its filters at the server and in the file. One on demand has none.
 pub(crate) struct Changed<'a> {
@@ -21,7 +21,7 @@ pub(crate) struct Changed<'a> {
 }
 
 /// Subscriptions as a graph, in one direction.
-pub(crate) struct Links<'a>(BTreeMap<&'a QueueName, Vec<&'a QueueName>>);
+struct Links<'a>(BTreeMap<&'a QueueName, Vec<&'a QueueName>>);
 
 impl<'a> FromIterator<(&'a QueueName, &'a QueueName)> for Links<'a> {
     fn from_iter<T: IntoIterator<Item = (&'a QueueName, &'a QueueName)>>(pairs: T) -> Links<'a> {
@@ -32,12 +32,12 @@ impl<'a> FromIterator<(&'a QueueName, &'a QueueName)> for Links<'a> {
 }
 
 impl<'a> Links<'a> {
-    pub fn of(&self, from: &QueueName) -> impl Iterator<Item = &'a QueueName> {
+    fn of(&self, from: &QueueName) -> impl Iterator<Item = &'a QueueName> {
         self.0.get(from).into_iter().flatten().copied()
     }
 
     /// Includes `from`.
-    pub fn reached(&self, from: impl IntoIterator<Item = &'a QueueName>) -> BTreeSet<&'a QueueName> {
+    fn reached(&self, from: impl IntoIterator<Item = &'a QueueName>) -> BTreeSet<&'a QueueName> {
         let mut seen = BTreeSet::from_iter(from);
         let mut open = Vec::from_iter(seen.iter().copied());
         while let Some(next) = open.pop() {
@@ -80,9 +80,24 @@ impl Comparison<'_> {
 
     /// A remote copies by the old filters until it learns of the change, so a new reader would get later publications
     /// that neither the server's definitions nor the file lets it read.
-    pub fn check_new_readers(&self, order: &Order) -> Result<(), Invalid> {
+    pub fn check_new_readers(&self, access_steps: &[Step]) -> Result<(), Invalid> {
+        let (mut granted, mut has_new_members) = (BTreeSet::new(), false);
+        for step in access_steps {
+            match &step.request {
+                Request::Membership { joins, .. } => has_new_members |= joins,
+                Request::Permission(_, AccessChange::Grant(_, rights)) if Rights::GENERIC_WRITE.include(*rights) => {}
+                Request::Permission(Some(queue), AccessChange::Grant(..) | AccessChange::Owner(..)) => {
+                    granted.extend(self.server.queues.contains_key(queue).then_some(queue));
+                }
+                _ => {}
+            }
+        }
+        // The subscribers of a topic are unknown unless the file names them.
+        let may_gain_reader = |queue: &QueueName| {
+            has_new_members || granted.contains(queue) || self.is_topic(queue) == Some(true) && !granted.is_empty()
+        };
         let mut narrowed = self.changed_subscriptions().filter(|it| self.is_outgoing(it.topic) && it.narrows());
-        let Some(Changed { topic, queue, line, .. }) = narrowed.find(|it| order.may_gain_reader(it.queue)) else {
+        let Some(Changed { topic, queue, line, .. }) = narrowed.find(|it| may_gain_reader(it.queue)) else {
             return Ok(());
         };
         let reason = format!(
@@ -134,27 +149,23 @@ impl Comparison<'_> {
         Ok(())
     }
 
-    /// If a subscription loses a filter, its messages may take a new route, so all change in one step. An older server
-    /// cannot do that, and gets all new filters before it loses one.
+    /// If a subscription loses a filter, its messages may take a new route, so one request changes all.
     fn together_and_singly(&self) -> (Vec<Changed<'_>>, Vec<Changed<'_>>) {
-        let can_be_set = |changed: &Changed| self.server.caller.is_some() && !changed.wanted.is_empty();
+        let can_be_set = |changed: &Changed| !changed.wanted.is_empty();
         let reroutes = self.changed_subscriptions().any(|changed| can_be_set(&changed) && changed.narrows());
         self.changed_subscriptions().partition(|it| reroutes && can_be_set(it))
     }
 
-    pub fn subscriptions(&self, has_topic: impl Fn(&QueueName) -> bool) -> Vec<Step> {
-        let (mut together, mut singly) = self.together_and_singly();
-        together.retain(|it| has_topic(it.topic));
-        singly.retain(|it| has_topic(it.topic));
-        let (mut steps, mut removals) = (Vec::new(), Vec::new());
-        singly.iter().for_each(|changed| changed.single_steps(&mut steps, &mut removals));
+    /// Those on demand come last, so that they ask their remotes for the final filters.
+    pub fn subscriptions(&self, steps: &mut Vec<Step>) {
+        let (together, mut singly) = self.together_and_singly();
         if !together.is_empty() {
             let filters = together.iter().map(|it| (it.topic.clone(), it.queue.clone(), it.wanted.clone())).collect();
             let changes = together.iter().flat_map(Changed::changes).collect();
             steps.push(Step { changes, request: Request::SetFilters(filters) });
         }
-        steps.extend(removals);
-        steps
+        singly.sort_by_key(|changed| changed.wanted.is_empty());
+        steps.extend(singly.iter().flat_map(Changed::single_steps));
     }
 }
 
@@ -163,7 +174,7 @@ impl Changed<'_> {
         self.had.is_some_and(|had| !had.is_subset(self.wanted))
     }
 
-    pub fn widens(&self) -> bool {
+    fn widens(&self) -> bool {
         let covers = |had: &BTreeSet<Filter>| !self.wanted.is_empty() && self.wanted.is_subset(had);
         !self.had.is_some_and(|had| had.contains(&Filter::default()) || covers(had))
     }
@@ -177,37 +188,19 @@ impl Changed<'_> {
         differing(self.had.cloned(), Some(self.wanted)).into_iter().map(|(filter, is_new)| self.shown(&filter, is_new))
     }
 
-    fn single_steps(&self, additions: &mut Vec<Step>, removals: &mut Vec<Step>) {
-        let step = |changes, change| {
+    /// For a subscription that is on demand in the file, or only gains filters.
+    fn single_steps(&self) -> Vec<Step> {
+        let step = |changes, filter| {
             let (topic, queue) = (self.topic.clone(), self.queue.clone());
-            Step { changes, request: Request::Subscription { topic, queue, change } }
+            Step { changes, request: Request::Subscribe { topic, queue, filter } }
         };
-        let ended = || change(AuditAction::Unsubscribe, self.topic, format!("queue: {}", self.queue));
-        let replace =
-            |filter: Filter| step(vec![ended(), self.shown(&filter, true)], SubscriptionChange::Replace(filter));
-        let Some(first) = self.wanted.first() else {
-            let changes = self.had.map(|_| ended()).into_iter().chain([self.shown(&"on demand", true)]);
-            let steps = if self.narrows() { removals } else { additions };
-            return steps.push(step(changes.collect(), SubscriptionChange::OnDemand));
-        };
-        // Only a replacement removes the filter for all messages without a gap. It takes one filter, so several
-        // begin beside one that also matches every message. The server refuses it for a subscription on demand.
-        let (mut before, all) = (self.had.cloned(), Filter::default());
-        if self.had.is_some_and(|had| had.is_empty() || had.contains(&all) && !self.wanted.contains(&all)) {
-            if self.wanted.len() == 1 {
-                return removals.push(replace(first.clone()));
-            }
-            let any_priority = Filter::new(&["priority>=0"]).expect("it is valid");
-            before = Some(BTreeSet::from([any_priority.clone()]));
-            additions.push(replace(any_priority));
+        if self.wanted.is_empty() {
+            let ended =
+                self.had.map(|_| change(AuditAction::Unsubscribe, self.topic, format!("queue: {}", self.queue)));
+            return vec![step(ended.into_iter().chain([self.shown(&"on demand", true)]).collect(), None)];
         }
-        for (filter, is_new) in differing(before, Some(self.wanted)) {
-            let changes = vec![self.shown(&filter, is_new)];
-            match is_new {
-                true => additions.push(step(changes, SubscriptionChange::Add(filter))),
-                false => removals.push(step(changes, SubscriptionChange::Remove(filter))),
-            }
-        }
+        let gained = self.wanted.iter().filter(|filter| self.had.is_none_or(|had| !had.contains(filter)));
+        gained.map(|filter| step(vec![self.shown(filter, true)], Some(filter.clone()))).collect()
     }
 }
 
@@ -219,19 +212,6 @@ mod tests {
     fn definitions(filters: &[(&str, &str)]) -> Definitions {
         let link = |(to, all): &(&str, &str)| format!("[[subscriptions]]\ntopic = 'p@hq'\nqueue = '{to}'\n{all}\n");
         Definitions::parse((filters.iter().map(link).collect::<String>() + "[remotes.hq]").as_bytes()).unwrap()
-    }
-
-    #[test]
-    fn a_narrowed_subscription_never_ends_at_an_older_server() {
-        let (server, file) = (definitions(&[("q", "")]), definitions(&[("q", "filters = [['a=b'], ['c=d']]")]));
-        let steps = Comparison { file: &file, server: &server }.subscriptions(|_| true);
-        let changes = steps.into_iter().map(|step| match step.request {
-            Request::Subscription { change, .. } => change,
-            other => panic!("{other:?}"),
-        });
-        let [any, one, other] = ["priority>=0", "a=b", "c=d"].map(|text| Filter::new(&[text]).unwrap());
-        use SubscriptionChange::{Add, Remove, Replace};
-        assert_eq!(Vec::from_iter(changes), [Replace(any.clone()), Add(one), Add(other), Remove(any)]);
     }
 
     #[test]

@@ -62,7 +62,9 @@ pub async fn apply(
     let file = gateway.bodies.take(caller.user(), content, &headers, body).await?;
     let client = caller.client().await?;
     let plan = Plan::new(&client, &file.bytes).await?;
-    if !dry_run {
+    if dry_run {
+        plan.check(&client).await?;
+    } else {
         plan.apply(&client).await?;
     }
     Ok(Json(DefinitionsApplied { dry_run, changes: plan.changes() }))
@@ -73,7 +75,9 @@ impl From<DefinitionsError> for Problem {
         let detail = error.to_string();
         match error {
             DefinitionsError::Request(cause) => cause.into(),
-            DefinitionsError::Stopped { cause, .. } => Problem::from(cause).with_detail(detail),
+            DefinitionsError::Refused { cause, .. } | DefinitionsError::Stopped { cause, .. } => {
+                Problem::from(cause).with_detail(detail)
+            }
             _ => Problem::malformed(detail),
         }
     }

@@ -1,9 +1,9 @@
 //! `handfast definitions` and its HTTP routes.
 
-use handfast_client::{Handfast, PrivateKey, Settings};
+use handfast_client::{Handfast, Message, PrivateKey, Settings};
 use serde_json::{Value, json};
 
-use crate::harness::{Run, Server, free_port};
+use crate::harness::{Run, Server, free_port, until};
 use crate::http::{request, request_with};
 
 fn export(server: &Server) -> String {
@@ -92,7 +92,10 @@ fn filters_change_together_and_take_over_what_waits_in_the_topic() {
     let file = link("prices", "orders", "['a=b'], ['c=d']") + &link("prices", "other", "['e=f']");
     let state = || (export(&server), server.run(&["audit", "--action", "subscribe", "--output", "json"]).json());
     let before = state();
-    assert!(apply(&server, &(link("loop", "loop", "['a=b']") + &file), &[]).refused(1).contains("cycle"));
+    let with_cycle = "[users.ann]\n[queues.new]\n".to_owned() + &link("loop", "loop", "['a=b']") + &file;
+    for flags in [&["--dry-run"][..], &[]] {
+        assert!(apply(&server, &with_cycle, flags).refused(1).contains("cycle"));
+    }
     assert_eq!(state(), before);
 
     assert_eq!(changes(&apply(&server, &file, &[]).json()).len(), 4);
@@ -102,6 +105,47 @@ fn filters_change_together_and_take_over_what_waits_in_the_topic() {
     for (queue, body) in [("orders", "stays"), ("other", "moves")] {
         assert_eq!(server.run(&["receive", queue, "--wait", "30s"]).ok().trim(), body);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_administrator_finds_the_new_filters_and_a_moved_permission_has_no_gap() {
+    let server = Server::start();
+    let [ann, bob] = ["ann", "bob"].map(|name| server.add_user(&[name]));
+    server.run_all(&[
+        "queue create prices --topic",
+        "queue create old",
+        "queue grant prices everyone ReceiveMessage",
+        "queue grant old bob WriteMessage",
+    ]);
+    Run::of(server.command(&["subscribe", "prices", "old"]).env("HANDFAST_KEY", bob)).ok();
+    let ann = Handfast::connect_with_key(&server.url(), &ann).await.unwrap();
+    let publisher = tokio::spawn(async move {
+        let mut sent = 0;
+        while sent < 50 {
+            sent += u32::from(ann.send("prices", Message::text("1")).await.is_ok());
+        }
+    });
+    let file = r#"
+        groups = ["staff"]
+        users = { ann.groups = ["administrators"], bob.groups = ["staff"] }
+        queues = { new = {}, prices = { topic = true, permissions.staff = ["ReceiveMessage", "WriteMessage"] } }
+        subscriptions = [{ topic = "prices", queue = "new" }]
+    "#;
+    apply(&server, file, &[]).ok();
+    publisher.await.unwrap();
+    until("the topic is empty", || server.queue("prices")["messages"] == 0);
+    assert_eq!(["old", "new", "dead-letter"].map(|queue| server.queue(queue)["messages"].clone()), [50, 50, 0]);
+}
+
+#[test]
+fn a_file_beyond_one_step_is_applied_in_parts_unless_that_is_unsafe() {
+    let server = Server::start();
+    server.run_all(&["user add ann --administrator"]);
+    let queues = Vec::from_iter((0..5_000).map(|number| format!("queues.q{number} = {{}}\n"))).concat();
+    let file = queues + "queues.p.topic = true\nsubscriptions = [{ topic = 'p', queue = 'q0' }]\n";
+    assert!(apply(&server, &format!("{file}users.ann.groups = []"), &[]).refused(1).contains("divide the file"));
+    assert_eq!(changes(&apply(&server, &file, &[]).json()).len(), 5_004);
+    assert_eq!(changes(&apply(&server, &file, &[]).json()), [""; 0]);
 }
 
 #[test]
@@ -175,12 +219,12 @@ fn a_file_changes_what_it_names_and_nothing_else() {
         ]
     "#;
     let expected = [
+        "queue.grant orders shop: ReceiveMessage -> PeekMessage, WriteMessage",
         "queue.set orders max-attempts: 3 -> 4; quota: 1MiB -> none",
         "subscribe prices queue: orders; filter: a=b",
         "unsubscribe prices queue: orders; filter: all messages",
         "subscribe prices queue: other; filter: c=d",
         "unsubscribe prices queue: other; filter: a=b",
-        "queue.grant orders shop: ReceiveMessage -> PeekMessage, WriteMessage",
         "user.leave shop group: administrators",
         "queue.revoke orders everyone: WriteMessage -> none",
         "queue.revoke orders shop: ReceiveMessage -> PeekMessage, WriteMessage",

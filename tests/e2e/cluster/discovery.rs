@@ -266,12 +266,10 @@ fn a_return_to_earlier_definitions_is_applied_and_a_new_key_restores_nothing() {
 #[test]
 fn a_return_from_definitions_that_have_failed_halfway_is_applied() {
     let configuration = Configuration::new("");
-    let text = format!(
-        "[users.intern]\ngroups = []\n[remotes.berlin]\nurl = 'http://{}'\n[queues.prices]\ntopic = true\n\
-         [[subscriptions]]\ntopic = 'rates@berlin'\nqueue = 'prices'\non-demand = true\n",
-        configuration.addresses[1]
-    );
-    let refused = text.replace("[]", "['administrators']").replace("on-demand = true", "filters = [['region=emea']]");
+    let text = "[users.intern]\ngroups = []\n".to_owned();
+    // The changes need two steps, and the second exceeds the groups of one user.
+    let groups = format!("groups = {:?}\n", Vec::from_iter((0..4_990).map(|number| format!("g{number}"))));
+    let refused = format!("{groups}{}[users.zoe]\n{groups}", text.replace("[]", "['administrators']"));
     let mut server = Server::start_with(&["--definitions", &configuration.write("definitions.toml", &text)]);
     for (text, is_refused) in [(&refused, true), (&text, false)] {
         configuration.write("definitions.toml", text);
@@ -280,6 +278,15 @@ fn a_return_from_definitions_that_have_failed_halfway_is_applied() {
         until("it reports", || server.run(&["member", "list"]).ok().contains("definitions") == is_refused);
         assert_eq!(server.run(&["user", "list"]).ok().contains("administrators"), is_refused);
     }
+}
+
+#[test]
+fn refused_definitions_with_a_user_still_turn_authentication_on() {
+    let configuration =
+        Configuration::new("users.ann = {}\nqueues.p.topic = true\nsubscriptions = [{ topic = 'p', queue = 'p' }]");
+    let server = Server::start_with(&["--definitions", &configuration.path("definitions.toml")]);
+    wait_for_log(&server, "cycle");
+    assert_eq!(status(&server, "/v1/queues"), "401");
 }
 
 #[test]
