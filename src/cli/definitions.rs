@@ -57,13 +57,17 @@ impl Args {
             .map_err(|cause| CommandError::Definitions(format!("cannot read {}: {cause}", file.display())))?;
         let handfast = options.connect().await?;
         let plan = Plan::new(&handfast, &bytes).await.map_err(|error| failed(error, Some(&file)))?;
-        if dry_run {
-            plan.check(&handfast).await.map_err(|error| failed(error, None))?;
+        let changes = if dry_run {
+            if let Some(denied) = plan.check(&handfast).await.map_err(|error| failed(error, None))? {
+                print_note(&format!("note: you may not apply this file, so it is not fully checked: {denied}"));
+            }
+            plan.changes()
         } else {
-            plan.apply(&handfast).await.map_err(|error| failed(error, None))?;
+            let changes = plan.apply(&handfast).await.map_err(|error| failed(error, None))?;
             warn_of_suspended(&handfast).await;
-        }
-        let applied = DefinitionsApplied { dry_run, changes: plan.changes() };
+            changes
+        };
+        let applied = DefinitionsApplied { dry_run, changes };
         let sentence = match (applied.changes.len() as u64, dry_run) {
             (0, _) => "no changes: the server matches the file".to_owned(),
             (count, true) => format!("{} would be made", counted(count, "change")),

@@ -5,22 +5,31 @@ use handfast_wire::v1;
 use super::is_unknown_request;
 use crate::error::RequestError;
 use crate::handfast::Handfast;
-use crate::session::Ask;
+use crate::session::{Ask, expect_response};
 
 impl Handfast {
-    /// Makes all changes or none. The refusal of one has its position in `expected`, counted from 1.
+    /// Makes all changes or none, and returns the next revision, or `None` if `revision` is outdated. The refusal of a
+    /// change has its position in `expected`, counted from 1.
     #[doc(hidden)]
-    pub async fn configure(&self, changes: Vec<Ask>, dry_run: bool) -> Result<(), RequestError> {
+    pub async fn configure(
+        &self,
+        changes: Vec<Ask>,
+        dry_run: bool,
+        revision: Option<u64>,
+    ) -> Result<Option<u64>, RequestError> {
         let changes = changes.into_iter().map(|ask| v1::Request { ask: Some(ask) }).collect();
-        self.done(Ask::Configure(v1::Configure { changes, dry_run })).await
+        let ask = Ask::Configure(v1::Configure { changes, dry_run, revision: revision.unwrap_or(0) });
+        let answer = self.session.send_request(ask).await?;
+        let v1::Configured { revision } = expect_response!(self.session, answer, Configured, "configure")?;
+        Ok((revision != 0).then_some(revision))
     }
 
-    /// Whether the server is new enough for [`Self::configure`].
+    /// `None` if the server is too old for [`Self::configure`].
     #[doc(hidden)]
-    pub async fn can_configure(&self) -> Result<bool, RequestError> {
-        match self.configure(Vec::new(), true).await {
-            Err(RequestError::Refused(refused)) if is_unknown_request(&refused) => Ok(false),
-            result => result.map(|()| true),
+    pub async fn configuration_revision(&self) -> Result<Option<u64>, RequestError> {
+        match self.configure(Vec::new(), true, None).await {
+            Err(RequestError::Refused(refused)) if is_unknown_request(&refused) => Ok(None),
+            result => result,
         }
     }
 

@@ -69,12 +69,8 @@ async fn export(user: &ConsoleUser) -> Result<Response, PageError> {
 
 async fn compare(user: &ConsoleUser, text: &str, applies: bool) -> Result<Difference, DefinitionsError> {
     let plan = Plan::new(&user.client, text.as_bytes()).await?;
-    let changes = plan.changes();
-    if applies {
-        plan.apply(&user.client).await?;
-    } else {
-        plan.check(&user.client).await?;
-    }
+    let client = &user.client;
+    let changes = if applies { plan.apply(client).await? } else { plan.check(client).await.map(|_| plan.changes())? };
     let shown = changes.iter().take(CHANGES_SHOWN);
     Ok(Difference {
         changes: shown.map(|change| [&*change.action, &*change.object, &*change.detail].map(visible)).collect(),

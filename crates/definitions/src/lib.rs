@@ -45,7 +45,11 @@ pub enum DefinitionsError {
     /// The text says why the changes cannot be made in one step.
     #[error("{0}; nothing was changed")]
     Inseparable(String),
-    #[error("{change} has failed after {done} of {all} changes: {cause}. Applying the file again makes the rest")]
+    #[error("other files are being applied at the same time; apply this one again")]
+    Outdated,
+    #[error("it is unknown whether the changes were made: {0}. Apply the file again")]
+    Unknown(RequestError),
+    #[error("{change} has failed after {done} of {all} changes: {cause}. Remove the cause, and apply the file again")]
     Stopped { change: String, done: usize, all: usize, cause: RequestError },
 }
 
@@ -53,8 +57,9 @@ impl DefinitionsError {
     /// The failed request, unless the file is at fault.
     pub fn request(&self) -> Option<&RequestError> {
         match self {
-            DefinitionsError::Invalid(_) | DefinitionsError::Inseparable(_) => None,
+            DefinitionsError::Invalid(_) | DefinitionsError::Inseparable(_) | DefinitionsError::Outdated => None,
             DefinitionsError::Request(cause)
+            | DefinitionsError::Unknown(cause)
             | DefinitionsError::Refused { cause, .. }
             | DefinitionsError::Stopped { cause, .. } => Some(cause),
         }

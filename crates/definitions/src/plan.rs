@@ -2,11 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::panic::resume_unwind;
+use std::time::Duration;
 
 use handfast_client::{Handfast, RefusalCode, RequestError};
 use handfast_json::ChangeRecord;
 use handfast_protocol::QueueName;
 use handfast_protocol::limits::{CONFIGURE_BYTES_MAX, CONFIGURE_CHANGES_MAX};
+use handfast_wire::v1::request::Ask;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
@@ -15,6 +17,10 @@ use crate::model::Definitions;
 use crate::order::Mode;
 use crate::request::Request;
 use crate::{DefinitionsError, Invalid, server};
+
+/// One of several simultaneous files succeeds in each round. The pause grows by this much in each.
+const COMPARISONS_MAX: u32 = 100;
+const PAUSE: Duration = Duration::from_millis(5);
 
 const TOO_OLD: &str = "this server is too old for that; upgrade it, or use the handfast command of its version";
 
@@ -25,13 +31,11 @@ static PARSING: Semaphore = Semaphore::const_new(1);
 #[derive(Debug)]
 pub struct Plan {
     steps: Vec<Step>,
-    /// The line of a user who has a `key-file`. Such a file can only be previewed.
-    key_file: Option<usize>,
-    /// An older server makes one change at a time.
-    can_combine: bool,
-    /// The file, if the server is too old to name the caller. Only a second comparison then finds the permissions that
-    /// the caller has got by creating queues.
-    again: Option<Definitions>,
+    file: Definitions,
+    /// The server's revision before the comparison. An older server has none, and makes one change at a time.
+    revision: Option<u64>,
+    /// If the server is too old to name the caller, only a second comparison finds what that has got by creating queues.
+    knows_caller: bool,
 }
 
 #[derive(Debug)]
@@ -59,14 +63,13 @@ impl Plan {
 
     /// Compares a file that is parsed already with the server.
     pub async fn of(client: &Handfast, file: Definitions) -> Result<Plan, DefinitionsError> {
-        let can_combine = client.can_configure().await?;
+        let revision = client.configuration_revision().await?;
         let server = server::read_for(client, &file).await?;
         off_thread(move || {
             let comparison = Comparison { file: &file, server: &server };
             comparison.check()?;
-            let key_file = file.users.values().find(|user| user.key_file.is_some()).map(|user| user.line);
-            let steps = steps_of(&comparison, can_combine)?;
-            Ok(Plan { steps, key_file, can_combine, again: server.caller.is_none().then_some(file) })
+            let steps = steps_of(&comparison, revision.is_some())?;
+            Ok(Plan { steps, file, revision, knows_caller: server.caller.is_some() })
         })
         .await
     }
@@ -77,31 +80,53 @@ impl Plan {
     }
 
     /// Lets the server try the changes without making them. The user of a preview need not have their permissions, so
-    /// the check ends at the first that it lacks.
-    pub async fn check(&self, client: &Handfast) -> Result<(), DefinitionsError> {
-        let part @ [_, ..] = self.part(0) else { return Ok(()) };
-        send_together(client, part, true).await.or_else(|cause| match cause.code() {
-            Some(RefusalCode::AccessDenied | RefusalCode::QueueNotFound) => Ok(()),
+    /// the check ends at the first that it lacks, and returns that refusal.
+    pub async fn check(&self, client: &Handfast) -> Result<Option<RequestError>, DefinitionsError> {
+        let asks = fitting(combinable(&self.steps));
+        if self.revision.is_none() || asks.is_empty() {
+            return Ok(None);
+        }
+        client.configure(asks, true, None).await.map(|_| None).or_else(|cause| match cause.code() {
+            Some(RefusalCode::AccessDenied | RefusalCode::QueueNotFound) => Ok(Some(cause)),
+            _ if cause.code().is_none() => Err(cause.into()),
             _ => Err(self.error(0, cause)),
         })
     }
 
-    /// Makes the changes together as far as the server can, and stops at the first part that fails.
-    pub async fn apply(&self, client: &Handfast) -> Result<(), DefinitionsError> {
-        self.run(client).await.map_err(|(_, error)| error)?;
-        let creates = |step: &Step| matches!(step.request, Request::CreateQueue(..) | Request::Subscribe { .. });
-        let Some(file) = self.again.as_ref().filter(|_| self.steps.iter().any(creates)) else { return Ok(()) };
-        Plan::of(client, file.clone()).await?.run(client).await.map_err(|(_, error)| error)
+    /// Makes the changes together as far as the server can, and returns them. If another file has been applied since the
+    /// comparison, it compares again, or the result would match neither.
+    pub async fn apply(mut self, client: &Handfast) -> Result<Vec<ChangeRecord>, DefinitionsError> {
+        let mut made = Vec::new();
+        for round in 0..COMPARISONS_MAX {
+            let creates = |step: &Step| matches!(step.request, Request::CreateQueue(..) | Request::Subscribe { .. });
+            let (done, is_final) = match self.run(client).await {
+                Ok(()) => (self.steps.len(), self.knows_caller || round > 0 || !self.steps.iter().any(creates)),
+                Err((done, DefinitionsError::Outdated)) => (done, false),
+                Err((_, error)) => return Err(error),
+            };
+            made.extend(self.steps.drain(..done).flat_map(|step| step.changes));
+            if is_final {
+                return Ok(made);
+            }
+            tokio::time::sleep(PAUSE * round).await;
+            self = Plan::of(client, self.file).await?;
+        }
+        Err(DefinitionsError::Outdated)
     }
 
     /// Like [`Plan::apply`], for a caller that tries again by itself. `left` has the steps that the attempt before has
     /// not made. Only those are made, so that a retry undoes no change that somebody has made meanwhile.
     pub async fn attempt(mut self, client: &Handfast, left: &mut Option<Plan>) -> Result<(), DefinitionsError> {
-        if let Some(left) = left.take() {
-            self.keep(&left);
+        if let Some(left) = left {
+            self.keep(left);
         }
-        let Err((failed, error)) = self.run(client).await else { return Ok(()) };
-        *left = Some(Plan { steps: self.steps.split_off(failed), ..self });
+        let Err((failed, error)) = self.run(client).await else {
+            *left = None;
+            return Ok(());
+        };
+        if failed > 0 || !matches!(error, DefinitionsError::Refused { .. } | DefinitionsError::Outdated) {
+            *left = Some(Plan { steps: self.steps.split_off(failed), ..self });
+        }
         Err(error)
     }
 
@@ -129,33 +154,38 @@ impl Plan {
 
     /// The error has the index of the first step of the part that has failed.
     async fn run(&self, client: &Handfast) -> Result<(), (usize, DefinitionsError)> {
-        if let Some(line) = self.key_file {
+        if let Some(line) = self.file.users.values().find(|user| user.key_file.is_some()).map(|user| user.line) {
             let reason = "only `handfast serve --definitions` reads a key-file".to_owned();
             return Err((0, Invalid { line, reason }.into()));
         }
-        let mut first = 0;
+        // The caller's own losses follow the resources, and can be the reason to refuse an earlier change.
+        if self.steps.windows(2).any(|pair| pair[0].is_resource() && !pair[1].is_resource()) {
+            self.check(client).await.map_err(|error| (0, error))?;
+        }
+        let (mut first, mut revision) = (0, self.revision);
         while let Some(step) = self.steps.get(first) {
-            let part = self.part(first);
-            let sent = match part {
-                [] => step.request.send_alone(client).await,
-                part => send_together(client, part, false).await,
-            };
-            sent.map_err(|cause| (first, self.error(first, cause)))?;
-            first += part.len().max(1);
+            let asks = if revision.is_some() { fitting(&self.steps[first..]) } else { Vec::new() };
+            let (count, failed) = (asks.len().max(1), |cause| (first, self.error(first, cause)));
+            if asks.is_empty() {
+                step.request.send_alone(client).await.map_err(failed)?;
+            } else {
+                let next = client.configure(asks, false, revision).await.map_err(failed)?;
+                revision = Some(next.ok_or((first, DefinitionsError::Outdated))?);
+            }
+            first += count;
         }
         Ok(())
     }
 
-    /// The steps from `first` on that the server makes together. It is empty if that step must be sent alone.
-    fn part(&self, first: usize) -> &[Step] {
-        let rest = &self.steps[first..];
-        &rest[..if self.can_combine { fitting(rest) } else { 0 }]
-    }
-
     /// The error of the part that begins with the step `first`.
     fn error(&self, first: usize, cause: RequestError) -> DefinitionsError {
+        if cause.may_have_happened() {
+            return DefinitionsError::Unknown(cause);
+        }
         let refused = match &cause {
-            RequestError::Refused(refused) => (1..).zip(&self.steps[first..]).find(|(at, _)| *at == refused.expected),
+            RequestError::Refused(refused) => {
+                (1..).zip(combinable(&self.steps[first..])).find(|(at, _)| *at == refused.expected)
+            }
             _ => None,
         };
         let change = refused.map_or(&self.steps[first], |(_, step)| step).name();
@@ -177,23 +207,25 @@ pub(crate) async fn off_thread<T: Send + 'static>(work: impl FnOnce() -> T + Sen
     }
 }
 
-/// Counts the steps at the beginning that fit into one request. The size of its log entry is an upper estimate.
-fn fitting<'a>(steps: impl IntoIterator<Item = &'a Step>) -> usize {
+fn combinable(steps: &[Step]) -> impl Iterator<Item = &Step> {
+    steps.iter().filter(|step| !step.is_resource())
+}
+
+/// Encodes the steps at the beginning that fit into one request. The size of its log entry is an upper estimate.
+fn fitting<'a>(steps: impl IntoIterator<Item = &'a Step>) -> Vec<Ask> {
     let (mut count, mut bytes) = (0, 0);
-    let fits = |Step { changes, request }: &&Step| {
-        let Some(ask) = request.combinable() else { return false };
-        let records = request.subscriptions().len().max(1);
+    let encode = |Step { changes, request }: &Step| {
+        let (ask, records) = (request.combinable()?, request.subscriptions().len().max(1));
         count += records;
         bytes += 400 * records + 4 * ask.encoded_len() + changes.first().map_or(0, |change| change.detail.len());
-        count <= CONFIGURE_CHANGES_MAX && bytes <= CONFIGURE_BYTES_MAX
+        (count <= CONFIGURE_CHANGES_MAX && bytes <= CONFIGURE_BYTES_MAX).then_some(ask)
     };
-    steps.into_iter().take_while(fits).count()
+    steps.into_iter().map_while(encode).collect()
 }
 
 fn steps_of(comparison: &Comparison, can_combine: bool) -> Result<Vec<Step>, DefinitionsError> {
     let steps = comparison.steps(Mode::Whole);
-    let combinable = steps.iter().filter(|step| !matches!(step.request, Request::Resource(..)));
-    if can_combine && fitting(combinable.clone()) == combinable.count() {
+    if can_combine && fitting(combinable(&steps)).len() == combinable(&steps).count() {
         return Ok(steps);
     }
     let steps = comparison.steps(Mode::InParts);
@@ -208,11 +240,11 @@ fn steps_of(comparison: &Comparison, can_combine: bool) -> Result<Vec<Step>, Def
     Err(DefinitionsError::Inseparable(format!("{one} and {other} must take effect together, and {remedy}")))
 }
 
-async fn send_together(client: &Handfast, steps: &[Step], dry_run: bool) -> Result<(), RequestError> {
-    client.configure(steps.iter().filter_map(|step| step.request.combinable()).collect(), dry_run).await
-}
-
 impl Step {
+    fn is_resource(&self) -> bool {
+        matches!(self.request, Request::Resource(..))
+    }
+
     fn name(&self) -> String {
         let named = self.changes.first().map(|change| format!("{} {}", change.action, change.object));
         named.unwrap_or_else(|| "a change of permissions".to_owned())
@@ -226,7 +258,7 @@ mod tests {
     fn plan(file: &str, server: &str) -> Plan {
         let [file, server] = [file, server].map(|text| Definitions::parse(text.as_bytes()).unwrap());
         let steps = Comparison { file: &file, server: &server }.steps(Mode::Whole);
-        Plan { steps, key_file: None, can_combine: true, again: None }
+        Plan { steps, file, revision: Some(1), knows_caller: true }
     }
 
     #[test]

@@ -31,7 +31,13 @@ pub(crate) async fn read_all(client: &Handfast) -> Result<Definitions, RequestEr
     let topics = server.queues.iter().filter(|(name, queue)| queue.settings.topic || outgoing.contains(name));
     let topics: Vec<QueueName> = topics.map(|(name, _)| name.clone()).collect();
     server.read_subscriptions(client, &topics).await?;
-    server.read_access(client, server.queues.keys().cloned().collect()).await?;
+    let (letters, others) = server.queues.keys().cloned().partition(|name| *name == QueueName::dead_letter());
+    server.read_access(client, others).await?;
+    // Others than administrators may see that queue, but not its permissions.
+    match server.read_access(client, letters).await {
+        Err(error) if error.code() == Some(RefusalCode::AccessDenied) => {}
+        result => result?,
+    }
 
     // The file of a server that has never had permissions must not revoke those of another server.
     let has_members = server.has_members();

@@ -3,8 +3,9 @@
 use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{HeaderMap, header};
+use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use handfast_client::RefusalCode;
 use handfast_definitions::{DefinitionsError, Plan};
 use handfast_json::DefinitionsApplied;
 use serde::Deserialize;
@@ -62,12 +63,9 @@ pub async fn apply(
     let file = gateway.bodies.take(caller.user(), content, &headers, body).await?;
     let client = caller.client().await?;
     let plan = Plan::new(&client, &file.bytes).await?;
-    if dry_run {
-        plan.check(&client).await?;
-    } else {
-        plan.apply(&client).await?;
-    }
-    Ok(Json(DefinitionsApplied { dry_run, changes: plan.changes() }))
+    let changes =
+        if dry_run { plan.check(&client).await.map(|_| plan.changes())? } else { plan.apply(&client).await? };
+    Ok(Json(DefinitionsApplied { dry_run, changes }))
 }
 
 impl From<DefinitionsError> for Problem {
@@ -75,9 +73,10 @@ impl From<DefinitionsError> for Problem {
         let detail = error.to_string();
         match error {
             DefinitionsError::Request(cause) => cause.into(),
-            DefinitionsError::Refused { cause, .. } | DefinitionsError::Stopped { cause, .. } => {
-                Problem::from(cause).with_detail(detail)
-            }
+            DefinitionsError::Unknown(cause)
+            | DefinitionsError::Refused { cause, .. }
+            | DefinitionsError::Stopped { cause, .. } => Problem::from(cause).with_detail(detail),
+            DefinitionsError::Outdated => Problem::new(StatusCode::SERVICE_UNAVAILABLE, RefusalCode::TooMuch, detail),
             _ => Problem::malformed(detail),
         }
     }

@@ -330,6 +330,8 @@ mutants! {
     ConfiguresInParts = "configures-in-parts",
     /// The changes of a `Configure` request are tried without the commands that precede them in the log (S31).
     ConfiguresOnStaleState = "configures-on-stale-state",
+    /// A `Configure` request is accepted although another has followed its revision (S31).
+    IgnoresRevision = "ignores-revision",
 
     // Delivery to other queue managers.
     /// A message may expire or be purged while it is in flight (P32).

@@ -30,6 +30,7 @@ use crate::request::{Refusal, Request, Response};
 use crate::sizes::Sizes;
 use crate::step_context::StepContext;
 use audit::Auditor;
+use configure::Revisions;
 use continuation::Continuation;
 use entries::Entries;
 use logged_locks::{AwaitingLocks, Logging};
@@ -102,6 +103,7 @@ pub(crate) struct Leader {
     envelopes: Box<Envelopes>,
     sources: Sources,
     auditor: Auditor,
+    revisions: Revisions,
     directory: Box<handfast_directory::Leader>,
 }
 
@@ -141,6 +143,7 @@ impl Leader {
             envelopes: Box::new(Envelopes::new(context, identity.epoch)),
             sources: Sources::default(),
             auditor: Auditor::default(),
+            revisions: Revisions::new(identity.epoch),
             directory: Box::default(),
         };
         leader.manager.set_date_offset(context.state.calendar.offset());
@@ -271,7 +274,9 @@ impl Leader {
                 Ok(())
             }
             Request::Directory(req) => self.handle_directory(context, caller, *req, out),
-            Request::Configure { changes, dry_run } => self.configure(context, caller, changes, dry_run, out),
+            Request::Configure { changes, dry_run, revision } => {
+                self.configure(context, caller, &changes, (dry_run, revision), out)
+            }
             Request::Remote(req) => self.handle_remote(context, caller, req, out),
         }
     }

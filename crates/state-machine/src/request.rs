@@ -114,10 +114,12 @@ pub enum Request {
     /// Reads or changes the directory of machines. -> [`Response::Directory`]
     Directory(Box<directory::Request>),
     /// Makes all changes in one log entry, or none (S31). Each must pass [`Request::is_combinable`]. ->
-    /// [`access::Response::Done`]
+    /// [`Response::Configured`]
     Configure {
         changes: Vec<Request>,
         dry_run: bool,
+        /// That of the response after which the caller has read what it changes.
+        revision: Option<u64>,
     },
 }
 
@@ -153,17 +155,30 @@ pub enum Response {
     Queue(queues::Response),
     Coordinator(coordinator::Response),
     Access(access::Response),
-    Begun { id: GlobalId, deadline: Timestamp, received: Box<queues::Received> },
-    BegunMany { id: GlobalId, deadline: Timestamp, received: Vec<queues::Received> },
+    Begun {
+        id: GlobalId,
+        deadline: Timestamp,
+        received: Box<queues::Received>,
+    },
+    BegunMany {
+        id: GlobalId,
+        deadline: Timestamp,
+        received: Vec<queues::Received>,
+    },
     BegunAhead(Vec<BegunAhead>),
     Attached(Attached),
     Recovered(Vec<Xid>),
     Foreign(Vec<ForeignBranch>),
-    Subscriptions { page: Vec<SubscriptionView>, next: Option<u64> },
+    Subscriptions {
+        page: Vec<SubscriptionView>,
+        next: Option<u64>,
+    },
     Inspected(Inspected),
     Remote(RemoteResponse),
     Audit(AuditPage),
     Recorded,
+    /// The revision, or `None` if that of the request is outdated, and nothing was changed.
+    Configured(Option<u64>),
     Directory(Box<directory::Response>),
 }
 
@@ -251,6 +266,10 @@ pub enum Refusal {
     Change { index: usize, cause: Box<Refusal> },
     #[error("these changes are too many or too large for one step; make them in parts")]
     TooManyChanges,
+    #[error(
+        "the subscription would belong to {user}, who would lack ReceiveMessage on {topic} or WriteMessage on {queue}, so its copies would become dead letters; keep these permissions, or let another user subscribe"
+    )]
+    Suspended { user: UserName, topic: Box<QueueName>, queue: Box<QueueName> },
     /// The leadership ended before the result was known. The request may have taken effect.
     #[error("the server restarted before it could say whether this was done")]
     Unknown,

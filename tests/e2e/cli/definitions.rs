@@ -1,6 +1,7 @@
 //! `handfast definitions` and its HTTP routes.
 
 use handfast_client::{Handfast, Message, PrivateKey, Settings};
+use handfast_definitions::Plan;
 use serde_json::{Value, json};
 
 use crate::harness::{Run, Server, free_port, until};
@@ -137,6 +138,24 @@ async fn a_new_administrator_finds_the_new_filters_and_a_moved_permission_has_no
     assert_eq!(["old", "new", "dead-letter"].map(|queue| server.queue(queue)["messages"].clone()), [50, 50, 0]);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_plan_compares_again_after_another_file_and_never_suspends_its_own_subscription() {
+    let server = Server::start();
+    let ann = Handfast::connect_with_key(&server.url(), &server.add_user(&["ann", "--administrator"])).await.unwrap();
+    server.run_all(&["user add bob --administrator", "queue create p --topic", "queue create q"]);
+    let only = |user: &str| format!("queues.q.permissions.{user} = ['PeekMessage']");
+    let plan = Plan::new(&ann, only("ann").as_bytes()).await.unwrap();
+    apply(&server, &only("bob"), &[]).ok();
+    assert_eq!(plan.apply(&ann).await.unwrap().len(), 2);
+    assert_eq!(changes(&apply(&server, &only("ann"), &[]).json()), [""; 0]);
+
+    for more in ["", "resources.stock = { kind = 'sqlite-marker', address = '/missing/stock.db' }"] {
+        let file = format!("users.ann.groups = []\nsubscriptions = [{{ topic = 'p', queue = 'q' }}]\n{more}");
+        let error = Plan::new(&ann, file.as_bytes()).await.unwrap().apply(&ann).await.unwrap_err().to_string();
+        assert!(error.contains("nothing was changed: the subscription would belong to ann"), "{error}");
+    }
+}
+
 #[test]
 fn a_file_beyond_one_step_is_applied_in_parts_unless_that_is_unsafe() {
     let server = Server::start();
@@ -245,6 +264,8 @@ fn a_file_changes_what_it_names_and_nothing_else() {
     let as_user = |args: &[&str]| Run::of(server.command(args).env("HANDFAST_KEY", &shop));
     assert!(as_user(&["definitions", "apply", "own.toml"]).ok().ends_with("1 change made\n"));
     assert!(as_user(&["definitions", "export"]).refused(1).contains("GetPermissions is missing"));
+    server.run_all(&["user grant plain FullControl"]);
+    assert!(as_user(&["definitions", "export"]).ok().contains("[queues.own]"));
     let (large, administrator) = (vec![b'#'; 300 << 10], server.add_user(&["ann", "--administrator"]));
     let post = |key: &str| {
         request_with(&server, "POST /v1/definitions", &format!("authorization: Bearer {key}\r\n"), &large).status

@@ -39,7 +39,7 @@ const BACK_UP: (Rights, &str) = (Rights::NONE, "back up the server");
 
 fn adds_user(request: &Request) -> bool {
     match request {
-        Request::Configure { changes, dry_run } => !dry_run && changes.iter().any(adds_user),
+        Request::Configure { changes, dry_run, .. } => !dry_run && changes.iter().any(adds_user),
         request => matches!(request, Request::Access(Access::Add { kind: Kind::User, .. })),
     }
 }

@@ -96,6 +96,7 @@ impl Calendar {
             | Response::Recovered(_)
             | Response::Subscriptions { .. }
             | Response::Remote(_)
+            | Response::Configured(_)
             | Response::Recorded => {}
         }
     }

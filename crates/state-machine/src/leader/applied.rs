@@ -108,7 +108,7 @@ impl Leader {
             (Continuation::Configuring, Applied::Access(_)) => Ok(()),
             (Continuation::Configured { request, own }, applied) => {
                 self.resume(context, *own, applied, out)?;
-                self.access_applied(context, Some(request), Ok(handfast_access::Done::Changed), out)
+                self.configured(context, request, out)
             }
             (continuation, applied) => unreachable!("{continuation:?} waits for another result than {applied:?}"),
         }

@@ -5,7 +5,7 @@
 use handfast_access as access;
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::limits::{CONFIGURE_BYTES_MAX, CONFIGURE_CHANGES_MAX};
-use handfast_protocol::{Caller, RequestId, Timestamp};
+use handfast_protocol::{Caller, QueueName, RequestId, Timestamp, UserId};
 use handfast_queue as queue;
 use handfast_queue::leader::{self, Manager};
 use handfast_queue::remote::RemoteCommand;
@@ -15,6 +15,7 @@ use super::Leader;
 use super::authorization::{cause, lacking};
 use super::continuation::{AuditContinuation, Continuation, RemoteContinuation};
 use super::remotes::validate_add;
+use super::topics::subscription_named;
 use super::users::{ResolvedRequest, open_for_grant, resolve_names};
 use crate::audit::AuditCommand;
 use crate::audit::describe::describe;
@@ -28,6 +29,19 @@ use crate::state::State;
 use crate::step_context::StepContext;
 
 type Tried<T> = Result<Result<T, Refusal>, StoreError>;
+
+/// Counts the requests that have changes. No epoch repeats the numbers of another.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Revisions {
+    proposed: u64,
+    applied: u64,
+}
+
+impl Revisions {
+    pub fn new(epoch: u64) -> Revisions {
+        Revisions { proposed: epoch << 32, applied: epoch << 32 }
+    }
+}
 
 /// The state after the changes so far. Its writes never reach the store.
 struct Trial<'a> {
@@ -49,6 +63,23 @@ impl Trial<'_> {
             _ => None,
         }))
     }
+
+    /// Refuses a subscription that passes to the user, if later changes take away the permissions for it (S29).
+    fn suspension(&self, user: UserId, change: &Request) -> Option<Refusal> {
+        let check = |topic: &QueueName, queue: &QueueName| {
+            let (id, subscription) = subscription_named(&self.state, topic, queue)?;
+            (subscription.user == user && !self.state.is_permitted(id, subscription)).then(|| Refusal::Suspended {
+                user: self.state.access.name_of(user),
+                topic: Box::new(topic.clone()),
+                queue: Box::new(queue.clone()),
+            })
+        };
+        match change {
+            Request::Queue(leader::Request::Subscription(one)) => check(&one.topic, &one.queue),
+            Request::Queue(leader::Request::SetFilters(all)) => all.iter().find_map(|it| check(&it.topic, &it.queue)),
+            _ => None,
+        }
+    }
 }
 
 impl Leader {
@@ -57,10 +88,14 @@ impl Leader {
         &mut self,
         context: StepContext<'_>,
         caller: Caller,
-        changes: Vec<Request>,
-        dry_run: bool,
+        changes: &[Request],
+        (dry_run, revision): (bool, Option<u64>),
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
+        if revision.is_some_and(|read| read != self.revisions.proposed) && !is(Mutant::IgnoresRevision) {
+            out.push(Action::Response { request: caller.request, response: Ok(Response::Configured(None)) });
+            return Ok(());
+        }
         let mut manager = self.manager.for_trial();
         let count = |change: &Request| match change {
             Request::Queue(leader::Request::SetFilters(all)) => all.len().max(1),
@@ -76,10 +111,22 @@ impl Leader {
                 self.propose_together(context, caller.request, &manager, commands, out);
             }
             tried => {
-                let response = tried.map(|_| Response::Access(access::Response::Done));
+                let response = tried.map(|_| Response::Configured(Some(self.revisions.applied)));
                 out.push(Action::Response { request: caller.request, response });
             }
         }
+        Ok(())
+    }
+
+    pub(super) fn configured(
+        &mut self,
+        context: StepContext<'_>,
+        request: RequestId,
+        out: &mut Vec<Action>,
+    ) -> Result<(), StoreError> {
+        self.access_applied(context, None, Ok(access::Done::Changed), out)?;
+        self.revisions.applied += 1;
+        out.push(Action::Response { request, response: Ok(Response::Configured(Some(self.revisions.applied))) });
         Ok(())
     }
 
@@ -89,7 +136,7 @@ impl Leader {
         context: StepContext<'_>,
         caller: Caller,
         manager: &mut Manager,
-        changes: Vec<Request>,
+        changes: &[Request],
         dry_run: bool,
     ) -> Tried<Vec<Command>> {
         let mut trial = Trial { state: context.state.clone(), overlay: Overlay::new(context.store) };
@@ -97,18 +144,18 @@ impl Leader {
             trial.apply(now, commands)?;
         }
         let (mut all, mut encoded, now) = (Vec::new(), BatchWriter::new(), context.now);
-        for (index, change) in changes.into_iter().enumerate() {
+        for (index, change) in changes.iter().enumerate() {
             let refused = |cause| Ok(Err(Refusal::Change { index, cause: Box::new(cause) }));
             let context = StepContext { state: &trial.state, ..context };
-            if let Err(refusal) = self.authorize(context, caller, &change)? {
-                if let Some((queue, verb, missing)) = lacking(context, &change, &refusal)?.filter(|_| !dry_run) {
+            if let Err(refusal) = self.authorize(context, caller, change)? {
+                if let Some((queue, verb, missing)) = lacking(context, change, &refusal)?.filter(|_| !dry_run) {
                     self.record_refusal(context, caller.user, queue, || cause(verb, missing));
                 }
                 return refused(refusal);
             }
-            let records = describe(context, &change)?.into_iter().filter_map(|it| self.entry(context, caller.user, it));
+            let records = describe(context, change)?.into_iter().filter_map(|it| self.entry(context, caller.user, it));
             let records = Vec::from_iter(records.map(|record| Command::Audit(Box::new(AuditCommand::Change(record)))));
-            let commands = match commands_of(context, caller, manager, change)? {
+            let commands = match commands_of(context, caller, manager, change.clone())? {
                 Ok(commands) => commands,
                 Err(refusal) => return refused(refusal),
             };
@@ -120,7 +167,10 @@ impl Leader {
                 return Ok(Err(Refusal::TooManyChanges));
             }
         }
-        Ok(Ok(all))
+        let suspension = changes.iter().enumerate().find_map(|(index, change)| {
+            Some(Refusal::Change { index, cause: Box::new(trial.suspension(caller.user, change)?) })
+        });
+        Ok(suspension.map_or(Ok(all), Err))
     }
 
     /// The commands get an entry to themselves. It and the open entry are sealed with the time of the trial.
@@ -132,6 +182,7 @@ impl Leader {
         commands: Vec<Command>,
         out: &mut Vec<Action>,
     ) {
+        self.revisions.proposed += 1;
         let last = commands.len() - 1;
         for (index, command) in commands.into_iter().enumerate() {
             if (index == 0 || is(Mutant::ConfiguresInParts)) && self.entries.pending() > self.entries.in_flight() {

@@ -10,7 +10,7 @@ use crate::rights::{add, grant};
 use crate::world::{World, message, queue};
 
 fn together(changes: &[Request]) -> Request {
-    Request::Configure { changes: changes.to_vec(), dry_run: false }
+    Request::Configure { changes: changes.to_vec(), dry_run: false, revision: None }
 }
 
 fn create(name: &str) -> Request {
@@ -39,7 +39,7 @@ fn each_change_is_authorized_behind_the_earlier_ones_and_a_refusal_leaves_none()
     let refused = world.get_as(ann, together(&[create("mine"), set("orders"), gain.clone()]));
     assert!(matches!(refused, Err(Refusal::Change { index: 1, cause }) if matches!(*cause, Refusal::Denied(_))));
     let changes = vec![create("mine"), set("mine"), gain, set("orders")];
-    world.get_as(ann, Request::Configure { changes: changes.clone(), dry_run: true }).unwrap();
+    world.get_as(ann, Request::Configure { changes: changes.clone(), dry_run: true, revision: None }).unwrap();
     assert!(world.node.state().queue.queue_named(&queue("mine")).is_none());
     world.get_as(ann, together(&changes)).unwrap();
 

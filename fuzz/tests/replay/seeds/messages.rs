@@ -173,6 +173,7 @@ fn asks() -> Vec<(&'static str, Ask)> {
                     ask: Some(Ask::CreateQueue(v1::CreateQueue { name: topic(), settings: None })),
                 }],
                 dry_run: true,
+                revision: 1 << 32,
             }),
         ),
         (

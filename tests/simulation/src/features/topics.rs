@@ -8,7 +8,7 @@ use handfast_protocol::{Filter, RequestId};
 use handfast_queue::StoredMessage;
 use handfast_queue::leader::{self, SubscriptionChange, SubscriptionFilters, SubscriptionRequest};
 use handfast_queue::topic::SubscriptionId;
-use handfast_state_machine::Request;
+use handfast_state_machine::{Request, Response};
 
 use super::sends::{PREFIXES, durable, message};
 use super::world::{Client, OPERATOR, World, create_queue, delete_queue, name, set_queue};
@@ -104,7 +104,7 @@ pub fn reroutes_exactly_once(seed: u64) -> bool {
     copied == sent && world.verdict().is_ok()
 }
 
-/// Replaces the topic's subscriber by a new queue in one request, behind unapplied changes and during power failures.
+/// Two requests each replace the topic's subscriber by a new queue, behind unapplied changes and during power failures.
 /// Returns whether each message has one copy, in a queue that such a request has named.
 pub fn configures_all_or_nothing(seed: u64) -> bool {
     let world = &mut World::new(seed, TOPICS);
@@ -114,17 +114,22 @@ pub fn configures_all_or_nothing(seed: u64) -> bool {
     world.ask(OPERATOR, subscribe(&subscribers[0]));
     let rounds = 20;
     for round in 0..rounds {
-        let (old, new) = (&subscribers[subscribers.len() - 1], format!("next-{round}"));
+        let (old, rivals) = (&subscribers[subscribers.len() - 1], ["a", "b"].map(|it| format!("{it}-{round}")));
+        let read = world.call(OPERATOR, Request::Configure { changes: Vec::new(), dry_run: true, revision: None });
+        let Ok(Response::Configured(revision)) = read else { return false };
         world.operate(create_queue(&format!("other-{round}"), &[]));
-        let ended = SubscriptionFilters { topic: name(TOPIC), queue: name(old), filters: [filter("never")].into() };
-        let changes = [leader::Request::SetFilters(vec![ended]), create_queue(&new, &[]), subscribe(&new)];
-        world.request(OPERATOR, Request::Configure { changes: changes.map(Request::Queue).into(), dry_run: false });
+        for new in &rivals {
+            let ended = SubscriptionFilters { topic: name(TOPIC), queue: name(old), filters: [filter("never")].into() };
+            let changes = [leader::Request::SetFilters(vec![ended]), create_queue(new, &[]), subscribe(new)];
+            let changes = changes.map(Request::Queue).into();
+            world.request(OPERATOR, Request::Configure { changes, dry_run: false, revision });
+        }
         if world.draw(2) == 0 {
             world.fail_power();
         }
         world.ask(OPERATOR, durable(vec![message(name(TOPIC))]));
         workload.finish(world);
-        subscribers.extend(world.queue(&new).is_some().then_some(new));
+        subscribers.extend(rivals.into_iter().filter(|new| world.queue(new).is_some()));
     }
     world.check_invariants();
     let copies: usize = subscribers.iter().map(|queue| world.server.messages(queue).len()).sum();

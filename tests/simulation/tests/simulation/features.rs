@@ -155,12 +155,13 @@ fn each_mutant_is_detected() {
     let largest = largest_entry(BACKLOG);
     choose(Some(Mutant::ReroutesWithoutBacklog));
     let is_exact = (0..10).all(reroutes_exactly_once);
-    let are_whole = [Mutant::ConfiguresInParts, Mutant::ConfiguresOnStaleState].map(|mutant| {
-        choose(Some(mutant));
-        (0..10).all(configures_all_or_nothing)
-    });
+    let are_whole =
+        [Mutant::ConfiguresInParts, Mutant::ConfiguresOnStaleState, Mutant::IgnoresRevision].map(|mutant| {
+            choose(Some(mutant));
+            (0..10).all(configures_all_or_nothing)
+        });
     choose(None);
-    assert_eq!(are_whole, [false; 2]);
+    assert_eq!(are_whole, [false; 3]);
     assert!(largest > COPIES_MAX);
     assert!(!is_exact);
 }

@@ -181,6 +181,7 @@ const OF_OTHERS: &[&str] = &[
     "reroutes-without-backlog",
     "configures-in-parts",
     "configures-on-stale-state",
+    "ignores-revision",
     "reports-unapplied",
     "sessions-end-first",
     "ignores-standbys",

@@ -7,7 +7,7 @@ use std::fs;
 use handfast_simulation::plan::Mutant;
 
 /// The rule, the fault that it prevents, and the mutants that cause this fault, or tests as `FILE::FUNCTION`.
-const RULES: [(&str, &str, &[&str]); 175] = [
+const RULES: [(&str, &str, &[&str]); 176] = [
     ("P1", "a delayed message about an old transaction ends a new transaction", &["reuses-transaction-ids"]),
     (
         "P2",
@@ -600,6 +600,7 @@ const RULES: [(&str, &str, &[&str]); 175] = [
     ),
     ("S31", "a crash leaves a topic without its old subscriber and its new one", &["configures-in-parts"]),
     ("S31", "a change fails by itself, or meets another queue that has taken its id", &["configures-on-stale-state"]),
+    ("S31", "two files each move a filter, and both subscribers get its messages", &["ignores-revision"]),
     ("S15", "a crash keeps the change and loses the record", &["records-after-change"]),
     ("S18", "a signed order is sent again to another queue", &["admits-other-queues"]),
     ("S22", "a stolen access key is enough to forge orders", &["admits-any-key"]),

@@ -22,7 +22,7 @@ pub fn refusal(refusal: &Refusal) -> v1::Reply {
 fn code_of(refusal: &Refusal) -> Code {
     match refusal {
         Refusal::Change { cause, .. } => code_of(cause),
-        Refusal::TooManyChanges => Code::Invalid,
+        Refusal::TooManyChanges | Refusal::Suspended { .. } => Code::Invalid,
         Refusal::Queue(refused) => queue_refusal_code(refused),
         Refusal::Coordinator(refused) => transactions::refusal_code(refused),
         Refusal::Access(refused) => access::refusal_code(refused),

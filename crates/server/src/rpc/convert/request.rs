@@ -87,7 +87,7 @@ pub enum ClusterRequest {
     Join(v1::Join),
 }
 
-fn configure(v1::Configure { changes, dry_run }: v1::Configure) -> Result<Decoded, Malformed> {
+fn configure(v1::Configure { changes, dry_run, revision }: v1::Configure) -> Result<Decoded, Malformed> {
     let decode = |change: v1::Request| match change.ask {
         Some(Ask::Configure(_)) | None => Err(Malformed::NoChange),
         _ => match request(change)? {
@@ -96,7 +96,7 @@ fn configure(v1::Configure { changes, dry_run }: v1::Configure) -> Result<Decode
         },
     };
     let changes = changes.into_iter().map(decode).collect::<Result<_, _>>()?;
-    Ok(Decoded::Changes(Request::Configure { changes, dry_run }))
+    Ok(Decoded::Changes(Request::Configure { changes, dry_run, revision: (revision != 0).then_some(revision) }))
 }
 
 /// Validates and decodes a request from a client.

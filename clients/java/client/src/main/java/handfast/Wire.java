@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: 5cdf6a75be1a04ec073e4375a906bc7a4cfd48689ae3f860d398b4fedca473ce
+// Digest of its definitions: ed411692a726a0ebbd6ec332efc339bb301e4165b5b14164a00df3be436bf9fe
 package handfast;
 
 /** The fields of the protocol's messages, and the values of its enums. */
