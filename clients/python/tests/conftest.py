@@ -113,6 +113,11 @@ def left(hf: handfast.Handfast, queue: str) -> list[str]:
             return found
 
 
+def sent(hf: handfast.Handfast, queue: str) -> list[str]:
+    """Like `left`, for one transaction's messages. With two phases, they appear a moment after its rows (P10)."""
+    return [hf.receive(queue, wait=30).text, *left(hf, queue)]
+
+
 def counts(hf: handfast.Handfast, queue: str) -> tuple[int, int]:
     """Receives a message. Returns its `attempts` and `abandoned`."""
     message = hf.receive(queue, wait=30)

@@ -10,7 +10,7 @@ from typing import Any, Callable
 
 import django
 import pytest
-from conftest import Database, Databases, Kind, counts, left
+from conftest import Database, Databases, Kind, counts, left, sent
 from django import db, http, test, urls
 from django.conf import settings
 from django.db import transaction
@@ -88,7 +88,7 @@ def test_rows_messages_and_hooks_follow_the_outermost_block(
     seen = []
     with outer(), atomic() as tx:
         book(tx.receive(queue).text)
-        transaction.on_commit(lambda: seen.append((shop.bodies(), left(hf, queue))))
+        transaction.on_commit(lambda: seen.append((shop.bodies(), sent(hf, queue))))
         with pytest.raises(db.DatabaseError), transaction.atomic():
             transaction.on_commit(pytest.fail)
             book("never")
@@ -170,7 +170,7 @@ def test_an_enclosing_block_goes_on_after_a_failed_one(
         with pytest.raises(db.DatabaseError), atomic():
             book("bad")
         book("later")
-    assert (shop.bodies(), left(hf, queue)) == (["before", "later"], ["sent"])
+    assert (shop.bodies(), sent(hf, queue)) == (["before", "later"], ["sent"])
 
 
 @pytest.mark.parametrize("kind", ["mysqlclient", "sqlite"])
@@ -187,7 +187,7 @@ def test_a_hidden_rollback_of_the_enclosing_block_sends_nothing(
         with transaction.atomic(), handfast.django.atomic(shop.name, client=hf) as tx:
             book("order")
             tx.send(queue, "sent")
-    assert (shop.bodies(), left(hf, queue)) == (["order"], ["sent"])
+    assert (shop.bodies(), sent(hf, queue)) == (["order"], ["sent"])
 
 
 def test_a_view_writes_and_sends_under_atomic_requests(
@@ -210,7 +210,7 @@ def test_a_view_writes_and_sends_under_atomic_requests(
     client = test.Client(raise_request_exception=False)
     statuses = [client.get(f"/{body}").status_code for body in ("good", "raise", "flag", "away", "quiet")]
     assert statuses == [200, 404, 200, 500, 200]
-    assert (shop.bodies(), left(hf, queue)) == (["good", "quiet"], ["good"])
+    assert (shop.bodies(), sent(hf, queue)) == (["good", "quiet"], ["good"])
 
 
 @pytest.mark.parametrize(
@@ -244,7 +244,7 @@ def test_a_lost_connection_is_replaced(
             transaction.on_commit(lambda: seen.append("hook"))
             proxy.lose_answer_to = b"COMMIT"
         book("plain")
-    assert (shop.bodies(), left(hf, queue), seen) == (["plain", "unanswered"], ["sent"], ["hook"])
+    assert (shop.bodies(), sent(hf, queue), seen) == (["plain", "unanswered"], ["sent"], ["hook"])
 
 
 def test_two_databases_commit_together(hf: handfast.Handfast, databases: Databases) -> None:
@@ -279,7 +279,7 @@ def test_a_failing_hook_leaves_the_transaction_committed(
         book("order")
         tx.send(queue, "sent")
         transaction.on_commit(lambda: 1 / 0)
-    assert (tx.outcome, shop.bodies(), left(hf, queue)) == (("committed", ""), ["order"], ["sent"])
+    assert (tx.outcome, shop.bodies(), sent(hf, queue)) == (("committed", ""), ["order"], ["sent"])
 
 
 def test_what_cannot_join_is_refused(hf: handfast.Handfast, queue: str, databases: Databases, outer: Block) -> None:

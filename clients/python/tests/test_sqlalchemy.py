@@ -9,7 +9,7 @@ from typing import Any, Callable
 
 import pytest
 import sqlalchemy
-from conftest import Database, Databases, Kind, counts, left
+from conftest import Database, Databases, Kind, counts, sent
 from private_servers import IS_NIGHTLY, Handfast
 from server_fixtures import Proxies
 from sqlalchemy import event, exc, insert, text
@@ -96,7 +96,7 @@ def test_a_session_is_flushed_and_stays_usable(
         session.add(Booking(body="plain"))
         session.commit()
     assert shop.bodies() == ["before", "hook", "nested", "order", "plain"]
-    assert left(hf, queue) == ["sent"]
+    assert sent(hf, queue) == ["sent"]
 
 
 def test_a_failure_rolls_the_session_back(
