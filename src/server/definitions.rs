@@ -146,10 +146,13 @@ impl DefinitionsFile {
 
     /// Adds one user of a file that was refused. Without any, every client on loopback would be an administrator.
     async fn turn_authentication_on(&self, core: &Core) {
-        if let Some(name) = self.objects.first_user().filter(|_| !core.users().borrow().has_users()) {
+        for name in self.objects.users() {
+            if core.users().borrow().has_users() {
+                return;
+            }
             let add =
                 Access::Add { name: name.clone(), kind: handfast_access::Kind::User, groups: Vec::new(), key: None };
-            // The next attempt repeats this.
+            // A group may have the name.
             core.send_request(Request::Access(add)).await.ok();
         }
     }

@@ -123,8 +123,8 @@ impl Definitions {
         grantee == user || grantee.as_str() == EVERYONE || groups.is_some_and(|groups| groups.contains(grantee))
     }
 
-    pub fn first_user(&self) -> Option<&UserName> {
-        self.users.keys().next()
+    pub fn users(&self) -> impl Iterator<Item = &UserName> {
+        self.users.keys()
     }
 
     pub fn remotes(&self) -> impl Iterator<Item = &RemoteName> {

@@ -2,7 +2,7 @@
 //! permissions. A plan that is too large for that, or is for an older server, has states in between. It is accepted only
 //! if none of them can misroute a message, or give access that neither the server's definitions nor the file gives.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use handfast_protocol::{Closed, Rights, UserName};
 
@@ -126,11 +126,32 @@ impl Comparison<'_> {
             links.iter().find(|(_, (link, _))| link != lost).map(|(other, _)| [*loss, *other])
         });
         // A setting can refuse a copy that has no other route yet, or admit a publication that has none.
-        with_loss.or_else(|| {
+        with_loss.or_else(|| self.own_suspension(steps)).or_else(|| {
             let (route, _) = links.iter().find(|(_, (link, _))| *link == Link::Subscription)?;
             let is_setting =
                 |step: &&Step| matches!(&step.request, Request::SetQueue(name, _) if self.server.queues.contains_key(name));
             Some([*route, steps.iter().find(is_setting)?])
+        })
+    }
+
+    /// Finds a subscription and the loss of a permission that the caller needs for it. Only within one part does the
+    /// server notice that.
+    fn own_suspension<'a>(&self, steps: &'a [Step]) -> Option<[&'a Step; 2]> {
+        let administrators = UserName::new(ADMINISTRATORS).ok()?;
+        let caller = self.server.creator().filter(|caller| !self.server.includes(&administrators, caller))?;
+        let losses = BTreeMap::from_iter(steps.iter().filter_map(|step| match &step.request {
+            Request::Permission(Some(queue), AccessChange::Revoke(from, lost)) if from == caller => {
+                Some((queue, (step, *lost)))
+            }
+            _ => None,
+        }));
+        steps.iter().find_map(|step| {
+            let ends = step.request.subscriptions().into_iter();
+            let mut needs =
+                ends.flat_map(|[topic, queue]| [(topic, Rights::RECEIVE_MESSAGE), (queue, Rights::WRITE_MESSAGE)]);
+            let (loss, _) =
+                needs.find_map(|(end, need)| losses.get(end).filter(|(_, lost)| !(*lost & need).is_empty()))?;
+            Some([step, *loss])
         })
     }
 
@@ -248,10 +269,20 @@ mod tests {
 
     fn in_parts(server: &str, file: &str) -> Option<Vec<String>> {
         let [server, file] = [server, file].map(|text| Definitions::parse(text.as_bytes()).unwrap());
+        let server = Definitions { caller: UserName::new("eve").ok(), ..server };
         let comparison = Comparison { file: &file, server: &server };
         let steps = comparison.steps(Mode::InParts);
         let changes = steps.iter().flat_map(|step| &step.changes).map(|it| format!("{} {}", it.object, it.detail));
         comparison.inseparable(&steps).is_none().then(|| changes.collect())
+    }
+
+    #[test]
+    fn the_caller_keeps_what_its_subscription_needs() {
+        for (kept, is_accepted) in [("WriteMessage", true), ("PeekMessage", false)] {
+            let file =
+                format!("queues.q.permissions.eve = ['{kept}']\nsubscriptions = [{{ topic = 'p', queue = 'q' }}]");
+            assert_eq!(in_parts("queues.p.topic = true", &file).is_some(), is_accepted);
+        }
     }
 
     #[test]

@@ -124,13 +124,14 @@ impl Plan {
             *left = None;
             return Ok(());
         };
-        if failed > 0 || !matches!(error, DefinitionsError::Refused { .. } | DefinitionsError::Outdated) {
+        if failed > 0 || !matches!(error, DefinitionsError::Outdated) {
             *left = Some(Plan { steps: self.steps.split_off(failed), ..self });
         }
         Err(error)
     }
 
-    /// Keeps the steps for the objects of `left`. A queue that one of them creates gets all of its steps.
+    /// Keeps the steps for the objects of `left`. A queue that one of them creates gets all of its steps, and so do
+    /// the subscriptions of one topic, between which a filter may move.
     fn keep(&mut self, left: &Plan) {
         let is_left = |step: &Step| left.steps.iter().any(|other| other.request.has_object_of(&step.request));
         let created = self.steps.iter().filter(|step| is_left(step)).filter_map(|step| match &step.request {
@@ -138,9 +139,9 @@ impl Plan {
             _ => None,
         });
         let created: Vec<QueueName> = created.collect();
-        let subscriptions: BTreeSet<_> = left.steps.iter().flat_map(|step| step.request.subscriptions()).collect();
-        let is_due =
-            |ends: [&QueueName; 2]| subscriptions.contains(&ends) || ends.iter().any(|it| created.contains(it));
+        let topics =
+            BTreeSet::from_iter(left.steps.iter().flat_map(|it| it.request.subscriptions()).map(|[topic, _]| topic));
+        let is_due = |ends: [&QueueName; 2]| topics.contains(ends[0]) || ends.iter().any(|it| created.contains(it));
         self.steps.retain_mut(|step| match &mut step.request {
             Request::Permission(Some(queue), _) if created.contains(queue) => true,
             Request::Subscribe { topic, queue, .. } => is_due([topic, queue]),
@@ -259,6 +260,17 @@ mod tests {
         let [file, server] = [file, server].map(|text| Definitions::parse(text.as_bytes()).unwrap());
         let steps = Comparison { file: &file, server: &server }.steps(Mode::Whole);
         Plan { steps, file, revision: Some(1), knows_caller: true }
+    }
+
+    #[test]
+    fn a_retry_takes_a_filter_from_the_subscriber_that_has_it_now() {
+        let routed = |to: &str| {
+            let one = |it| format!("[[subscriptions]]\ntopic = 'p'\nqueue = '{it}'\nfilters = [['k={}']]\n", it == to);
+            ["a", "b", "c"].map(one).concat()
+        };
+        let mut retry = plan(&routed("a"), &routed("b"));
+        retry.keep(&plan(&routed("a"), &routed("c")));
+        assert_eq!(retry.steps[0].request.subscriptions().len(), 2);
     }
 
     #[test]
