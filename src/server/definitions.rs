@@ -135,7 +135,6 @@ impl DefinitionsFile {
                 _ => Err("a member runs an older version".into()),
             };
             let Err(reason) = result else { continue };
-            self.turn_authentication_on(core).await;
             tracing::warn!("the definitions {path} are not applied yet: {reason}");
             cluster.report_definitions(Some("its definitions are not applied; its log has the cause"));
             drop(tried.take());
@@ -144,17 +143,8 @@ impl DefinitionsFile {
         }
     }
 
-    /// Adds one user of a file that was refused. Without any, every client on loopback would be an administrator.
-    async fn turn_authentication_on(&self, core: &Core) {
-        for name in self.objects.users() {
-            if core.users().borrow().has_users() {
-                return;
-            }
-            let add =
-                Access::Add { name: name.clone(), kind: handfast_access::Kind::User, groups: Vec::new(), key: None };
-            // A group may have the name.
-            core.send_request(Request::Access(add)).await.ok();
-        }
+    pub fn has_users(&self) -> bool {
+        self.objects.has_users()
     }
 
     async fn apply(

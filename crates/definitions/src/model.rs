@@ -109,7 +109,7 @@ impl Definitions {
     }
 
     pub(crate) fn has_members(&self) -> bool {
-        !self.users.is_empty() || !self.groups.is_empty()
+        self.has_users() || !self.groups.is_empty()
     }
 
     /// The user who owns the queues that the caller creates, unless they belong to the administrators.
@@ -123,8 +123,8 @@ impl Definitions {
         grantee == user || grantee.as_str() == EVERYONE || groups.is_some_and(|groups| groups.contains(grantee))
     }
 
-    pub fn users(&self) -> impl Iterator<Item = &UserName> {
-        self.users.keys()
+    pub fn has_users(&self) -> bool {
+        !self.users.is_empty()
     }
 
     pub fn remotes(&self) -> impl Iterator<Item = &RemoteName> {

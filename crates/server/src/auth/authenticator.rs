@@ -118,6 +118,8 @@ pub enum AuthError {
     MissingCredentials,
     #[error("this server has no users yet; create the first user on the server's host with: handfast user add NAME")]
     NoUsers,
+    #[error("this server has not applied the definitions with its users yet; if that lasts, its log has the cause")]
+    AwaitsUsers,
     #[error("authentication failed: the key was removed, has expired, or belongs to another server")]
     WrongKey,
     #[error(
@@ -133,13 +135,20 @@ pub enum AuthError {
 pub struct Authenticator {
     users: watch::Receiver<Arc<State>>,
     clock: CheckedClock,
+    expects_users: bool,
     /// The login sessions of the web console.
     pub console_sessions: Arc<ConsoleSessions>,
 }
 
 impl Authenticator {
     pub fn new(users: watch::Receiver<Arc<State>>, clock: CheckedClock) -> Authenticator {
-        Authenticator { users, clock, console_sessions: Arc::default() }
+        Authenticator { users, clock, expects_users: false, console_sessions: Arc::default() }
+    }
+
+    /// A server whose definitions declare users is never open, also while that file is pending or refused (S3).
+    #[must_use]
+    pub fn expecting_users(self, expects_users: bool) -> Authenticator {
+        Authenticator { expects_users, ..self }
     }
 
     /// Whether a user has ever been added, so that clients can authenticate with a key or a certificate.
@@ -186,6 +195,7 @@ impl Authenticator {
                 shown(&users, connection_info, headers, now)?
             }
             ListenerKind::Own => Credential::Own,
+            _ if self.expects_users && !users.has_users() => return Err(AuthError::AwaitsUsers),
             ListenerKind::Loopback if !users.has_users() => Credential::Open,
             ListenerKind::Network if !users.has_users() => return Err(AuthError::NoUsers),
             ListenerKind::Loopback | ListenerKind::Network => shown(&users, connection_info, headers, now)?,
