@@ -103,6 +103,7 @@ fn p140_p142_a_cluster_forms_and_replaces_an_erased_member_but_waits_after_two()
     cluster.members[..2].iter_mut().for_each(Server::spawn_again);
     wait_for_log(&cluster[0], "it has data, but is not the leader");
     assert!(cluster.members[..2].iter().all(|member| !member.data().join("identity").exists()));
+    until("the survivor misses its leader", || status(&cluster[2], "/health/ready") != "200");
     assert_eq!([status(&cluster[2], "/health/live"), status(&cluster[2], "/health/ready")], ["200", "503"]);
 }
 
