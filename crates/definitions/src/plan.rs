@@ -22,7 +22,7 @@ use crate::{DefinitionsError, Invalid, server};
 const COMPARISONS_MAX: u32 = 100;
 const PAUSE: Duration = Duration::from_millis(5);
 
-const TOO_OLD: &str = "this server is too old for that; upgrade it, or use the handfast command of its version";
+const TOO_OLD: &str = "this server is too old for that; upgrade it first";
 
 /// Parsing can take a hundred times a file's size in memory, so a server parses one file at a time.
 static PARSING: Semaphore = Semaphore::const_new(1);
