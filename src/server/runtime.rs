@@ -98,8 +98,7 @@ impl Runtime {
             Arc::new(Cluster::new(Arc::clone(profile), core.clone(), replica.clone(), checksums, local_member));
         let machines = Arc::new(Machines::new(core.clone(), Arc::clone(&cluster), Arc::clone(profile)));
 
-        let expects_users = site.definitions.as_ref().is_some_and(|file| file.has_users());
-        let authenticator = Authenticator::new(core.users(), core.clock.clone()).expecting_users(expects_users);
+        let authenticator = Authenticator::new(core.users(), core.clock.clone()).expecting_users(profile.expects_users);
         let stats = Arc::new(ServerStats {
             core: core.clone(),
             replica,

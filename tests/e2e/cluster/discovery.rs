@@ -285,9 +285,28 @@ fn a_return_from_definitions_that_have_failed_halfway_is_applied() {
 fn refused_definitions_with_a_user_still_turn_authentication_on() {
     let configuration =
         Configuration::new("users.ann = {}\nqueues.p.topic = true\nsubscriptions = [{ topic = 'p', queue = 'p' }]");
-    let server = Server::start_with(&["--definitions", &configuration.path("definitions.toml")]);
+    let server = Server::start_with(&["--name", "hq", "--definitions", &configuration.path("definitions.toml")]);
     wait_for_log(&server, "cycle");
     assert_eq!(status(&server, "/v1/queues"), "401");
+    server.run_all(&["directory create acme --site office"]);
+    let join = Server::start_with(&["--name", "till"]).run(&["directory", "join", &server.url(), "--site", "office"]);
+    assert!(join.refused(1).contains("token"));
+}
+
+#[test]
+fn a_follower_whose_definitions_have_users_relays_nobody_to_an_open_leader() {
+    let configuration = Configuration::new("[queues.orders]\n");
+    let mut cluster = formed((0..3).map(|member| configuration.spawn(member)).collect());
+    configuration.write("definitions.toml", "[users.ann]\n");
+    cluster[2].kill();
+    cluster[2].spawn_again();
+    let name = configuration.addresses[0].replace(['.', ':'], "-");
+    cluster.until("another member leads", || cluster.run(&["member", "lead", &name]).code == Some(0));
+    cluster.until("the follower refuses a client", || {
+        let status = status(&cluster[2], "/v1/queues");
+        assert_ne!(status, "200");
+        status == "401"
+    });
 }
 
 #[test]

@@ -15,6 +15,7 @@ use super::discovery::{Discovery, MemberList};
 use super::registry::Descriptions;
 use crate::limits::ELECTION_TIMEOUT_DEFAULT;
 use crate::net::host_names::PublicAddress;
+use crate::runtime::core_thread::Core;
 use crate::runtime::role::Role;
 use crate::storage::data_directory::host_name;
 
@@ -114,9 +115,16 @@ pub struct Profile {
     pub max_body: u64,
     pub max_stored: Option<u64>,
     pub discovery: Option<Arc<Discovery>>,
+    /// Whether the file of `--definitions` has users.
+    pub expects_users: bool,
 }
 
 impl Profile {
+    /// Whether loopback must stay closed although there is no user yet (S3).
+    pub(crate) fn awaits_users(&self, core: &Core) -> bool {
+        self.expects_users && !core.users().borrow().has_users()
+    }
+
     pub(super) fn forming_problem(&self) -> Option<&'static str> {
         let is_forming = self.discovery.as_ref().is_some_and(|discovery| discovery.is_forming());
         is_forming.then_some("serves no client until all listed servers have joined")

@@ -25,7 +25,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::Cluster;
 use super::local_member::LocalMember;
-use super::messages::{Arrival, Purpose};
+use super::messages::{Arrival, Listener, Purpose};
 use crate::auth::authenticator::ListenerKind;
 use crate::limits::{HTTP2_WINDOW_BYTES, LEADER_AWAITED_FOR, RELAY_GRACE, RELAY_RETRY_AFTER, RELAYS_BROKEN_WITHIN};
 use crate::net::descriptors::can_keep;
@@ -139,7 +139,11 @@ impl Upstream {
         {
             return Ok(open);
         }
-        let arrival = Arrival { via: member.profile.description.name.clone(), ..self.arrival.clone() };
+        let mut arrival = Arrival { via: member.profile.description.name.clone(), ..self.arrival.clone() };
+        // The leader may lack this member's definitions, and be open.
+        if arrival.listener() == Listener::Loopback && member.profile.awaits_users(&member.core) {
+            arrival.set_listener(Listener::Network);
+        }
         let stream = member.transport.open(leader, Purpose::Relay, Some(arrival)).await?;
         if !can_keep(stream.get_ref().0, ListenerKind::Network) {
             return Err(io::Error::other(TOO_MANY_CONNECTIONS));

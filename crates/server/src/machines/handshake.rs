@@ -117,7 +117,7 @@ impl Machines {
     }
 
     async fn answer(&self, stream: std::net::TcpStream, slot: &UnauthenticatedConnection) -> io::Result<()> {
-        let is_local = self.is_loopback_only() && stream.peer_addr()?.ip().to_canonical().is_loopback();
+        let is_local = self.may_waive_token() && stream.peer_addr()?.ip().to_canonical().is_loopback();
         let (mut stream, key, caller) = in_time(self.identify(TcpStream::from_std(stream)?)).await?;
         match caller {
             Caller::Machine(machine) => {
@@ -177,6 +177,10 @@ impl Machines {
         let is_behind = |directory: &Arc<Directory>| presented.is_above(&directory.topology_document().version());
         let stored = directories.wait_for(|directory| !directory.as_ref().is_some_and(is_behind)).await;
         stored.ok().and_then(|directory| directory.clone()).ok_or_else(|| io::Error::other("this server has left"))
+    }
+
+    pub(super) fn may_waive_token(&self) -> bool {
+        self.is_loopback_only() && !self.profile.awaits_users(&self.core)
     }
 
     /// Whether no other host can reach this server, not even through a proxy that it knows of.

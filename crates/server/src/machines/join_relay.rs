@@ -21,8 +21,8 @@ impl Machines {
         let is_loopback = |stream: &TcpStream| stream.peer_addr().map(|peer| peer.ip().to_canonical().is_loopback());
         // Such a leader admits local callers without a token, and would take this member for the caller.
         let needs_no_token = leader.url.starts_with("http://") && is_loopback(&upstream)?;
-        if needs_no_token && !(self.is_loopback_only() && is_loopback(&stream)?) {
-            return Err(io::Error::other("the leader serves only its own host"));
+        if needs_no_token && !(self.may_waive_token() && is_loopback(&stream)?) {
+            return Err(io::Error::other("the leader would waive the token, and this member would not"));
         }
         upstream.set_nodelay(true)?;
         copy_bidirectional(&mut stream, &mut upstream).await.map(drop)
