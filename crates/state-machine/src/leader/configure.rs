@@ -23,6 +23,7 @@ use crate::codec::BatchWriter;
 use crate::command::{Applied, Batch, Command};
 use crate::event::Action;
 use crate::fatal::Fatal;
+use crate::limits::RESTRICTED_OWNER_LEVEL;
 use crate::remotes::RemoteRequest;
 use crate::request::{Refusal, Request, Response};
 use crate::state::State;
@@ -153,6 +154,9 @@ impl Leader {
                 }
                 return refused(refusal);
             }
+            if context.state.level() < RESTRICTED_OWNER_LEVEL && keeps_withheld(change, &changes[index..]) {
+                return refused(leader::RequestRefused::NeedsLevel { level: RESTRICTED_OWNER_LEVEL }.into());
+            }
             let records = describe(context, change)?.into_iter().filter_map(|it| self.entry(context, caller.user, it));
             let records = Vec::from_iter(records.map(|record| Command::Audit(Box::new(AuditCommand::Change(record)))));
             let commands = match commands_of(context, caller, manager, change.clone())? {
@@ -203,6 +207,16 @@ impl Leader {
         }
         self.seal(context.now, out);
     }
+}
+
+/// Below its feature level, a restricted owner gains all permissions, and keeps them unless a later change revokes them.
+fn keeps_withheld(change: &Request, later: &[Request]) -> bool {
+    let Request::Access(access::Request::SetOwner { queue, owner, withheld }) = change else { return false };
+    let revokes = |other: &Request| {
+        matches!(other, Request::Access(access::Request::Grant { on: Some(on), to, take, .. })
+            if on == queue && to == owner && take.include(*withheld))
+    };
+    !withheld.is_empty() && !later.iter().any(revokes)
 }
 
 /// The commands that the request would propose by itself. An outgoing queue that it names is created first.
