@@ -102,10 +102,8 @@ pub(crate) struct Resource {
 }
 
 impl Definitions {
-    /// If the caller is unknown, it may be any administrator.
     pub(crate) fn is_caller(&self, name: &UserName) -> bool {
-        let mut groups = self.users.get(name).into_iter().flat_map(|user| user.groups.iter().flatten());
-        self.caller.as_ref().map_or_else(|| groups.any(|group| group.as_str() == ADMINISTRATORS), |it| it == name)
+        self.caller.as_ref() == Some(name)
     }
 
     pub(crate) fn has_members(&self) -> bool {

@@ -1,13 +1,13 @@
 //! The order of a plan's steps. A server makes them at one moment, so each only needs its objects and the caller's
-//! permissions. A plan that is too large for that, or is for an older server, has states in between. It is accepted only
-//! if none of them can misroute a message, or give access that neither the server's definitions nor the file gives.
+//! permissions. A plan that is too large for that has states in between. It is accepted only if none of them can
+//! misroute a message, or give access that neither the server's definitions nor the file gives.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use handfast_protocol::{Closed, Rights, UserName};
+use handfast_protocol::{Closed, QueueName, RemoteName, Rights, UserName};
 
 use crate::difference::Comparison;
-use crate::model::{ADMINISTRATORS, EVERYONE};
+use crate::model::{ADMINISTRATORS, Access, EVERYONE, Remote};
 use crate::plan::Step;
 use crate::request::{AccessChange, Request};
 
@@ -31,8 +31,13 @@ enum Stage {
     Subscriptions,
     /// In parts, they must find their filters. A remote or a subscription may need the same gains for its copies.
     NewPublishers,
+    /// In parts, the messages that they fetch must find their queues and permissions.
+    RemotesWithUsers,
+    SettingsOfTheirQueues,
+    GainsOnTheirQueues,
     SubscriptionsAtRemotes,
     TopicsResume,
+    CreateQueueOfEveryone,
     Certificates,
     Losses,
     /// The caller may need ChangeQueuePermissions for the other losses.
@@ -59,12 +64,19 @@ impl Comparison<'_> {
     /// The steps of one stage keep their order.
     pub fn sort(&self, steps: &mut [Step], mode: Mode) {
         let Comparison { file, server } = self;
-        let callers = server.users.iter().filter(|(name, _)| server.is_caller(name));
-        let own_certificates = BTreeSet::from_iter(callers.flat_map(|(_, user)| user.certificates.iter().flatten()));
+        let caller = server.caller.as_ref().and_then(|name| server.users.get(name));
+        let own_certificates = BTreeSet::from_iter(caller.iter().flat_map(|user| user.certificates.iter().flatten()));
         let has_caller =
             |group: &UserName| server.caller.iter().any(|it| server.includes(group, it) || file.includes(group, it));
+        let is_late = |queue: &QueueName| mode == Mode::InParts && self.new_remote_with_user(queue).is_some();
         steps.sort_by_cached_key(|step| match &step.request {
             request if mode == Mode::InParts && self.may_add_publisher(request) => Stage::NewPublishers,
+            request if ends_creating_by_everyone(request) => Stage::CreateQueueOfEveryone,
+            Request::Remote(_, remote) if mode == Mode::InParts && remote.user.is_some() => Stage::RemotesWithUsers,
+            Request::SetQueue(queue, _) if is_late(queue) => Stage::SettingsOfTheirQueues,
+            Request::Permission(Some(queue), AccessChange::Grant(..) | AccessChange::Owner(..)) if is_late(queue) => {
+                Stage::GainsOnTheirQueues
+            }
             Request::Permission(Some(queue), AccessChange::Grant(..) | AccessChange::Owner(..))
                 if server.queues.contains_key(queue) =>
             {
@@ -105,6 +117,11 @@ impl Comparison<'_> {
         });
     }
 
+    fn new_remote_with_user(&self, outgoing: &QueueName) -> Option<RemoteName> {
+        let (_, name) = outgoing.at_remote()?;
+        (self.file.remotes.get(&name)?.user.is_some() && !self.server.remotes.contains_key(&name)).then_some(name)
+    }
+
     fn may_add_publisher(&self, request: &Request) -> bool {
         match request {
             Request::Membership { joins, .. } => *joins,
@@ -117,6 +134,17 @@ impl Comparison<'_> {
         }
     }
 
+    /// Finds a step that changes a route or somebody's access. An older server may not name the caller, so no step
+    /// shows what the creator of a queue loses.
+    pub fn first_link<'a>(&self, steps: &'a [Step]) -> Option<&'a Step> {
+        let has_creator =
+            |name| !self.server.queues.contains_key(name) && self.file.queues[name].access != Access::default();
+        steps.iter().find(|step| match &step.request {
+            Request::CreateQueue(name, _) | Request::SetQueue(name, _) if has_creator(name) => true,
+            request => self.link(request, &BTreeSet::new()).is_some(),
+        })
+    }
+
     /// Finds two steps that must take effect together.
     pub fn inseparable<'a>(&self, steps: &'a [Step]) -> Option<[&'a Step; 2]> {
         let bound = BTreeSet::from_iter(self.server.users.values().flat_map(|user| user.certificates.iter().flatten()));
@@ -126,7 +154,7 @@ impl Comparison<'_> {
             links.iter().find(|(_, (link, _))| link != lost).map(|(other, _)| [*loss, *other])
         });
         // A setting can refuse a copy that has no other route yet, or admit a publication that has none.
-        with_loss.or_else(|| self.own_suspension(steps)).or_else(|| {
+        with_loss.or_else(|| self.with_own_loss(steps)).or_else(|| self.with_late_remote(steps)).or_else(|| {
             let (route, _) = links.iter().find(|(_, (link, _))| *link == Link::Subscription)?;
             let is_setting =
                 |step: &&Step| matches!(&step.request, Request::SetQueue(name, _) if self.server.queues.contains_key(name));
@@ -134,23 +162,41 @@ impl Comparison<'_> {
         })
     }
 
-    /// Finds a subscription and the loss of a permission that the caller needs for it. Only within one part does the
-    /// server notice that.
-    fn own_suspension<'a>(&self, steps: &'a [Step]) -> Option<[&'a Step; 2]> {
+    /// Finds a route to a remote that would be added after it.
+    fn with_late_remote<'a>(&self, steps: &'a [Step]) -> Option<[&'a Step; 2]> {
+        steps.iter().find_map(|step| {
+            let remote = match &step.request {
+                Request::CreateQueue(name, _) | Request::SetQueue(name, _) => {
+                    self.new_remote_with_user(&self.file.queues[name].settings.dead_letter_queue()?)
+                }
+                other => other.subscriptions().iter().find_map(|[_, queue]| self.new_remote_with_user(queue)),
+            }?;
+            Some([step, steps.iter().find(|it| matches!(&it.request, Request::Remote(name, _) if *name == remote))?])
+        })
+    }
+
+    /// The caller's losses come last. Finds one of them, and a new certificate or remote that would have the permission
+    /// until then, or a subscription that needs it. Only within one part does the server notice the latter.
+    fn with_own_loss<'a>(&self, steps: &'a [Step]) -> Option<[&'a Step; 2]> {
         let administrators = UserName::new(ADMINISTRATORS).ok()?;
         let caller = self.server.creator().filter(|caller| !self.server.includes(&administrators, caller))?;
         let losses = BTreeMap::from_iter(steps.iter().filter_map(|step| match &step.request {
-            Request::Permission(Some(queue), AccessChange::Revoke(from, lost)) if from == caller => {
-                Some((queue, (step, *lost)))
+            Request::Permission(queue, AccessChange::Revoke(from, lost)) if from == caller => {
+                Some((queue.as_ref(), (step, *lost)))
             }
             _ => None,
         }));
         steps.iter().find_map(|step| {
+            if let Request::Certificate { user, .. } | Request::Remote(_, Remote { user, .. }) = &step.request
+                && user.as_ref() == Some(caller)
+            {
+                return Some([step, losses.values().next()?.0]);
+            }
             let ends = step.request.subscriptions().into_iter();
             let mut needs =
                 ends.flat_map(|[topic, queue]| [(topic, Rights::RECEIVE_MESSAGE), (queue, Rights::WRITE_MESSAGE)]);
             let (loss, _) =
-                needs.find_map(|(end, need)| losses.get(end).filter(|(_, lost)| !(*lost & need).is_empty()))?;
+                needs.find_map(|(end, need)| losses.get(&Some(end)).filter(|(_, lost)| !(*lost & need).is_empty()))?;
             Some([step, *loss])
         })
     }
@@ -163,11 +209,7 @@ impl Comparison<'_> {
             Request::Remote(name, _) => (Link::Identity, server.remotes.contains_key(name)),
             Request::Membership { joins, .. } => (Link::Membership, !joins),
             // What an interrupted plan leaves behind is no loss: the creator's permissions, and CreateQueue of everyone.
-            Request::Permission(None, AccessChange::Revoke(from, Rights::CREATE_QUEUE))
-                if from.as_str() == EVERYONE =>
-            {
-                (Link::Permission, false)
-            }
+            request if ends_creating_by_everyone(request) => (Link::Permission, false),
             Request::Permission(queue, change) => {
                 let before = queue.as_ref().map_or(Some(&server.manager), |it| Some(&server.queues.get(it)?.access));
                 let loser = before.and_then(|before| match change {
@@ -194,6 +236,10 @@ impl Comparison<'_> {
             _ => return None,
         })
     }
+}
+
+fn ends_creating_by_everyone(request: &Request) -> bool {
+    matches!(request, Request::Permission(None, AccessChange::Revoke(from, Rights::CREATE_QUEUE)) if from.as_str() == EVERYONE)
 }
 
 #[cfg(test)]
@@ -283,6 +329,26 @@ mod tests {
                 format!("queues.q.permissions.eve = ['{kept}']\nsubscriptions = [{{ topic = 'p', queue = 'q' }}]");
             assert_eq!(in_parts("queues.p.topic = true", &file).is_some(), is_accepted);
         }
+    }
+
+    #[test]
+    fn a_new_certificate_never_has_a_permission_that_the_file_revokes() {
+        let server = "users.eve = {}\npermissions = { everyone = ['CreateQueue'], eve = ['GetProperties'] }";
+        let file = |permissions| format!("users.eve.certificates = ['CN=eve']\npermissions = {{ {permissions} }}");
+        let expected = ["everyone everyone: CreateQueue -> none", "CN=eve user: eve"];
+        assert_eq!(in_parts(server, &file("eve = ['GetProperties']")).unwrap(), expected);
+        assert_eq!(in_parts(server, &file("")), None);
+    }
+
+    #[test]
+    fn a_remote_that_fetches_follows_the_permissions_of_its_user() {
+        let server = "users.ann = {}\ngroups = ['staff']\nqueues.p.topic = true";
+        let file = "users.ann.groups = ['staff']\nremotes.r = { url = 'http://127.0.0.1:1', as = 'ann' }\n\
+                    queues.'q@r' = { ttrq = '1h', permissions.ann = ['WriteMessage'] }\n";
+        let changes = in_parts(server, file).unwrap();
+        let objects = Vec::from_iter(changes.iter().filter_map(|change| change.split(':').next()));
+        assert_eq!(objects, ["ann group", "r address", "q@r ttrq", "q@r ann"]);
+        assert_eq!(in_parts(server, &format!("{file}subscriptions = [{{ topic = 'p', queue = 'q@r' }}]")), None);
     }
 
     #[test]

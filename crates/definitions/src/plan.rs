@@ -22,8 +22,6 @@ use crate::{DefinitionsError, Invalid, server};
 const COMPARISONS_MAX: u32 = 100;
 const PAUSE: Duration = Duration::from_millis(5);
 
-const TOO_OLD: &str = "this server is too old for that; upgrade it first";
-
 /// Parsing can take a hundred times a file's size in memory, so a server parses one file at a time.
 static PARSING: Semaphore = Semaphore::const_new(1);
 
@@ -34,8 +32,6 @@ pub struct Plan {
     file: Definitions,
     /// The server's revision before the comparison. An older server has none, and makes one change at a time.
     revision: Option<u64>,
-    /// If the server is too old to name the caller, only a second comparison finds what that has got by creating queues.
-    knows_caller: bool,
 }
 
 #[derive(Debug)]
@@ -69,7 +65,7 @@ impl Plan {
             let comparison = Comparison { file: &file, server: &server };
             comparison.check()?;
             let steps = steps_of(&comparison, revision.is_some())?;
-            Ok(Plan { steps, file, revision, knows_caller: server.caller.is_some() })
+            Ok(Plan { steps, file, revision })
         })
         .await
     }
@@ -98,9 +94,8 @@ impl Plan {
     pub async fn apply(mut self, client: &Handfast) -> Result<Vec<ChangeRecord>, DefinitionsError> {
         let mut made = Vec::new();
         for round in 0..COMPARISONS_MAX {
-            let creates = |step: &Step| matches!(step.request, Request::CreateQueue(..) | Request::Subscribe { .. });
             let (done, is_final) = match self.run(client).await {
-                Ok(()) => (self.steps.len(), self.knows_caller || round > 0 || !self.steps.iter().any(creates)),
+                Ok(()) => (self.steps.len(), true),
                 Err((done, DefinitionsError::Outdated)) => (done, false),
                 Err((_, error)) => return Err(error),
             };
@@ -226,19 +221,24 @@ fn fitting<'a>(steps: impl IntoIterator<Item = &'a Step>) -> Vec<Ask> {
 
 fn steps_of(comparison: &Comparison, can_combine: bool) -> Result<Vec<Step>, DefinitionsError> {
     let steps = comparison.steps(Mode::Whole);
-    if can_combine && fitting(combinable(&steps)).len() == combinable(&steps).count() {
+    if !can_combine {
+        // Without a revision, the routes and permissions of two simultaneous files could mix.
+        let Some(step) = comparison.first_link(&steps) else { return Ok(comparison.steps(Mode::InParts)) };
+        let reason = format!(
+            "this server is too old to change routes or access from a file ({}); upgrade it first",
+            step.name()
+        );
+        return Err(DefinitionsError::Inseparable(reason));
+    }
+    if fitting(combinable(&steps)).len() == combinable(&steps).count() {
         return Ok(steps);
     }
     let steps = comparison.steps(Mode::InParts);
-    if comparison.server.caller.is_none() && steps.iter().any(|step| matches!(step.request, Request::SetFilters(_))) {
-        return Err(DefinitionsError::Inseparable(format!("filters must change together, and {TOO_OLD}")));
-    }
     let Some([one, other]) = comparison.inseparable(&steps).map(|both| both.map(Step::name)) else { return Ok(steps) };
-    let remedy = match can_combine {
-        true => format!("one step takes at most {CONFIGURE_CHANGES_MAX} changes; divide the file"),
-        false => TOO_OLD.to_owned(),
-    };
-    Err(DefinitionsError::Inseparable(format!("{one} and {other} must take effect together, and {remedy}")))
+    Err(DefinitionsError::Inseparable(format!(
+        "{one} and {other} must take effect together, and one step takes at most {CONFIGURE_CHANGES_MAX} changes; \
+         divide the file"
+    )))
 }
 
 impl Step {
@@ -259,7 +259,19 @@ mod tests {
     fn plan(file: &str, server: &str) -> Plan {
         let [file, server] = [file, server].map(|text| Definitions::parse(text.as_bytes()).unwrap());
         let steps = Comparison { file: &file, server: &server }.steps(Mode::Whole);
-        Plan { steps, file, revision: Some(1), knows_caller: true }
+        Plan { steps, file, revision: Some(1) }
+    }
+
+    #[test]
+    fn an_older_server_gets_no_change_of_routes_or_access() {
+        let is_accepted = |file: &str| {
+            let [file, server] = [file, "queues.p.topic = true"].map(|it| Definitions::parse(it.as_bytes()).unwrap());
+            steps_of(&Comparison { file: &file, server: &server }, false).is_ok()
+        };
+        assert!(is_accepted("users.ann = {}\nqueues.q = {}\nqueues.p = { topic = true, quota = '1GiB' }"));
+        assert!(!is_accepted("queues.q = {}\nsubscriptions = [{ topic = 'p', queue = 'q' }]"));
+        assert!(!is_accepted("users.ann = {}\nqueues.p = { topic = true, owner = 'ann' }"));
+        assert!(!is_accepted("queues.q.owner = 'administrators'"));
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use handfast_client::{Handfast, NewResource, RemoteOptions, RequestError};
+use handfast_client::{Handfast, NewResource, RequestError};
 use handfast_protocol::{EncodedKey, Filter, QueueName, RemoteName, ResourceName, Rights, Settings, UserName};
 use handfast_wire::v1::request::Ask;
 use handfast_wire::v1::{self, change_access::Change};
@@ -130,10 +130,6 @@ impl Request {
     pub async fn send_alone(&self, client: &Handfast) -> Result<(), RequestError> {
         match self {
             Request::AddUser(name) => client.add_user_without_key(name.as_str()).await,
-            Request::Remote(name, Remote { url, user }) => {
-                let options = RemoteOptions::new().url(url).user(user.as_ref().map_or("", UserName::as_str));
-                client.add_remote_with(name.as_str(), options).await
-            }
             Request::Resource(name, Resource { kind, address, foreign_keys }) => {
                 let resource = NewResource::new(name.as_str(), *kind, address).foreign_keys(*foreign_keys);
                 client.add_resource_with(resource).await.map(drop)
