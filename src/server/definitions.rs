@@ -35,6 +35,7 @@ const BEGUN: Digest = [Part::Objects as u8; 32];
 
 const STOPPING: &str = "the server is stopping";
 const NOT_SHARED: &str = "its definitions are not applied; the leader and most voters must have the same";
+const NOT_UPGRADED: &str = "its definitions are not applied until all members are upgraded";
 const NOT_BY_LEADER: &str = "the leader has not applied its definitions yet";
 
 /// The parts of a file, in the order in which they are applied. The log records each by itself, so that neither a new
@@ -123,18 +124,17 @@ impl DefinitionsFile {
                 tracing::info!("the definitions {path} are applied");
                 drop(tried.take());
             }
-            let Some(part) = due.filter(|_| is_leader && is_shared) else {
-                cluster.report_definitions(due.map(|_| if is_shared { NOT_BY_LEADER } else { NOT_SHARED }));
+            let obstacles =
+                [(!is_shared, NOT_SHARED), (!is_leader, NOT_BY_LEADER), (level < DEFINITIONS_LEVEL, NOT_UPGRADED)];
+            let obstacle = obstacles.into_iter().find_map(|(holds, text)| holds.then_some(text));
+            let Some(part) = due.filter(|_| obstacle.is_none()) else {
+                cluster.report_definitions(due.and(obstacle));
                 (pause, left) = (first, None);
                 sleep(first).await;
                 continue;
             };
             let left = left.get_or_insert_with(|| Left { steps: None, keys: self.keys.clone() });
-            let result = match level {
-                DEFINITIONS_LEVEL.. => self.apply(part, &applied, left, core, OwnProcess(own.clone())).await,
-                _ => Err("a member runs an older version".into()),
-            };
-            let Err(reason) = result else { continue };
+            let Err(reason) = self.apply(part, &applied, left, core, OwnProcess(own.clone())).await else { continue };
             tracing::warn!("the definitions {path} are not applied yet: {reason}");
             cluster.report_definitions(Some("its definitions are not applied; its log has the cause"));
             drop(tried.take());

@@ -118,7 +118,7 @@ pub enum AuthError {
     MissingCredentials,
     #[error("this server has no users yet; create the first user on the server's host with: handfast user add NAME")]
     NoUsers,
-    #[error("this server has not applied the definitions with its users yet; if that lasts, its log has the cause")]
+    #[error("this server has not applied the definitions with its users yet; see on its host: handfast member list")]
     AwaitsUsers,
     #[error("authentication failed: the key was removed, has expired, or belongs to another server")]
     WrongKey,
