@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use handfast_protocol::{Closed, QueueName, RemoteName, Rights, UserName};
 
 use crate::difference::Comparison;
-use crate::model::{ADMINISTRATORS, Access, EVERYONE, Remote};
+use crate::model::{ADMINISTRATORS, Access, EVERYONE};
 use crate::plan::Step;
 use crate::request::{AccessChange, Request};
 
@@ -21,8 +21,13 @@ pub(crate) enum Mode {
 enum Stage {
     /// Also the gains on existing queues.
     Members,
+    /// A new certificate or remote would give it more to reach.
+    CreateQueueOfEveryone,
     Objects,
+    Remotes,
     Gains,
+    /// The place of `FetchedRemotes` if a route leads to one. Publishers then come early too, and find closed topics.
+    EarlyFetchedRemotes,
     /// A topic pauses before its subscribers close.
     TopicsPause,
     Settings,
@@ -31,13 +36,10 @@ enum Stage {
     Subscriptions,
     /// In parts, they must find their filters. A remote or a subscription may need the same gains for its copies.
     NewPublishers,
-    /// In parts, the messages that they fetch must find their queues and permissions.
-    RemotesWithUsers,
-    SettingsOfTheirQueues,
-    GainsOnTheirQueues,
+    /// The messages that the server fetches from them must find their queues and permissions.
+    FetchedRemotes,
     SubscriptionsAtRemotes,
     TopicsResume,
-    CreateQueueOfEveryone,
     Certificates,
     Losses,
     /// The caller may need ChangeQueuePermissions for the other losses.
@@ -68,15 +70,11 @@ impl Comparison<'_> {
         let own_certificates = BTreeSet::from_iter(caller.iter().flat_map(|user| user.certificates.iter().flatten()));
         let has_caller =
             |group: &UserName| server.caller.iter().any(|it| server.includes(group, it) || file.includes(group, it));
-        let is_late = |queue: &QueueName| mode == Mode::InParts && self.new_remote_with_user(queue).is_some();
-        steps.sort_by_cached_key(|step| match &step.request {
-            request if mode == Mode::InParts && self.may_add_publisher(request) => Stage::NewPublishers,
-            request if ends_creating_by_everyone(request) => Stage::CreateQueueOfEveryone,
-            Request::Remote(_, remote) if mode == Mode::InParts && remote.user.is_some() => Stage::RemotesWithUsers,
-            Request::SetQueue(queue, _) if is_late(queue) => Stage::SettingsOfTheirQueues,
-            Request::Permission(Some(queue), AccessChange::Grant(..) | AccessChange::Owner(..)) if is_late(queue) => {
-                Stage::GainsOnTheirQueues
-            }
+        let are_early = self.route_to_fetched_remote(steps).is_some();
+        let stage = |request: &Request| match request {
+            request if mode == Mode::InParts && !are_early && self.may_add_publisher(request) => Stage::NewPublishers,
+            request if mode == Mode::InParts && ends_creating_by_everyone(request) => Stage::CreateQueueOfEveryone,
+            Request::Permission(None, AccessChange::Grant(..)) if mode == Mode::InParts => Stage::Members,
             Request::Permission(Some(queue), AccessChange::Grant(..) | AccessChange::Owner(..))
                 if server.queues.contains_key(queue) =>
             {
@@ -114,12 +112,22 @@ impl Comparison<'_> {
             Request::Resource(..) => Stage::Resources,
             Request::Membership { group, .. } if group.as_str() == ADMINISTRATORS => Stage::OwnAdministration,
             Request::Membership { .. } | Request::Certificate { .. } => Stage::OwnGroupsAndCertificates,
+        };
+        steps.sort_by_cached_key(|Step { request, .. }| {
+            let remote = request.remote().filter(|_| mode == Mode::InParts);
+            let is_of_queue = !matches!(request, Request::Remote(..));
+            match remote.as_ref().and_then(|name| self.stage_of_remote(name)) {
+                Some(Stage::FetchedRemotes) if are_early => (Stage::EarlyFetchedRemotes, remote, is_of_queue),
+                Some(stage) => (stage, remote, is_of_queue),
+                None => (stage(request), None, false),
+            }
         });
     }
 
-    fn new_remote_with_user(&self, outgoing: &QueueName) -> Option<RemoteName> {
-        let (_, name) = outgoing.at_remote()?;
-        (self.file.remotes.get(&name)?.user.is_some() && !self.server.remotes.contains_key(&name)).then_some(name)
+    /// In parts, a new or changed remote is directly followed by the steps for its queues.
+    fn stage_of_remote(&self, name: &RemoteName) -> Option<Stage> {
+        let remote = self.file.remotes.get(name).filter(|it| self.server.remotes.get(name) != Some(it))?;
+        Some(if remote.user.is_some() && !remote.url.is_empty() { Stage::FetchedRemotes } else { Stage::Remotes })
     }
 
     fn may_add_publisher(&self, request: &Request) -> bool {
@@ -153,50 +161,59 @@ impl Comparison<'_> {
         let with_loss = links.iter().find(|(_, (_, is_loss))| *is_loss).and_then(|(loss, (lost, _))| {
             links.iter().find(|(_, (link, _))| link != lost).map(|(other, _)| [*loss, *other])
         });
-        // A setting can refuse a copy that has no other route yet, or admit a publication that has none.
-        with_loss.or_else(|| self.with_own_loss(steps)).or_else(|| self.with_late_remote(steps)).or_else(|| {
-            let (route, _) = links.iter().find(|(_, (link, _))| *link == Link::Subscription)?;
-            let is_setting =
-                |step: &&Step| matches!(&step.request, Request::SetQueue(name, _) if self.server.queues.contains_key(name));
-            Some([*route, steps.iter().find(is_setting)?])
+        // A setting can refuse a copy that has no other route yet, admit a publication that has none, or release a
+        // backlog to a remote's old address.
+        let setting = steps
+            .iter()
+            .find(|it| matches!(&it.request, Request::SetQueue(name, _) if self.server.queues.contains_key(name)));
+        let route = links.iter().find(|(_, link)| matches!(link, (Link::Subscription, _) | (Link::Identity, true)));
+        let with_setting = route.zip(setting).map(|((route, _), setting)| [*route, setting]);
+        // What an early remote fetches would meet the old setting or filters.
+        with_loss.or(with_setting).or_else(|| self.with_own_loss(steps)).or_else(|| {
+            let is_open =
+                |[topic, _]: &[&QueueName; 2]| !self.is_outgoing(topic) && !self.closed_before(topic).to_sends();
+            let other = setting.or_else(|| steps.iter().find(|it| it.request.subscriptions().iter().any(is_open)));
+            Some([other?, self.route_to_fetched_remote(steps)?])
         })
     }
 
-    /// Finds a route to a remote that would be added after it.
-    fn with_late_remote<'a>(&self, steps: &'a [Step]) -> Option<[&'a Step; 2]> {
+    /// Finds the step of a fetched remote to which another step routes copies or dead letters.
+    fn route_to_fetched_remote<'a>(&self, steps: &'a [Step]) -> Option<&'a Step> {
+        let fetched = |queue: &QueueName| {
+            let (_, remote) = queue.at_remote()?;
+            (self.stage_of_remote(&remote) == Some(Stage::FetchedRemotes)).then_some(remote)
+        };
         steps.iter().find_map(|step| {
             let remote = match &step.request {
                 Request::CreateQueue(name, _) | Request::SetQueue(name, _) => {
-                    self.new_remote_with_user(&self.file.queues[name].settings.dead_letter_queue()?)
+                    fetched(&self.file.queues[name].settings.dead_letter_queue()?)
                 }
-                other => other.subscriptions().iter().find_map(|[_, queue]| self.new_remote_with_user(queue)),
+                other => other.subscriptions().iter().find_map(|[_, queue]| fetched(queue)),
             }?;
-            Some([step, steps.iter().find(|it| matches!(&it.request, Request::Remote(name, _) if *name == remote))?])
+            steps.iter().find(|it| matches!(&it.request, Request::Remote(name, _) if *name == remote))
         })
     }
 
-    /// The caller's losses come last. Finds one of them, and a new certificate or remote that would have the permission
+    /// The caller's losses come last. Finds one of them, and a new certificate that would have the permission
     /// until then, or a subscription that needs it. Only within one part does the server notice the latter.
     fn with_own_loss<'a>(&self, steps: &'a [Step]) -> Option<[&'a Step; 2]> {
         let administrators = UserName::new(ADMINISTRATORS).ok()?;
         let caller = self.server.creator().filter(|caller| !self.server.includes(&administrators, caller))?;
         let losses = BTreeMap::from_iter(steps.iter().filter_map(|step| match &step.request {
-            Request::Permission(queue, AccessChange::Revoke(from, lost)) if from == caller => {
-                Some((queue.as_ref(), (step, *lost)))
+            Request::Permission(Some(queue), AccessChange::Revoke(from, lost)) if from == caller => {
+                Some((queue, (step, *lost)))
             }
             _ => None,
         }));
         steps.iter().find_map(|step| {
-            if let Request::Certificate { user, .. } | Request::Remote(_, Remote { user, .. }) = &step.request
-                && user.as_ref() == Some(caller)
-            {
+            if matches!(&step.request, Request::Certificate { user: Some(user), .. } if user == caller) {
                 return Some([step, losses.values().next()?.0]);
             }
             let ends = step.request.subscriptions().into_iter();
             let mut needs =
                 ends.flat_map(|[topic, queue]| [(topic, Rights::RECEIVE_MESSAGE), (queue, Rights::WRITE_MESSAGE)]);
             let (loss, _) =
-                needs.find_map(|(end, need)| losses.get(&Some(end)).filter(|(_, lost)| !(*lost & need).is_empty()))?;
+                needs.find_map(|(end, need)| losses.get(end).filter(|(_, lost)| !(*lost & need).is_empty()))?;
             Some([step, *loss])
         })
     }
@@ -333,22 +350,38 @@ mod tests {
 
     #[test]
     fn a_new_certificate_never_has_a_permission_that_the_file_revokes() {
-        let server = "users.eve = {}\npermissions = { everyone = ['CreateQueue'], eve = ['GetProperties'] }";
-        let file = |permissions| format!("users.eve.certificates = ['CN=eve']\npermissions = {{ {permissions} }}");
-        let expected = ["everyone everyone: CreateQueue -> none", "CN=eve user: eve"];
-        assert_eq!(in_parts(server, &file("eve = ['GetProperties']")).unwrap(), expected);
-        assert_eq!(in_parts(server, &file("")), None);
+        let server =
+            "users.eve = {}\npermissions.everyone = ['CreateQueue']\nqueues.q.permissions.eve = ['PeekMessage']";
+        let without =
+            |permissions| in_parts(server, &format!("users.eve.certificates = ['CN=eve']\n{permissions} = {{}}"));
+        assert_eq!(without("permissions").unwrap(), ["everyone everyone: CreateQueue -> none", "CN=eve user: eve"]);
+        assert_eq!(without("queues.q.permissions"), None);
     }
 
     #[test]
     fn a_remote_that_fetches_follows_the_permissions_of_its_user() {
         let server = "users.ann = {}\ngroups = ['staff']\nqueues.p.topic = true";
         let file = "users.ann.groups = ['staff']\nremotes.r = { url = 'http://127.0.0.1:1', as = 'ann' }\n\
-                    queues.'q@r' = { ttrq = '1h', permissions.ann = ['WriteMessage'] }\n";
-        let changes = in_parts(server, file).unwrap();
-        let objects = Vec::from_iter(changes.iter().filter_map(|change| change.split(':').next()));
-        assert_eq!(objects, ["ann group", "r address", "q@r ttrq", "q@r ann"]);
-        assert_eq!(in_parts(server, &format!("{file}subscriptions = [{{ topic = 'p', queue = 'q@r' }}]")), None);
+                    queues.'q@r' = { ttrq = '1h', permissions.eve = ['WriteMessage'] }\n";
+        let objects = |file: &str| {
+            Some(
+                Vec::from_iter(in_parts(server, file)?.iter().filter_map(|change| change.split(':').next())).join(", "),
+            )
+        };
+        assert_eq!(objects(file).unwrap(), "ann group, r address, q@r eve, q@r ttrq");
+        let routed = |topic| {
+            format!("{file}queues.{topic}.topic = true\nsubscriptions = [{{ topic = '{topic}', queue = 'q@r' }}]")
+        };
+        assert_eq!(objects(&routed("p")), None);
+        let new = objects(&routed("new")).unwrap();
+        assert!(
+            new.starts_with("ann group")
+                && new.ends_with("r address, q@r eve, q@r ttrq, new queue, new closed, new closed"),
+            "{new}"
+        );
+        let moved =
+            |port: u16, closed| format!("remotes.r.url = 'http://127.0.0.1:{port}'\nqueues.'q@r'.closed = '{closed}'");
+        assert_eq!(in_parts(&moved(1, "receives"), &moved(2, "none")), None);
     }
 
     #[test]

@@ -160,7 +160,7 @@ impl Plan {
         }
         let (mut first, mut revision) = (0, self.revision);
         while let Some(step) = self.steps.get(first) {
-            let asks = if revision.is_some() { fitting(&self.steps[first..]) } else { Vec::new() };
+            let asks = if revision.is_some() { next_part(&self.steps[first..]) } else { Vec::new() };
             let (count, failed) = (asks.len().max(1), |cause| (first, self.error(first, cause)));
             if asks.is_empty() {
                 step.request.send_alone(client).await.map_err(failed)?;
@@ -219,13 +219,28 @@ fn fitting<'a>(steps: impl IntoIterator<Item = &'a Step>) -> Vec<Ask> {
     steps.into_iter().map_while(encode).collect()
 }
 
+/// A remote shares its part with the steps for its queues, because the first sender to one would keep WriteMessage (S25).
+fn next_part(steps: &[Step]) -> Vec<Ask> {
+    let mut asks = fitting(steps);
+    if let Some(remote @ 1..) = split_remote(steps, asks.len()) {
+        asks.truncate(remote);
+    }
+    asks
+}
+
+/// Finds the earlier step for the remote whose queue the step `at` concerns.
+fn split_remote(steps: &[Step], at: usize) -> Option<usize> {
+    let remote = steps.get(at)?.request.remote()?;
+    steps[..at].iter().position(|step| matches!(&step.request, Request::Remote(name, _) if *name == remote))
+}
+
 fn steps_of(comparison: &Comparison, can_combine: bool) -> Result<Vec<Step>, DefinitionsError> {
     let steps = comparison.steps(Mode::Whole);
     if !can_combine {
         // Without a revision, the routes and permissions of two simultaneous files could mix.
         let Some(step) = comparison.first_link(&steps) else { return Ok(comparison.steps(Mode::InParts)) };
         let reason = format!(
-            "this server is too old to change routes or access from a file ({}); upgrade it first",
+            "the server or its leader is too old to change routes or access from a file ({}); upgrade it first",
             step.name()
         );
         return Err(DefinitionsError::Inseparable(reason));
@@ -234,7 +249,13 @@ fn steps_of(comparison: &Comparison, can_combine: bool) -> Result<Vec<Step>, Def
         return Ok(steps);
     }
     let steps = comparison.steps(Mode::InParts);
-    let Some([one, other]) = comparison.inseparable(&steps).map(|both| both.map(Step::name)) else { return Ok(steps) };
+    let of_one_remote = steps.chunk_by(|one, next| one.request.remote() == next.request.remote()).find_map(|steps| {
+        let beyond = fitting(steps).len();
+        Some([&steps[split_remote(steps, beyond)?], &steps[beyond]])
+    });
+    let Some([one, other]) = comparison.inseparable(&steps).or(of_one_remote).map(|both| both.map(Step::name)) else {
+        return Ok(steps);
+    };
     Err(DefinitionsError::Inseparable(format!(
         "{one} and {other} must take effect together, and one step takes at most {CONFIGURE_CHANGES_MAX} changes; \
          divide the file"
@@ -272,6 +293,18 @@ mod tests {
         assert!(!is_accepted("queues.q = {}\nsubscriptions = [{ topic = 'p', queue = 'q' }]"));
         assert!(!is_accepted("users.ann = {}\nqueues.p = { topic = true, owner = 'ann' }"));
         assert!(!is_accepted("queues.q.owner = 'administrators'"));
+    }
+
+    #[test]
+    fn no_part_ends_between_a_remote_and_its_queues() {
+        let steps = |local: usize, outgoing: usize| {
+            let local = (0..local).map(|number| format!("queues.q{number} = {{}}\n"));
+            let outgoing = (0..outgoing).map(|number| format!("queues.'q{number}@r'.ttrq = '1h'\n"));
+            let file = Definitions::parse((String::from_iter(local.chain(outgoing)) + "remotes.r = {}").as_bytes());
+            steps_of(&Comparison { file: &file.unwrap(), server: &Definitions::default() }, true)
+        };
+        assert_eq!(next_part(&steps(4_998, 2).unwrap()).len(), 4_998);
+        assert!(matches!(steps(0, 5_000), Err(DefinitionsError::Inseparable(_))));
     }
 
     #[test]

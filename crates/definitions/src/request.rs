@@ -60,6 +60,18 @@ impl Request {
         }
     }
 
+    /// The remote that it changes, or whose outgoing queue it may create.
+    pub fn remote(&self) -> Option<RemoteName> {
+        match self {
+            Request::Remote(name, _) => Some(name.clone()),
+            Request::SetQueue(queue, _)
+            | Request::Permission(Some(queue), AccessChange::Grant(..) | AccessChange::Owner(..)) => {
+                queue.at_remote().map(|(_, remote)| remote)
+            }
+            _ => None,
+        }
+    }
+
     /// The kind of a step depends on what the server has, which can change between two attempts.
     pub fn has_object_of(&self, other: &Request) -> bool {
         use Request::{CreateQueue, OpenTopic, Permission, ResumeTopic, SetQueue};

@@ -163,7 +163,7 @@ fn a_file_beyond_one_step_is_applied_in_parts_unless_that_is_unsafe() {
     let queues = Vec::from_iter((0..5_000).map(|number| format!("queues.q{number} = {{}}\n"))).concat();
     let remote = Server::start();
     let queues = format!("{queues}remotes.r = {{ url = '{}', as = 'ann' }}\nqueues.'q@r'.ttrq = '1h'\n", remote.url());
-    let file = queues + "queues.p.topic = true\nsubscriptions = [{ topic = 'p', queue = 'q0' }]\n";
+    let file = queues + "queues.p.topic = true\nsubscriptions = [{ topic = 'p', queue = 'q@r' }]\n";
     assert!(apply(&server, &format!("{file}users.ann.groups = []"), &[]).refused(1).contains("divide the file"));
     assert_eq!(changes(&apply(&server, &file, &[]).json()).len(), 5_006);
     assert_eq!(changes(&apply(&server, &file, &[]).json()), [""; 0]);
