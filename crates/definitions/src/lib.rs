@@ -4,6 +4,7 @@
 //! [`export`] writes the file. A [`Plan`] is the difference between a file and a server, and applies it. Both use the
 //! requests of a client, so the server authorizes and audits each change.
 
+mod dependencies;
 mod difference;
 mod model;
 mod order;
