@@ -33,6 +33,9 @@ type Digest = [u8; 32];
 /// also if this one has failed halfway.
 const BEGUN: Digest = [Part::Objects as u8; 32];
 
+/// After this many polls, a new leader has heard which definitions the other members have.
+const POLLS_FOR_GOSSIP: u8 = 6;
+
 const STOPPING: &str = "the server is stopping";
 const NOT_SHARED: &str = "its definitions are not applied; the leader and most voters must have the same";
 const NOT_UPGRADED: &str = "its definitions are not applied until all members are upgraded";
@@ -114,6 +117,7 @@ impl DefinitionsFile {
         let (_sessions, own) = watch::channel(sessions);
         let ([first, longest], mut tried, path) = (DEFINITIONS_RETRY_AFTER, Some(tried), self.path.display());
         let (mut pause, mut left, mut was_applied) = (first, None, false);
+        let (mut is_new, mut blocked_polls) = (true, 0_u8);
         loop {
             // Only a server that has led before it reads them has the latest records.
             let is_leader = cluster.is_leader() && !cluster.is_forming();
@@ -127,6 +131,12 @@ impl DefinitionsFile {
             let obstacles =
                 [(!is_shared, NOT_SHARED), (!is_leader, NOT_BY_LEADER), (level < DEFINITIONS_LEVEL, NOT_UPGRADED)];
             let obstacle = obstacles.into_iter().find_map(|(holds, text)| holds.then_some(text));
+            // Deliveries wait for the first attempt. At a new server, which would refuse them all, they wait for success.
+            let has_failed = pause > first;
+            is_new = is_new && (has_failed || core.is_new().await.unwrap_or(false));
+            blocked_polls = if is_leader && obstacle.is_some() { blocked_polls.saturating_add(1) } else { 0 };
+            let is_imminent = !has_failed && blocked_polls <= POLLS_FOR_GOSSIP;
+            core.awaits_definitions.send_replace(due == Some(Part::Objects) && (is_new || is_imminent));
             let Some(part) = due.filter(|_| obstacle.is_none()) else {
                 cluster.report_definitions(due.and(obstacle));
                 (pause, left) = (first, None);

@@ -91,6 +91,7 @@ impl Runtime {
         let (times, (effects, wanted), mut tasks) = (Arc::new(Times::default()), effects(), JoinSet::new());
         let Started { core, thread, core_ended, replica, flusher, applied, checksums, member } =
             start_core(site, &times, effects, &mut tasks).await?;
+        core.awaits_definitions.send_replace(site.definitions.is_some());
         let (raft_thread, raft, port) =
             member.map_or((None, None, None), |(thread, raft, port)| (Some(thread), Some(raft), Some(port)));
         let local_member = port.as_ref().map(|port| Arc::clone(port.member()));

@@ -294,6 +294,32 @@ fn refused_definitions_with_a_user_still_turn_authentication_on() {
 }
 
 #[test]
+fn the_backlog_of_a_remote_waits_for_the_definitions_of_a_new_cluster() {
+    let (configuration, berlin) = (Configuration::new(""), Server::start());
+    berlin.run_all(&[&format!("remote add plant http://{}", configuration.addresses.join(",")), "send orders@plant 1"]);
+    // No two members have the same file, so none is applied.
+    let spawn = |member| {
+        configuration.write("definitions.toml", &format!("[queues.orders] # {member}\n"));
+        configuration.spawn(member)
+    };
+    let mut cluster = formed((0..3).map(spawn).collect());
+    let retry = || berlin.run_all(&["remote retry plant"]);
+    cluster.until("the remote waits", || {
+        retry();
+        std::thread::sleep(std::time::Duration::from_millis(300));
+        String::from_utf8_lossy(&berlin.run(&["remote", "show", "plant"]).stdout).contains("its definitions")
+    });
+    for member in 0..2 {
+        cluster[member].kill();
+        cluster[member].spawn_again();
+    }
+    cluster.until("the message arrives", || {
+        retry();
+        cluster.run(&["receive", "orders", "--wait", "1s"]).code == Some(0)
+    });
+}
+
+#[test]
 fn a_follower_whose_definitions_have_users_relays_nobody_to_an_open_leader() {
     let configuration = Configuration::new("[queues.orders]\n");
     let mut cluster = formed((0..3).map(|member| configuration.spawn(member)).collect());

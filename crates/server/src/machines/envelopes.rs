@@ -72,6 +72,7 @@ impl Machines {
                         Some(Box::new(opened))
                     });
                     let Ok(opened) = opening.await else { return };
+                    self.core.await_definitions().await;
                     let request = Request::Remote(RemoteRequest::TakeEnvelope { ticket, opened });
                     let caller = self.core.caller(UNARY, UserId::ADMINISTRATOR);
                     let waiter = Waiter::Once { reply: oneshot::channel().0, messages: None };

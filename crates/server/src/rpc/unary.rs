@@ -13,7 +13,7 @@ use handfast_coordinator::{
 use handfast_directory as directory;
 use handfast_drivers::{BranchStatus, Drivers, Finding, Installed, Registration, Target, setting};
 use handfast_protocol::{Gauge, GlobalId, ResourceKind, ResourceName, Rights, RightsOn, Timestamp, UserId};
-use handfast_state_machine::{Refusal, Request, Response, policy};
+use handfast_state_machine::{Refusal, RemoteRequest, Request, Response, policy};
 use handfast_wire::v1;
 use handfast_wire::v1::refusal::Code;
 use tonic::{Status, Streaming};
@@ -62,10 +62,16 @@ impl AdminService {
         AdminService { core: stats.core.clone(), drivers, role, stats, identity, changing: tokio::sync::Mutex::new(()) }
     }
 
-    /// Decodes a request. Refuses it if it is malformed, or if this server's role does not serve it.
+    /// Decodes a request. Refuses it if it is malformed, or if this server does not serve it.
     pub fn decode(&self, request: v1::Request) -> Result<Decoded, Box<v1::Reply>> {
         let asked = convert::request(request).map_err(|malformed| Box::new(convert::malformed(&malformed)))?;
         match &asked {
+            Decoded::StateMachine(Request::Remote(RemoteRequest::Attach { .. } | RemoteRequest::Probe { .. }))
+                if *self.core.awaits_definitions.borrow() =>
+            {
+                let text = "the destination has not applied its definitions yet; see there: handfast member list";
+                Err(Box::new(convert::refused(Code::TooMuch, text)))
+            }
             Decoded::StateMachine(request) => match self.role.refusal(request) {
                 Some(refusal) => Err(Box::new(refusal)),
                 None => Ok(asked),

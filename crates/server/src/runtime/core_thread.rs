@@ -101,7 +101,18 @@ pub fn start<S: Store + 'static>(
     })?;
     let runtime = handed_over.recv().expect("the thread says how it began")?;
     Ok((
-        Core { asked, events, runtime, next_request: Arc::default(), next_connection, users, directory, epochs, clock },
+        Core {
+            asked,
+            events,
+            runtime,
+            next_request: Arc::default(),
+            next_connection,
+            users,
+            directory,
+            epochs,
+            clock,
+            awaits_definitions: watch::Sender::new(false),
+        },
         handle,
     ))
 }

@@ -42,6 +42,7 @@ impl<'a> Fetcher<'a> {
 
     /// Fetches for the queue manager `own` until the session fails.
     pub async fn run(&self, own: Uuid) -> Result<(), String> {
+        self.core.await_definitions().await;
         let (mut open, mut results) = (FuturesOrdered::new(), FuturesOrdered::new());
         let version = self.session.version();
         for _ in 0..FETCHES_OPEN {

@@ -11,6 +11,7 @@ use handfast_coordinator as coordinator;
 use handfast_coordinator::{Ended, Identity};
 use handfast_directory::Directory;
 use handfast_protocol::{Caller, ConnectionId, Gauge, QueueName, RemoteName, RequestId, UserId};
+use handfast_queue::QueueId;
 use handfast_queue::Tally;
 use handfast_state_machine::{
     ClockReference, ClockStatus, Event, Recovery, Refusal, Request, Response, SavedClock, State,
@@ -46,6 +47,8 @@ pub struct Core {
     pub(super) directory: watch::Receiver<Option<Arc<Directory>>>,
     pub(super) epochs: watch::Receiver<Option<u64>>,
     pub clock: CheckedClock,
+    /// Whether the deliveries of other servers must wait, because `--definitions` may yet create their queues.
+    pub awaits_definitions: watch::Sender<bool>,
 }
 
 impl Core {
@@ -97,6 +100,24 @@ impl Core {
     /// The feature level, and the digests of the applied definition files.
     pub async fn applied_definitions(&self) -> Result<(u16, Vec<[u8; 32]>), Stopped> {
         self.read(|state| (state.level(), state.access.applied_definitions().to_vec())).await
+    }
+
+    /// Whether the server has neither applied definitions, nor a directory, nor an ordinary queue.
+    pub async fn is_new(&self) -> Result<bool, Stopped> {
+        let is_empty = self.read(|state| {
+            let is_special = |id: QueueId| id == QueueId::DEAD_LETTER || id.is_outgoing() || id.is_temporary();
+            state.access.applied_definitions().is_empty() && state.queue.queues().all(|queue| is_special(queue.id))
+        });
+        Ok(is_empty.await? && self.directory.borrow().is_none())
+    }
+
+    /// Waits while [`Core::awaits_definitions`] holds, but not beyond the current epoch.
+    pub(crate) async fn await_definitions(&self) {
+        let (mut awaits, mut epochs, epoch) = (self.awaits_definitions.subscribe(), self.epochs(), self.epoch());
+        tokio::select! {
+            _ = awaits.wait_for(|awaits| !awaits) => {}
+            _ = epochs.wait_for(|now| now.is_none() || *now != epoch) => {}
+        }
     }
 
     pub(crate) async fn read<T: Send + 'static>(&self, read: fn(&State) -> T) -> Result<T, Stopped> {
