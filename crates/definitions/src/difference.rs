@@ -46,12 +46,14 @@ impl Comparison<'_> {
             if is_fixed && server.queues.get(name).is_some_and(|found| found.settings.topic) != queue.settings.topic {
                 return invalid(queue.line, format!("{name} exists, and cannot change between a queue and a topic"));
             }
-            if let Some(to) =
-                queue.settings.dead_letter_queue().filter(|to| to == name || self.is_topic(to) != Some(false))
+            if let Some(to) = queue
+                .settings
+                .dead_letter_queue()
+                .filter(|to| to == name || self.is_topic(to) != Some(false) && !self.is_outgoing(to))
             {
                 return invalid(
                     queue.line,
-                    format!("the dead-letter queue {to} must be another queue of the file or the server"),
+                    format!("the dead-letter queue {to} must be another queue of the file or the server, and no topic"),
                 );
             }
         }
@@ -136,6 +138,7 @@ impl Comparison<'_> {
 
     pub fn steps(&self, mode: Mode) -> Vec<Step> {
         let mut steps = self.access_steps();
+        self.outgoing_queues(&mut steps);
         self.remotes(&mut steps);
         self.queues(&mut steps, mode);
         self.subscriptions(&mut steps);
@@ -196,6 +199,24 @@ impl Comparison<'_> {
             if before != Some(wanted) {
                 let detail = changed("address", before.map(text).unwrap_or_default(), text(wanted));
                 steps.push(step(AuditAction::RemoteAdd, name, detail, Request::Remote(name.clone(), wanted.clone())));
+            }
+        }
+    }
+
+    /// Creates those that must exist although no grant creates them: a dead-letter queue, and one that permits nobody.
+    /// The first sender to a missing one would get WriteMessage (S25).
+    fn outgoing_queues(&self, steps: &mut Vec<Step>) {
+        let queues = &self.file.queues;
+        let restricted = queues.iter().filter(|(_, it)| it.access.permissions.is_some()).map(|(name, _)| name.clone());
+        let targets = queues.values().filter_map(|queue| queue.settings.dead_letter_queue());
+        for name in BTreeSet::from_iter(restricted.chain(targets.filter(|it| !self.server.hidden.contains(it)))) {
+            let has_grant =
+                |access: &Access| access.named_owner().is_some() || access.granted().values().any(|it| !it.is_empty());
+            let is_missing = self.is_outgoing(&name) && !self.server.queues.contains_key(&name);
+            if is_missing && !queues.get(&name).is_some_and(|queue| has_grant(&queue.access)) {
+                let owner = AccessChange::Owner(UserName::new(ADMINISTRATORS).expect("it is a name"), Rights::NONE);
+                let request = Request::Permission(Some(name.clone()), owner);
+                steps.push(step(AuditAction::QueueOwner, &name, changed("owner", "", ADMINISTRATORS), request));
             }
         }
     }

@@ -32,6 +32,8 @@ pub struct Definitions {
     /// The machines of a server's directory. No file has them, but it may name their queues and users.
     pub(crate) machines: BTreeSet<RemoteName>,
     pub(crate) queues: BTreeMap<QueueName, Queue>,
+    /// A server's outgoing queues whose settings the caller may not see.
+    pub(crate) hidden: BTreeSet<QueueName>,
     /// A server's topics in which messages wait.
     pub(crate) backlogs: BTreeSet<QueueName>,
     /// By topic and subscriber.

@@ -28,6 +28,7 @@ pub(crate) async fn read_all(client: &Handfast) -> Result<Definitions, RequestEr
     server.read_queues(client).await?;
     let outgoing = server.read_remotes(client).await?;
     server.read_outgoing(client, &outgoing).await?;
+    server.read_machines(client).await?;
     let topics = server.queues.iter().filter(|(name, queue)| queue.settings.topic || outgoing.contains(name));
     let topics: Vec<QueueName> = topics.map(|(name, _)| name.clone()).collect();
     server.read_subscriptions(client, &topics).await?;
@@ -49,7 +50,12 @@ pub(crate) async fn read_all(client: &Handfast) -> Result<Definitions, RequestEr
             queue.access = Access::default();
         }
         let exists_by_itself = outgoing.contains(name) || *name == QueueName::dead_letter();
-        !exists_by_itself || has_access || queue.settings != defaults_of(name)
+        // An outgoing queue without permissions refuses the users who could create it.
+        let is_restricted = name.at_remote().is_some_and(|(there, remote)| {
+            let is_internal = there.is_all_temporary() || there == QueueName::dead_letter();
+            has_members && !is_internal && (server.remotes.contains_key(&remote) || server.machines.contains(&remote))
+        });
+        !exists_by_itself || is_restricted || has_access || queue.settings != defaults_of(name)
     });
     Ok(server)
 }
@@ -196,7 +202,9 @@ impl Definitions {
             match client.queue(name.as_str()).await {
                 Ok(view) => self.add_queue(name.clone(), view.settings),
                 // Like the list of queues, this omits a queue that the user may not see.
-                Err(error) if matches!(error.code(), Some(RefusalCode::QueueNotFound | RefusalCode::AccessDenied)) => {}
+                Err(error) if matches!(error.code(), Some(RefusalCode::QueueNotFound | RefusalCode::AccessDenied)) => {
+                    self.hidden.insert(name.clone());
+                }
                 Err(error) => return Err(error),
             }
         }

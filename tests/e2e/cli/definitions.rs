@@ -76,6 +76,20 @@ fn an_export_rebuilds_the_server_and_can_be_applied_again() {
 }
 
 #[test]
+fn a_file_and_its_export_create_the_outgoing_queues_that_permit_nobody_or_take_dead_letters() {
+    let mut file = "remotes.r = {}\nqueues.'pay@r'.permissions = {}\nqueues.a.dead-letter = 'bad@r'".to_owned();
+    for server in [Server::start(), Server::start()] {
+        let key = server.add_user(&["app"]);
+        apply(&server, &file, &[]).json();
+        assert_eq!(changes(&apply(&server, &file, &[]).json()), [""; 0]);
+        file = export(&server);
+        let sends =
+            |queue| server.command(&["send", queue, "1"]).env("HANDFAST_KEY", &key).output().unwrap().status.success();
+        assert_eq!([sends("pay@r"), sends("other@r")], [false, true]);
+    }
+}
+
+#[test]
 fn filters_change_together_and_take_over_what_waits_in_the_topic() {
     let server = Server::start();
     server.run_all(&[
