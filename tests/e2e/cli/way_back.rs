@@ -37,6 +37,35 @@ fn reject_next(server: &Server) {
 }
 
 #[test]
+fn p86_a_source_that_is_set_up_anew_is_reported_and_can_be_given_the_backlog() {
+    let berlin = start_berlin();
+    let start = || {
+        let plant = Server::start_with(&["--name", "plant"]).with_queues(&["orders"]);
+        let add = format!("remote add berlin {} --as berlin", berlin.url());
+        plant.run_all(&["user add berlin", "queue grant orders berlin WriteMessage", &add]);
+        plant
+    };
+    berlin.run_all(&["remote add plant", "send orders@plant 1"]);
+    let mut lost = start();
+    lost.arrived("orders", 1);
+    until("it is confirmed", || {
+        berlin.run(&["queue", "show", "orders@plant", "--output", "json"]).json()["messages"] == 0
+    });
+    lost.kill();
+    berlin.run_all(&["send orders@plant 2"]);
+    let new = start();
+    until("it is reported", || berlin.run(&["remote", "show", "plant"]).text().contains("another queue manager"));
+    berlin.run_all(&[
+        "remote resolve plant dead-letter",
+        "remote remove plant",
+        "remote add plant",
+        "queue owner orders@plant administrators",
+        "dead-letter return --all --queue orders@plant --to orders@plant",
+    ]);
+    assert_eq!(new.run(&["receive", "orders", "--wait", "60s"]).text().trim(), "2");
+}
+
+#[test]
 fn p86_p89_each_source_gets_its_own_answers_without_setup() {
     let berlin = start_berlin();
     let (mut plant, other) = (start_plant(&berlin), start_plant(&berlin));

@@ -89,6 +89,23 @@ impl Leader {
         }
     }
 
+    /// Explains a backlog if another queue manager fetches under the remote's name, as one does that was set up anew.
+    pub(super) fn namesake_problem(
+        &self,
+        context: StepContext<'_>,
+        name: &RemoteName,
+        remote: &Remote,
+    ) -> Option<String> {
+        let known = remote.manager_id()?;
+        let (id, _) = self.sources.attached.iter().find(|(id, source)| {
+            **id != known && source.says.as_ref() == Some(name) && speaks_for(context, source.user, name)
+        })?;
+        Some(format!(
+            "another queue manager, {id}, connects with this name and gets none of these messages; if the first is gone \
+             for good: handfast remote resolve {name} dead-letter"
+        ))
+    }
+
     /// Gives the name of a remote that an operator has added to a source that fetches and may have that name (P86).
     fn offer_name(&mut self, context: StepContext<'_>, name: &RemoteName, out: &mut Vec<Action>) {
         let sources = self.sources.attached.iter();

@@ -75,6 +75,8 @@ impl Leader {
         }
         if remote.is_machine {
             describe_machine(context.now, (name, next_hop.as_ref()), &mut line, &queues);
+        } else if line.phase == Phase::Quiet && queues.iter().any(|queue| queue.waiting > 0) {
+            line.problem = line.problem.or_else(|| self.namesake_problem(context, name, &remote));
         } else if let Some(silence) =
             silence(context.now, &line, &queues).filter(|_| line.in_flight > 0 && line.last_answer.is_some())
         {
