@@ -225,6 +225,7 @@ fn a_cluster_applies_only_the_definitions_that_most_voters_have() {
     let restart = |cluster: &mut Cluster, member: usize| {
         cluster[member].kill();
         cluster[member].spawn_again();
+        cluster.until("it is ready", || status(&cluster[member], "/health/ready") == "200");
         let name = configuration.addresses[member].replace(['.', ':'], "-");
         cluster.until("it leads", || cluster.run(&["member", "lead", &name]).code == Some(0));
     };

@@ -102,13 +102,14 @@ impl Core {
         self.read(|state| (state.level(), state.access.applied_definitions().to_vec())).await
     }
 
-    /// Whether the server has neither applied definitions, nor a directory, nor an ordinary queue.
+    /// Whether the server has neither applied definitions nor an ordinary queue.
     pub async fn is_new(&self) -> Result<bool, Stopped> {
-        let is_empty = self.read(|state| {
+        self.read(|state| {
             let is_special = |id: QueueId| id == QueueId::DEAD_LETTER || id.is_outgoing() || id.is_temporary();
-            state.access.applied_definitions().is_empty() && state.queue.queues().all(|queue| is_special(queue.id))
-        });
-        Ok(is_empty.await? && self.directory.borrow().is_none())
+            state.access.applied_definitions().is_empty()
+                && state.queue.queues().all(|queue| is_special(queue.id) || queue.is_transit())
+        })
+        .await
     }
 
     /// Waits while [`Core::awaits_definitions`] holds, but not beyond the current epoch.
