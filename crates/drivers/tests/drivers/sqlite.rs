@@ -135,6 +135,16 @@ async fn p15_busy_can_be_retried() {
 }
 
 #[tokio::test]
+async fn p131_a_writer_does_not_fail_the_probe() {
+    let dir = TempDir::new().unwrap();
+    let resource = added(&path(&dir, "ledger.db")).await;
+    let client = SqliteClient::of(&resource);
+    client.run("BEGIN IMMEDIATE");
+    let scanned = driver(&resource, &secrets(&[])).call(ResourceRequest::Scan { coordinator: id(1).coordinator }).await;
+    assert_eq!(scanned, Ok(ResourceResponse::Scanned(Vec::new())));
+}
+
+#[tokio::test]
 async fn p13_the_file_is_in_wal_mode_after_the_first_call() {
     let dir = TempDir::new().unwrap();
     let address = path(&dir, "ledger.db");

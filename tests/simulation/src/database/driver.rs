@@ -22,9 +22,9 @@ impl Database {
             let result = Err(self.unreachable());
             return self.respond(caller, result);
         }
-        // BUSY is never an outcome (P15).
+        // BUSY is never an outcome (P15). A writer blocks no reader.
         let is_locked = self.profile.is_embedded && (!self.blocks.is_empty() || self.is_committing());
-        if is_locked && !matches!(request, ResourceRequest::Inspect { .. }) {
+        if is_locked && !matches!(request, ResourceRequest::Inspect { .. } | ResourceRequest::Scan { .. }) {
             return self.refuse(caller, BUSY);
         }
         let is_last = self.resource.kind != ResourceKind::PostgresTwoPhase;

@@ -7,7 +7,12 @@ use handfast_simulation::plan::{Mutant, Plan};
 use handfast_simulation::swarm;
 use handfast_simulation::trial::try_plan;
 
-const FOUND: [(&str, &str); 10] = [
+const FOUND: [(&str, &str); 11] = [
+    (
+        "the simulated SQLite failed the probe beside a writer, so a poison message's last attempt never counted",
+        "marker-sqlite orders=50 clients=3 flush-every=1 ready=2 delayed=1 work=0 poisons=3 attempts=5 expiring=6 \
+         imported=40 ballast=749 journal=2 receives=2 seed=17122749016879028019 only=38",
+    ),
     (
         "within was judged as if it could end without SQLite's write lock, which a paused client held",
         "marker-sqlite orders=32 clients=2 attempts=1 imported=13 combined=1 journal=1 early=2 cluster=1 \
