@@ -10,7 +10,9 @@ use handfast_protocol::{
 };
 
 use crate::Invalid;
-use crate::model::{ADMINISTRATORS, Access, Definitions, EVERYONE, MACHINES, Permissions, Referred, Remote, Resource};
+use crate::model::{
+    ADMINISTRATORS, Access, Definitions, EVERYONE, MACHINES, Permissions, Queue, Referred, Remote, Resource,
+};
 use crate::order::Mode;
 use crate::plan::Step;
 use crate::render::readable;
@@ -203,20 +205,22 @@ impl Comparison<'_> {
         }
     }
 
-    /// Creates those that must exist although no grant creates them: a dead-letter queue, and one that permits nobody.
-    /// The first sender to a missing one would get WriteMessage (S25).
+    /// Creates those of the file's queues and dead-letter queues that no grant or setting creates. The first sender to a
+    /// missing one would get WriteMessage (S25).
     fn outgoing_queues(&self, steps: &mut Vec<Step>) {
-        let queues = &self.file.queues;
-        let restricted = queues.iter().filter(|(_, it)| it.access.permissions.is_some()).map(|(name, _)| name.clone());
-        let targets = queues.values().filter_map(|queue| queue.settings.dead_letter_queue());
-        for name in BTreeSet::from_iter(restricted.chain(targets.filter(|it| !self.server.hidden.contains(it)))) {
-            let has_grant =
-                |access: &Access| access.named_owner().is_some() || access.granted().values().any(|it| !it.is_empty());
-            let is_missing = self.is_outgoing(&name) && !self.server.queues.contains_key(&name);
-            if is_missing && !queues.get(&name).is_some_and(|queue| has_grant(&queue.access)) {
+        let Comparison { file, server } = self;
+        let targets = BTreeSet::from_iter(file.queues.values().filter_map(|queue| queue.settings.dead_letter_queue()));
+        for name in BTreeSet::from_iter(file.queues.keys().chain(&targets)) {
+            let Queue { access, settings, .. } = file.queues.get(name).cloned().unwrap_or_default();
+            let has_grant = access.named_owner().is_some() || access.granted().values().any(|it| !it.is_empty());
+            // Settings come too late for the queue that names this one for its dead letters.
+            let has_setting =
+                !targets.contains(name) && !setting_changes(&SettingsInForce::default(), &settings).0.is_empty();
+            let is_needed = access != Access::default() || !has_setting && !server.hidden.contains(name);
+            if self.is_outgoing(name) && !server.queues.contains_key(name) && is_needed && !has_grant {
                 let owner = AccessChange::Owner(UserName::new(ADMINISTRATORS).expect("it is a name"), Rights::NONE);
                 let request = Request::Permission(Some(name.clone()), owner);
-                steps.push(step(AuditAction::QueueOwner, &name, changed("owner", "", ADMINISTRATORS), request));
+                steps.push(step(AuditAction::QueueOwner, name, changed("owner", "", ADMINISTRATORS), request));
             }
         }
     }
