@@ -76,8 +76,9 @@ fn an_export_rebuilds_the_server_and_can_be_applied_again() {
 }
 
 #[test]
-fn a_file_and_its_export_create_the_outgoing_queues_that_permit_nobody_or_take_dead_letters() {
+fn a_file_and_its_export_create_the_outgoing_queues_that_they_name() {
     let mut file = "remotes.r = {}\nqueues.'pay@r'.permissions = {}\nqueues.a.dead-letter = 'bad@r'".to_owned();
+    file += "\nqueues.'bare@r' = {}\nqueues.'owned@r'.owner = 'administrators'\nqueues.'default@r'.ttrq = 'none'";
     for server in [Server::start(), Server::start()] {
         let key = server.add_user(&["app"]);
         apply(&server, &file, &[]).json();
@@ -86,7 +87,24 @@ fn a_file_and_its_export_create_the_outgoing_queues_that_permit_nobody_or_take_d
         let sends =
             |queue| server.command(&["send", queue, "1"]).env("HANDFAST_KEY", &key).output().unwrap().status.success();
         assert_eq!([sends("pay@r"), sends("other@r")], [false, true]);
+        assert_eq!(["bare@r", "owned@r", "default@r", "bad@r"].map(sends), [false; 4]);
+        let refusal = server.command(&["send", "bare@r", "1"]).env("HANDFAST_KEY", &key).output().unwrap().stderr;
+        assert!(String::from_utf8_lossy(&refusal).contains("handfast queue grant bare@r USER"));
     }
+}
+
+#[test]
+fn the_advice_for_a_topic_that_an_interrupted_file_has_left_closed_keeps_the_backlog_of_a_remote() {
+    let (plant, berlin) = (Server::start(), Server::start());
+    plant.run_all(&["queue create prices --topic --closed both"]);
+    berlin.run_all(&[&format!("remote add plant {}", plant.url()), "send prices@plant waits"]);
+    let remote = || berlin.remote("plant").to_string();
+    until("the remote reports the closed topic", || remote().contains("closed to sends"));
+    assert!(remote().contains("interrupted, apply it again; otherwise complete its subscriptions"), "{}", remote());
+    let file =
+        "queues.prices.topic = true\nqueues.orders = {}\nsubscriptions = [{ topic = 'prices', queue = 'orders' }]";
+    apply(&plant, file, &[]).json();
+    assert_eq!(plant.run(&["receive", "orders", "--wait", "60s"]).ok().trim(), "waits");
 }
 
 #[test]

@@ -191,7 +191,7 @@ impl Manager {
             return Err(RequestRefused::SendTooLarge { bytes, limit: RESERVATION_BYTES_MAX as usize }.into());
         }
         if record.settings.closed.to_sends() {
-            return Err(RequestRefused::QueueClosed { name: name.clone() }.into());
+            return Err(RequestRefused::QueueClosed { name: name.clone(), is_topic: record.is_topic() }.into());
         }
         let (queue, connection) = (record.id, caller.connection);
         match self.find_capacity(cx, queue, load) {
@@ -222,7 +222,7 @@ impl Manager {
     ) -> Result<Loads, RequestRefused> {
         let record = cx.state.queue(queue).expect("nobody waits on a queue that is gone");
         if record.settings.closed.to_sends() {
-            return Err(RequestRefused::QueueClosed { name: record.name.clone() });
+            return Err(RequestRefused::QueueClosed { name: record.name.clone(), is_topic: record.is_topic() });
         }
         let mut loads = Loads::default();
         self.count_in(record, load, &mut loads);

@@ -192,8 +192,8 @@ pub enum RequestRefused {
         exact_byte_count(crate::limits::ROUTED_BODIES_BYTES_MAX)
     )]
     TooLargeForMachine { bytes: u64 },
-    #[error("queue {name} is closed to sends; open it with: handfast queue set {name} --closed none")]
-    QueueClosed { name: QueueName },
+    #[error("queue {name} is closed to sends; {}", remedy_for_closed(name, *is_topic))]
+    QueueClosed { name: QueueName, is_topic: bool },
     #[error("message {} of queue {name} is held by transaction {xid}", place(key))]
     HeldBy { name: QueueName, key: MessageKey, xid: Xid },
     #[error(
@@ -314,10 +314,22 @@ pub enum RequestRefused {
     Unknown,
 }
 
+/// A large file of definitions keeps a new topic closed until it has all of its subscriptions.
+fn remedy_for_closed(name: &QueueName, is_topic: bool) -> String {
+    let first = "this topic drops what no subscription wants, so if a file of definitions was interrupted, apply it again; \
+                 otherwise complete its subscriptions, and then ";
+    format!("{}open it with: handfast queue set {name} --closed none", if is_topic { first } else { "" })
+}
+
 /// Creating a queue under the name of a temporary one would make an ordinary queue, which nobody deletes.
 fn remedy_for_missing(name: &QueueName) -> String {
     match name.looks_temporary() {
         true => "a temporary queue ends with the connection that created it".to_owned(),
+        false if name.at_remote().is_some() => {
+            format!(
+                "if its remote exists, an administrator can give access with: handfast queue grant {name} USER PERMISSION"
+            )
+        }
         false => name.msmq_advice().unwrap_or_else(|| format!("create it with: handfast queue create {name}")),
     }
 }

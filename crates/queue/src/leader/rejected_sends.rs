@@ -43,7 +43,7 @@ impl Manager {
         let reason = match record {
             Some(record) if record.id == QueueId::DEAD_LETTER => return Err(Refused::DeadLetterQueue.into()),
             Some(record) if record.settings.closed.to_sends() && !origin.is_repeated => {
-                return Err(RequestRefused::QueueClosed { name: name.clone() });
+                return Err(RequestRefused::QueueClosed { name: name.clone(), is_topic: record.is_topic() });
             }
             // A queue takes back its `Rejected` dead letters without verifying their signatures (S22).
             Some(record) => record.admit(&message.properties, message.signature).err().map(|fault| fault.reason()),

@@ -528,7 +528,7 @@ impl Manager {
     ) -> Result<(), RequestRefused> {
         let (name, settings) = (&record.name, &record.settings);
         if settings.closed.to_sends() {
-            return Err(RequestRefused::QueueClosed { name: name.clone() });
+            return Err(RequestRefused::QueueClosed { name: name.clone(), is_topic: record.is_topic() });
         }
         if let Some(limit) = settings.max_body.filter(|limit| bytes > *limit) {
             return Err(RequestRefused::AboveMaxBody { name: name.clone(), bytes, limit });
