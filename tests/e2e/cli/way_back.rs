@@ -52,17 +52,24 @@ fn p86_a_source_that_is_set_up_anew_is_reported_and_can_be_given_the_backlog() {
         berlin.run(&["queue", "show", "orders@plant", "--output", "json"]).json()["messages"] == 0
     });
     lost.kill();
-    berlin.run_all(&["send orders@plant 2"]);
+    berlin.run_all(&["send orders@plant 2", "queue create prices --topic", "subscribe prices orders@plant"]);
+    berlin.run_all(&["queue set orders@plant --ttrq 1h"]);
+    let definitions = || berlin.run_line("definitions export").ok().to_owned();
+    let before = definitions();
     let new = start();
     until("it is reported", || berlin.run(&["remote", "show", "plant"]).text().contains("another queue manager"));
     berlin.run_all(&[
-        "remote resolve plant dead-letter",
-        "remote remove plant",
+        "remote pause plant",
+        "remote add plant http://127.0.0.1:1",
+        "remote adopt plant",
+        "send orders@plant 3",
         "remote add plant",
-        "queue owner orders@plant administrators",
-        "dead-letter return --all --queue orders@plant --to orders@plant",
+        "remote resume plant",
+        "send prices 4",
     ]);
-    assert_eq!(new.run(&["receive", "orders", "--wait", "60s"]).text().trim(), "2");
+    new.arrived("orders", 3);
+    assert_eq!(new.bodies("orders"), ["2", "3", "4"]);
+    assert_eq!(definitions(), before);
 }
 
 #[test]

@@ -96,13 +96,18 @@ impl Leader {
         name: &RemoteName,
         remote: &Remote,
     ) -> Option<String> {
-        let known = remote.manager_id()?;
         let (id, _) = self.sources.attached.iter().find(|(id, source)| {
-            **id != known && source.says.as_ref() == Some(name) && speaks_for(context, source.user, name)
+            Some(**id) != remote.manager_id()
+                && source.says.as_ref() == Some(name)
+                && speaks_for(context, source.user, name)
         })?;
+        let other = match self.name_of_manager(context, *id) {
+            Some(other) if other != name => format!("known here as {other}"),
+            _ => remote.manager_id().map(|_| id.to_string())?,
+        };
         Some(format!(
-            "another queue manager, {id}, connects with this name and gets none of these messages; if the first is gone \
-             for good: handfast remote resolve {name} dead-letter"
+            "another queue manager, {other}, connects with this name and gets none of these messages; if the first is \
+             gone for good, follow \"Replace a source\" in the guide to remote queues"
         ))
     }
 
