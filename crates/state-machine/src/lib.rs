@@ -66,8 +66,8 @@ pub use handfast_forwarder::{Reference, StreamId};
 pub use logged_locks::LoggedLocks;
 pub use node::{Broken, Node};
 pub use remotes::{
-    Fetched, LinkAction, LinkEvent, Outbound, OutboundBundle, OutboundMessage, Probed, RemoteQueueView, RemoteRequest,
-    RemoteResponse, RemoteView, StopCause,
+    AWAITS_DEFINITIONS, Fetched, LinkAction, LinkEvent, Outbound, OutboundBundle, OutboundMessage, Probed,
+    RemoteQueueView, RemoteRequest, RemoteResponse, RemoteView, StopCause,
 };
 pub use request::{
     BegunAhead, Denied, ForeignBranch, ForeignState, Refusal, Request, Response, SubscriptionState, SubscriptionView,

@@ -16,6 +16,10 @@ use crate::attachment::{Approach, Attached};
 use crate::envelopes::{MachineTest, Opened};
 use handfast_coordinator as coordinator;
 
+/// What a source is told while its deliveries wait for the destination's `--definitions`.
+pub const AWAITS_DEFINITIONS: &str =
+    "the destination has not applied its definitions yet; see there: handfast member list";
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RemoteRequest {
     /// -> [`RemoteResponse::Done`]
@@ -89,6 +93,8 @@ pub enum RemoteRequest {
     TakeEnvelope {
         ticket: u64,
         opened: Option<Box<Opened>>,
+        /// A delivery is told to wait, because its queue or permission may be in a file that is not applied yet.
+        awaits_definitions: bool,
     },
     /// Sends an empty traced envelope to a machine. -> [`RemoteResponse::Tested`]
     TestMachine {

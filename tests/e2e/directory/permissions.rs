@@ -2,8 +2,26 @@
 
 use serde_json::json;
 
-use super::{Machines, start};
+use super::{Machines, send, start};
 use crate::harness::{Run, until};
+
+#[test]
+fn a_new_machine_with_a_refused_file_sends_and_tells_its_sources_why_they_wait() {
+    let mut machines = Machines::line();
+    let file = machines["a"].path("a.toml");
+    std::fs::write(&file, "queues.orders.dead-letter = 'missing'").unwrap();
+    let flags = ["--name", "a", "--definitions", file.to_str().unwrap()];
+    let restarted = machines.servers.remove("a").unwrap().restart_with(&flags);
+    machines.servers.insert("a".into(), restarted);
+    send(&machines["c"].url(), "orders@a", 0..100);
+    until("the source is told", || machines.run("c", "remote show a").contains("has not applied its definitions"));
+    send(&machines["a"].url(), "orders@c", 0..100);
+    machines.assert_delivered("a", "c", 100);
+
+    std::fs::write(&file, "queues.orders = {}").unwrap();
+    machines.restart("a");
+    machines.assert_delivered("c", "a", 100);
+}
 
 #[test]
 fn p91_only_granted_users_of_present_machines_deliver() {

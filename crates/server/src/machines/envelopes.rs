@@ -72,8 +72,8 @@ impl Machines {
                         Some(Box::new(opened))
                     });
                     let Ok(opened) = opening.await else { return };
-                    self.core.await_definitions().await;
-                    let request = Request::Remote(RemoteRequest::TakeEnvelope { ticket, opened });
+                    let awaits_definitions = *self.core.awaits_definitions.borrow();
+                    let request = Request::Remote(RemoteRequest::TakeEnvelope { ticket, opened, awaits_definitions });
                     let caller = self.core.caller(UNARY, UserId::ADMINISTRATOR);
                     let waiter = Waiter::Once { reply: oneshot::channel().0, messages: None };
                     self.core.send(Input::Request { caller, address: None, request, waiter }).await.ok();

@@ -13,7 +13,7 @@ use handfast_coordinator::{
 use handfast_directory as directory;
 use handfast_drivers::{BranchStatus, Drivers, Finding, Installed, Registration, Target, setting};
 use handfast_protocol::{Gauge, GlobalId, ResourceKind, ResourceName, Rights, RightsOn, Timestamp, UserId};
-use handfast_state_machine::{Refusal, RemoteRequest, Request, Response, policy};
+use handfast_state_machine::{AWAITS_DEFINITIONS, Refusal, RemoteRequest, Request, Response, policy};
 use handfast_wire::v1;
 use handfast_wire::v1::refusal::Code;
 use tonic::{Status, Streaming};
@@ -69,8 +69,7 @@ impl AdminService {
             Decoded::StateMachine(Request::Remote(RemoteRequest::Attach { .. } | RemoteRequest::Probe { .. }))
                 if *self.core.awaits_definitions.borrow() =>
             {
-                let text = "the destination has not applied its definitions yet; see there: handfast member list";
-                Err(Box::new(convert::refused(Code::TooMuch, text)))
+                Err(Box::new(convert::refused(Code::TooMuch, AWAITS_DEFINITIONS)))
             }
             Decoded::StateMachine(request) => match self.role.refusal(request) {
                 Some(refusal) => Err(Box::new(refusal)),

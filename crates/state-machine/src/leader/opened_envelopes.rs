@@ -9,7 +9,7 @@ use handfast_mutants::{Mutant, is};
 use handfast_protocol::directory::MachineName;
 use handfast_protocol::{Caller, CoordinatorId, DeliveryPlace, RequestId};
 use handfast_queue::SignatureCheck;
-use handfast_queue::leader::{Incoming, RequestRefused, Taken};
+use handfast_queue::leader::{Incoming, Obstacle, RequestRefused, Taken};
 use handfast_store::StoreError;
 use uuid::Uuid;
 
@@ -22,7 +22,7 @@ use crate::attachment::{Approach, Attached};
 use crate::command::Command;
 use crate::envelopes::{Attach, Contents, Header, Opened, Purpose, Trace, Verdict};
 use crate::event::Action;
-use crate::remotes::RemoteResponse;
+use crate::remotes::{AWAITS_DEFINITIONS, RemoteResponse};
 use crate::request::Response;
 use crate::step_context::StepContext;
 
@@ -58,14 +58,16 @@ impl Leader {
         &mut self,
         context: StepContext<'_>,
         caller: Caller,
-        ticket: u64,
-        opened: Option<Box<Opened>>,
+        (ticket, opened): (u64, Option<Box<Opened>>),
+        awaits_definitions: bool,
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         let mut is_for_queues = false;
         if let Some(arrival) = self.envelopes.opening.remove(&ticket) {
             match opened.and_then(|opened| authentic(context, &arrival.header, *opened)) {
-                Some(envelope) => is_for_queues = self.take_authentic(context, caller, arrival, envelope, out)?,
+                Some(envelope) => {
+                    is_for_queues = self.take_authentic(context, caller, arrival, envelope, awaits_definitions, out)?
+                }
                 None => arrival.receipt.respond(None, out),
             }
         }
@@ -85,6 +87,7 @@ impl Leader {
         caller: Caller,
         arrival: Arrival,
         (manager, purpose, delivery): (Uuid, Purpose, Option<Box<Incoming>>),
+        awaits_definitions: bool,
         out: &mut Vec<Action>,
     ) -> Result<bool, StoreError> {
         let (source, hops) = (&arrival.header.source.clone(), arrival.header.hops);
@@ -93,7 +96,8 @@ impl Leader {
             Purpose::Delivery { attach, reference, keys_in } => {
                 if let Some(incoming) = delivery.filter(|incoming| incoming.source == manager) {
                     let attached = self.attach_machine(context, manager, attach, out);
-                    let verdict = unwelcome(context, attached, &incoming).or_else(|| self.still_starting());
+                    let verdict =
+                        unwelcome(context, attached, &incoming).or_else(|| self.still_starting(awaits_definitions));
                     let Some(verdict) = verdict.or_else(|| premature(context, source, keys_in, &incoming)) else {
                         return self.take_delivery(context, caller, (arrival, reference), *incoming, out);
                     };
@@ -113,7 +117,10 @@ impl Leader {
             Purpose::Test { number, attach, user, queue } => {
                 let attached = context.state.attachments.check(identity(manager, attach), Approach::First);
                 let sender = (source, manager, user.as_ref().map_or("", |user| user.as_str()));
-                let obstacle = queue.and_then(|queue| self.probe_for_machine(context, caller, sender, queue));
+                let obstacle = queue.and_then(|queue| match awaits_definitions {
+                    true => Some(Obstacle::Temporary(AWAITS_DEFINITIONS.to_owned())),
+                    false => self.probe_for_machine(context, caller, sender, queue),
+                });
                 self.post(
                     context,
                     source,
@@ -139,9 +146,10 @@ impl Leader {
     }
 
     /// Returns the answer to a delivery whose permissions cannot be judged yet, because they depend on where the server
-    /// listens. A refusal would be final.
-    fn still_starting(&self) -> Option<Verdict> {
-        let waits = self.directory.host().is_none().then(|| "the server is starting".to_owned())?;
+    /// listens, or on its definitions. A refusal would be final.
+    fn still_starting(&self, awaits_definitions: bool) -> Option<Verdict> {
+        let starting = self.directory.host().is_none().then_some("the server is starting");
+        let waits = starting.or(awaits_definitions.then_some(AWAITS_DEFINITIONS))?.to_owned();
         Some(Verdict::Taken { through: None, refused: Vec::new(), waits: Some(waits) })
     }
 

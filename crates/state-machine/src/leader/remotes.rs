@@ -49,8 +49,8 @@ impl Leader {
             RemoteRequest::TakeFetched { remote, link, request } => {
                 return self.take_fetched(context, caller, (&remote, link), request, out);
             }
-            RemoteRequest::TakeEnvelope { ticket, opened } => {
-                self.take_envelope(context, caller, ticket, opened, out)?;
+            RemoteRequest::TakeEnvelope { ticket, opened, awaits_definitions } => {
+                self.take_envelope(context, caller, (ticket, opened), awaits_definitions, out)?;
                 return self.drive(context, out);
             }
             RemoteRequest::TestMachine { name, queue } => return self.test_machine(context, caller, &name, queue, out),

@@ -63,7 +63,9 @@ impl Machines {
             EnvelopeTask::Open { ticket, sealed, .. } => {
                 let own = self.unseal(&sealed).filter(|sealed| sealed.recipient == keys.encryption);
                 let opened = own.map(|sealed| Box::new(sealed.envelope.clone()));
-                let (now, take) = (self.ends.now, RemoteRequest::TakeEnvelope { ticket, opened });
+                // The wait can end between any two envelopes of a stream.
+                let awaits_definitions = ticket.is_multiple_of(13);
+                let (now, take) = (self.ends.now, RemoteRequest::TakeEnvelope { ticket, opened, awaits_definitions });
                 self.member_mut(server).send_request(now, ConnectionId(0), Request::Remote(take));
             }
         }

@@ -42,7 +42,11 @@ impl Network {
                 }
                 let is_readable = recipient == keys.encryption && !(self.is_lost)(&contents);
                 let opened = is_readable.then(|| Box::new(Opened { signer, contents: contents.encode(), delivery }));
-                self.server(host).send_request(Request::Remote(RemoteRequest::TakeEnvelope { ticket, opened }));
+                self.server(host).send_request(Request::Remote(RemoteRequest::TakeEnvelope {
+                    ticket,
+                    opened,
+                    awaits_definitions: false,
+                }));
             }
         }
     }
