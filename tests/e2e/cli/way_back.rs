@@ -73,6 +73,17 @@ fn p86_a_source_that_is_set_up_anew_is_reported_and_can_be_given_the_backlog() {
 }
 
 #[test]
+fn p86_a_source_whose_user_may_not_take_the_name_is_reported() {
+    let (berlin, fixture) = (start_berlin(), TlsFixture::new());
+    fixture.shell(&format!("umask 077; echo '{}:*:*:{}' >keys", berlin.address(), berlin.add_user(&["edge"])));
+    berlin.run_all(&["remote add plant --as edge", "send orders@plant 1"]);
+    let variables = vec![("PGPASSFILE".into(), fixture.directory.path().join("keys").display().to_string())];
+    let plant = Server::start_program(Program { variables, ..Program::with(&["--name", "plant"]) });
+    plant.run_all(&[&format!("remote add berlin {}", berlin.url())]);
+    until("it is reported", || berlin.remote("plant").to_string().contains("must connect as the user plant"));
+}
+
+#[test]
 fn p86_p89_each_source_gets_its_own_answers_without_setup() {
     let berlin = start_berlin();
     let (mut plant, other) = (start_plant(&berlin), start_plant(&berlin));

@@ -11,7 +11,7 @@ use handfast_store::StoreError;
 use uuid::Uuid;
 
 use super::Leader;
-use super::sources::speaks_for;
+use super::sources::{is_named, speaks_for};
 use crate::event::Action;
 use crate::remotes::{Fetched, LinkAction, LinkEvent, RemoteResponse};
 use crate::request::{Refusal, Response};
@@ -96,13 +96,20 @@ impl Leader {
         name: &RemoteName,
         remote: &Remote,
     ) -> Option<String> {
-        let (id, _) = self.sources.attached.iter().find(|(id, source)| {
+        let (id, source) = self.sources.attached.iter().find(|(id, source)| {
             Some(**id) != remote.manager_id()
                 && source.says.as_ref() == Some(name)
                 && speaks_for(context, source.user, name)
         })?;
         let other = match self.name_of_manager(context, *id) {
             Some(other) if other != name => format!("known here as {other}"),
+            None if !is_named(context, source.user, name) => {
+                let user = context.state.access.name_of(source.user);
+                return Some(format!(
+                    "queue manager {id} connects with this name as the user {user}, and gets none of these messages; to \
+                     take the name, it must connect as the user {name} or as an administrator"
+                ));
+            }
             _ => remote.manager_id().map(|_| id.to_string())?,
         };
         Some(format!(

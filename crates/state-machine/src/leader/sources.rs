@@ -212,7 +212,7 @@ pub(super) fn speaks_for(context: StepContext<'_>, user: UserId, name: &RemoteNa
     remote.claim.is_some_and(|claim| claim.user == user) || remote.user == Some(user) || is_named(context, user, name)
 }
 
-fn is_named(context: StepContext<'_>, user: UserId, name: &RemoteName) -> bool {
+pub(super) fn is_named(context: StepContext<'_>, user: UserId, name: &RemoteName) -> bool {
     let access = &context.state.access;
     access.is_administrator(user) || access.name_of(user).as_str().eq_ignore_ascii_case(name.as_str())
 }
