@@ -275,6 +275,22 @@ fn a_refused_subscription_is_a_dead_letter_that_can_be_returned() {
 }
 
 #[test]
+fn p42_a_subscription_at_an_adopted_remote_is_a_dead_letter_that_can_be_returned() {
+    let [lost, new] = [(); 2].map(|()| start_named("hq", &["queue create prices --topic"]));
+    let add = |hq: &Server| format!("remote add hq {}", hq.url());
+    let shop = start_named("shop", &["queue create mine", &add(&lost), "subscribe prices@hq mine --where a=1"]);
+    wait_for_filters(&lost, &json!([[["a=1"]]]));
+    until("the request is confirmed", || shop.queue("prices@hq")["messages"] == 0);
+    shop.run_all(&[&add(&new), "remote adopt hq"]);
+    let letter = &shop.run_line("dead-letter list --output json").json()[0];
+    assert!(letter["error"].as_str().unwrap().contains("may lack this subscription"), "{letter}");
+    shop.run_line("dead-letter return --all").done();
+    wait_for_filters(&new, &json!([[["a=1"]]]));
+    new.run_all(&["send prices x --header a=1"]);
+    wait_for_bodies(&shop, "mine", &["x"]);
+}
+
+#[test]
 fn the_end_of_a_subscription_at_a_remote_is_a_dead_letter_that_can_be_returned() {
     let hq = start_named("hq", &["queue create prices --topic"]);
     let add_hq = format!("remote add hq {}", hq.url());

@@ -326,6 +326,8 @@ mutants! {
     CopiesOlderMessages = "copies-older-messages",
     /// A filter that moves to another subscription misses the messages that wait in the topic (Q28).
     ReroutesWithoutBacklog = "reroutes-without-backlog",
+    /// Adopting a remote does not report the subscriptions to its topics (P42).
+    AdoptsWithoutSubscriptions = "adopts-without-subscriptions",
     /// Each change of a `Configure` request gets a log entry of its own (S31).
     ConfiguresInParts = "configures-in-parts",
     /// The changes of a `Configure` request are tried without the commands that precede them in the log (S31).

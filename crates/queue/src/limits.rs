@@ -112,6 +112,9 @@ pub const TRACE_CONTEXT_LEVEL: u16 = 19;
 /// The feature level from which several subscriptions can change in one step.
 pub const SET_FILTERS_LEVEL: u16 = 20;
 
+/// The feature level from which adopting a remote reports the subscriptions to its topics.
+pub const ADOPTION_NOTICES_LEVEL: u16 = 22;
+
 /// The first feature level with the audit log and the setting `audit`.
 pub const AUDIT_LEVEL: u16 = 12;
 

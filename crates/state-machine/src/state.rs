@@ -233,7 +233,7 @@ impl State {
             }
             Command::Access(command) => Applied::Access(self.apply_access(overlay, now, command)?),
             Command::Directory(command) => {
-                Applied::Directory { has_effect: self.apply_directory(overlay, now, *command) }
+                Applied::Directory { has_effect: self.apply_directory(overlay, now, *command)? }
             }
             Command::RepairClock { offset, gap } => {
                 Applied::RepairClock { has_effect: self.calendar.repair(overlay, offset, gap) }
@@ -307,9 +307,14 @@ impl State {
     }
 
     /// Applies a directory command, and keeps the remotes for machines in step. Returns whether it has had an effect.
-    fn apply_directory(&mut self, overlay: &mut Overlay<'_>, now: Timestamp, command: directory::Command) -> bool {
+    fn apply_directory(
+        &mut self,
+        overlay: &mut Overlay<'_>,
+        now: Timestamp,
+        command: directory::Command,
+    ) -> Result<bool, StoreError> {
         if matches!(&command, directory::Command::Store(document) if document.listing().is_some()) {
-            return self.directory.apply(overlay, now, command);
+            return Ok(self.directory.apply(overlay, now, command));
         }
         let (before, adopts) = (self.directory.shared().cloned(), matches!(command, directory::Command::Adopt { .. }));
         let has_effect = self.directory.apply(overlay, now, command);
@@ -317,10 +322,10 @@ impl State {
             let machines = other_machines(self.directory.get());
             self.queue.sync_machines(overlay, &other_machines(before.as_deref()), &machines);
             if adopts {
-                self.queue.adopt_at_machines(overlay);
+                self.queue.adopt_at_machines(overlay, now)?;
             }
         }
-        has_effect
+        Ok(has_effect)
     }
 
     /// Begins an epoch. The queue manager keeps the id from its first epoch.

@@ -44,11 +44,13 @@ impl State {
 
     /// Lets this server take the place of its original at every machine (P92). Unlike `remote adopt`, this keeps their
     /// ids and confirmed positions, so a machine that was replaced or has lost messages still stops its delivery.
-    pub fn adopt_at_machines(&mut self, overlay: &mut Overlay<'_>) {
+    pub fn adopt_at_machines(&mut self, overlay: &mut Overlay<'_>, now: Timestamp) -> Result<(), StoreError> {
         let machines = self.remotes().filter(|(_, remote)| remote.is_machine);
         for (name, remote) in Vec::from_iter(machines.map(|(name, remote)| (name.clone(), remote.clone()))) {
+            self.report_adoption(now, &name);
             self.outgoing.write_remote(overlay, name, Remote { adopt: true, ..remote });
         }
+        self.place_generated(overlay).map(drop)
     }
 
     /// Whether `name` has the form `QUEUE@MACHINE`.

@@ -283,7 +283,7 @@ impl State {
         Ok(match command {
             RemoteCommand::Add { name, address, user } => self.apply_add_remote(overlay, name, address, user),
             RemoteCommand::Claim { name, claim } => self.apply_claim(overlay, name, claim),
-            RemoteCommand::Change { name, change } => self.apply_change_remote(overlay, name, change),
+            RemoteCommand::Change { name, change } => self.apply_change_remote(overlay, now, name, change),
             RemoteCommand::Remove { name } => self.apply_remove_remote(overlay, name),
             RemoteCommand::Open { queue, name, principal } => {
                 self.apply_open_outgoing(overlay, now, queue, name, principal)

@@ -261,6 +261,7 @@ impl State {
     pub(super) fn apply_change_remote(
         &mut self,
         overlay: &mut Overlay<'_>,
+        now: Timestamp,
         name: RemoteName,
         change: RemoteChange,
     ) -> Result<Done, Refused> {
@@ -282,11 +283,12 @@ impl State {
                 queue.reached = [None; 8];
                 self.outgoing.write(overlay, id);
             }
+            self.report_adoption(now, &name);
         }
         Ok(Done::Remote)
     }
 
-    fn outgoing_of(&self, remote: &RemoteName) -> Vec<QueueId> {
+    pub(super) fn outgoing_of(&self, remote: &RemoteName) -> Vec<QueueId> {
         self.outgoing.queues.iter().filter(|(_, queue)| queue.remote == *remote).map(|(id, _)| *id).collect()
     }
 

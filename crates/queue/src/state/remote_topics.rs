@@ -8,13 +8,15 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use handfast_protocol::{DeadLetter, DeadLetterReason, Filter, Properties, QueueName, Timestamp, UserId};
+use handfast_mutants::{Mutant, is};
+use handfast_protocol::{DeadLetter, DeadLetterReason, Filter, Properties, QueueName, RemoteName, Timestamp, UserId};
 use handfast_store::Overlay;
 
 use super::keys::Key;
 use super::{State, records};
 use crate::limits::{
-    ACTORS_LEVEL, END_NOTICES_LEVEL, FILTERS_MAX, REMOTE_FILTERS_BYTES_MAX, SELECTORS_LEVEL, TOPIC_SUBSCRIPTIONS_MAX,
+    ACTORS_LEVEL, ADOPTION_NOTICES_LEVEL, END_NOTICES_LEVEL, FILTERS_MAX, REMOTE_FILTERS_BYTES_MAX, SELECTORS_LEVEL,
+    TOPIC_SUBSCRIPTIONS_MAX,
 };
 use crate::remote::Refusal;
 use crate::topic::{
@@ -28,6 +30,8 @@ const CONDITION: &str = "where";
 
 const ENDED: &str = "the remote has deleted the topic or ended the subscription, so publications may be missed; if the \
                      topic exists, return this dead letter to subscribe again";
+const ADOPTED: &str = "the remote was adopted and may lack this subscription, so publications may be missed; return \
+                       this dead letter to subscribe again, which replaces the filters there with those of this server";
 
 impl State {
     /// Always sends a request, so that subscribing again repairs one that was refused or purged.
@@ -197,14 +201,26 @@ impl State {
         Some(request)
     }
 
+    /// Reports each subscription to the remote's topics (P42). Requesting it again unasked could undo a newer change there,
+    /// because either server may be the restored one.
+    pub(super) fn report_adoption(&mut self, now: Timestamp, remote: &RemoteName) {
+        if self.level < ADOPTION_NOTICES_LEVEL || is(Mutant::AdoptsWithoutSubscriptions) {
+            return;
+        }
+        let subscriptions = self.outgoing_of(remote).into_iter().flat_map(|topic| self.subscribers(topic));
+        for id in Vec::from_iter(subscriptions.map(|(id, _)| id)) {
+            self.report_end(now, id, ADOPTED);
+        }
+    }
+
     /// Makes a dead letter of a request for this subscription, so that returning it subscribes again.
-    fn report_end(&mut self, now: Timestamp, id: SubscriptionId) {
+    fn report_end(&mut self, now: Timestamp, id: SubscriptionId, error: &str) {
         let Some([topic, queue]) = self.subscription(id).and(self.ends_of(id).ok()) else { return };
         let (topic, queue, reason) = (topic.name.clone(), queue.name.clone(), DeadLetterReason::QueueDeleted);
         let mut letter = self.new_request(now, id.topic, queue);
         let target = self.dead_letter_target(id.topic, &mut letter).unwrap_or(QueueId::DEAD_LETTER);
-        letter.group_by(self.grouping(), ENDED);
-        letter.dead_letter = Some(DeadLetter { queue: topic, reason, error: ENDED.to_owned(), dead_at: now });
+        letter.group_by(self.grouping(), error);
+        letter.dead_letter = Some(DeadLetter { queue: topic, reason, error: error.to_owned(), dead_at: now });
         self.queues.tally(id.topic).move_to_dead_letters(reason);
         self.generate(target, letter);
     }
@@ -221,7 +237,7 @@ impl State {
         for message in messages {
             let Some(RequestMark { outgoing, user }) = message.request_mark() else { continue };
             if self.level >= END_NOTICES_LEVEL && is_end_notice(&message.properties) {
-                self.report_end(now, SubscriptionId { topic: outgoing, queue: topic });
+                self.report_end(now, SubscriptionId { topic: outgoing, queue: topic }, ENDED);
                 continue;
             }
             let id = SubscriptionId { topic, queue: outgoing };

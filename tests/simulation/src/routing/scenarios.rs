@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use handfast_directory::limits::HAND_OVER_AFTER;
 use handfast_protocol::directory::DirectoryChange;
-use handfast_protocol::{DeadLetterReason, DeliveryOptions, SettingsInForce};
-use handfast_queue::leader;
+use handfast_protocol::{DeadLetterReason, DeliveryOptions, Filter, Rights, SettingsInForce};
+use handfast_queue::leader::{self, SubscriptionChange, SubscriptionRequest};
 use handfast_queue::limits::LEADERSHIPS_MAX;
 use handfast_state_machine::Request;
 
@@ -189,6 +189,37 @@ pub fn a_gap_is_no_loss() -> Result<(), Violation> {
     world.wait_for(AT_ONCE, Machines::check_forwarded)?;
     let arrived = world.numbers(Berlin, "shipments");
     hold(arrived == [0, 3], "P93", || format!("after the adoption, berlin has {arrived:?}"))
+}
+
+/// P42: the server of a topic is restored to a time before a subscription.
+pub fn a_subscription_is_lost() -> Result<(), Violation> {
+    let mut world = Machines::on(Map::Line)?;
+    let ask = |world: &mut Machines, server, request| {
+        let request = world.ask(server, Request::Queue(request));
+        world.complete(server, request);
+        world.run_for(AT_ONCE)
+    };
+    let mut settings = SettingsInForce::default();
+    settings.topic = true;
+    ask(&mut world, Berlin, leader::Request::CreateQueue { name: queue("prices"), settings: settings.into() })?;
+    world.grant_at_berlin("prices", Plant, Rights::RECEIVE_MESSAGE);
+    world.create_queue(Plant, "mine");
+    let earlier = world.member(Berlin).clone();
+    let change = SubscriptionChange::Add(Filter::default());
+    let subscription = SubscriptionRequest { topic: queue("prices@berlin"), queue: queue("mine"), change };
+    ask(&mut world, Plant, leader::Request::Subscription(Box::new(subscription)))?;
+    world.deliver("P42")?;
+    world.set_back(Berlin, &earlier);
+    world.ends.send_with(DeliveryOptions::default());
+    world.run_for(6 * AT_ONCE)?;
+    world.ends.adopt_if_stopped();
+    world.run_for(AT_ONCE)?;
+    let ids = Vec::from_iter(world.member(Plant).messages("dead-letter").iter().map(|letter| letter.id));
+    hold(ids.len() == 1, "P42", || "the subscription is not reported".to_owned())?;
+    ask(&mut world, Plant, leader::Request::ReturnDeadLetters { ids, to: None })?;
+    ask(&mut world, Berlin, leader::Request::Send { xid: None, producer: None, messages: vec![message("prices", 7)] })?;
+    let copies = world.numbers(Plant, "mine");
+    hold(copies == [7], "P42", || format!("after the adoption, the subscriber has {copies:?}"))
 }
 
 /// P92, P95: a router repeats the first envelope of a stream, which has forgotten its leadership.

@@ -179,6 +179,7 @@ const OF_OTHERS: &[&str] = &[
     "drops-refused-copies",
     "copies-older-messages",
     "reroutes-without-backlog",
+    "adopts-without-subscriptions",
     "configures-in-parts",
     "configures-on-stale-state",
     "ignores-revision",

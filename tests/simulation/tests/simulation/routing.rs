@@ -52,6 +52,11 @@ fn p38_a_permission_does_not_pass_to_the_next_queue_of_its_name() {
 }
 
 #[test]
+fn p42_an_adoption_reports_the_subscriptions() {
+    assert_eq!(scenarios::a_subscription_is_lost(), Ok(()));
+}
+
+#[test]
 fn p93_a_gap_is_a_loss_only_below_the_confirmed_place() {
     assert_eq!(scenarios::a_gap_is_no_loss(), Ok(()));
 }
@@ -74,7 +79,7 @@ fn each_mutant_is_detected() {
     type Run = fn(u64) -> Result<(), Violation>;
     let random: Run = |seed| play(seed, None);
     // Each mutant, with the property that notices it and words of the violation.
-    let expected: [(Mutant, Run, &str, &str); 7] = [
+    let expected: [(Mutant, Run, &str, &str); 8] = [
         (Mutant::TrustsRouters, random, "A30", "is [0, 0, 0] times"),
         (Mutant::TakesOlderDocuments, random, "A36", "has gone back"),
         (Mutant::TakesBackRouted, random, "A30", "1] times"),
@@ -82,6 +87,7 @@ fn each_mutant_is_detected() {
         (Mutant::JudgesLastHop, random, "A50", "to payroll"),
         (Mutant::TakesOldEnvelopes, |_| scenarios::an_envelope_is_very_late(), "A30", "message 0 is ["),
         (Mutant::EntersUncheckedQueue, |_| scenarios::a_queue_is_replaced(), "A50", "the new queue"),
+        (Mutant::AdoptsWithoutSubscriptions, |_| scenarios::a_subscription_is_lost(), "P42", "is not reported"),
     ];
     let is_seen = |(mutant, run, property, words): &(Mutant, Run, &str, &str)| {
         choose(Some(*mutant));

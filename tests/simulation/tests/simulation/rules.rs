@@ -7,7 +7,7 @@ use std::fs;
 use handfast_simulation::plan::Mutant;
 
 /// The rule, the fault that it prevents, and the mutants that cause this fault, or tests as `FILE::FUNCTION`.
-const RULES: [(&str, &str, &[&str]); 176] = [
+const RULES: [(&str, &str, &[&str]); 177] = [
     ("P1", "a delayed message about an old transaction ends a new transaction", &["reuses-transaction-ids"]),
     (
         "P2",
@@ -362,6 +362,11 @@ const RULES: [(&str, &str, &[&str]); 176] = [
         "P39",
         "the destination queue has capacity for half of an order, and a consumer processes that half",
         &["splits-bundles"],
+    ),
+    (
+        "P42",
+        "a restored server makes no copies for a subscriber, and nobody is told",
+        &["adopts-without-subscriptions"],
     ),
     (
         "P45",
