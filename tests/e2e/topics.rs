@@ -281,6 +281,7 @@ fn p42_a_subscription_at_an_adopted_remote_is_a_dead_letter_that_can_be_returned
     let shop = start_named("shop", &["queue create mine", &add(&lost), "subscribe prices@hq mine --where a=1"]);
     wait_for_filters(&lost, &json!([[["a=1"]]]));
     until("the request is confirmed", || shop.queue("prices@hq")["messages"] == 0);
+    shop.run_all(&["remote add ops", "queue set errors@ops --ttrq 1h", "queue set prices@hq --dead-letter errors@ops"]);
     shop.run_all(&[&add(&new), "remote adopt hq"]);
     let letter = &shop.run_line("dead-letter list --output json").json()[0];
     assert!(letter["error"].as_str().unwrap().contains("may lack this subscription"), "{letter}");
@@ -288,6 +289,23 @@ fn p42_a_subscription_at_an_adopted_remote_is_a_dead_letter_that_can_be_returned
     wait_for_filters(&new, &json!([[["a=1"]]]));
     new.run_all(&["send prices x --header a=1"]);
     wait_for_bodies(&shop, "mine", &["x"]);
+}
+
+#[test]
+fn p42_an_idle_subscriber_notices_that_a_remote_has_lost_its_request() {
+    let mut hq = start_named("hq", &["queue create prices --topic"]);
+    let shop = start_named("shop", &["queue create mine", &format!("remote add hq {}", hq.url())]);
+    let wait_for = |state: &str| until(state, || shop.remote("hq")["state"] == state);
+    wait_for("connected");
+    let backup = hq.path("backup");
+    hq.run_all(&[&format!("backup {}", backup.display())]);
+    shop.run_all(&["subscribe prices@hq mine"]);
+    until("the request is confirmed", || shop.queue("prices@hq")["messages"] == 0);
+    shop.run_all(&["remote retry hq", "send prices@hq x --wait-reached 60s"]);
+    wait_for_bodies(&shop, "mine", &["x"]);
+    hq.restore(&backup);
+    wait_for("stopped");
+    assert!(shop.remote("hq")["problem"].as_str().unwrap().contains("has lost"));
 }
 
 #[test]

@@ -15,6 +15,7 @@
 
 #![cfg_attr(not(test), deny(clippy::disallowed_types, clippy::disallowed_methods, clippy::disallowed_macros))]
 
+mod checks;
 mod forwarder;
 mod limits;
 mod link;
@@ -25,6 +26,7 @@ mod transit;
 #[cfg(test)]
 mod forwarder_test;
 
+pub use checks::PositionCheck;
 pub use forwarder::{Forwarder, NextDelivery};
 pub use limits::{DELIVERY_MESSAGES, LEADERSHIPS_IN_FLIGHT_MAX, UNANSWERED_MAX};
 pub use link::{DeliveryOutcome, DeliveryResponse, LinkView, Peer, Phase};

@@ -7,6 +7,7 @@ use std::time::Duration;
 use handfast_protocol::{DeliveryPlace, Timestamp};
 use uuid::Uuid;
 
+use crate::checks::PositionCheck;
 use crate::limits::{
     BYTES_IN_FLIGHT_MAX, EVENTS_MAX, LEADERSHIPS_IN_FLIGHT_MAX, MESSAGES_IN_FLIGHT_MAX, RETRY_MAX, RETRY_MIN,
     SEALED_BYTES_MIN, WAIT_MAX,
@@ -78,6 +79,9 @@ pub struct Link {
     /// In-flight deliveries, oldest first. The flag is set if everything before the delivery was confirmed when it was
     /// sent.
     in_flight: VecDeque<(StreamId, SentDelivery, bool)>,
+    pub unsent_checks: Vec<PositionCheck>,
+    /// They precede all of `in_flight`.
+    pub sent_checks: VecDeque<StreamId>,
     pub messages: usize,
     pub bytes: u64,
     /// Set if the remote is a machine. The window then counts what the next hop has not accepted.
@@ -133,6 +137,8 @@ impl Link {
             turns: 0,
             leaderships: BTreeSet::new(),
             in_flight: VecDeque::new(),
+            unsent_checks: Vec::new(),
+            sent_checks: VecDeque::new(),
             messages: 0,
             bytes: 0,
             route: None,
@@ -154,6 +160,8 @@ impl Link {
         (self.phase, self.peer, self.fetches) = (phase, None, None);
         self.ready.clear();
         self.in_flight.clear();
+        self.unsent_checks.clear();
+        self.sent_checks.clear();
         (self.messages, self.bytes) = (0, 0);
         let queues = std::mem::take(&mut self.queues).into_iter();
         let were_open = queues.filter(|(_, outgoing)| !matches!(outgoing.phase, StreamPhase::Waiting(_)));
@@ -234,6 +242,9 @@ impl Link {
 
     pub fn answered(&mut self, now: Timestamp, response: DeliveryResponse) -> DeliveryOutcome {
         let mut outcome = DeliveryOutcome::default();
+        if let Some(checked) = self.sent_checks.pop_front() {
+            return DeliveryOutcome { lost: response.gap.then_some(checked), ..outcome };
+        }
         let Some((id, sent, is_first)) = self.in_flight.pop_front() else { return outcome };
         self.messages -= sent.messages;
         self.bytes -= sent.bytes;

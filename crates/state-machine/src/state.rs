@@ -313,16 +313,26 @@ impl State {
         now: Timestamp,
         command: directory::Command,
     ) -> Result<bool, StoreError> {
-        if matches!(&command, directory::Command::Store(document) if document.listing().is_some()) {
-            return Ok(self.directory.apply(overlay, now, command));
+        if let directory::Command::Store(document) = &command
+            && document.listing().is_some()
+        {
+            let adopted = newly_adopted(self.directory.get(), document.header());
+            let has_effect = self.directory.apply(overlay, now, command);
+            if let Some(machine) = adopted.filter(|_| has_effect) {
+                self.queue.report_subscriptions_at(overlay, now, &machine)?;
+            }
+            return Ok(has_effect);
         }
         let (before, adopts) = (self.directory.shared().cloned(), matches!(command, directory::Command::Adopt { .. }));
         let has_effect = self.directory.apply(overlay, now, command);
         if has_effect {
-            let machines = other_machines(self.directory.get());
-            self.queue.sync_machines(overlay, &other_machines(before.as_deref()), &machines);
+            let (earlier, machines) = (other_machines(before.as_deref()), other_machines(self.directory.get()));
+            self.queue.sync_machines(overlay, &earlier, &machines);
+            for (machine, _) in earlier.iter().filter(|(name, id)| adopts || machines.get(*name) != Some(id)) {
+                self.queue.report_subscriptions_at(overlay, now, machine)?;
+            }
             if adopts {
-                self.queue.adopt_at_machines(overlay, now)?;
+                self.queue.adopt_at_machines(overlay);
             }
         }
         Ok(has_effect)
@@ -478,4 +488,11 @@ fn other_machines(directory: Option<&directory::Directory>) -> BTreeMap<&RemoteN
     let Some(directory) = directory.filter(|directory| !directory.is_removed()) else { return BTreeMap::new() };
     let others = directory.topology().machines.iter().filter(|(name, _)| *name != directory.here());
     others.map(|(name, machine)| (name, machine.manager)).collect()
+}
+
+/// Returns the machine whose document this is, if it has been adopted since the stored one.
+fn newly_adopted(directory: Option<&directory::Directory>, header: &directory::Header) -> Option<RemoteName> {
+    let directory::Owner::Machine(name) = &header.owner else { return None };
+    let known = directory?.document(&header.owner).map_or(Timestamp(0), |stored| stored.header().adopted_at);
+    (header.adopted_at > known).then(|| name.clone())
 }

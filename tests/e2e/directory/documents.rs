@@ -50,21 +50,40 @@ fn p47_a_machine_that_is_cut_off_finds_and_publishes_queues() {
 }
 
 #[test]
+fn p42_the_subscriptions_of_a_restored_or_removed_machine_are_reported() {
+    let mut machines = Machines::found("hub", "plant");
+    machines.join("shop", "plant");
+    machines.settle();
+    for name in ["hub", "shop"] {
+        machines[name].run_all(&["queue create prices --topic", "queue create mine"]);
+    }
+    for (name, other) in [("hub", "shop"), ("shop", "hub")] {
+        machines.run(name, &format!("subscribe prices@{other} mine"));
+        until("it is confirmed", || machines.count(name, &format!("prices@{other}"), "messages") == 0);
+    }
+    let backup = machines["shop"].path("backup");
+    machines.run("shop", &format!("backup {}", backup.display()));
+    machines.server("shop").restore(&backup);
+    let letters = || ["hub", "shop"].map(|name| machines.count(name, "dead-letter", "messages"));
+    assert_eq!(letters(), [0, 0]);
+    machines.run("shop", "directory adopt");
+    until("both report the adoption", || letters() == [1, 1]);
+    machines.at_founder(&["machine remove shop", "site create later"]);
+    assert_eq!(letters()[0], 2);
+}
+
+#[test]
 fn p47_a_restored_founder_publishes_only_when_it_is_adopted() {
     let mut machines = Machines::found("hub", "plant");
     machines.join("shop", "plant");
-    let (data, backup) = (machines["hub"].data(), machines["hub"].path("backup"));
+    let backup = machines["hub"].path("backup");
     machines.run("hub", &format!("backup {}", backup.display()));
     machines.run("hub", "site create newer");
     machines.run("shop", "queue create prices");
     machines.settle();
     machines.run("hub", "send prices@shop before --wait-reached 60s");
 
-    machines.server("hub").kill();
-    std::fs::rename(data.join("tls"), backup.join("tls")).unwrap();
-    std::fs::remove_dir_all(&data).unwrap();
-    std::fs::rename(&backup, &data).unwrap();
-    machines.server("hub").start_again();
+    machines.server("hub").restore(&backup);
     assert!(machines.run("hub", "directory show").contains("handfast directory adopt"));
     assert!(machines["hub"].run_line("site create refused").refused(1).contains("handfast directory adopt"));
     until("the founder has its latest topology back", || machines.run("hub", "site list").contains("newer"));

@@ -143,6 +143,18 @@ impl Server {
         Server::launch(Program::with(flags), self.into_directory(), &free_address(), None)
     }
 
+    /// Kills it, and starts it again on this backup, with the keys that it has.
+    pub fn restore(&mut self, backup: &std::path::Path) {
+        self.kill();
+        let data = self.data();
+        if data.join("tls").exists() {
+            std::fs::rename(data.join("tls"), backup.join("tls")).unwrap();
+        }
+        std::fs::remove_dir_all(&data).unwrap();
+        std::fs::rename(backup, &data).unwrap();
+        self.start_again();
+    }
+
     /// Starts it again on the same directory and port.
     pub fn start_again(&mut self) {
         (self.process, self.address) = serve(&self.program, None, &self.directory, &self.address);

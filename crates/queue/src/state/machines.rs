@@ -44,11 +44,22 @@ impl State {
 
     /// Lets this server take the place of its original at every machine (P92). Unlike `remote adopt`, this keeps their
     /// ids and confirmed positions, so a machine that was replaced or has lost messages still stops its delivery.
-    pub fn adopt_at_machines(&mut self, overlay: &mut Overlay<'_>, now: Timestamp) -> Result<(), StoreError> {
+    pub fn adopt_at_machines(&mut self, overlay: &mut Overlay<'_>) {
         let machines = self.remotes().filter(|(_, remote)| remote.is_machine);
         for (name, remote) in Vec::from_iter(machines.map(|(name, remote)| (name.clone(), remote.clone()))) {
-            self.report_adoption(now, &name);
             self.outgoing.write_remote(overlay, name, Remote { adopt: true, ..remote });
+        }
+    }
+
+    /// Makes a dead letter for each subscription to the topics of a machine that may lack it (P42).
+    pub fn report_subscriptions_at(
+        &mut self,
+        overlay: &mut Overlay<'_>,
+        now: Timestamp,
+        machine: &RemoteName,
+    ) -> Result<(), StoreError> {
+        if self.remote(machine).is_some_and(|remote| remote.is_machine) {
+            self.report_subscriptions(now, machine);
         }
         self.place_generated(overlay).map(drop)
     }

@@ -30,8 +30,8 @@ const CONDITION: &str = "where";
 
 const ENDED: &str = "the remote has deleted the topic or ended the subscription, so publications may be missed; if the \
                      topic exists, return this dead letter to subscribe again";
-const ADOPTED: &str = "the remote was adopted and may lack this subscription, so publications may be missed; return \
-                       this dead letter to subscribe again, which replaces the filters there with those of this server";
+const UNCERTAIN: &str = "the remote may lack this subscription after a restore, a replacement or a removal, so publications \
+                         may be missed; return this dead letter to subscribe again, with the filters of this server";
 
 impl State {
     /// Always sends a request, so that subscribing again repairs one that was refused or purged.
@@ -203,13 +203,13 @@ impl State {
 
     /// Reports each subscription to the remote's topics (P42). Requesting it again unasked could undo a newer change there,
     /// because either server may be the restored one.
-    pub(super) fn report_adoption(&mut self, now: Timestamp, remote: &RemoteName) {
+    pub(super) fn report_subscriptions(&mut self, now: Timestamp, remote: &RemoteName) {
         if self.level < ADOPTION_NOTICES_LEVEL || is(Mutant::AdoptsWithoutSubscriptions) {
             return;
         }
         let subscriptions = self.outgoing_of(remote).into_iter().flat_map(|topic| self.subscribers(topic));
         for id in Vec::from_iter(subscriptions.map(|(id, _)| id)) {
-            self.report_end(now, id, ADOPTED);
+            self.report_end(now, id, UNCERTAIN);
         }
     }
 
@@ -218,7 +218,11 @@ impl State {
         let Some([topic, queue]) = self.subscription(id).and(self.ends_of(id).ok()) else { return };
         let (topic, queue, reason) = (topic.name.clone(), queue.name.clone(), DeadLetterReason::QueueDeleted);
         let mut letter = self.new_request(now, id.topic, queue);
-        let target = self.dead_letter_target(id.topic, &mut letter).unwrap_or(QueueId::DEAD_LETTER);
+        // In an outgoing queue, it would become an ordinary message, whose return subscribes nobody.
+        let target = self.dead_letter_target(id.topic, &mut letter);
+        let target = target
+            .filter(|to| !to.is_outgoing() || self.level < ADOPTION_NOTICES_LEVEL)
+            .unwrap_or(QueueId::DEAD_LETTER);
         letter.group_by(self.grouping(), error);
         letter.dead_letter = Some(DeadLetter { queue: topic, reason, error: error.to_owned(), dead_at: now });
         self.queues.tally(id.topic).move_to_dead_letters(reason);

@@ -3,14 +3,16 @@
 
 use handfast_access as access;
 use handfast_coordinator as coordinator;
-use handfast_forwarder::{DELIVERY_MESSAGES, DeliveryResponse, NextDelivery, Peer, SentDelivery, StreamId};
+use handfast_forwarder::{
+    DELIVERY_MESSAGES, DeliveryResponse, NextDelivery, Peer, PositionCheck, SentDelivery, StreamId,
+};
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::limits::ERROR_TEXT_BYTES_MAX;
 use handfast_protocol::{Caller, DeadLetterReason, DeliveryPlace, RemoteName, UserId, UserName};
 use handfast_queue as queue;
 use handfast_queue::QueueId;
 use handfast_queue::leader::RequestRefused;
-use handfast_queue::limits::{CLEARED_AHEAD, WAY_BACK_LEVEL};
+use handfast_queue::limits::{ADOPTION_NOTICES_LEVEL, CLEARED_AHEAD, WAY_BACK_LEVEL};
 use handfast_queue::remote::{BundleRefused, Clear, RemoteChange, RemoteCommand};
 use handfast_store::StoreError;
 use uuid::Uuid;
@@ -101,6 +103,14 @@ impl Leader {
                 (name.clone(), RemoteCommand::Change { name, change: RemoteChange::Pause(paused) })
             }
             RemoteRequest::Adopt { name } => {
+                let is_subscribed = |topic: &QueueId| context.state.queue.subscribers(*topic).next().is_some();
+                if context.state.level() < ADOPTION_NOTICES_LEVEL
+                    && outgoing_of(context, &name).iter().any(is_subscribed)
+                {
+                    let response = Err(RequestRefused::NeedsLevel { level: ADOPTION_NOTICES_LEVEL }.into());
+                    out.push(Action::Response { request, response });
+                    return Ok(());
+                }
                 (name.clone(), RemoteCommand::Change { name, change: RemoteChange::Adopt })
             }
         };
@@ -238,6 +248,18 @@ impl Leader {
         }
         for id in self.forwarder.waited(context.now) {
             self.open_queue(context, QueueId(id), out);
+        }
+        while let Some((name, link, PositionCheck { stream, queue, confirmed })) = self.forwarder.next_check() {
+            let empty = Outbound {
+                source: context.state.manager_id().unwrap_or_default(),
+                queue,
+                priority_level: stream.priority_level,
+                leadership: confirmed.leadership,
+                follows: Some(confirmed),
+                written: Some(confirmed),
+                bundles: Vec::new(),
+            };
+            self.order(&name, link, LinkAction::Deliver(Box::new(empty)), out);
         }
         while let Some(delivery) = self.forwarder.next_delivery() {
             self.deliver(context, &delivery, out)?;
@@ -469,6 +491,9 @@ impl Leader {
         if let Some(cause) = StopCause::of_attach(remote, attached) {
             return self.stop_remote(context, remote, link, cause.to_string(), out);
         }
+        if context.state.level() >= ADOPTION_NOTICES_LEVEL {
+            self.forwarder.check_positions(remote, position_checks(context, remote));
+        }
         self.forwarder.attached(context.now, remote);
         let known = context.state.queue.remote(remote);
         if let Some(Peer { manager, .. }) = self.forwarder.peer(remote)
@@ -542,6 +567,21 @@ pub(super) fn validate_add(
 pub(super) fn outgoing_of(context: StepContext<'_>, remote: &RemoteName) -> Vec<QueueId> {
     let queues = context.state.queue.outgoing_queues();
     queues.filter(|(_, queue)| queue.remote == *remote).map(|(id, _)| id).collect()
+}
+
+/// A subscriber may never send again, so no delivery would show that the remote has lost its request.
+fn position_checks(context: StepContext<'_>, remote: &RemoteName) -> Vec<PositionCheck> {
+    let check = |id: QueueId, priority_level: u8| {
+        let outgoing = context.state.queue.outgoing(id)?;
+        let confirmed = outgoing.reached[usize::from(priority_level)]?;
+        Some(PositionCheck {
+            stream: StreamId { queue: id.0, priority_level },
+            queue: outgoing.name.clone(),
+            confirmed,
+        })
+    };
+    let topics = outgoing_of(context, remote).into_iter().filter(|id| context.state.queue.holds_publications(*id));
+    topics.flat_map(|id| (0..8).filter_map(move |level| check(id, level))).collect()
 }
 
 /// Returns the starting point of each priority level: after the last confirmed message.

@@ -197,6 +197,19 @@ fn p86_a_replaced_server_keeps_its_name_until_it_is_adopted() {
 }
 
 #[test]
+fn p42_an_adoption_that_could_not_report_a_subscription_is_refused() {
+    let mut world = World::at_level(21);
+    world.create("mine");
+    add_plant(&mut world, None);
+    let adopt = || Request::Remote(RemoteRequest::Adopt { name: remote("plant") });
+    world.get(adopt()).unwrap();
+    let change = leader::SubscriptionChange::Add(Default::default());
+    let request = leader::SubscriptionRequest { topic: queue("prices@plant"), queue: queue("mine"), change };
+    world.get(Request::Queue(leader::Request::Subscription(Box::new(request)))).unwrap();
+    assert_eq!(world.get(adopt()), Err(leader::RequestRefused::NeedsLevel { level: 22 }.into()));
+}
+
+#[test]
 fn p64_a_refusal_is_stored_with_a_reason_that_all_members_know() {
     for (level, stored) in [(10, DeadLetterReason::Rejected), (11, DeadLetterReason::QueueExceedMaximumSize)] {
         let mut world = World::at_level(level);
