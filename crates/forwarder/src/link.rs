@@ -243,7 +243,8 @@ impl Link {
     pub fn answered(&mut self, now: Timestamp, response: DeliveryResponse) -> DeliveryOutcome {
         let mut outcome = DeliveryOutcome::default();
         if let Some(checked) = self.sent_checks.pop_front() {
-            return DeliveryOutcome { lost: response.gap.then_some(checked), ..outcome };
+            // A remote defers only a bundle that it does not know.
+            return DeliveryOutcome { lost: (response.gap || response.waits).then_some(checked), ..outcome };
         }
         let Some((id, sent, is_first)) = self.in_flight.pop_front() else { return outcome };
         self.messages -= sent.messages;

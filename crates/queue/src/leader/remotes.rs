@@ -182,10 +182,6 @@ impl Manager {
         check_size(&bundles)?;
         self.check_bodies(caller.connection, &bundles)?;
         let empty = Delivery { source, queue, priority_level, leadership, follows, written, bundles: Vec::new() };
-        if bundles.is_empty() {
-            let arrived = Arrived { gap: cx.state.gap_before(&empty), ..Arrived::default() };
-            return Ok(Some(Response::Taken(Box::new(Taken { arrived, waits: None }))));
-        }
         let ValidatedBundles { bundles, capacity, waits } = self.validate_incoming(
             cx,
             caller.connection,

@@ -96,13 +96,6 @@ impl State {
         self.arrivals.0.get(&StreamKey::of(delivery)).is_some_and(|stream| stream.has(place))
     }
 
-    /// What a delivery without messages is told if the stream lacks the position that it follows (P42).
-    pub fn gap_before(&self, delivery: &Delivery) -> Option<Gap> {
-        let (follows, stream) = (delivery.follows?, self.arrivals.0.get(&StreamKey::of(delivery)));
-        let reached = stream.and_then(|stream| stream.reached(follows.leadership));
-        (reached < Some(follows.sequence)).then_some(Gap { reached })
-    }
-
     pub fn has_stream(&self, delivery: &Delivery) -> bool {
         self.arrivals.0.contains_key(&StreamKey::of(delivery))
     }

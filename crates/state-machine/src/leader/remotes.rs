@@ -26,7 +26,7 @@ use crate::attachment::{Approach, Attached};
 use crate::command::Command;
 use crate::event::Action;
 use crate::limits::LINGER;
-use crate::remotes::{LinkAction, LinkEvent, Outbound, RemoteRequest, RemoteResponse, StopCause};
+use crate::remotes::{LinkAction, LinkEvent, Outbound, OutboundBundle, RemoteRequest, RemoteResponse, StopCause};
 use crate::request::{Refusal, Response};
 use crate::step_context::StepContext;
 
@@ -250,6 +250,7 @@ impl Leader {
             self.open_queue(context, QueueId(id), out);
         }
         while let Some((name, link, PositionCheck { stream, queue, confirmed })) = self.forwarder.next_check() {
+            // Every version takes this bundle for a duplicate, or reports the gap before it.
             let empty = Outbound {
                 source: context.state.manager_id().unwrap_or_default(),
                 queue,
@@ -257,7 +258,11 @@ impl Leader {
                 leadership: confirmed.leadership,
                 follows: Some(confirmed),
                 written: Some(confirmed),
-                bundles: Vec::new(),
+                bundles: vec![OutboundBundle {
+                    first: confirmed.sequence,
+                    last: confirmed.sequence,
+                    messages: Vec::new(),
+                }],
             };
             self.order(&name, link, LinkAction::Deliver(Box::new(empty)), out);
         }
