@@ -20,6 +20,29 @@ if [[ ${HANDFAST_TEST_BUILD_ONCE:-} && (" $* " != *" opt-level=3 "* || " $* " ==
     set -- "${arguments[@]}"
 fi
 
+# With HANDFAST_TEST_LINT, the build also runs clippy, which then need not check all dependencies again. Clippy compiles
+# the tests itself. It would change the code of libraries and programs, so those get a pass of their own.
+if [[ ${HANDFAST_TEST_LINT:-} && ${CARGO_PRIMARY_PACKAGE:-} && " $* " == *" --out-dir "* ]]; then
+    if [[ " $* " == *" --test "* ]]; then
+        set -- clippy-driver "$@" -Dwarnings
+    else
+        scratch=$(mktemp -d) arguments=(clippy-driver) status=0
+        for argument; do
+            case ${arguments[-1]}:$argument in
+                -C:incremental=*) unset 'arguments[-1]' ;;
+                --out-dir:*) arguments+=("$scratch") ;;
+                *:--emit=*) arguments+=(--emit=metadata) ;;
+                # Cargo would take the notice for that of the real metadata.
+                *:--json=*) arguments+=("${argument/,artifacts/}") ;;
+                *) arguments+=("$argument") ;;
+            esac
+        done
+        "${arguments[@]}" -Dwarnings || status=$?
+        rm -rf "$scratch"
+        [[ $status == 0 ]] || exit "$status"
+    fi
+fi
+
 case " $* " in
     # These spend their time in their own code.
     *" --crate-name handfast_replica "*) ;;
