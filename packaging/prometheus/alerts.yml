@@ -183,6 +183,14 @@ groups:
           summary: Remote {{ $labels.remote }} is unreachable
           description: >-
             `handfast remote test NAME` gives the cause.
+      - alert: HandfastSubscriptionUnconfirmed
+        expr: handfast_remote_unconfirmed == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Remote {{ $labels.remote }} may lack a subscription
+          description: >-
+            `handfast remote list` gives the cause and the remedy.
       - alert: HandfastRemoteStopped
         expr: handfast_remote_stopped == 1
         labels: {severity: critical}

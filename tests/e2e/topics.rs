@@ -306,6 +306,14 @@ fn p42_an_idle_subscriber_notices_that_a_remote_has_lost_its_request() {
     hq.restore(&backup);
     wait_for("stopped");
     assert!(shop.remote("hq")["problem"].as_str().unwrap().contains("has lost"));
+
+    // Without a confirmed position, no check would notice a further restore.
+    shop.run_all(&["remote adopt hq", "queue purge dead-letter"]);
+    wait_for("connected");
+    assert!(shop.remote("hq")["problem"].as_str().unwrap().contains("not confirmed the subscriptions to prices@hq"));
+    shop.run_all(&["subscribe prices@hq mine"]);
+    until("the request is confirmed", || shop.queue("prices@hq")["messages"] == 0);
+    assert_eq!(shop.remote("hq")["problem"], "");
 }
 
 #[test]

@@ -304,7 +304,9 @@ fn remote(view: &RemoteView) -> Option<Alert> {
         (Urgency::Now, format!("Delivery to {name} is stopped"), view.problem.clone())
     } else if !view.problem.is_empty() {
         let urgency = if waiting > 0 { Urgency::Now } else { Urgency::Soon };
-        (urgency, format!("The remote {name} is unreachable"), view.problem.clone())
+        let what =
+            if matches!(view.state.as_str(), "connected" | "quiet") { "has a problem" } else { "is unreachable" };
+        (urgency, format!("The remote {name} {what}"), view.problem.clone())
     } else {
         let queue = view.queues.iter().find(is_held)?;
         (

@@ -3,10 +3,12 @@
 
 use std::time::Duration;
 
-use handfast_protocol::{DeliveryPlace, RemoteName, Timestamp};
+use handfast_protocol::{DeliveryPlace, QueueName, RemoteName, Timestamp};
 use uuid::Uuid;
 
-use crate::{DeliveryOutcome, DeliveryResponse, Forwarder, NextDelivery, Phase, SentDelivery, StreamId};
+use crate::{
+    DeliveryOutcome, DeliveryResponse, Forwarder, NextDelivery, Peer, Phase, PositionCheck, SentDelivery, StreamId,
+};
 
 const LEADERSHIP: Uuid = Uuid::from_u128(7);
 const ENDS: [u64; 8] = [0, 0, 0, 0, 1_000_000, 0, 0, 0];
@@ -146,4 +148,39 @@ fn a_paused_remote_is_left_alone() {
     assert!(link > 0 && closed.len() == 1);
     assert_eq!((forwarder.view(&berlin()).unwrap().phase, forwarder.next_tick()), (Phase::Paused, None));
     assert!(forwarder.due(Timestamp(u64::MAX)).is_empty());
+}
+
+#[test]
+fn p42_the_checks_of_a_machine_go_on_over_the_next_connection() {
+    let mut forwarder = Forwarder::new(1, 0);
+    let at = |seconds: u64| Timestamp(0).after(Duration::from_secs(seconds));
+    let check = |queue| PositionCheck {
+        stream: StreamId { queue, priority_level: 4 },
+        queue: QueueName::new("prices").unwrap(),
+        confirmed: place(1),
+    };
+    let due = |forwarder: &mut Forwarder, seconds| {
+        forwarder.due_machine_checks(at(seconds), |_| vec![check(1), check(2)]).pop().map(|(_, reference, _)| reference)
+    };
+    let peer = Peer { manager: Uuid::nil(), version: 1 };
+    forwarder.keep_machine(at(0), &berlin(), false);
+    forwarder.connect_over(at(0), &berlin(), &berlin(), peer);
+    let first = due(&mut forwarder, 0).unwrap();
+    assert_eq!([due(&mut forwarder, 29), due(&mut forwarder, 30)], [None, Some(first)]);
+
+    forwarder.lose_hop(at(31), &berlin(), None);
+    forwarder.connect_over(at(400), &berlin(), &berlin(), peer);
+    assert_eq!(forwarder.checks_overdue(at(400), &berlin()), Some(Duration::from_secs(400)));
+    assert!(forwarder.check_answered(at(400), &berlin(), &first, true));
+    // That answer may be from before a restart, so another pass follows soon.
+    for (seconds, queues) in [(400, &[2][..]), (430, &[1, 2]), (729, &[]), (730, &[1, 2])] {
+        for queue in queues {
+            let reference = due(&mut forwarder, seconds).unwrap();
+            assert_eq!(reference.stream.queue, *queue);
+            assert!(!forwarder.check_answered(at(seconds), &berlin(), &first, true));
+            assert!(forwarder.check_answered(at(seconds), &berlin(), &reference, true));
+        }
+        assert_eq!(due(&mut forwarder, seconds), None);
+    }
+    assert_eq!(forwarder.checks_overdue(at(730), &berlin()), None);
 }

@@ -300,7 +300,7 @@ impl Link {
         });
         match self.phase {
             Phase::Away(next) => Some(next),
-            Phase::Connected => waits.chain(self.route.as_ref().and_then(|route| route.next_question())).min(),
+            Phase::Connected => waits.chain(self.route.as_ref().map(|route| route.next_tick())).min(),
             Phase::Quiet | Phase::Connecting | Phase::Paused | Phase::Stopped => None,
         }
     }

@@ -5,10 +5,12 @@
 //! learns that an envelope or an answer is missing.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{DeliveryPlace, RemoteName, Timestamp};
 
+use crate::checks::CheckPass;
 use crate::forwarder::Forwarder;
 use crate::limits::{QUESTION_INTERVALS, SEALED_BYTES_MIN};
 use crate::link::{Closed, Link, Peer, Phase, next_pause};
@@ -53,6 +55,7 @@ pub struct Route {
     anchors: BTreeMap<StreamId, DeliveryPlace>,
     /// The queues whose destination was full. They send one envelope at a time until a whole one is accepted.
     full: BTreeSet<u32>,
+    pub checks: CheckPass,
 }
 
 #[derive(Debug, Clone)]
@@ -76,9 +79,13 @@ struct Progress {
     questions: usize,
 }
 
+pub fn question_interval(unanswered: usize) -> Duration {
+    QUESTION_INTERVALS[(unanswered / 3).min(QUESTION_INTERVALS.len() - 1)]
+}
+
 impl Progress {
     fn schedule_question(&mut self, now: Timestamp) {
-        let interval = QUESTION_INTERVALS[(self.questions / 3).min(QUESTION_INTERVALS.len() - 1)];
+        let interval = question_interval(self.questions);
         self.question_at = (self.accepted.is_some() && self.unconfirmed.is_some()).then(|| now.after(interval));
     }
 }
@@ -112,14 +119,15 @@ impl Route {
         }
     }
 
-    pub fn next_question(&self) -> Option<Timestamp> {
-        self.rounds.values().flat_map(|round| &round.streams).filter_map(|progress| progress.question_at).min()
+    pub fn next_tick(&self) -> Timestamp {
+        let streams = self.rounds.values().flat_map(|round| &round.streams);
+        streams.filter_map(|progress| progress.question_at).fold(self.checks.due_at, Timestamp::min)
     }
 }
 
 /// The part of the forwarder for remotes that are machines.
 impl Forwarder {
-    fn route(&mut self, name: &RemoteName) -> Option<&mut Route> {
+    pub(crate) fn route(&mut self, name: &RemoteName) -> Option<&mut Route> {
         self.remotes.get_mut(name)?.route.as_deref_mut()
     }
 
@@ -172,7 +180,9 @@ impl Forwarder {
         if remote.events.back().is_none_or(|(_, last)| *last != event) {
             remote.note(now, event);
         }
-        if let Some(route) = remote.route.as_mut().filter(|route| route.hop.as_ref() != Some(hop)) {
+        let Some(route) = &mut remote.route else { return };
+        route.checks.reconnected(now);
+        if route.hop.as_ref() != Some(hop) {
             route.hop = Some(hop.clone());
             route.rounds.clear();
         }

@@ -328,6 +328,8 @@ mutants! {
     ReroutesWithoutBacklog = "reroutes-without-backlog",
     /// Adopting a remote does not report the subscriptions to its topics (P42).
     AdoptsWithoutSubscriptions = "adopts-without-subscriptions",
+    /// A subscriber's server does not check the positions that a remote has confirmed (P42).
+    ChecksNoPositions = "checks-no-positions",
     /// Each change of a `Configure` request gets a log entry of its own (S31).
     ConfiguresInParts = "configures-in-parts",
     /// The changes of a `Configure` request are tried without the commands that precede them in the log (S31).

@@ -62,6 +62,7 @@ mod machines;
 mod opened_envelopes;
 mod outages;
 mod outbound;
+mod positions;
 mod remote_views;
 mod remotes;
 mod rollbacks;

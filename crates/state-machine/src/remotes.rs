@@ -171,6 +171,8 @@ pub struct RemoteView {
     /// The machine that would take an envelope for the remote now.
     pub next_hop: Option<RemoteName>,
     pub line: LinkView,
+    /// A problem with subscriptions, which does not hinder delivery.
+    pub warning: Option<String>,
     pub queues: Vec<RemoteQueueView>,
     /// The number of messages that the remote has accepted, and permanently refused, since this leadership began.
     pub delivered: u64,

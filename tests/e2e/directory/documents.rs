@@ -70,6 +70,28 @@ fn p42_the_subscriptions_of_a_restored_or_removed_machine_are_reported() {
     until("both report the adoption", || letters() == [1, 1]);
     machines.at_founder(&["machine remove shop", "site create later"]);
     assert_eq!(letters()[0], 2);
+    assert!(machines["hub"].remote("shop")["problem"].as_str().unwrap().contains("prices@shop get nothing"));
+}
+
+#[test]
+fn p42_an_idle_subscriber_notices_that_a_machine_has_lost_one_of_its_requests() {
+    let mut machines = Machines::found("hub", "plant");
+    machines.join("shop", "plant");
+    machines.settle();
+    machines["hub"].run_all(&["queue create kept --topic", "queue create lost --topic"]);
+    machines.run("shop", "queue create mine");
+    let subscribe = |topic: &str| {
+        machines.run("shop", &format!("subscribe {topic} mine"));
+        until("it is confirmed", || machines.count("shop", topic, "messages") == 0);
+    };
+    subscribe("kept@hub");
+    let backup = machines["hub"].path("backup");
+    machines.run("hub", &format!("backup {}", backup.display()));
+    subscribe("lost@hub");
+    machines.server("hub").restore(&backup);
+    machines.run("hub", "directory adopt");
+    until("the loss stops the remote", || machines["shop"].remote("hub")["state"] == "stopped");
+    assert!(machines["shop"].remote("hub")["problem"].as_str().unwrap().contains("has lost"));
 }
 
 #[test]

@@ -344,7 +344,7 @@ fn write_foreign(page: &mut Page, branches: &[ForeignBranch]) {
     );
 }
 
-const OF_REMOTES: [(MetricKind, Series<RemoteView>); 8] = [
+const OF_REMOTES: [(MetricKind, Series<RemoteView>); 9] = [
     (
         MetricKind::Gauge,
         ("handfast_remote_connected", "1 while the remote is connected and answers", |remote| {
@@ -355,6 +355,12 @@ const OF_REMOTES: [(MetricKind, Series<RemoteView>); 8] = [
         MetricKind::Gauge,
         ("handfast_remote_stopped", "1 while delivery is stopped until an operator acts", |remote| {
             remote.is_stopped().into()
+        }),
+    ),
+    (
+        MetricKind::Gauge,
+        ("handfast_remote_unconfirmed", "1 while subscriptions to the remote's topics cannot be checked", |remote| {
+            remote.warning.is_some().into()
         }),
     ),
     (

@@ -52,8 +52,8 @@ pub async fn watch_availability(core: Core, cluster: Arc<Cluster>, drivers: Arc<
         let recovered =
             std::mem::replace(&mut stalled, stalls.iter().map(|stall| stall.report.queue.clone()).collect());
         let recovered = recovered.difference(&stalled).map(|queue| (format!("queue {queue}"), Health::Available));
-        for line in outages.update(Instant::now(), seen.into_iter().chain(stalls.iter().map(of_stall)).chain(recovered))
-        {
+        let others = stalls.iter().map(of_stall).chain(recovered).chain(remotes.iter().filter_map(of_subscriptions));
+        for line in outages.update(Instant::now(), seen.into_iter().chain(others)) {
             match line {
                 LogLine::Outage(text) => tracing::warn!("{text}"),
                 LogLine::Return(text) => tracing::info!("{text}"),
@@ -139,6 +139,11 @@ fn of_remote(view: &RemoteView) -> (String, Health) {
         None => Health::Unknown,
     };
     (format!("remote {}", view.name), health)
+}
+
+fn of_subscriptions(view: &RemoteView) -> Option<(String, Health)> {
+    let health = Health::Unavailable { state: "unconfirmed", problem: view.warning.clone()? };
+    Some((format!("a subscription at remote {}", view.name), health))
 }
 
 fn of_stall(Stall { report, .. }: &Stall) -> (String, Health) {

@@ -61,6 +61,9 @@ pub async fn examine_remote(
     if view.is_paused() {
         findings.push(Finding::noted("delivery is paused", format!("to resume it: handfast remote resume {name}")));
     }
+    if let Some(warning) = &view.warning {
+        findings.push(Finding::noted(warning, "on both servers, compare: handfast queue subscriptions TOPIC"));
+    }
     // Only a delivery detects lost messages (P42), and a remote stays stopped when the cause is gone.
     if view.is_stopped() && findings.iter().all(|finding| finding.ok) {
         let what = format!("delivery is stopped: {}", view.line.problem.as_deref().unwrap_or_default());

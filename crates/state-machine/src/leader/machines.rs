@@ -23,6 +23,7 @@ use uuid::Uuid;
 use super::Leader;
 use super::hops::{Followup, Forward};
 use super::opened_envelopes::Arrival;
+use super::positions::needs_route;
 use super::remotes::outgoing_of;
 use super::traces::Test;
 use crate::attachment::Attachment;
@@ -131,6 +132,7 @@ impl Leader {
         self.follow_up(context, out)?;
         self.pass_on(context, out)?;
         self.ask_questions(context, out);
+        self.check_machines(context, out);
         self.end_tests(context, out);
         Ok(())
     }
@@ -141,13 +143,16 @@ impl Leader {
             self.directory.want(router, context.now);
         }
         self.forwarder.forget_machines(|name| queues.remote(name).is_none());
-        let waiting = queues.outgoing_queues().filter(|(id, _)| queues.queue(*id).is_some_and(|it| it.messages > 0));
+        let has_messages = |id| queues.queue(id).is_some_and(|it| it.messages > 0);
+        let waiting = queues
+            .outgoing_queues()
+            .filter(|(id, queue)| has_messages(*id) || needs_route(context, *id, &queue.remote));
         let waiting: BTreeSet<&MachineName> = waiting.map(|(_, queue)| &queue.remote).collect();
         let is_connected = |name| {
             let link = self.forwarder.next_hop(name).and_then(|hop| self.directory.link_to(hop));
             link.is_some() && link == self.envelopes.links.get(name).copied()
         };
-        // A machine for which nothing waits keeps its next hop, but gets no new one.
+        // Any other machine keeps its next hop, but gets no new one.
         let idle = self.forwarder.machines().filter(|name| !waiting.contains(name) && !is_connected(*name));
         let idle: Vec<MachineName> = idle.cloned().collect();
         self.envelopes.routed.clear();

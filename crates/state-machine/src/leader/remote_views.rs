@@ -9,6 +9,7 @@ use handfast_queue::remote::Remote;
 use handfast_store::StoreError;
 
 use super::Leader;
+use super::positions::why_unchecked;
 use super::remotes::outgoing_of;
 use crate::remotes::{RemoteQueueView, RemoteView};
 use crate::step_context::StepContext;
@@ -54,9 +55,10 @@ impl Leader {
         if remote.fetches() && matches!(line.phase, Phase::Away(_)) {
             line.phase = Phase::Quiet;
         }
-        let (mut queues, mut delivered, mut refused) = (Vec::new(), 0, 0);
+        let (mut queues, mut delivered, mut refused, mut warning) = (Vec::new(), 0, 0, None);
         for id in outgoing_of(context, name) {
             let (Some(record), Some(outgoing)) = (state.queue(id), state.outgoing(id)) else { continue };
+            warning = warning.or_else(|| why_unchecked(context, &self.forwarder, id));
             let tally = state.tally_of(id);
             delivered += tally.delivered;
             refused += REFUSALS.into_iter().map(|reason| tally.dead_lettered(reason)).sum::<u64>();
@@ -95,7 +97,8 @@ impl Leader {
         }
         let user = remote.user.map(|user| context.state.access.name_of(user));
         let Remote { address, is_machine, .. } = remote;
-        Ok(RemoteView { name: name.clone(), address, user, is_machine, next_hop, line, queues, delivered, refused })
+        let name = name.clone();
+        Ok(RemoteView { name, address, user, is_machine, next_hop, line, warning, queues, delivered, refused })
     }
 }
 

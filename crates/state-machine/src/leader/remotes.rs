@@ -3,9 +3,7 @@
 
 use handfast_access as access;
 use handfast_coordinator as coordinator;
-use handfast_forwarder::{
-    DELIVERY_MESSAGES, DeliveryResponse, NextDelivery, Peer, PositionCheck, SentDelivery, StreamId,
-};
+use handfast_forwarder::{DELIVERY_MESSAGES, DeliveryResponse, NextDelivery, Peer, SentDelivery, StreamId};
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::limits::ERROR_TEXT_BYTES_MAX;
 use handfast_protocol::{Caller, DeadLetterReason, DeliveryPlace, RemoteName, UserId, UserName};
@@ -21,12 +19,13 @@ use super::Leader;
 use super::continuation::{Continuation, RemoteContinuation};
 use super::machines::public_queue;
 use super::outbound::{bundles, withhold_newer};
+use super::positions::{empty_delivery, position_checks};
 use super::routed_deliveries::pack;
 use crate::attachment::{Approach, Attached};
 use crate::command::Command;
 use crate::event::Action;
 use crate::limits::LINGER;
-use crate::remotes::{LinkAction, LinkEvent, Outbound, OutboundBundle, RemoteRequest, RemoteResponse, StopCause};
+use crate::remotes::{LinkAction, LinkEvent, Outbound, RemoteRequest, RemoteResponse, StopCause};
 use crate::request::{Refusal, Response};
 use crate::step_context::StepContext;
 
@@ -249,22 +248,8 @@ impl Leader {
         for id in self.forwarder.waited(context.now) {
             self.open_queue(context, QueueId(id), out);
         }
-        while let Some((name, link, PositionCheck { stream, queue, confirmed })) = self.forwarder.next_check() {
-            // Every version takes this bundle for a duplicate, or reports the gap before it.
-            let empty = Outbound {
-                source: context.state.manager_id().unwrap_or_default(),
-                queue,
-                priority_level: stream.priority_level,
-                leadership: confirmed.leadership,
-                follows: Some(confirmed),
-                written: Some(confirmed),
-                bundles: vec![OutboundBundle {
-                    first: confirmed.sequence,
-                    last: confirmed.sequence,
-                    messages: Vec::new(),
-                }],
-            };
-            self.order(&name, link, LinkAction::Deliver(Box::new(empty)), out);
+        while let Some((name, link, check)) = self.forwarder.next_check() {
+            self.order(&name, link, LinkAction::Deliver(Box::new(empty_delivery(context, check))), out);
         }
         while let Some(delivery) = self.forwarder.next_delivery() {
             self.deliver(context, &delivery, out)?;
@@ -496,9 +481,7 @@ impl Leader {
         if let Some(cause) = StopCause::of_attach(remote, attached) {
             return self.stop_remote(context, remote, link, cause.to_string(), out);
         }
-        if context.state.level() >= ADOPTION_NOTICES_LEVEL {
-            self.forwarder.check_positions(remote, position_checks(context, remote));
-        }
+        self.forwarder.check_positions(remote, position_checks(context, remote));
         self.forwarder.attached(context.now, remote);
         let known = context.state.queue.remote(remote);
         if let Some(Peer { manager, .. }) = self.forwarder.peer(remote)
@@ -572,21 +555,6 @@ pub(super) fn validate_add(
 pub(super) fn outgoing_of(context: StepContext<'_>, remote: &RemoteName) -> Vec<QueueId> {
     let queues = context.state.queue.outgoing_queues();
     queues.filter(|(_, queue)| queue.remote == *remote).map(|(id, _)| id).collect()
-}
-
-/// A subscriber may never send again, so no delivery would show that the remote has lost its request.
-fn position_checks(context: StepContext<'_>, remote: &RemoteName) -> Vec<PositionCheck> {
-    let check = |id: QueueId, priority_level: u8| {
-        let outgoing = context.state.queue.outgoing(id)?;
-        let confirmed = outgoing.reached[usize::from(priority_level)]?;
-        Some(PositionCheck {
-            stream: StreamId { queue: id.0, priority_level },
-            queue: outgoing.name.clone(),
-            confirmed,
-        })
-    };
-    let topics = outgoing_of(context, remote).into_iter().filter(|id| context.state.queue.holds_publications(*id));
-    topics.flat_map(|id| (0..8).filter_map(move |level| check(id, level))).collect()
 }
 
 /// Returns the starting point of each priority level: after the last confirmed message.

@@ -131,7 +131,7 @@ impl Leader {
     }
 
     /// Sends an envelope of a stream to its next hop. Returns `None` if the machine has just left the directory.
-    fn send_own(
+    pub(super) fn send_own(
         &self,
         context: StepContext<'_>,
         (name, stream): (&MachineName, StreamId),
@@ -186,7 +186,9 @@ impl Leader {
             queues.remote(machine).filter(|it| it.is_machine && it.manager.is_none_or(|known| known == manager));
         let (Some(outgoing), Some(remote)) = (outgoing, remote) else { return Ok(()) };
         self.forwarder.keep_machine(context.now, machine, remote.paused);
-        let is_current = self.forwarder.is_current(machine, &reference);
+        let has_position = matches!(verdict, Verdict::Taken { through: Some(_), .. });
+        let is_check = self.forwarder.check_answered(context.now, machine, &reference, has_position);
+        let is_current = is_check || self.forwarder.is_current(machine, &reference);
         if remote.adopt && is_current && !matches!(verdict, Verdict::NotAttached(_)) {
             self.propose_met(context, machine, manager, out);
         }
@@ -194,6 +196,8 @@ impl Leader {
         let confirmed = self.forwarder.confirmed(machine, stream);
         let (first, _) = starts(context, QueueId(stream.queue))[usize::from(stream.priority_level)];
         let settled = confirmed.map_or(first, |place| first.max(place.sequence + 1));
+        // Unlike a delivery, a check does not skip the messages that were removed here behind its position.
+        let next = if is_check { logged.map(|place| place.sequence + 1) } else { Some(settled) };
         let setback = match verdict {
             Verdict::Taken { through, refused, waits } => {
                 let through = through.filter(|place| place.sequence >= settled);
@@ -201,7 +205,7 @@ impl Leader {
                 let is_missing = !self.confirm_in_order(context, machine, (reference, settled), answered, out)?;
                 waits.map(Setback::Full).or(is_missing.then_some(Setback::Missing))
             }
-            Verdict::Gap(gap) if is_current && reference.follows_confirmed && reference.from == settled => {
+            Verdict::Gap(gap) if is_current && reference.follows_confirmed && Some(reference.from) == next => {
                 let link = self.forwarder.link(machine);
                 self.stop_remote(context, machine, link, loss(machine, logged, gap.reached), out);
                 None

@@ -191,7 +191,7 @@ pub fn a_gap_is_no_loss() -> Result<(), Violation> {
     hold(arrived == [0, 3], "P93", || format!("after the adoption, berlin has {arrived:?}"))
 }
 
-/// P42: the server of a topic is restored to a time before a subscription.
+/// P42: the server of a topic is restored to a time before a subscription, and a router hides its restart.
 pub fn a_subscription_is_lost() -> Result<(), Violation> {
     let mut world = Machines::on(Map::Line)?;
     let ask = |world: &mut Machines, server, request| {
@@ -208,10 +208,16 @@ pub fn a_subscription_is_lost() -> Result<(), Violation> {
     let change = SubscriptionChange::Add(Filter::default());
     let subscription = SubscriptionRequest { topic: queue("prices@berlin"), queue: queue("mine"), change };
     ask(&mut world, Plant, leader::Request::Subscription(Box::new(subscription)))?;
-    world.deliver("P42")?;
+    let check_interval = Duration::from_mins(5);
+    world.run_for(2 * check_interval)?;
+    hold(!world.ends.is_stopped(), "P42", || "a check has stopped a healthy link".to_owned())?;
+    world.stop(Berlin);
+    world.run_for(6 * check_interval)?;
+    let stored = world.envelopes_for_berlin();
+    hold(stored <= 7, "P42", || format!("{stored} checks wait at the router"))?;
     world.set_back(Berlin, &earlier);
-    world.ends.send_with(DeliveryOptions::default());
     world.run_for(6 * AT_ONCE)?;
+    hold(world.ends.is_stopped(), "P42", || "the idle subscriber has not noticed the loss".to_owned())?;
     world.ends.adopt_if_stopped();
     world.run_for(AT_ONCE)?;
     let ids = Vec::from_iter(world.member(Plant).messages("dead-letter").iter().map(|letter| letter.id));

@@ -180,6 +180,7 @@ const OF_OTHERS: &[&str] = &[
     "copies-older-messages",
     "reroutes-without-backlog",
     "adopts-without-subscriptions",
+    "checks-no-positions",
     "configures-in-parts",
     "configures-on-stale-state",
     "ignores-revision",

@@ -79,7 +79,7 @@ fn each_mutant_is_detected() {
     type Run = fn(u64) -> Result<(), Violation>;
     let random: Run = |seed| play(seed, None);
     // Each mutant, with the property that notices it and words of the violation.
-    let expected: [(Mutant, Run, &str, &str); 8] = [
+    let expected: [(Mutant, Run, &str, &str); 9] = [
         (Mutant::TrustsRouters, random, "A30", "is [0, 0, 0] times"),
         (Mutant::TakesOlderDocuments, random, "A36", "has gone back"),
         (Mutant::TakesBackRouted, random, "A30", "1] times"),
@@ -88,6 +88,7 @@ fn each_mutant_is_detected() {
         (Mutant::TakesOldEnvelopes, |_| scenarios::an_envelope_is_very_late(), "A30", "message 0 is ["),
         (Mutant::EntersUncheckedQueue, |_| scenarios::a_queue_is_replaced(), "A50", "the new queue"),
         (Mutant::AdoptsWithoutSubscriptions, |_| scenarios::a_subscription_is_lost(), "P42", "is not reported"),
+        (Mutant::ChecksNoPositions, |_| scenarios::a_subscription_is_lost(), "P42", "has not noticed"),
     ];
     let is_seen = |(mutant, run, property, words): &(Mutant, Run, &str, &str)| {
         choose(Some(*mutant));

@@ -7,7 +7,7 @@ use std::fs;
 use handfast_simulation::plan::Mutant;
 
 /// The rule, the fault that it prevents, and the mutants that cause this fault, or tests as `FILE::FUNCTION`.
-const RULES: [(&str, &str, &[&str]); 177] = [
+const RULES: [(&str, &str, &[&str]); 178] = [
     ("P1", "a delayed message about an old transaction ends a new transaction", &["reuses-transaction-ids"]),
     (
         "P2",
@@ -368,6 +368,7 @@ const RULES: [(&str, &str, &[&str]); 177] = [
         "a restored server makes no copies for a subscriber, and nobody is told",
         &["adopts-without-subscriptions"],
     ),
+    ("P42", "an idle subscriber never learns of the loss", &["checks-no-positions"]),
     (
         "P45",
         "a crash comes between a receive and its acknowledgment, and the sender waits forever",

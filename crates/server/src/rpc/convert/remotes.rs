@@ -68,7 +68,8 @@ pub fn encode_response(response: RemoteResponse) -> Wire {
 }
 
 fn state(view: RemoteView) -> v1::RemoteState {
-    let RemoteView { name, address, user, is_machine, next_hop, line, queues, delivered: _, refused: _ } = view;
+    let RemoteView { name, address, user, is_machine, next_hop, line, warning, queues, delivered: _, refused: _ } =
+        view;
     let queue = |queue: handfast_state_machine::RemoteQueueView| v1::RemoteQueue {
         name: queue.name.as_str().to_owned(),
         waiting: queue.waiting,
@@ -83,7 +84,7 @@ fn state(view: RemoteView) -> v1::RemoteState {
         machine: is_machine,
         next_hop: next_hop.map(|hop| hop.to_string()).unwrap_or_default(),
         state: line.phase.as_str().to_owned(),
-        problem: line.problem.unwrap_or_default(),
+        problem: line.problem.or(warning).unwrap_or_default(),
         last_answer_at_ms: line.last_answer.map(|at| at.0),
         next_try_at_ms: line.phase.next_try().filter(|_| !is_machine).map(|at| at.0),
         queues: queues.into_iter().map(queue).collect(),
