@@ -306,14 +306,39 @@ fn p42_an_idle_subscriber_notices_that_a_remote_has_lost_its_request() {
     hq.restore(&backup);
     wait_for("stopped");
     assert!(shop.remote("hq")["problem"].as_str().unwrap().contains("has lost"));
+}
 
-    // Without a confirmed position, no check would notice a further restore.
+#[test]
+fn p42_a_subscription_is_unconfirmed_until_the_remote_accepts_its_own_request() {
+    let hq = start_named("hq", &["queue create prices --topic"]);
+    let mut shop =
+        start_named("shop", &["queue create one", "queue create two", &format!("remote add hq {}", hq.url())]);
+    let problem_after = |shop: &Server, lines: &[&str]| {
+        shop.run_all(lines);
+        until("all is answered", || shop.queue("prices@hq")["messages"] == 0);
+        shop.remote("hq")["problem"].as_str().unwrap().to_owned()
+    };
+    assert_eq!(problem_after(&shop, &["subscribe prices@hq one", "subscribe prices@hq two"]), "");
     shop.run_all(&["remote adopt hq", "queue purge dead-letter"]);
-    wait_for("connected");
-    assert!(shop.remote("hq")["problem"].as_str().unwrap().contains("not confirmed the subscriptions to prices@hq"));
-    shop.run_all(&["subscribe prices@hq mine"]);
-    until("the request is confirmed", || shop.queue("prices@hq")["messages"] == 0);
-    assert_eq!(shop.remote("hq")["problem"], "");
+    assert!(problem_after(&shop, &["send prices@hq x"]).contains("the subscription of one to prices@hq"));
+    shop.kill();
+    shop.start_again();
+    assert!(problem_after(&shop, &["subscribe prices@hq one"]).contains("the subscription of two to prices@hq"));
+    assert_eq!(problem_after(&shop, &["subscribe prices@hq two"]), "");
+    // The acceptance of a request from before the report does not count.
+    let early = [
+        "remote pause hq",
+        "unsubscribe prices@hq one",
+        "subscribe prices@hq two",
+        "remote adopt hq",
+        "remote resume hq",
+    ];
+    assert!(problem_after(&shop, &early).contains("the subscription of two to prices@hq"));
+    assert_eq!(problem_after(&shop, &["dead-letter return --all"]), "");
+    let purged = ["remote pause hq", "subscribe prices@hq one", "queue purge prices@hq", "remote resume hq"];
+    assert!(problem_after(&shop, &purged).contains("the subscription of one to prices@hq"));
+    shop.run_all(&["unsubscribe prices@hq one", "subscribe missing@hq one"]);
+    until("the request is refused", || problem_after(&shop, &[]).contains("the subscription of one to missing@hq"));
 }
 
 #[test]

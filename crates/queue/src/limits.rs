@@ -115,6 +115,9 @@ pub const SET_FILTERS_LEVEL: u16 = 20;
 /// The feature level from which adopting a remote reports the subscriptions to its topics.
 pub const ADOPTION_NOTICES_LEVEL: u16 = 22;
 
+/// The feature level from which a subscription records that its remote may lack it.
+pub const UNCONFIRMED_LEVEL: u16 = 23;
+
 /// The first feature level with the audit log and the setting `audit`.
 pub const AUDIT_LEVEL: u16 = 12;
 

@@ -27,6 +27,15 @@ pub struct Subscription {
     /// The user who last changed the filters, and whose permissions the subscription needs.
     pub user: UserId,
     pub kind: SubscriptionKind,
+    pub unconfirmed: Option<Unconfirmed>,
+}
+
+/// Marks a subscription that its topic's remote may lack (P42).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Unconfirmed {
+    /// The priority level and sequence of the request whose acceptance ends the mark. There is none after a report,
+    /// because the remote may have executed an earlier request before it lost the subscription.
+    pub request: Option<(u8, u64)>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

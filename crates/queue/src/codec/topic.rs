@@ -7,7 +7,9 @@ use serde::{Deserialize, Serialize};
 use super::parts::{KeyRecord, XidRecord};
 use super::{Unreadable, read, write};
 use crate::QueueId;
-use crate::topic::{Alternative, Recipients, Subscription, SubscriptionId, SubscriptionKind, TopicCommand};
+use crate::topic::{
+    Alternative, Recipients, Subscription, SubscriptionId, SubscriptionKind, TopicCommand, Unconfirmed,
+};
 
 /// A variant is stored by its index, so new variants go at the end.
 #[derive(Debug, Serialize, Deserialize)]
@@ -65,6 +67,8 @@ enum KindForm {
     Local,
     OnDemand,
     Requested,
+    UnconfirmedLocal(Option<(u8, u64)>),
+    UnconfirmedOnDemand(Option<(u8, u64)>),
 }
 
 pub(super) fn conditions(filter: &Filter) -> Vec<&str> {
@@ -155,12 +159,14 @@ fn recipients((key, subscribers): (KeyRecord, [Vec<u32>; 3])) -> Recipients {
     Recipients { message: key.into(), accepting, refusing, suspended }
 }
 
-pub(crate) fn encode_subscription(Subscription { alternatives, user, kind }: &Subscription) -> Bytes {
+pub(crate) fn encode_subscription(Subscription { alternatives, user, kind, unconfirmed }: &Subscription) -> Bytes {
     let alternatives = alternatives.iter().map(|Alternative { filter, from }| (conditions(filter), *from)).collect();
-    let kind = match kind {
-        SubscriptionKind::Local => KindForm::Local,
-        SubscriptionKind::OnDemand => KindForm::OnDemand,
-        SubscriptionKind::Requested => KindForm::Requested,
+    let kind = match (kind, unconfirmed) {
+        (SubscriptionKind::Local, None) => KindForm::Local,
+        (SubscriptionKind::Local, Some(mark)) => KindForm::UnconfirmedLocal(mark.request),
+        (SubscriptionKind::OnDemand, None) => KindForm::OnDemand,
+        (SubscriptionKind::OnDemand, Some(mark)) => KindForm::UnconfirmedOnDemand(mark.request),
+        (SubscriptionKind::Requested, _) => KindForm::Requested,
     };
     write(&SubscriptionForm { alternatives, user: user.0, kind }, 64)
 }
@@ -171,12 +177,14 @@ pub(crate) fn decode_subscription(bytes: &[u8]) -> Result<Subscription, Unreadab
         |(conditions, from): &(Vec<&str>, _)| Ok(Alternative { filter: filter_of(conditions)?, from: *from });
     let mut alternatives: Vec<Alternative> = alternatives.iter().map(alternative).collect::<Result<_, Unreadable>>()?;
     alternatives.shrink_to_fit();
-    let kind = match kind {
-        KindForm::Local => SubscriptionKind::Local,
-        KindForm::OnDemand => SubscriptionKind::OnDemand,
-        KindForm::Requested => SubscriptionKind::Requested,
+    let (kind, unconfirmed) = match kind {
+        KindForm::Local => (SubscriptionKind::Local, None),
+        KindForm::OnDemand => (SubscriptionKind::OnDemand, None),
+        KindForm::Requested => (SubscriptionKind::Requested, None),
+        KindForm::UnconfirmedLocal(request) => (SubscriptionKind::Local, Some(Unconfirmed { request })),
+        KindForm::UnconfirmedOnDemand(request) => (SubscriptionKind::OnDemand, Some(Unconfirmed { request })),
     };
-    Ok(Subscription { alternatives, user: UserId(user), kind })
+    Ok(Subscription { alternatives, user: UserId(user), kind, unconfirmed })
 }
 
 pub(crate) fn encode_references(references: u64) -> Bytes {
@@ -198,7 +206,15 @@ mod tests {
     fn the_stored_forms_stay() {
         let filter = Filter::new(&["a=b"]).unwrap();
         let alternatives = vec![Alternative { filter: filter.clone(), from: [0, 0, 0, 0, 7, 0, 0, 0] }];
-        let subscription = Subscription { alternatives, user: UserId(16), kind: SubscriptionKind::Requested };
+        let subscription =
+            Subscription { alternatives, user: UserId(16), kind: SubscriptionKind::Requested, unconfirmed: None };
+        let marks =
+            [(SubscriptionKind::Local, None, &[3, 0][..]), (SubscriptionKind::OnDemand, Some((4, 9)), &[4, 1, 4, 9])];
+        for (kind, request, end) in marks {
+            let marked = Subscription { kind, unconfirmed: Some(Unconfirmed { request }), ..subscription.clone() };
+            let bytes = encode_subscription(&marked);
+            assert_eq!((&bytes[16..], decode_subscription(&bytes)), (end, Ok(marked)));
+        }
         let bytes = [1, 1, 1, 3, b'a', b'=', b'b', 0, 0, 0, 0, 7, 0, 0, 0, 16, 2];
         assert_eq!(&encode_subscription(&subscription)[..], bytes);
         assert_eq!(decode_subscription(&bytes), Ok(subscription));

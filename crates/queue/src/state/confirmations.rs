@@ -86,6 +86,7 @@ impl State {
         key: &MessageKey,
         message: StoredMessage,
     ) -> Result<(), StoreError> {
+        self.request_accepted(overlay, key, &message);
         self.acknowledge(overlay, now, key, &message, AcknowledgmentClass::ReachQueue, "")?;
         let is_asked_for = message.more.as_ref().is_some_and(|more| more.options.journal);
         if !is_asked_for && !self.queue(key.queue).is_some_and(QueueRecord::has_journal) {

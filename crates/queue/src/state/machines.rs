@@ -59,7 +59,7 @@ impl State {
         machine: &RemoteName,
     ) -> Result<(), StoreError> {
         if self.remote(machine).is_some_and(|remote| remote.is_machine) {
-            self.report_subscriptions(now, machine);
+            self.report_subscriptions(overlay, now, machine);
         }
         self.place_generated(overlay).map(drop)
     }

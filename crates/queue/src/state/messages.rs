@@ -31,7 +31,7 @@ pub(super) struct RemovableMessage {
     /// Whether its queue is keyed, and its key there.
     is_keyed: bool,
     pub key_hash: Option<KeyHash>,
-    /// Whether the message has delivery options, for which it must be read when it leaves.
+    /// Whether the message has delivery options or requests a subscription, for which it must be read when it leaves.
     pub has_options: bool,
 }
 
@@ -44,7 +44,8 @@ impl RemovableMessage {
         let (id, size, timed_at) = (message.id, message.size(), time_of(key, message));
         let group = message.group_in(key.queue);
         let (is_keyed, key_hash) = (order.is_keyed(), message.key_hash(order));
-        let has_options = message.more.as_ref().is_some_and(|more| more.options.has_effects());
+        let has_options =
+            message.more.as_ref().is_some_and(|more| more.options.has_effects() || more.subscription.is_some());
         RemovableMessage { key: *key, id, size, timed_at, apart, group, is_keyed, key_hash, has_options }
     }
 }
@@ -200,6 +201,7 @@ impl State {
         let (key, order) = self.queues.arrive(queue, priority_in(queue, message), message.size());
         let leaving = queue.is_outgoing().then(|| {
             self.open_return_queues(overlay, queue, message);
+            self.request_placed(overlay, &key, message);
             self.leaving(&key, message)
         });
         let message = leaving.as_ref().unwrap_or(message);

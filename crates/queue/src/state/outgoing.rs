@@ -283,7 +283,7 @@ impl State {
                 queue.reached = [None; 8];
                 self.outgoing.write(overlay, id);
             }
-            self.report_subscriptions(now, &name);
+            self.report_subscriptions(overlay, now, &name);
         }
         Ok(Done::Remote)
     }

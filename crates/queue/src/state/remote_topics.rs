@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{DeadLetter, DeadLetterReason, Filter, Properties, QueueName, RemoteName, Timestamp, UserId};
-use handfast_store::Overlay;
+use handfast_store::{Overlay, Store, StoreError};
 
 use super::keys::Key;
 use super::{State, records};
@@ -20,9 +20,10 @@ use crate::limits::{
 };
 use crate::remote::Refusal;
 use crate::topic::{
-    Alternative, END_NOTICE, RequestMark, Subscription, SubscriptionId, SubscriptionKind, TopicRefused, is_end_notice,
+    Alternative, END_NOTICE, RequestMark, Subscription, SubscriptionId, SubscriptionKind, TopicRefused, Unconfirmed,
+    is_end_notice,
 };
-use crate::{Body, Done, More, OutgoingMessage, QueueId, Refused, StoredMessage, codec};
+use crate::{Body, Done, MessageKey, More, OutgoingMessage, QueueId, Refused, StoredMessage, codec};
 
 /// A header of the first name begins a filter. Each header of the second name adds a condition to it.
 const FILTER: &str = "filter";
@@ -203,18 +204,18 @@ impl State {
 
     /// Reports each subscription to the remote's topics (P42). Requesting it again unasked could undo a newer change there,
     /// because either server may be the restored one.
-    pub(super) fn report_subscriptions(&mut self, now: Timestamp, remote: &RemoteName) {
+    pub(super) fn report_subscriptions(&mut self, overlay: &mut Overlay<'_>, now: Timestamp, remote: &RemoteName) {
         if self.level < ADOPTION_NOTICES_LEVEL || is(Mutant::AdoptsWithoutSubscriptions) {
             return;
         }
         let subscriptions = self.outgoing_of(remote).into_iter().flat_map(|topic| self.subscribers(topic));
         for id in Vec::from_iter(subscriptions.map(|(id, _)| id)) {
-            self.report_end(now, id, UNCERTAIN);
+            self.report_end(overlay, now, id, UNCERTAIN);
         }
     }
 
     /// Makes a dead letter of a request for this subscription, so that returning it subscribes again.
-    fn report_end(&mut self, now: Timestamp, id: SubscriptionId, error: &str) {
+    fn report_end(&mut self, overlay: &mut Overlay<'_>, now: Timestamp, id: SubscriptionId, error: &str) {
         let Some([topic, queue]) = self.subscription(id).and(self.ends_of(id).ok()) else { return };
         let (topic, queue, reason) = (topic.name.clone(), queue.name.clone(), DeadLetterReason::QueueDeleted);
         let mut letter = self.new_request(now, id.topic, queue);
@@ -227,6 +228,43 @@ impl State {
         letter.dead_letter = Some(DeadLetter { queue: topic, reason, error: error.to_owned(), dead_at: now });
         self.queues.tally(id.topic).move_to_dead_letters(reason);
         self.generate(target, letter);
+        self.set_unconfirmed(overlay, id, Some(Unconfirmed { request: None }));
+    }
+
+    /// Returns the subscription that a message in an outgoing queue requests, and the mark that its acceptance ends.
+    fn requested_by(&self, key: &MessageKey, message: &StoredMessage) -> Option<(SubscriptionId, Unconfirmed)> {
+        message.request_mark().filter(|_| !is_end_notice(&message.properties))?;
+        let queue = self.queues.named(message.properties.response_queue.as_ref()?)?;
+        let request = Some((key.priority_level, key.sequence));
+        Some((SubscriptionId { topic: key.queue, queue }, Unconfirmed { request }))
+    }
+
+    pub(super) fn request_placed(&mut self, overlay: &mut Overlay<'_>, key: &MessageKey, message: &StoredMessage) {
+        if let Some((id, mark)) = self.requested_by(key, message) {
+            self.set_unconfirmed(overlay, id, Some(mark));
+        }
+    }
+
+    pub(super) fn request_accepted(&mut self, overlay: &mut Overlay<'_>, key: &MessageKey, message: &StoredMessage) {
+        if let Some((id, mark)) = self.requested_by(key, message)
+            && self.subscription(id).is_some_and(|subscription| subscription.unconfirmed == Some(mark))
+        {
+            self.set_unconfirmed(overlay, id, None);
+        }
+    }
+
+    /// Returns a subscriber whose subscription the topic's remote may lack, and for which no request waits.
+    pub fn unconfirmed_subscriber(&self, store: &dyn Store, topic: QueueId) -> Result<Option<QueueId>, StoreError> {
+        for (id, mark) in self.subscribers(topic).filter_map(|(id, found)| Some((id, found.unconfirmed?))) {
+            let Some((priority_level, sequence)) = mark.request else { return Ok(Some(id.queue)) };
+            if self.message(store, &MessageKey { queue: topic, priority_level, sequence })?.is_none() {
+                return Ok(Some(id.queue));
+            }
+        }
+        // An adoption by an earlier version has left no mark, and no position to check.
+        let has_no_position = self.outgoing(topic).is_some_and(|outgoing| outgoing.reached == [None; 8])
+            && self.queue(topic).is_some_and(|record| record.messages == 0);
+        Ok(self.subscribers(topic).next().filter(|_| has_no_position).map(|(id, _)| id.queue))
     }
 
     /// Executes the requests among the delivered messages of a topic, or the end notices among those of a subscriber.
@@ -241,7 +279,7 @@ impl State {
         for message in messages {
             let Some(RequestMark { outgoing, user }) = message.request_mark() else { continue };
             if self.level >= END_NOTICES_LEVEL && is_end_notice(&message.properties) {
-                self.report_end(now, SubscriptionId { topic: outgoing, queue: topic }, ENDED);
+                self.report_end(overlay, now, SubscriptionId { topic: outgoing, queue: topic }, ENDED);
                 continue;
             }
             let id = SubscriptionId { topic, queue: outgoing };

@@ -8,8 +8,10 @@ use handfast_store::{Overlay, StoreError};
 
 use super::keys::{Key, KeyKind};
 use super::{State, records};
-use crate::limits::{FILTERS_BYTES_MAX, FILTERS_MAX, SUBSCRIPTIONS_MAX, TOPIC_PASSES_MAX, TOPIC_SUBSCRIPTIONS_MAX};
-use crate::topic::{Alternative, Subscription, SubscriptionId, SubscriptionKind, TopicRefused};
+use crate::limits::{
+    FILTERS_BYTES_MAX, FILTERS_MAX, SUBSCRIPTIONS_MAX, TOPIC_PASSES_MAX, TOPIC_SUBSCRIPTIONS_MAX, UNCONFIRMED_LEVEL,
+};
+use crate::topic::{Alternative, Subscription, SubscriptionId, SubscriptionKind, TopicRefused, Unconfirmed};
 use crate::{Done, QueueId, QueueRecord, Refused, codec};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -85,6 +87,14 @@ fn earliest(one: [u64; 8], other: [u64; 8]) -> [u64; 8] {
 impl State {
     pub fn subscription(&self, id: SubscriptionId) -> Option<&Subscription> {
         self.subscriptions.by_topic.get(&id)
+    }
+
+    pub(super) fn set_unconfirmed(&mut self, overlay: &mut Overlay<'_>, id: SubscriptionId, mark: Option<Unconfirmed>) {
+        if let Some(subscription) = self.subscriptions.by_topic.get_mut(&id).filter(|_| self.level >= UNCONFIRMED_LEVEL)
+        {
+            subscription.unconfirmed = mark;
+            records::put(overlay, &Key::Subscription(id), codec::encode_subscription(subscription));
+        }
     }
 
     pub fn all_subscriptions(&self) -> impl Iterator<Item = (SubscriptionId, &Subscription)> {
@@ -262,7 +272,8 @@ impl State {
         };
         let mut alternatives: Vec<Alternative> = filters.into_iter().map(alternative).collect();
         alternatives.shrink_to_fit();
-        let subscription = Subscription { alternatives, user, kind };
+        let unconfirmed = before.and_then(|before| before.unconfirmed);
+        let subscription = Subscription { alternatives, user, kind, unconfirmed };
         let passes = |subscription: &Subscription| subscription.selectors().map(Selector::passes).sum::<usize>();
         let others = self.subscribers(id.topic).filter(|(other, _)| *other != id).map(|(_, other)| passes(other));
         if passes(&subscription) > 0 && passes(&subscription) + others.sum::<usize>() > TOPIC_PASSES_MAX {

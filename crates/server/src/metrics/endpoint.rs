@@ -359,7 +359,7 @@ const OF_REMOTES: [(MetricKind, Series<RemoteView>); 9] = [
     ),
     (
         MetricKind::Gauge,
-        ("handfast_remote_unconfirmed", "1 while subscriptions to the remote's topics cannot be checked", |remote| {
+        ("handfast_remote_unconfirmed", "1 while the remote may lack a subscription of this server", |remote| {
             remote.warning.is_some().into()
         }),
     ),

@@ -65,8 +65,13 @@ pub(super) fn empty_delivery(context: StepContext<'_>, check: PositionCheck) -> 
     }
 }
 
-/// Says why the subscriptions to the topic of an outgoing queue cannot be checked, if it has any.
-pub(super) fn why_unchecked(context: StepContext<'_>, forwarder: &Forwarder, id: QueueId) -> Option<String> {
+/// Says why the remote may lack a subscription to the topic of an outgoing queue.
+pub(super) fn subscription_problem(
+    context: StepContext<'_>,
+    forwarder: &Forwarder,
+    id: QueueId,
+    unconfirmed: Option<QueueId>,
+) -> Option<String> {
     let queues = &context.state.queue;
     queues.subscribers(id).next()?;
     let (outgoing, record) = (queues.outgoing(id)?, queues.queue(id)?);
@@ -83,10 +88,9 @@ pub(super) fn why_unchecked(context: StepContext<'_>, forwarder: &Forwarder, id:
              to ask again: handfast remote retry {remote}"
         ));
     }
-    (record.messages == 0 && outgoing.reached == [None; 8]).then(|| {
-        format!(
-            "{remote} has not confirmed the subscriptions to {topic}, so publications may be missed; \
-             return their dead letters, or subscribe again"
-        )
-    })
+    let queue = &queues.queue(unconfirmed?)?.name;
+    Some(format!(
+        "{remote} has not confirmed the subscription of {queue} to {topic}, so publications may be missed; \
+         return its dead letter, or run handfast subscribe with one of its filters"
+    ))
 }

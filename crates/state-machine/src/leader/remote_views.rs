@@ -9,7 +9,7 @@ use handfast_queue::remote::Remote;
 use handfast_store::StoreError;
 
 use super::Leader;
-use super::positions::why_unchecked;
+use super::positions::subscription_problem;
 use super::remotes::outgoing_of;
 use crate::remotes::{RemoteQueueView, RemoteView};
 use crate::step_context::StepContext;
@@ -58,7 +58,8 @@ impl Leader {
         let (mut queues, mut delivered, mut refused, mut warning) = (Vec::new(), 0, 0, None);
         for id in outgoing_of(context, name) {
             let (Some(record), Some(outgoing)) = (state.queue(id), state.outgoing(id)) else { continue };
-            warning = warning.or_else(|| why_unchecked(context, &self.forwarder, id));
+            let unconfirmed = state.unconfirmed_subscriber(context.store, id)?;
+            warning = warning.or_else(|| subscription_problem(context, &self.forwarder, id, unconfirmed));
             let tally = state.tally_of(id);
             delivered += tally.delivered;
             refused += REFUSALS.into_iter().map(|reason| tally.dead_lettered(reason)).sum::<u64>();
