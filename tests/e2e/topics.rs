@@ -342,6 +342,24 @@ fn p42_a_subscription_is_unconfirmed_until_the_remote_accepts_its_own_request() 
 }
 
 #[test]
+fn p42_a_subscriber_notices_that_the_server_of_its_topic_has_removed_it() {
+    let hq = start_named("hq", &["queue create prices --topic"]);
+    let shop =
+        start_named("shop", &["queue create Mine", &format!("remote add hq {}", hq.url()), "subscribe prices@hq mine"]);
+    let problem = || shop.remote("hq")["problem"].as_str().unwrap().to_owned();
+    until("the request is confirmed", || shop.queue("prices@hq")["messages"] == 0);
+    hq.run_all(&["remote remove shop"]);
+    shop.run_all(&["remote retry hq"]);
+    std::thread::sleep(std::time::Duration::from_secs(25));
+    until("the repeated check finds the same difference", || {
+        problem().contains("has other subscriptions to prices@hq")
+    });
+    shop.run_all(&["subscribe prices@hq mine", "send prices@hq x --wait-reached 60s", "remote retry hq"]);
+    until("the two agree", || problem().is_empty());
+    wait_for_bodies(&shop, "mine", &["x"]);
+}
+
+#[test]
 fn the_end_of_a_subscription_at_a_remote_is_a_dead_letter_that_can_be_returned() {
     let hq = start_named("hq", &["queue create prices --topic"]);
     let add_hq = format!("remote add hq {}", hq.url());

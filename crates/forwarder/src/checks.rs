@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use handfast_protocol::{DeliveryPlace, QueueName, RemoteName, Timestamp};
 
-use crate::limits::CHECK_INTERVAL;
+use crate::limits::{CHECK_INTERVAL, DIFFERENCE_LASTS};
+use crate::link::Link;
 use crate::routed::question_interval;
 use crate::{Forwarder, Phase, Reference, StreamId};
 
@@ -38,20 +39,62 @@ impl CheckPass {
     }
 }
 
+/// Two digests of a topic's subscribers that differ. At first, a request or a notice may be on its way.
+#[derive(Debug, Clone)]
+pub struct Difference {
+    here: String,
+    there: String,
+    since: Timestamp,
+    is_lasting: bool,
+}
+
 impl Forwarder {
-    /// Schedules the checks of a connection, just before [`Forwarder::attached`]. Later ones would follow its deliveries.
+    /// Has the checks of a connection repeated after their interval at the latest.
+    pub fn keep_checking(&mut self, now: Timestamp, name: &RemoteName) {
+        let is_direct = |remote: &&mut Link| remote.phase == Phase::Connected && remote.route.is_none();
+        if let Some(remote) = self.remotes.get_mut(name).filter(is_direct) {
+            let at = now.after(check_pause(!remote.differences.is_empty()));
+            remote.recheck_at = Some(remote.recheck_at.map_or(at, |due| due.min(at)));
+        }
+    }
+
+    /// Schedules the repetitions that are due.
+    pub fn repeat_checks(&mut self, now: Timestamp, checks_of: impl Fn(&RemoteName) -> Vec<PositionCheck>) {
+        for (name, remote) in &mut self.remotes {
+            if remote.recheck_at.take_if(|due| *due <= now).is_some() {
+                remote.recheck(checks_of(name));
+            }
+        }
+    }
+
+    /// Records the digests of a topic's subscribers at both ends, at the time of a check's response.
+    pub fn compare(&mut self, now: Timestamp, name: &RemoteName, queue: u32, (here, there): (String, String)) {
+        let Some(remote) = self.remotes.get_mut(name) else { return };
+        let before = remote.differences.remove(&queue).filter(|it| it.here == here && it.there == there);
+        if here != there {
+            let since = before.map_or(now, |before| before.since);
+            let is_lasting = now.since(since) >= DIFFERENCE_LASTS;
+            remote.differences.insert(queue, Difference { here, there, since, is_lasting });
+        }
+    }
+
+    /// Whether the remote has lastingly had other subscribers for the topic of this queue.
+    pub fn differs(&self, name: &RemoteName, queue: u32) -> bool {
+        self.remotes.get(name).and_then(|remote| remote.differences.get(&queue)).is_some_and(|it| it.is_lasting)
+    }
+
+    /// Schedules the checks of a connection, just before [`Forwarder::attached`].
     pub fn check_positions(&mut self, name: &RemoteName, checks: Vec<PositionCheck>) {
         if let Some(remote) = self.remotes.get_mut(name).filter(|remote| remote.phase == Phase::Connecting) {
             remote.unsent_checks = checks;
         }
     }
 
-    /// Returns the next check to send, with its remote and connection. Call this before [`Forwarder::next_delivery`],
-    /// because a connection's first responses are taken for those of its checks.
+    /// Returns the next check to send, with its remote and connection. Call this before [`Forwarder::next_delivery`].
     pub fn next_check(&mut self) -> Option<(RemoteName, u64, PositionCheck)> {
         self.remotes.iter_mut().filter(|(_, remote)| remote.fetches != Some(0)).find_map(|(name, remote)| {
             let check = remote.unsent_checks.pop()?;
-            remote.sent_checks.push_back(check.stream);
+            remote.check_sent(check.stream);
             Some((name.clone(), remote.link, check))
         })
     }
@@ -67,7 +110,7 @@ impl Forwarder {
             let pass = remote.route.as_mut().map(|route| &mut route.checks);
             let Some(pass) = pass.filter(|pass| pass.due_at <= now) else { continue };
             let Some(check) = checks_of(name).into_iter().find(|check| Some(check.stream) > pass.checked) else {
-                let pause = if pass.is_inconclusive { question_interval(0) } else { CHECK_INTERVAL };
+                let pause = check_pause(pass.is_inconclusive || !remote.differences.is_empty());
                 let pending_since = pass.pending_since.filter(|_| pass.is_inconclusive);
                 *pass = CheckPass { due_at: now.after(pause), pending_since, ..CheckPass::default() };
                 continue;
@@ -96,4 +139,8 @@ impl Forwarder {
         let since = self.remotes.get(name)?.route.as_ref()?.checks.pending_since?;
         Some(now.since(since)).filter(|pending| *pending >= CHECK_INTERVAL)
     }
+}
+
+fn check_pause(is_in_doubt: bool) -> Duration {
+    if is_in_doubt { question_interval(0) } else { CHECK_INTERVAL }
 }

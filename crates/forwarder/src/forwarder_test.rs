@@ -184,3 +184,18 @@ fn p42_the_checks_of_a_machine_go_on_over_the_next_connection() {
     }
     assert_eq!(forwarder.checks_overdue(at(730), &berlin()), None);
 }
+
+#[test]
+fn p42_the_response_to_a_repeated_check_confirms_no_delivery() {
+    let (mut forwarder, now) = (connected(&[(1, 0)]), Timestamp(0).after(Duration::from_mins(5)));
+    let stream = send(&mut forwarder, 3).unwrap().stream;
+    let check = PositionCheck { stream, queue: QueueName::new("prices").unwrap(), confirmed: place(99) };
+    forwarder.keep_checking(Timestamp(0), &berlin());
+    assert_eq!(forwarder.next_tick(), Some(now));
+    forwarder.repeat_checks(now, |_| vec![check.clone()]);
+    assert!(forwarder.next_check().is_some());
+    send(&mut forwarder, 3).unwrap();
+    let outcomes = [2, 99, 5].map(|through| forwarder.answered(now, &berlin(), TAKEN(through)));
+    let expected = [(Some((stream, place(2))), None), (None, Some(stream)), (Some((stream, place(5))), None)];
+    assert_eq!(outcomes.map(|outcome| (outcome.settled, outcome.checked)), expected);
+}

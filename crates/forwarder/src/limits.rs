@@ -33,9 +33,12 @@ pub const LEADERSHIPS_IN_FLIGHT_MAX: usize = 16;
 pub const QUESTION_INTERVALS: [Duration; 4] =
     [Duration::from_secs(30), Duration::from_mins(5), Duration::from_mins(30), Duration::from_hours(6)];
 
-/// The pause between two passes over the positions at a machine, whose restart a router hides (P42). Each check is
-/// written to that machine's log, and it may have thousands of subscribers.
+/// The pause between two checks of a topic at a remote (P42). Each is written to that server's log, and it may have
+/// thousands of subscribers.
 pub const CHECK_INTERVAL: Duration = Duration::from_mins(5);
+
+/// How far apart two checks must find the same difference in a topic's subscribers before it is reported.
+pub const DIFFERENCE_LASTS: Duration = Duration::from_secs(5);
 
 /// The window of stored envelopes that one next hop has not accepted yet. Answers have a second one of this size.
 pub const HOP_BYTES_IN_FLIGHT_MAX: u64 = 8 << 20;

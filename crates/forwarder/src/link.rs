@@ -7,7 +7,7 @@ use std::time::Duration;
 use handfast_protocol::{DeliveryPlace, Timestamp};
 use uuid::Uuid;
 
-use crate::checks::PositionCheck;
+use crate::checks::{Difference, PositionCheck};
 use crate::limits::{
     BYTES_IN_FLIGHT_MAX, EVENTS_MAX, LEADERSHIPS_IN_FLIGHT_MAX, MESSAGES_IN_FLIGHT_MAX, RETRY_MAX, RETRY_MIN,
     SEALED_BYTES_MIN, WAIT_MAX,
@@ -80,8 +80,14 @@ pub struct Link {
     /// sent.
     in_flight: VecDeque<(StreamId, SentDelivery, bool)>,
     pub unsent_checks: Vec<PositionCheck>,
-    /// They precede all of `in_flight`.
-    pub sent_checks: VecDeque<StreamId>,
+    /// Each has the value that `answers` has when its response is the next one.
+    sent_checks: VecDeque<(StreamId, usize)>,
+    answers: usize,
+    /// When the checks of a connection are repeated, and whether that has happened.
+    pub recheck_at: Option<Timestamp>,
+    is_rechecked: bool,
+    /// The outgoing queues whose topics have other subscribers at the remote than here.
+    pub differences: BTreeMap<u32, Difference>,
     pub messages: usize,
     pub bytes: u64,
     /// Set if the remote is a machine. The window then counts what the next hop has not accepted.
@@ -111,6 +117,8 @@ pub struct DeliveryOutcome {
     pub closed: Option<(u32, [u64; 8])>,
     /// The remote has lost messages of this stream that it had confirmed (P42).
     pub lost: Option<StreamId>,
+    /// The response is that to a check of this stream.
+    pub checked: Option<StreamId>,
 }
 
 /// A remote as an operator sees it.
@@ -139,6 +147,10 @@ impl Link {
             in_flight: VecDeque::new(),
             unsent_checks: Vec::new(),
             sent_checks: VecDeque::new(),
+            answers: 0,
+            recheck_at: None,
+            is_rechecked: false,
+            differences: BTreeMap::new(),
             messages: 0,
             bytes: 0,
             route: None,
@@ -162,6 +174,7 @@ impl Link {
         self.in_flight.clear();
         self.unsent_checks.clear();
         self.sent_checks.clear();
+        (self.recheck_at, self.is_rechecked) = (None, false);
         (self.messages, self.bytes) = (0, 0);
         let queues = std::mem::take(&mut self.queues).into_iter();
         let were_open = queues.filter(|(_, outgoing)| !matches!(outgoing.phase, StreamPhase::Waiting(_)));
@@ -231,6 +244,17 @@ impl Link {
         self.get_ready(id);
     }
 
+    /// Repeats the checks, unless earlier ones have no response yet.
+    pub fn recheck(&mut self, checks: Vec<PositionCheck>) {
+        if self.unsent_checks.is_empty() && self.sent_checks.is_empty() {
+            (self.unsent_checks, self.is_rechecked) = (checks, true);
+        }
+    }
+
+    pub fn check_sent(&mut self, id: StreamId) {
+        self.sent_checks.push_back((id, self.answers + self.in_flight.len()));
+    }
+
     /// Records why the remote did not accept the oldest in-flight delivery.
     pub fn note_backpressure(&mut self, reason: String) {
         let outgoing = self.in_flight.front().and_then(|(id, _, _)| self.queues.get_mut(&id.queue));
@@ -242,11 +266,13 @@ impl Link {
 
     pub fn answered(&mut self, now: Timestamp, response: DeliveryResponse) -> DeliveryOutcome {
         let mut outcome = DeliveryOutcome::default();
-        if let Some(checked) = self.sent_checks.pop_front() {
-            // A remote defers only a bundle that it does not know.
-            return DeliveryOutcome { lost: (response.gap || response.waits).then_some(checked), ..outcome };
+        if let Some((checked, _)) = self.sent_checks.pop_front_if(|(_, behind)| *behind == self.answers) {
+            // A remote defers only a bundle that it does not know. It loses nothing while a connection lasts.
+            let is_lost = (response.gap || response.waits) && !self.is_rechecked;
+            return DeliveryOutcome { lost: is_lost.then_some(checked), checked: Some(checked), ..outcome };
         }
         let Some((id, sent, is_first)) = self.in_flight.pop_front() else { return outcome };
+        self.answers += 1;
         self.messages -= sent.messages;
         self.bytes -= sent.bytes;
         self.last_answer = Some(now);
@@ -300,7 +326,9 @@ impl Link {
         });
         match self.phase {
             Phase::Away(next) => Some(next),
-            Phase::Connected => waits.chain(self.route.as_ref().map(|route| route.next_tick())).min(),
+            Phase::Connected => {
+                waits.chain(self.route.as_ref().map(|route| route.next_tick()).or(self.recheck_at)).min()
+            }
             Phase::Quiet | Phase::Connecting | Phase::Paused | Phase::Stopped => None,
         }
     }

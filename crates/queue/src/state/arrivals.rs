@@ -165,7 +165,11 @@ impl State {
             if stream.has(DeliveryPlace { leadership, sequence: last }) && !is(Mutant::TakesDeliveredForNew) {
                 messages.iter().for_each(|message| self.drop_body_of(overlay, message));
                 let late = refused.as_ref().filter(|_| is(Mutant::RefusesLateRepetition));
-                if let Some(refusal) = stream.refusal(leadership, first).or(late) {
+                // The leader's refusal of a check has the digest of the topic's subscribers (P42).
+                let is_check =
+                    messages.is_empty() && delivery.follows == Some(DeliveryPlace { leadership, sequence: last });
+                let digest = refused.as_ref().filter(|_| is_check);
+                if let Some(refusal) = digest.or(stream.refusal(leadership, first)).or(late) {
                     arrived.refused.push(BundleRefused { bundle: first, refusal: refusal.clone() });
                 }
                 continue;

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{DeadLetter, DeadLetterReason, Filter, Properties, QueueName, RemoteName, Timestamp, UserId};
 use handfast_store::{Overlay, Store, StoreError};
+use sha2::{Digest, Sha256};
 
 use super::keys::Key;
 use super::{State, records};
@@ -267,6 +268,19 @@ impl State {
         Ok(self.subscribers(topic).next().filter(|_| has_no_position).map(|(id, _)| id.queue))
     }
 
+    /// A digest of the local subscribers of a remote's topic.
+    pub fn digest_of_subscribers(&self, topic: QueueId) -> String {
+        digest(self.subscribers(topic).filter_map(|(id, _)| Some(&self.queue(id.queue)?.name)))
+    }
+
+    /// What [`State::digest_of_subscribers`] returns at a remote that agrees about its subscriptions to a local topic.
+    pub fn digest_of_requests(&self, topic: &QueueName, remote: Option<&RemoteName>) -> String {
+        let all = self.queues.named(topic).into_iter().flat_map(|topic| self.subscribers(topic));
+        let requested = all.filter(|(_, found)| found.kind == SubscriptionKind::Requested);
+        let queues = requested.filter_map(|(id, _)| self.outgoing(id.queue));
+        digest(queues.filter(|queue| Some(&queue.remote) == remote).map(|queue| &queue.name))
+    }
+
     /// Executes the requests among the delivered messages of a topic, or the end notices among those of a subscriber.
     pub(super) fn take_requests(
         &mut self,
@@ -309,6 +323,13 @@ impl OutgoingMessage {
     pub(super) fn request_mark(&self) -> Option<RequestMark> {
         self.more.as_ref()?.subscription
     }
+}
+
+/// Servers of different versions compare this text.
+fn digest<'a>(names: impl Iterator<Item = &'a QueueName>) -> String {
+    let names = BTreeSet::from_iter(names.map(QueueName::folded));
+    let hash = names.iter().fold(Sha256::new(), |hash, name| hash.chain_update(name).chain_update([0])).finalize();
+    format!("{:016x}", u64::from_be_bytes(*hash.first_chunk().expect("SHA-256 has 32 bytes")))
 }
 
 fn headers(filter: &Filter) -> impl Iterator<Item = (String, Bytes)> {

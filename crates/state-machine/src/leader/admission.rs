@@ -18,6 +18,7 @@ use uuid::Uuid;
 
 use super::Leader;
 use super::authorization::{authorize_queue, cause, confirm_signer};
+use super::positions::answer_check;
 use super::remotes::shortened;
 use super::sources::speaks_for;
 use super::topics::{subscription_named, withhold_copies};
@@ -75,6 +76,9 @@ impl Leader {
             needs_name |= message.needs_source_name() && is_permitted;
             is_refused |= !is_permitted;
         }
+        if sender.remote.is_some() || queues.remote_of(incoming.source).is_none() {
+            answer_check(context, sender.remote, &mut incoming);
+        }
         withhold_copies(context.state, fetched_from.or(queues.remote_of(incoming.source)), &mut incoming);
         match sender.user {
             Some(user) if is_refused => {
@@ -131,6 +135,7 @@ impl Leader {
                 needs_name |= message.needs_source_name();
             }
         }
+        answer_check(context, remote, &mut incoming);
         withhold_copies(context.state, remote, &mut incoming);
         self.record_unprotected_delivery(context, UserId::MACHINES, &incoming);
         let unnamed = || format!("the name {machine} stands for another queue manager here; see: handfast remote list");

@@ -3,9 +3,11 @@
 
 use handfast_forwarder::{Forwarder, PositionCheck, StreamId};
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::RemoteName;
+use handfast_protocol::{DeadLetterReason, DeliveryPlace, RemoteName};
 use handfast_queue::QueueId;
+use handfast_queue::leader::Incoming;
 use handfast_queue::limits::ADOPTION_NOTICES_LEVEL;
+use handfast_queue::remote::{BundleRefused, Refusal};
 
 use super::Leader;
 use super::remotes::outgoing_of;
@@ -14,7 +16,32 @@ use crate::event::Action;
 use crate::remotes::{Outbound, OutboundBundle};
 use crate::step_context::StepContext;
 
+/// Precedes the digest in the response to a check. It travels as a refusal, which an older source ignores.
+const SUBSCRIBERS: &str = "subscribers=";
+
 impl Leader {
+    pub(super) fn keep_checking(&mut self, context: StepContext<'_>, id: QueueId) {
+        if is_checked(context, id)
+            && let Some(outgoing) = context.state.queue.outgoing(id)
+        {
+            self.forwarder.keep_checking(context.now, &outgoing.remote);
+        }
+    }
+
+    /// Handles the response to a check. That of an older remote has no digest.
+    pub(super) fn compare_subscribers(
+        &mut self,
+        context: StepContext<'_>,
+        (remote, stream): (&RemoteName, StreamId),
+        refused: &[BundleRefused],
+    ) {
+        if let Some(there) = refused.first().and_then(|first| first.refusal.text.strip_prefix(SUBSCRIBERS)) {
+            let here = context.state.queue.digest_of_subscribers(QueueId(stream.queue));
+            self.forwarder.compare(context.now, remote, stream.queue, (here, there.to_owned()));
+        }
+        self.forwarder.keep_checking(context.now, remote);
+    }
+
     /// Nothing waits for the next hop's response to a check, because one without an answer is repeated.
     pub(super) fn check_machines(&mut self, context: StepContext<'_>, out: &mut Vec<Action>) {
         let due = self.forwarder.due_machine_checks(context.now, |name| position_checks(context, name));
@@ -65,7 +92,18 @@ pub(super) fn empty_delivery(context: StepContext<'_>, check: PositionCheck) -> 
     }
 }
 
-/// Says why the remote may lack a subscription to the topic of an outgoing queue.
+/// Adds the digest for `remote` to a delivery that is a check: its only bundle is empty and follows itself.
+pub(super) fn answer_check(context: StepContext<'_>, remote: Option<&RemoteName>, incoming: &mut Incoming) {
+    if let [bundle] = &mut incoming.bundles[..]
+        && bundle.messages.is_empty()
+        && incoming.follows == Some(DeliveryPlace { leadership: incoming.leadership, sequence: bundle.last })
+    {
+        let text = format!("{SUBSCRIBERS}{}", context.state.queue.digest_of_requests(&incoming.queue, remote));
+        bundle.denied = Some(Refusal { reason: DeadLetterReason::Rejected, text });
+    }
+}
+
+/// Says why the remote may disagree about the subscriptions to the topic of an outgoing queue.
 pub(super) fn subscription_problem(
     context: StepContext<'_>,
     forwarder: &Forwarder,
@@ -73,9 +111,15 @@ pub(super) fn subscription_problem(
     unconfirmed: Option<QueueId>,
 ) -> Option<String> {
     let queues = &context.state.queue;
-    queues.subscribers(id).next()?;
     let (outgoing, record) = (queues.outgoing(id)?, queues.queue(id)?);
     let (remote, topic) = (&outgoing.remote, &record.name);
+    if unconfirmed.is_none() && forwarder.differs(remote, id.0) {
+        return Some(format!(
+            "{remote} has other subscriptions to {topic} than this server has requested, so publications may be missed; \
+             compare handfast queue subscriptions at both, then subscribe again here or unsubscribe there"
+        ));
+    }
+    queues.subscribers(id).next()?;
     let directory = context.state.directory.get().filter(|directory| !directory.is_removed());
     if queues.remote(remote)?.is_machine && directory.and_then(|directory| directory.machine(remote)).is_none() {
         return Some(format!(

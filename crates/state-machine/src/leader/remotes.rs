@@ -153,6 +153,7 @@ impl Leader {
             RemoteContinuation::Marked { queue } => {
                 let has_dead = matches!(&result, Ok(queue::Done::Removed(dead)) if !dead.is_empty());
                 self.manager.marks_moved(&context.state.queue, queue, has_dead);
+                self.keep_checking(context, queue);
             }
             RemoteContinuation::Opened { remote, link, queue } => {
                 let starts = starts(context, queue);
@@ -248,6 +249,7 @@ impl Leader {
         for id in self.forwarder.waited(context.now) {
             self.open_queue(context, QueueId(id), out);
         }
+        self.forwarder.repeat_checks(context.now, |name| position_checks(context, name));
         while let Some((name, link, check)) = self.forwarder.next_check() {
             self.order(&name, link, LinkAction::Deliver(Box::new(empty_delivery(context, check))), out);
         }
@@ -361,6 +363,9 @@ impl Leader {
                     self.forwarder.note_backpressure(&remote, shortened(reason));
                 }
                 let heard = self.forwarder.answered(context.now, &remote, response);
+                if let Some(stream) = heard.checked {
+                    self.compare_subscribers(context, (&remote, stream), &refused);
+                }
                 if let Some((stream, through)) = heard.settled {
                     self.propose_confirm(context, stream, through, refused, out);
                 }

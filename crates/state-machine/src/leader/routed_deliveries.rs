@@ -199,6 +199,10 @@ impl Leader {
         // Unlike a delivery, a check does not skip the messages that were removed here behind its position.
         let next = if is_check { logged.map(|place| place.sequence + 1) } else { Some(settled) };
         let setback = match verdict {
+            Verdict::Taken { refused, .. } if is_check => {
+                self.compare_subscribers(context, (machine, stream), &refused);
+                None
+            }
             Verdict::Taken { through, refused, waits } => {
                 let through = through.filter(|place| place.sequence >= settled);
                 let answered = (through, refused, waits.is_none());

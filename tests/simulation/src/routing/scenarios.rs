@@ -7,7 +7,7 @@ use handfast_protocol::directory::DirectoryChange;
 use handfast_protocol::{DeadLetterReason, DeliveryOptions, Filter, Rights, SettingsInForce};
 use handfast_queue::leader::{self, SubscriptionChange, SubscriptionRequest};
 use handfast_queue::limits::LEADERSHIPS_MAX;
-use handfast_state_machine::Request;
+use handfast_state_machine::{RemoteRequest, Request};
 
 use super::Machines;
 use super::maps::{Map, link, routes};
@@ -225,7 +225,21 @@ pub fn a_subscription_is_lost() -> Result<(), Violation> {
     ask(&mut world, Plant, leader::Request::ReturnDeadLetters { ids, to: None })?;
     ask(&mut world, Berlin, leader::Request::Send { xid: None, producer: None, messages: vec![message("prices", 7)] })?;
     let copies = world.numbers(Plant, "mine");
-    hold(copies == [7], "P42", || format!("after the adoption, the subscriber has {copies:?}"))
+    hold(copies == [7], "P42", || format!("after the adoption, the subscriber has {copies:?}"))?;
+
+    // The removal of a remote ends its subscriptions without a notice.
+    for is_removed in [false, true] {
+        if is_removed {
+            let request = world.ask(Berlin, Request::Remote(RemoteRequest::Remove { name: Plant.name() }));
+            world.complete(Berlin, request);
+        }
+        world.run_for(check_interval + 6 * AT_ONCE)?;
+        let request = world.ask(Plant, Request::Remote(RemoteRequest::List));
+        while world.commit(Plant) {}
+        let remotes = format!("{:?}", world.member_mut(Plant).answer(request));
+        hold(remotes.contains("has other subscriptions") == is_removed, "P42", || remotes.clone())?;
+    }
+    Ok(())
 }
 
 /// P92, P95: a router repeats the first envelope of a stream, which has forgotten its leadership.
