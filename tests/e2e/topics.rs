@@ -354,6 +354,7 @@ fn p42_a_subscriber_notices_that_the_server_of_its_topic_has_removed_it() {
     until("the repeated check finds the same difference", || {
         problem().contains("has other subscriptions to prices@hq")
     });
+    shop.run_all(&["queue create unread --topic", "subscribe prices@hq unread --on-demand"]);
     shop.run_all(&["subscribe prices@hq mine", "send prices@hq x --wait-reached 60s", "remote retry hq"]);
     until("the two agree", || problem().is_empty());
     wait_for_bodies(&shop, "mine", &["x"]);

@@ -1,5 +1,6 @@
 //! Empty deliveries that ask a remote whether it still has a confirmed position, although nothing waits for it (P42).
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use handfast_protocol::{DeliveryPlace, QueueName, RemoteName, Timestamp};
@@ -70,10 +71,11 @@ impl Forwarder {
     /// Records the digests of a topic's subscribers at both ends, at the time of a check's response.
     pub fn compare(&mut self, now: Timestamp, name: &RemoteName, queue: u32, (here, there): (String, String)) {
         let Some(remote) = self.remotes.get_mut(name) else { return };
-        let before = remote.differences.remove(&queue).filter(|it| it.here == here && it.there == there);
+        let before = remote.differences.remove(&queue);
         if here != there {
-            let since = before.map_or(now, |before| before.since);
-            let is_lasting = now.since(since) >= DIFFERENCE_LASTS;
+            let was_lasting = before.as_ref().is_some_and(|before| before.is_lasting);
+            let since = before.filter(|it| it.here == here && it.there == there).map_or(now, |before| before.since);
+            let is_lasting = was_lasting || now.since(since) >= DIFFERENCE_LASTS;
             remote.differences.insert(queue, Difference { here, there, since, is_lasting });
         }
     }
@@ -86,6 +88,7 @@ impl Forwarder {
     /// Schedules the checks of a connection, just before [`Forwarder::attached`].
     pub fn check_positions(&mut self, name: &RemoteName, checks: Vec<PositionCheck>) {
         if let Some(remote) = self.remotes.get_mut(name).filter(|remote| remote.phase == Phase::Connecting) {
+            forget_unchecked(&mut remote.differences, &checks);
             remote.unsent_checks = checks;
         }
     }
@@ -109,7 +112,9 @@ impl Forwarder {
         for (name, remote) in self.remotes.iter_mut().filter(|(_, remote)| remote.phase == Phase::Connected) {
             let pass = remote.route.as_mut().map(|route| &mut route.checks);
             let Some(pass) = pass.filter(|pass| pass.due_at <= now) else { continue };
-            let Some(check) = checks_of(name).into_iter().find(|check| Some(check.stream) > pass.checked) else {
+            let checks = checks_of(name);
+            forget_unchecked(&mut remote.differences, &checks);
+            let Some(check) = checks.into_iter().find(|check| Some(check.stream) > pass.checked) else {
                 let pause = check_pause(pass.is_inconclusive || !remote.differences.is_empty());
                 let pending_since = pass.pending_since.filter(|_| pass.is_inconclusive);
                 *pass = CheckPass { due_at: now.after(pause), pending_since, ..CheckPass::default() };
@@ -134,11 +139,18 @@ impl Forwarder {
         true
     }
 
-    /// Returns how long the checks of a machine have been without a result, once that exceeds their interval.
+    /// Returns how long checks have been impossible or without a result, once that exceeds their interval.
     pub fn checks_overdue(&self, now: Timestamp, name: &RemoteName) -> Option<Duration> {
-        let since = self.remotes.get(name)?.route.as_ref()?.checks.pending_since?;
+        let remote = self.remotes.get(name)?;
+        let pending_since = remote.route.as_ref().and_then(|route| route.checks.pending_since);
+        let since = pending_since.or(remote.quiet_since.filter(|_| remote.phase == Phase::Quiet))?;
         Some(now.since(since)).filter(|pending| *pending >= CHECK_INTERVAL)
     }
+}
+
+/// An adoption ends the checks of a topic, so none would end its difference.
+fn forget_unchecked(differences: &mut BTreeMap<u32, Difference>, checks: &[PositionCheck]) {
+    differences.retain(|queue, _| checks.binary_search_by_key(queue, |check| check.stream.queue).is_ok());
 }
 
 fn check_pause(is_in_doubt: bool) -> Duration {

@@ -101,6 +101,7 @@ impl Forwarder {
             remote.note(now, "no longer fetches".to_owned());
         }
         (remote.link, remote.problem) = (0, problem);
+        remote.quiet_since.get_or_insert(now);
         remote.end(Phase::Quiet)
     }
 
@@ -130,7 +131,7 @@ impl Forwarder {
     pub fn attached(&mut self, now: Timestamp, name: &RemoteName) {
         if let Some(remote) = self.remotes.get_mut(name) {
             (remote.phase, remote.failures, remote.problem) = (Phase::Connected, 0, None);
-            remote.last_answer = Some(now);
+            (remote.last_answer, remote.quiet_since) = (Some(now), None);
             remote.note(now, "connected".to_owned());
         }
     }

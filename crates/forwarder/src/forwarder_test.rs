@@ -199,3 +199,20 @@ fn p42_the_response_to_a_repeated_check_confirms_no_delivery() {
     let expected = [(Some((stream, place(2))), None), (None, Some(stream)), (Some((stream, place(5))), None)];
     assert_eq!(outcomes.map(|outcome| (outcome.settled, outcome.checked)), expected);
 }
+
+#[test]
+fn p42_a_quiet_remote_and_a_lasting_difference_are_reported() {
+    let (mut forwarder, at) = (connected(&[]), |seconds| Timestamp(0).after(Duration::from_secs(seconds)));
+    for (seconds, there, differs) in
+        [(0, "", false), (30, "a", false), (60, "a", true), (61, "b", true), (62, "ab", false)]
+    {
+        forwarder.compare(at(seconds), &berlin(), 1, ("ab".to_owned(), there.to_owned()));
+        assert_eq!(forwarder.differs(&berlin(), 1), differs, "after {seconds} s");
+    }
+    forwarder.quiet(at(100), &berlin(), None);
+    forwarder.quiet(at(200), &berlin(), None);
+    assert_eq!([399, 400].map(|seconds| forwarder.checks_overdue(at(seconds), &berlin()).is_some()), [false, true]);
+    forwarder.attached(at(400), &berlin());
+    forwarder.quiet(at(401), &berlin(), None);
+    assert_eq!(forwarder.checks_overdue(at(402), &berlin()), None);
+}

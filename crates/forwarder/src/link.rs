@@ -86,6 +86,8 @@ pub struct Link {
     /// When the checks of a connection are repeated, and whether that has happened.
     pub recheck_at: Option<Timestamp>,
     is_rechecked: bool,
+    /// When the link first became quiet after its last connection.
+    pub quiet_since: Option<Timestamp>,
     /// The outgoing queues whose topics have other subscribers at the remote than here.
     pub differences: BTreeMap<u32, Difference>,
     pub messages: usize,
@@ -150,6 +152,7 @@ impl Link {
             answers: 0,
             recheck_at: None,
             is_rechecked: false,
+            quiet_since: None,
             differences: BTreeMap::new(),
             messages: 0,
             bytes: 0,

@@ -168,6 +168,7 @@ impl Forwarder {
             remote.note(now, problem.clone());
         }
         (remote.link, remote.problem) = (0, problem);
+        remote.quiet_since.get_or_insert(now);
         remote.end(Phase::Quiet)
     }
 
@@ -176,6 +177,7 @@ impl Forwarder {
         let Some(remote) = self.remotes.get_mut(name) else { return };
         self.links += 1;
         (remote.phase, remote.link, remote.peer, remote.problem) = (Phase::Connected, self.links, Some(peer), None);
+        remote.quiet_since = None;
         let event = if hop == name { "connected".to_owned() } else { format!("connected over {hop}") };
         if remote.events.back().is_none_or(|(_, last)| *last != event) {
             remote.note(now, event);

@@ -268,9 +268,10 @@ impl State {
         Ok(self.subscribers(topic).next().filter(|_| has_no_position).map(|(id, _)| id.queue))
     }
 
-    /// A digest of the local subscribers of a remote's topic.
+    /// A digest of the local subscribers of a remote's topic. The remote keeps no subscription without demand.
     pub fn digest_of_subscribers(&self, topic: QueueId) -> String {
-        digest(self.subscribers(topic).filter_map(|(id, _)| Some(&self.queue(id.queue)?.name)))
+        let with_filters = self.subscribers(topic).filter(|(_, found)| !found.alternatives.is_empty());
+        digest(with_filters.filter_map(|(id, _)| Some(&self.queue(id.queue)?.name)))
     }
 
     /// What [`State::digest_of_subscribers`] returns at a remote that agrees about its subscriptions to a local topic.

@@ -76,9 +76,7 @@ impl Leader {
             needs_name |= message.needs_source_name() && is_permitted;
             is_refused |= !is_permitted;
         }
-        if sender.remote.is_some() || queues.remote_of(incoming.source).is_none() {
-            answer_check(context, sender.remote, &mut incoming);
-        }
+        answer_check(context, sender.remote, &mut incoming);
         withhold_copies(context.state, fetched_from.or(queues.remote_of(incoming.source)), &mut incoming);
         match sender.user {
             Some(user) if is_refused => {

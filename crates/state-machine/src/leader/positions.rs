@@ -1,5 +1,5 @@
-//! Checks that a remote still has the requests for subscriptions that it has confirmed (P42). A subscriber may never
-//! send again, so no delivery would show their loss.
+//! Checks that a remote still has the subscriptions that it has confirmed, and their requests (P42). A subscriber may
+//! never send again, so no delivery would show their loss.
 
 use handfast_forwarder::{Forwarder, PositionCheck, StreamId};
 use handfast_mutants::{Mutant, is};
@@ -129,7 +129,7 @@ pub(super) fn subscription_problem(
     if let Some(seconds) = forwarder.checks_overdue(context.now, remote).map(|pending| pending.as_secs()) {
         return Some(format!(
             "{remote} has not confirmed for {seconds} s that it still has the subscriptions; \
-             to ask again: handfast remote retry {remote}"
+             see: handfast remote test {remote}; to ask again: handfast remote retry {remote}"
         ));
     }
     let queue = &queues.queue(unconfirmed?)?.name;
