@@ -7,6 +7,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
 from private_servers import Handfast
 
 PROGRAM = Path(__file__).parents[3] / "tests/compatibility/61d1deb/application.py"
@@ -24,6 +25,7 @@ def test_a_program_that_was_written_against_61d1deb_works(tmp_path: Path, postgr
         server.kill()
 
 
-def test_a_program_that_was_written_against_e60f778f_works() -> None:
-    frozen = PROGRAM.parents[1] / "e60f778f"
+@pytest.mark.parametrize("commit", ["e60f778f", "4a5d36ee"])
+def test_a_frozen_program_prints_what_it_did(commit: str) -> None:
+    frozen = PROGRAM.parents[1] / commit
     subprocess.run([frozen / "check", "python", sys.executable, frozen / "application.py"], check=True)

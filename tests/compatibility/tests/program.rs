@@ -1,6 +1,6 @@
-//! Programs of earlier versions run, and do what they did. `tests/cli` runs the script and the trigger file of `61d1deb/`, and the
-//! tests of the Python client run its Python program. The other programs of `e60f778f/` run through its `check`, in the
-//! CI step of their language and in `.ci/http.sh`.
+//! Programs of earlier versions run, and do what they did. `tests/e2e/cli` runs the script and the trigger file of
+//! `61d1deb/`, and the tests of the Python client run its Python program. The other programs of `e60f778f/` and
+//! `4a5d36ee/` run through their `check`, in the CI step of their language and in `.ci/http.sh`.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
@@ -27,4 +27,9 @@ fn a_program_that_was_written_against_61d1deb_works() {
 #[test]
 fn a_program_that_was_written_against_e60f778f_works() {
     assert_prints(env!("CARGO_BIN_EXE_application-e60f778f"), include_str!("../e60f778f/rust.out"));
+}
+
+#[test]
+fn a_program_that_was_written_against_4a5d36ee_works() {
+    assert_prints(env!("CARGO_BIN_EXE_application-4a5d36ee"), include_str!("../4a5d36ee/rust.out"));
 }

@@ -1,0 +1,1 @@
+../../../tests/compatibility/4a5d36ee/application.ts
