@@ -31,7 +31,8 @@ ODBC_SUPPORT = Path(__file__).resolve().parents[2] / "tests/support/odbc"
 
 def free_port() -> int:
     """Below the range for outgoing connections, so that no client gets the port of a server that is away."""
-    for port in range(20_000 + os.getpid() * 97 % 12_000, 32_000):
+    for offset in range(12_000):
+        port = 20_000 + (os.getpid() * 97 + offset) % 12_000
         with socket.socket() as probe, contextlib.suppress(OSError):
             probe.bind(("127.0.0.1", port))
             return port
