@@ -28,4 +28,5 @@ mod reference;
 mod selectors;
 mod topics;
 mod trigger;
+mod upgrade;
 mod xa;

@@ -1,0 +1,348 @@
+#!/usr/bin/env python3
+"""Writes a data directory with every kind of store record, as a fixture for the tests in mod.rs.
+
+Usage: write_fixture.py PROGRAMS levelN-COMMIT.tar.gz
+
+PROGRAMS is a directory with `handfast` and `handfast-coordinator`. The script needs PostgreSQL, libfaketime, `ip` and
+`unshare`. It runs in namespaces of its own, so the archive has no name or path of the host. The finished directory
+connects to no port: its remote and the other machine have no address, and its databases are at missing paths.
+"""
+
+import json
+import os
+import re
+import shlex
+import shutil
+import socket
+import sqlite3
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[3] / "clients/python/src"))
+import handfast
+
+ROOT = Path("/mnt/handfast-fixture")
+POSTGRES = f"postgres://app@{str(ROOT).replace('/', '%2F')}/postgres"
+# The servers' clocks are this many days behind, so that even a new fixture is older than most retention periods.
+AGE = 100
+
+DEFINITIONS = """
+groups = ["clerks"]
+queues.defined = { max-attempts = 3, quota = "1GiB", permissions.clerks = ["WriteMessage"] }
+"""
+TRIGGER = """
+queue = "payments"
+database = { resource = "bank", statements = ["create table payment (id int)"] }
+send = { queue = "receipts" }
+"""
+
+# The commands whose output the tests compare, besides those for each queue.
+SHOWN = """
+queue list, queue find, queue subscriptions news@berlin, dead-letter groups, transaction list, resource list, audit,
+user list, user rights, user signing-keys, remote list, directory show, machine list, site list
+"""
+# Fields that depend on the moment or on the program, or that are text for people, as COMMAND/FIELD/FIELD.
+UNSTABLE = re.compile(
+    r"(_seconds|/problem|/suggestion|/began_at|/branches/(state|error)"
+    r"|remote list/(state|events|queues/reason)|machine list/(published_at|version|connection))$"
+)
+
+# An open transaction rolls back when its objects are collected.
+kept_open = []
+
+
+def shell(line):
+    subprocess.run(line, shell=True, check=True, stdout=subprocess.DEVNULL)
+
+
+def until(holds):
+    end = time.monotonic() + 60
+    while not holds():
+        assert time.monotonic() < end, "timed out"
+        time.sleep(0.2)
+
+
+def environment(age=AGE, **variables):
+    library = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"))
+    clock = {"FAKETIME": f"-{age}d", "FAKETIME_DONT_FAKE_MONOTONIC": "1", "NO_FAKE_STAT": "1"}
+    return {"PATH": os.environ["PATH"], "HOME": str(ROOT), "LD_PRELOAD": str(library), **clock, **variables}
+
+
+class Server:
+    def __init__(self, command, port):
+        self.command, self.url = f"{command} --listen 127.0.0.1:{port}", f"http://127.0.0.1:{port}"
+
+    def start(self, **variables):
+        env = environment(RUST_LOG="error", **variables)
+        self.process = subprocess.Popen(self.command.split(), env=env, stdout=subprocess.PIPE)
+        assert self.process.stdout.readline().startswith(b"listening")
+        return self
+
+    def kill(self):
+        self.process.kill()
+        self.process.wait()
+
+    def spawn(self, line, **variables):
+        env = environment(HANDFAST_SERVER=self.url, **variables)
+        return subprocess.Popen(["handfast", *shlex.split(line)], env=env, stdout=subprocess.PIPE, text=True)
+
+    def run(self, lines, code=0, **variables):
+        """Runs each line as a command, and returns the output of the last."""
+        for line in lines.strip().splitlines():
+            process = self.spawn(line, **variables)
+            output = process.communicate()[0]
+            assert process.returncode == code, line
+        return output
+
+    def json(self, line):
+        return json.loads(self.run(f"{line} --output json"))
+
+    def wait_for(self, queue, messages):
+        until(lambda: self.json(f"queue show {queue}")["messages"] == messages)
+
+
+def add_sqlite(hq, name):
+    db = sqlite3.connect(f"{name}.db")
+    db.execute("create table booking (body text)")
+    hq.run(f"resource add {name} --sqlite {name}.db")
+    return db
+
+
+def book(hf, db):
+    with hf.transaction() as tx:
+        tx.join("ledger", db)
+        db.execute("insert into booking values ('booked')")
+        tx.send("defined", "booked")
+
+
+def write_history(hq):
+    """Leaves a restore (F6), an expired outcome (C5) and a repaired clock (F4). Returns the database `ledger`."""
+    hq.start(age=AGE + 2)
+    until(lambda: "defined" in hq.run("queue list"))
+    hq.run(f"queue set defined --max-attempts 4\nbackup {ROOT}/restored")
+    hq.kill()
+    shutil.rmtree("data")
+    os.rename("restored", "data")
+    hq.start(age=AGE + 2)
+    ledger = add_sqlite(hq, "ledger")
+    book(handfast.connect(hq.url), ledger)
+    for age in (AGE - 1, AGE):
+        time.sleep(3)
+        hq.kill()
+        Path("data/clock").unlink()
+        hq.start(age=age)
+    hq.run("clock repair")
+    return ledger
+
+
+def write_directory(hq):
+    """Leaves D0 to D3, and a message for a machine that is down."""
+    hq.run("""
+        directory create former --site office
+        directory leave
+        directory create acme --site office
+        queue publish defined
+    """)
+    till = Server("handfast serve --name till --data till", 1804).start()
+    till.run(f"""
+        directory join {hq.url} --site office
+        machine address default none
+        queue create sales --public
+    """)
+    until(lambda: "sales" in hq.run("queue find"))
+    till.kill()
+    hq.run("machine address default none\ndirectory invite paris --site office\nsend sales@till waiting")
+
+
+def write_remote(hq, key):
+    """Leaves deliveries in both directions, a refusal, an unconfirmed subscription and a backlog (2C to 30, 41)."""
+    berlin = Server("handfast serve --name berlin --data berlin", 1803).start(HANDFAST_PASSWORD_HQ=key)
+    berlin.run(f"queue create parcels\nqueue create news --topic\nremote add hq {hq.url}")
+    hq.run(f"""
+        queue create answers
+        remote add berlin {berlin.url}
+        send parcels@berlin delivered --response-queue answers --wait-reached 30s
+        subscribe news@berlin answers
+    """)
+    berlin.run("send answers@hq answer --wait-reached 30s\nsend missing@hq refused")
+    berlin.wait_for("dead-letter", 1)
+    hq.wait_for("news@berlin", 0)
+    hq.run("remote pause berlin\nremote adopt berlin\nremote add berlin\nsend parcels@berlin waiting")
+    berlin.kill()
+
+
+def write_attachment(hq):
+    """Leaves the attachment and the user of a standalone coordinator (F2, 65)."""
+    key = hq.json("user add coordinator")["key"]
+    hq.run("user grant coordinator Coordinate")
+    coordinator = Server("handfast-coordinator serve --data coordinator", 1802).start(HANDFAST_PASSWORD_HQ=key)
+    coordinator.run(f"resource add hq --service {hq.url}\nresource test hq")
+    coordinator.kill()
+
+
+def write_decision(hq):
+    """Leaves a commit that PostgreSQL has not acknowledged, with its held send and key (C2, F3, 27, 35)."""
+    # PostgreSQL refuses to run as root.
+    postgres = f"unshare --map-user=1 --map-group=1 {max(Path('/usr/lib/postgresql').glob('*/bin'))}"
+    shell(f"{postgres}/initdb --no-sync --auth trust --username app postgres")
+    shell(f"{postgres}/pg_ctl -D postgres -o '-k {ROOT} -c max_prepared_transactions=10' start")
+    hq.run(f"""
+        resource add bank --postgres {POSTGRES} --two-phase
+        queue create payments --order key
+        queue create receipts
+        send payments {{}} --key account
+    """)
+    hq.kill()
+    hq.start(HANDFAST_CRASH_AT="applied/decide")
+    Path("trigger.toml").write_text(TRIGGER)
+    trigger = hq.spawn("trigger run trigger.toml")
+    hq.process.wait(60)
+    trigger.kill()
+    shell(f"{postgres}/pg_ctl -D postgres stop")
+    hq.start()
+    hq.run("send payments next --key account")
+
+
+def write_part(hq, hf, part):
+    """Leaves a user, queues and branches that are named after the part."""
+    key = hq.json(f"user add {part} --group clerks --label till")["key"]
+    Path(f"{part}.api-key").write_text(key)
+    hq.run(f"""
+        keypair create {part}
+        user signing-key {part} {part}.pub
+        user certificate {part} CN={part}
+        queue create {part}-signed --require signed --audit refused
+        send {part}-signed signed --sign {part}.key
+        queue create {part}-failed
+        queue create {part}-orders --journal 30d --retry 1ms
+        queue owner {part}-orders {part}
+        queue grant {part}-failed {part} WriteMessage
+        send {part}-orders once --once {part} --ttbr 7d --label first --header region=emea --correlation-id 17
+        send {part}-orders scheduled --after 7d
+        queue create {part}-keyed --order key --max-blocked 30d
+        send {part}-keyed first --key a
+        send {part}-keyed second --key a
+        queue create {part}-prices --topic
+        queue create {part}-emea
+        queue create {part}-all
+        subscribe {part}-prices {part}-emea --where region=apac
+        subscribe {part}-prices {part}-emea --replace --selector "region = 'emea'"
+        subscribe {part}-prices {part}-all
+        queue create {part}-xa
+    """)
+    hq.run(f"queue set {part}-orders --dead-letter {part}-failed", HANDFAST_KEY=key)
+    hq.run(f"send {part}-signed refused", code=1, HANDFAST_KEY=key)
+    hf.send(f"{part}-prices", handfast.Message("large" * 60_000, headers={"region": "emea"}))
+    hf.producer(part).send(f"{part}-orders", "produced")
+    for body in ("journaled", "rejected", "failed"):
+        message = handfast.Message(body, priority=7, acknowledge=["receive"], acknowledge_to="answers")
+        hf.send(f"{part}-orders", message)
+        with hf.transaction() as tx:
+            tx.receive(f"{part}-orders")
+            if body == "rejected":
+                tx.reject("no amount")
+            elif body == "failed":
+                tx.rollback("no stock")
+
+    for state in ("committed", "forced", "prepared"):
+        hf.send(f"{part}-xa", handfast.Message("request", priority=7))
+        branch = hf.branch()
+        branch.tpc_begin(branch.xid(7, part, state))
+        branch.receive(f"{part}-xa")
+        branch.send(f"{part}-xa", state)
+        branch.tpc_prepare()
+        if state == "committed":
+            branch.tpc_commit()
+    hq.run(f"transaction resolve 7:{part.encode().hex()}:{b'forced'.hex()} commit --force")
+
+    # The next start discards this temporary queue, and the staged work (28, 29) of this transaction.
+    staging = hf.transaction(timeout=3600)
+    tx = staging.__enter__()
+    for size in [60_000] * 20 + [100_000]:
+        tx.send(f"{part}-orders", "x" * size)
+    kept_open.extend([staging, tx, hf.temporary_queue()])
+
+
+def begin_within(hq, hf, resource, db):
+    """Receives a message, and books it in a transaction of the application (F7). Returns the open `within` block."""
+    hq.run(f"queue create {resource}\nsend {resource} request")
+    transaction = hf.transaction(timeout=3600)
+    tx = transaction.__enter__()
+    tx.receive(resource)
+    within = tx.within(resource, db.execute)
+    within.__enter__()
+    db.execute("insert into booking values ('request')")
+    tx.send(resource, "booked")
+    kept_open.extend([transaction, tx, within])
+    return within
+
+
+def stable(value, path):
+    if isinstance(value, list):
+        return [stable(element, path) for element in value]
+    if isinstance(value, dict):
+        return {name: stable(value[name], f"{path}/{name}") for name in value if not UNSTABLE.search(f"{path}/{name}")}
+    return value
+
+
+def show(hq):
+    lines = [line.strip() for line in SHOWN.split(",")]
+    for part in ("stored", "logged"):
+        lines += [f"queue rights {part}-orders", f"queue keys {part}-keyed", f"queue subscriptions {part}-prices"]
+        lines += [f"peek {part}-orders+later", f"peek {part}-orders+journal"]
+    lines += [f"peek {queue['name']} --held" for queue in hq.json("queue list") if queue["messages"]]
+    return {line: stable(hq.json(line), line) for line in lines}
+
+
+def write(archive):
+    Path("definitions.toml").write_text(DEFINITIONS)
+    hq = Server("handfast serve --name hq --data data --definitions definitions.toml", 1801)
+    ledger = write_history(hq)
+    write_directory(hq)
+    key = hq.json("user add admin --administrator")["key"]
+    Path("admin.api-key").write_text(key)
+    write_remote(hq, key)
+    write_attachment(hq)
+    write_decision(hq)
+    os.environ.update(HANDFAST_SERVER=hq.url, HANDFAST_KEY=key)
+    hf = handfast.connect(hq.url)
+    book(hf, ledger)
+    write_part(hq, hf, "stored")
+    stock = add_sqlite(hq, "stock")
+    begin_within(hq, hf, "stock", stock)
+
+    # A backup flushes the store, so the entries after it are only in the log.
+    hq.run(f"backup {ROOT}/flushed")
+    write_part(hq, hf, "logged")
+    begin_within(hq, hf, "ledger", ledger).__exit__(None, None, None)
+    hq.kill()
+    ledger.commit()
+    ledger.close()
+    stock.close()
+
+    shell("mkdir fixture && cp -a --sparse=always data definitions.toml fixture && mv *.db *.api-key fixture")
+    # These files describe the host.
+    shell("rm -f fixture/data/clock fixture/data/store/LOG*")
+    Path("fixture/killed-at").write_text(str(int((time.time() - AGE * 86400) * 1000)))
+    hq.start()
+    time.sleep(3)
+    Path("fixture/shown.json").write_text(json.dumps(show(hq), indent=1))
+    subprocess.run(["tar", "--sparse", "--numeric-owner", "-czf", archive, "-C", "fixture", "."], check=True)
+
+
+if __name__ == "__main__":
+    if len(sys.argv) != 3:
+        sys.exit(__doc__)
+    if os.getpid() != 1:
+        namespaces = ["--map-root-user", "--uts", "--net", "--pid", "--mount-proc", "--kill-child"]
+        os.execvp("unshare", ["unshare", *namespaces, sys.executable, *sys.argv])
+    programs, archive = (Path(argument).resolve() for argument in sys.argv[1:])
+    os.environ["PATH"] = f"{programs}:{os.environ['PATH']}"
+    socket.sethostname("fixture")
+    shell(f"ip link set lo up && mount -t tmpfs tmpfs {ROOT.parent} && mkdir {ROOT}")
+    os.chdir(ROOT)
+    write(archive)
+    # The servers end with this process. The open transactions must not try to finish.
+    os._exit(0)
