@@ -94,13 +94,13 @@ def new_queue(hf: handfast.Handfast, **settings: Any) -> str:
 @pytest.fixture
 def queue(server: Handfast) -> str:
     name = f"q-{uuid.uuid4()}"
-    server.run("queue", "create", name)
+    server.request("PUT", f"/v1/queues/{name}", {})
     return name
 
 
 @pytest.fixture
 def no_retry_delay(server: Handfast, queue: str) -> None:
-    server.run("queue", "set", queue, "--retry", "1ms")
+    server.request("PATCH", f"/v1/queues/{queue}", {"retry": "1ms"})
 
 
 def left(hf: handfast.Handfast, queue: str) -> list[str]:
@@ -127,8 +127,8 @@ def counts(hf: handfast.Handfast, queue: str) -> tuple[int, int]:
 @pytest.fixture
 def dead_letters(server: Handfast, queue: str) -> str:
     """The dead-letter queue of `queue` alone."""
-    server.run("queue", "create", f"{queue}-dead")
-    server.run("queue", "set", queue, "--dead-letter", f"{queue}-dead")
+    server.request("PUT", f"/v1/queues/{queue}-dead", {})
+    server.request("PATCH", f"/v1/queues/{queue}", {"dead_letter": f"{queue}-dead"})
     return f"{queue}-dead"
 
 

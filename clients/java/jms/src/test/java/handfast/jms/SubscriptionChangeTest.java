@@ -218,7 +218,8 @@ class SubscriptionChangeTest extends ServerFixture {
             return null;
         });
         try {
-            for (int i = 0; i < 25; i++) {
+            int changes = System.getenv("HANDFAST_NIGHTLY") == null ? 10 : 25;
+            for (int i = 0; i < changes; i++) {
                 open("v = 'old'");
                 open("v = 'new'");
                 assertEquals(List.of(), bodies(own));
