@@ -1,12 +1,12 @@
-# What the checks of the Java, Node and .NET clients and of ODBC share. They source this file from the same directory,
-# and remove $scratch when they exit.
+# What the checks of the clients share. They source this file from the same directory, and remove $scratch when they
+# exit.
 #
 # HANDFAST_PROGRAM names the server binary (default: the one that ./check has built).
 
 checkout=$(CDPATH='' cd -- "$(dirname -- "$0")/.." && pwd)
 . "$checkout/.ci/sdks.sh"
 cache=${HANDFAST_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/handfast}
-export HANDFAST_PROGRAM="${HANDFAST_PROGRAM:-${CARGO_TARGET_DIR:-$cache/target}/ci/handfast}"
+export HANDFAST_PROGRAM="${HANDFAST_PROGRAM:-${CARGO_TARGET_DIR:-$cache/target}/debug/handfast}"
 if ! [ -x "$HANDFAST_PROGRAM" ]; then
     echo "$HANDFAST_PROGRAM is missing: run .ci/run, or name a binary in HANDFAST_PROGRAM" >&2
     exit 1
@@ -19,14 +19,17 @@ trap 'wait; rm -rf "$scratch"' EXIT
 trap 'exit 1' INT TERM
 
 # cached NAME MAKE: prints the path of a file or directory in the cache, which `MAKE PATH` makes if it is missing.
-cached() {
+cached() (
+    mkdir -p "$cache/clients"
+    # Several steps may ask at the same time.
+    exec 9>"$cache/clients/$1.lock"
+    flock 9
     if ! [ -e "$cache/clients/$1" ]; then
-        mkdir -p "$cache/clients"
         "$2" "$cache/clients/$1.$$" >&2 || exit 1
         mv "$cache/clients/$1.$$" "$cache/clients/$1"
     fi
     echo "$cache/clients/$1"
-}
+)
 
 digest() {
     cat "$@" | sha256sum | cut -c 1-16
@@ -36,8 +39,10 @@ digest() {
 compile_sqlite() (
     cd node_modules/better-sqlite3
     prefix=$(node --print 'path.resolve(process.execPath, "../..")')
+    # Even with -w, GCC spends most of its time on the indentation of SQLite's one large file.
+    export CFLAGS='-O0 -w -Wno-misleading-indentation' CXXFLAGS='-O0 -w'
     # A nodedir in the user's .npmrc would override node-gyp's flag, but not this variable.
-    CFLAGS='-O0 -w' CXXFLAGS='-O0 -w' npm_config_nodedir=$prefix npm exec --call 'node-gyp rebuild --release --silent' &&
+    npm_config_nodedir=$prefix npm exec --call 'node-gyp rebuild --release --silent' &&
         cp build/Release/better_sqlite3.node "$1"
 )
 
@@ -61,6 +66,16 @@ use_go() {
     export GOCACHE="$cache/go-build" CGO_ENABLED=0 GOFLAGS="-buildvcs=false '-gcflags=all=-N -l'"
 }
 
+# use_venv PIP-ARGUMENT...: installs packages into a new virtual environment, and puts it into PATH.
+use_venv() {
+    # The environment needs no pip of its own, which saves seconds.
+    python3 -m venv --without-pip "$scratch/venv"
+    python3 -m pip --python "$scratch/venv/bin/python" install --quiet --no-compile "$@"
+    PATH=$scratch/venv/bin:$PATH
+    # Each module is compiled on first use, and kept outside of the checkout.
+    export PYTHONDONTWRITEBYTECODE='' PYTHONPYCACHEPREFIX="$scratch/compiled"
+}
+
 install_suite() {
     python3 -m pip install --quiet --target "$1" -r "$checkout/clients/conformance/requirements.txt"
 }
@@ -71,10 +86,10 @@ use_suite() {
     suite=$(cached "$suite" install_suite)
 }
 
-# conformance OPTION...: runs the conformance suite.
+# conformance OPTION...: runs the conformance suite. After use_venv, its packages must be in that environment.
 conformance() {
-    use_suite
-    PYTHONPATH=$suite "$checkout/clients/conformance/run" --quiet --basetemp "$scratch/pytest" "$@"
+    [ -d "$scratch/venv" ] || use_suite
+    PYTHONPATH=${suite:-} "$checkout/clients/conformance/run" --quiet --basetemp "$scratch/pytest" "$@"
 }
 
 # start_conformance OPTION...: runs the suite in the background. finish_conformance waits for its result.
@@ -89,6 +104,10 @@ finish_conformance() {
     cat "$scratch/conformance.log"
     return "$status"
 }
+
+# The commits whose applications in tests/compatibility run through their `check`.
+# shellcheck disable=SC2034
+releases='e60f778f 4a5d36ee' frozen=$checkout/tests/compatibility
 
 # crash_test WORKER DIRECTORY: runs `handfast crash-test` with 3 kills, or at night with HANDFAST_KILLS (default 500).
 crash_test() {

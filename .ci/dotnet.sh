@@ -78,8 +78,10 @@ start_conformance --driver "$tests driver" -k "$cases"
 with_postgres HANDFAST_TEST_ODBC $tests test
 # shellcheck disable=SC2086
 with_postgres HANDFAST_TEST_POSTGRES $tests test EnlistTests
-"$checkout/tests/compatibility/e60f778f/check" dotnet \
-    dotnet "$PWD/artifacts/bin/e60f778f/release/e60f778f.dll" "$tools/lib/libsqlite3.so.0"
+for release in $releases; do
+    "$frozen/$release/check" dotnet \
+        dotnet "$PWD/artifacts/bin/$release/release/$release.dll" "$tools/lib/libsqlite3.so.0"
+done
 finish_conformance
 crash_test "$tests messaging-crash-worker" artifacts/messaging-crash-worker
 

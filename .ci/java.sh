@@ -46,9 +46,12 @@ quotes 4 client/src/test/java/handfast/WithinTest.java
 start_conformance --driver "$java handfast.conformance.Driver"
 mvn --batch-mode --quiet surefire:test
 guide
-frozen=$checkout/tests/compatibility/e60f778f
 jars=$PWD/jms/target/handfast-jms.jar:$(cat jms/target/classpath):$(cat client/target/classpath)
-"$frozen/check" java java -cp "$jars" "$frozen/Application.java"
+"$frozen/e60f778f/check" java java -cp "$jars" "$frozen/e60f778f/Application.java"
+# Spring reads the class files of its beans, so this application cannot run from its source.
+jars=$PWD/spring/target/handfast-spring.jar:$(cat spring/target/classpath):$jars
+javac -proc:none -cp "$jars" -d "$scratch/classes" "$frozen/4a5d36ee/Application.java"
+"$frozen/4a5d36ee/check" java java -cp "$scratch/classes:$jars" Application
 finish_conformance
 
 if [ -n "${HANDFAST_NIGHTLY:-}" ]; then

@@ -50,11 +50,13 @@ use_sqlite_addon
 start_conformance --driver "node '$PWD/build/conformance/driver.js'"
 # ESLint takes longer than all compilers, so it does not run again on the files that it has passed.
 # shellcheck disable=SC2046
-sources=$(digest ./*.js ./*.json examples/* $(find conformance scripts src test -type f | sort))
+sources=$(digest ./*.js ./*.json examples/* $(find conformance scripts src test -xtype f | sort))
 cached "linted-$sources${HANDFAST_NIGHTLY:+-nightly}" lint >/dev/null
 finish_conformance
 npm test
 [ -z "${HANDFAST_NIGHTLY:-}" ] || node --test build/test/nightly/*.test.js
-"$checkout/tests/compatibility/e60f778f/check" node node "$PWD/build/test/e60f778f.js"
+for release in $releases; do
+    "$frozen/$release/check" node node "$PWD/build/test/$release.js"
+done
 [ -z "${HANDFAST_NIGHTLY:-}" ] || guide
 crash_test "node '$PWD/build/test/crash-worker.js'" build/crash-test

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import sqlite3
 from collections.abc import Iterator
 from contextlib import closing
@@ -21,17 +20,6 @@ from stored import CREATE_BOOKING, Database
 
 Proxies = Callable[[int], Proxy]
 Registered = Callable[[str, int], Database]
-
-# A selection with fewer tests is not sampled.
-SAMPLED_FROM = 20
-
-
-@pytest.hookimpl(trylast=True)
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """With a turn from `.ci/run`, runs every second test."""
-    turn = os.environ.get("HANDFAST_TEST_TURN")
-    if turn and len(items) >= SAMPLED_FROM:
-        items[:] = items[int(turn) % 2 :: 2]
 
 
 @pytest.fixture(scope="session")
