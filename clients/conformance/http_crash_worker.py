@@ -68,16 +68,20 @@ def turn(server: Server, db: Any, sign: str, witness: Witness) -> bool:
     return True
 
 
+def is_empty(server: Server) -> bool:
+    """An empty receive does not show this, because a message can be locked, in doubt or waiting for a retry."""
+    queue, _ = server.request("GET", "/queues/orders")
+    return not (queue["messages"] or queue["locked"] or queue["in_doubt"])
+
+
 def work(worker: int) -> None:
-    server, witness, last_order = Server(os.environ["HANDFAST_SERVER"]), Witness(worker), time.monotonic()
+    server, witness = Server(os.environ["HANDFAST_SERVER"]), Witness(worker)
     while not stop.is_set():
         try:
             db, sign = connect()
             with contextlib.closing(db):
                 while not stop.is_set():
-                    if turn(server, db, sign, witness):
-                        last_order = time.monotonic()
-                    elif TEST["until_empty"] and time.monotonic() > last_order + 2 * TIMEOUT:
+                    if not turn(server, db, sign, witness) and TEST["until_empty"] and is_empty(server):
                         return
         except (ProgramError, *DATABASE_ERRORS) as error:
             print(error, file=sys.stderr, flush=True)
