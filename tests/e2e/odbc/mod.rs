@@ -3,17 +3,29 @@
 
 mod triggers;
 
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use handfast_db::Secrets;
 use handfast_db_odbc::{Connection, Source};
 use handfast_protocol::ResourceName;
+use handfast_test_disks::skipped;
 use handfast_test_odbc::{DataSource, POSTGRES_DIALECT};
 use serde_json::Value;
 use tokio::runtime::Runtime;
 
 use crate::harness::{Program, Run, Server, handfast, sized, until};
 use crate::http::{receive, request};
+
+/// The path of `handfast-odbc`. Plain `cargo test` does not build it, and these tests are then reported as left out.
+fn odbc_program() -> Option<PathBuf> {
+    let program = Path::new(env!("CARGO_BIN_EXE_handfast")).with_file_name("handfast-odbc");
+    if !program.exists() {
+        skipped("the tests of ODBC", &"build handfast-odbc, as `./check all` and `cargo test --workspace` do");
+        return None;
+    }
+    Some(program)
+}
 
 /// A server with the queues `orders` and `shipments`, beside a data source.
 struct Shop {
@@ -39,7 +51,7 @@ impl Shop {
     }
 
     fn connect(&self) -> Connection {
-        let program = std::path::Path::new(env!("CARGO_BIN_EXE_handfast")).with_file_name("handfast-odbc");
+        let program = odbc_program().unwrap();
         let secrets =
             Secrets::given(self.source.variables().into_iter().chain([("HANDFAST_ODBC".into(), program.into())]));
         let source = Source::new(&ResourceName::new("ledger").unwrap(), self.source.address(), &secrets);
@@ -61,6 +73,7 @@ impl Shop {
 
 #[test]
 fn the_command_line_registers_and_qualifies_with_a_dialect_file() {
+    let Some(_) = odbc_program() else { return };
     let shop = Shop::new(DataSource::postgres());
     let server = &shop.server;
     std::fs::write(server.path("own.toml"), POSTGRES_DIALECT).unwrap();
@@ -140,6 +153,7 @@ impl Shop {
 
 #[test]
 fn within_over_http_follows_the_database_with_and_without_a_query_for_open_markers() {
+    let Some(_) = odbc_program() else { return };
     for source in [DataSource::virtuoso(), DataSource::mariadb(&[])] {
         let shop = Shop::with(source, &["CREATE TABLE booking (body VARCHAR(20))"]);
         for (body, habits) in [
@@ -159,6 +173,7 @@ fn within_over_http_follows_the_database_with_and_without_a_query_for_open_marke
 
 #[test]
 fn a_trigger_at_virtuoso_survives_a_crash_test() {
+    let Some(_) = odbc_program() else { return };
     let (source, kills) = (DataSource::virtuoso(), sized(12, 500).to_string());
     let mut command = handfast(&["crash-test", "--database", source.address(), "--kills", &kills, "--dir"]);
     let run = Run::of(command.arg(source.path("report")).envs(source.variables()));

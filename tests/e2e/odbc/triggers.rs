@@ -2,7 +2,7 @@
 
 use handfast_test_odbc::DataSource;
 
-use super::Shop;
+use super::{Shop, odbc_program};
 use crate::harness::Run;
 
 impl Shop {
@@ -24,6 +24,7 @@ fn booking(statements: &str) -> String {
 
 #[test]
 fn a_trigger_binds_values_and_dead_letters_what_the_database_refuses() {
+    let Some(_) = odbc_program() else { return };
     let table =
         "CREATE TABLE booking (id int UNIQUE DEFERRABLE INITIALLY DEFERRED, name text, amount numeric, paid bool)";
     let shop = Shop::with(DataSource::postgres(), &[table]);
@@ -47,6 +48,7 @@ fn a_trigger_binds_values_and_dead_letters_what_the_database_refuses() {
 
 #[test]
 fn p139_a_procedure_that_ends_the_transaction_is_noticed() {
+    let Some(_) = odbc_program() else { return };
     let statements = [
         "CREATE TABLE booking (id int)",
         "CREATE PROCEDURE finish(how text) IF how = 'rollback' THEN ROLLBACK; INSERT INTO booking VALUES (9); COMMIT; \
@@ -70,6 +72,7 @@ fn p139_a_procedure_that_ends_the_transaction_is_noticed() {
 
 #[test]
 fn an_outbox_is_emptied_in_order() {
+    let Some(_) = odbc_program() else { return };
     for source in [DataSource::postgres(), DataSource::virtuoso()] {
         let table = r#"CREATE TABLE "outbox" ("id" INTEGER NOT NULL PRIMARY KEY, "payload" VARCHAR(20), "n" INTEGER)"#;
         let shop = Shop::with(source, &[table]);
@@ -94,6 +97,7 @@ fn an_outbox_is_emptied_in_order() {
 
 #[test]
 fn a_slow_message_or_one_of_another_type_blocks_no_queue() {
+    let Some(_) = odbc_program() else { return };
     let shop = Shop::with(DataSource::postgres(), &["CREATE TABLE booking (day date)"]);
     shop.server.run_line("queue set orders --max-attempts 1 --max-abandoned 1").done();
     let bodies = [r#"{"day": null, "s": 60}"#, r#"{"day": 20240101, "s": 0}"#, r#"{"day": "2024-01-01", "s": 0}"#];
@@ -106,6 +110,7 @@ fn a_slow_message_or_one_of_another_type_blocks_no_queue() {
 
 #[test]
 fn a_trigger_refuses_a_driver_that_would_change_its_texts() {
+    let Some(_) = odbc_program() else { return };
     let shop = Shop::new(DataSource::virtuoso());
     shop.server.run_line("resource add ledger --database odbc://dba@shop --commits-are-durable").done();
     shop.send(&["{}"]);
