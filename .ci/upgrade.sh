@@ -1,9 +1,11 @@
 #!/bin/sh
-# Upgrades a cluster of commit e60f778f one member at a time, under load. Only .ci/nightly calls this script.
+# Upgrades a cluster of an earlier commit one member at a time, under load. Only .ci/nightly calls this script.
+#
+#     .ci/upgrade.sh [COMMIT]
 set -eu
 . "$(dirname -- "$0")/clients.sh"
 
-old=$("$checkout/.ci/old-build.sh" e60f778f)
+old=$("$checkout/.ci/old-build.sh" "${1:-e60f778f}")
 use_suite
 PYTHONPATH="$checkout/clients/python/src:$suite" \
     timeout --foreground 1800 python3 "$checkout/clients/conformance/upgrade.py" "$old"

@@ -193,6 +193,7 @@ class System:
 
 def upgrade(system: System, new: str) -> None:
     old = list(system.members)
+    lacks_setting = "--max-blocked" not in old[0].run("queue", "create", "--help")
     while old:
         member = system.leader_last(old)[0]
         old.remove(member)
@@ -200,11 +201,13 @@ def upgrade(system: System, new: str) -> None:
         system.settle(f"upgraded {member.name}")
         if len(old) == 1:
             refusal = system.refusal_of_new_setting(member)
-            assert refusal, "a new setting was accepted beside an old member"
-            print(f"refused: {refusal.strip()}")
+            assert bool(refusal) == lacks_setting, refusal or "a new setting was accepted beside an old member"
             for job in system.jobs[:2]:
                 job.switch(new)
             system.settle("new clients beside an old member")
+            for leader in (member, old[0]):
+                leader.run("member", "lead", leader.name)
+                system.settle(f"{leader.name} leads the mixed cluster")
     await_none("the feature level", lambda: system.refusal_of_new_setting(system.members[0]))
     system.settle("the feature level has risen")
     for job in system.jobs[2:]:

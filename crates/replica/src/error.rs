@@ -54,7 +54,7 @@ pub enum StopReason {
     #[error("the replica has received a snapshot")]
     SnapshotReceived,
 
-    /// openraft never ends a transfer that no member takes up. The server starts a new replica, which campaigns again.
+    /// A leader that has resigned does not campaign. The server starts a new replica, which campaigns again.
     #[error("no member has taken over the leadership")]
     TransferFailed,
 

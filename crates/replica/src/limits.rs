@@ -41,7 +41,7 @@ pub(crate) const APPLY_ENTRIES_MAX: usize = 1024;
 /// entry is passed alone.
 pub(crate) const APPLY_BYTES_MAX: usize = 4 << 20;
 
-/// The maximum bytes per log read. This bounds the memory that apply and replay use in addition to the log's cache.
+/// The maximum bytes per log read, and thus per append to another member.
 pub(crate) const READ_BYTES_MAX: usize = 4 << 20;
 
 /// The largest record without its payload (log id, vote, membership). It bounds decoding when a length field is
@@ -52,8 +52,7 @@ pub(crate) const RECORD_BYTES_MAX: usize = 64 << 10;
 /// overflow.
 pub(crate) const RAFT_INDEX_MAX: u64 = u64::MAX - 2;
 
-/// The Raft core ticks at 13/64 of this interval. A single voter sends no heartbeats, so for it this only decides how often
-/// the idle core wakes up.
+/// A single voter sends no heartbeats, so for it this only decides how often the idle core wakes up.
 pub(crate) const HEARTBEAT_INTERVAL_MS: u64 = 500;
 
 /// Election timeouts. A single voter does not wait for them: `start` elects at once.

@@ -27,3 +27,24 @@ pub trait Peers: Send + Sync + 'static {
     /// first ([`crate::offline::fit_to_snapshot`]).
     fn receive_store<'a>(&'a self, link: &'a mut Link) -> BoxFuture<'a, io::Result<()>>;
 }
+
+/// The peers of a single server. Its membership has no other node, so Raft never calls them.
+pub(crate) struct NoPeers;
+
+fn not_a_member<T>() -> BoxFuture<'static, io::Result<T>> {
+    Box::pin(async { Err(io::Error::other("this server is not a member of a cluster")) })
+}
+
+impl Peers for NoPeers {
+    fn open(&self, _to: u64, _channel: Channel) -> BoxFuture<'_, io::Result<Link>> {
+        not_a_member()
+    }
+
+    fn send_store<'a>(&'a self, _to: u64, _link: &'a mut Link) -> BoxFuture<'a, io::Result<()>> {
+        not_a_member()
+    }
+
+    fn receive_store<'a>(&'a self, _link: &'a mut Link) -> BoxFuture<'a, io::Result<()>> {
+        not_a_member()
+    }
+}

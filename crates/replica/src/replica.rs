@@ -11,8 +11,8 @@ use crate::error::{BarrierError, FlushError, ProposeError, StartError, StopReaso
 use crate::leadership::Leadership;
 use crate::limits::{PAYLOAD_BYTES_MAX, UNFLUSHED_BYTES_MAX};
 use crate::raft::{
-    Config, FirstFailure, FlushMark, LogId, LogStore, Network, NoNetwork, Node, StateMachineAdapter, Tenures,
-    Unflushed, log_index, mark_at, settings,
+    Config, FirstFailure, FlushMark, LogId, LogStore, MemberNetwork, Node, StateMachineAdapter, Tenures, Unflushed,
+    log_index, mark_at, settings,
 };
 use crate::startup_check::check_store_belongs_to_log;
 use crate::state_machine::StateMachine;
@@ -62,7 +62,8 @@ impl Replica {
         log: LogWriter,
         state_machine: impl StateMachine,
     ) -> Result<Replica, StartError> {
-        let replica = Replica::open(config.node_id, settings(), NoNetwork, log, state_machine, Mode::Single).await?;
+        let network = MemberNetwork::without_peers();
+        let replica = Replica::open(config.node_id, settings(), network, log, state_machine, Mode::Single).await?;
         let Shared { node, leadership, .. } = &*replica.shared;
         if let Err(error) = node.become_sole_leader(config.node_id).await {
             node.stop().await;
@@ -78,7 +79,7 @@ impl Replica {
     pub(crate) async fn open(
         node_id: u64,
         settings: Arc<Config>,
-        network: impl Network,
+        network: MemberNetwork,
         log: LogWriter,
         mut state_machine: impl StateMachine,
         mode: Mode,

@@ -1,5 +1,5 @@
-//! Pipelined requests to one member over one link. A task owns the link, so a caller may give up a request at any time,
-//! as openraft does with every heartbeat that takes longer than its interval.
+//! Pipelined requests to one member over one link. A task owns the link, so a caller may give up a request at any time.
+//! The task also limits the wait for each reply, which openraft does not.
 
 use std::convert::Infallible;
 use std::io;

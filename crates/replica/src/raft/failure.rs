@@ -2,6 +2,7 @@
 //! real cause.
 
 use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use handfast_wal::LogError;
@@ -11,6 +12,7 @@ use crate::error::StopReason;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct FirstFailure {
     cause: Arc<OnceLock<StopReason>>,
+    is_stop_requested: Arc<AtomicBool>,
 }
 
 impl FirstFailure {
@@ -27,6 +29,14 @@ impl FirstFailure {
     /// Like `keep`, but returns an I/O error, at which openraft stops its core.
     pub(crate) fn record(&self, reason: impl Into<StopReason>) -> io::Error {
         io::Error::other(self.keep(reason.into()))
+    }
+
+    pub(crate) fn request_stop(&self) {
+        self.is_stop_requested.store(true, Ordering::Release);
+    }
+
+    pub(crate) fn is_stop_requested(&self) -> bool {
+        self.is_stop_requested.load(Ordering::Acquire)
     }
 
     pub(crate) fn cause(&self) -> Option<StopReason> {

@@ -1,8 +1,7 @@
-//! Implements openraft's `RaftLogReader` on the write-ahead log. It reads entries in bounded chunks, and the saved
-//! vote.
+//! Implements openraft's `RaftLogReader` on the write-ahead log.
 //!
-//! Most reads hit the log's cache. During replay, or when the state machine lags far behind, each chunk is read from
-//! disk on the calling task. Entries for a member that lags far behind are read on a blocking thread (P84).
+//! Most reads hit the log's cache. The others run on a blocking thread (P84). openraft holds the committed entries in
+//! memory until they are applied, so a replay can take up to [`crate::UNFLUSHED_BYTES_MAX`].
 
 use std::fmt::Debug;
 use std::io;
@@ -46,6 +45,18 @@ impl LogReader {
         let first = first.max(self.log.first_index());
         let end = end.min(self.log.last_index() + 1);
         first..end.max(first)
+    }
+
+    /// Runs `read` on a blocking thread, unless the cache reaches back to the index `first`.
+    async fn read_from<T: Send + 'static>(
+        &self,
+        first: u64,
+        read: impl FnOnce() -> T + Send + 'static,
+    ) -> io::Result<T> {
+        if self.log.bytes_since(first) <= CACHE_BYTES_DEFAULT as u64 {
+            return Ok(read());
+        }
+        Ok(tokio::task::spawn_blocking(read).await?)
     }
 
     fn entries(&self, range: impl RangeBounds<u64>) -> Entries {
@@ -107,20 +118,17 @@ impl RaftLogReader<TypeConfig> for LogReader {
     where
         R: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
-        stream::iter(self.entries(range))
+        let entries = self.entries(range);
+        stream::iter(
+            self.read_from(entries.next, move || entries.collect()).await.unwrap_or_else(|error| vec![Err(error)]),
+        )
     }
 
-    /// Returns nothing if `start` is purged, which happens when a deposed leader purges while its replication tasks
-    /// still run. The trait forbids that, but an error would stop the member. openraft sends a heartbeat instead, which
-    /// the test `openraft_tolerates_an_empty_read` checks.
+    /// Returns nothing if `start` is purged. The trait forbids that, but an error would stop the member. openraft sends
+    /// a heartbeat instead, which the test `openraft_tolerates_an_empty_read` checks.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
         let (first, range, log) = (log_index(start), self.present(start..end), self.log.clone());
-        let read = move || log.read(range, READ_BYTES_MAX);
-        let chunk = if self.log.bytes_since(first) > CACHE_BYTES_DEFAULT as u64 {
-            tokio::task::spawn_blocking(read).await?
-        } else {
-            read()
-        };
+        let chunk = self.read_from(first, move || log.read(range, READ_BYTES_MAX)).await?;
         let is_purged = first < self.log.first_index();
         #[cfg(test)]
         let is_purged = is_purged || super::members_test::Mutant::ReadsNothing.is_on();

@@ -13,8 +13,8 @@ use futures_util::{Stream, StreamExt};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::RPCOption;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 use openraft::{RaftNetworkFactory, RaftNetworkV2};
 use tokio::sync::oneshot;
@@ -27,13 +27,13 @@ use super::snapshot::{MarkSnapshot, NoSnapshotData};
 use super::tenure::Tenures;
 use super::type_config::{LogId, TypeConfig, Vote};
 use crate::codec::messages::{Reply, decode_reply};
-use crate::limits::REQUESTS_IN_FLIGHT_MAX;
-use crate::peers::{Channel, Peers};
+use crate::limits::{REPLY_WITHIN, REQUESTS_IN_FLIGHT_MAX};
+use crate::peers::{Channel, NoPeers, Peers};
 
 /// The receiver of a snapshot syncs its last file and opens the store before it replies.
 const STORED_WITHIN: Duration = Duration::from_secs(60);
 
-pub(super) struct MemberNetwork {
+pub(crate) struct MemberNetwork {
     peers: Arc<dyn Peers>,
     tenures: Arc<Tenures>,
     catching_up: CatchingUp,
@@ -50,6 +50,12 @@ impl MemberNetwork {
         reply_within: Duration,
     ) -> MemberNetwork {
         MemberNetwork { peers, tenures, catching_up, reply_within, control: BTreeMap::new() }
+    }
+
+    /// The network of a single server. A type of its own would make the compiler build openraft twice.
+    pub(crate) fn without_peers() -> MemberNetwork {
+        let tenures = Arc::new(Tenures::new(Duration::ZERO));
+        MemberNetwork::new(Arc::new(NoPeers), tenures, CatchingUp::default(), REPLY_WITHIN)
     }
 
     fn client(&mut self, to: u64, appends: Channel) -> Client {
@@ -81,7 +87,7 @@ impl RaftNetworkFactory<TypeConfig> for MemberNetwork {
     }
 }
 
-pub(super) struct Client {
+pub(crate) struct Client {
     to: u64,
     peers: Arc<dyn Peers>,
     tenures: Arc<Tenures>,
@@ -95,6 +101,19 @@ fn unreachable(cause: &str) -> Unreachable<TypeConfig> {
     Unreachable::new(&io::Error::other(cause))
 }
 
+/// The positions before and after an append. Its reply does not repeat them.
+struct Span {
+    previous: Option<LogId>,
+    last: Option<LogId>,
+}
+
+impl Span {
+    fn of(append: &AppendEntriesRequest<TypeConfig>) -> Span {
+        let previous = append.prev_log_id;
+        Span { previous, last: append.entries.last().map(|entry| entry.log_id).or(previous) }
+    }
+}
+
 /// A request that is queued, unless this member is silent.
 struct Sent(Option<oneshot::Receiver<Reply>>);
 
@@ -104,11 +123,14 @@ impl Sent {
         Ok(replied.await.map_err(|_| unreachable("the connection failed"))?)
     }
 
-    async fn appended(self) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    async fn appended(self, Span { previous, last }: Span) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
         match self.reply().await? {
-            Reply::Done => Ok(AppendEntriesResponse::Success),
-            Reply::Conflict => Ok(AppendEntriesResponse::Conflict),
-            Reply::HigherVote(vote) => Ok(AppendEntriesResponse::HigherVote(vote.into())),
+            Reply::Done => Ok(Ok(last)),
+            Reply::Conflict => {
+                let log_id = previous.ok_or_else(|| unreachable("a conflict before the first entry"))?;
+                Ok(Err(AppendError::Conflict { log_id, hint: None }))
+            }
+            Reply::HigherVote(vote) => Ok(Err(AppendError::HigherVote(vote.into()))),
             Reply::Vote { .. } | Reply::Unavailable => Err(unreachable("the member takes no appends now").into()),
         }
     }
@@ -152,7 +174,7 @@ impl Client {
     }
 }
 
-type Appended<'s> = BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>;
+type Appended<'s> = BoxStream<'s, Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>>;
 
 impl RaftNetworkV2<TypeConfig> for Client {
     type SnapshotData = NoSnapshotData;
@@ -161,8 +183,9 @@ impl RaftNetworkV2<TypeConfig> for Client {
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         _option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.send(&self.appends, Rpc::Append(rpc)).await.appended().await
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
+        let span = Span::of(&rpc);
+        self.send(&self.appends, Rpc::Append(rpc)).await.appended(span).await
     }
 
     /// Pipelines the appends. The default implementation would wait for each reply before it sends the next request.
@@ -177,18 +200,10 @@ impl RaftNetworkV2<TypeConfig> for Client {
         let client = &*self;
         #[expect(clippy::async_yields_async, reason = "requests are sent in order, and their replies awaited together")]
         let sent = input.then(move |append| async move {
-            let previous = append.prev_log_id;
-            let last = append.entries.last().map(|entry| entry.log_id).or(previous);
+            let span = Span::of(&append);
             let is_given_up = append.entries.first().is_some_and(|first| client.catching_up.is_given_up(&first.log_id));
             let sent = if is_given_up { None } else { Some(client.send(&client.appends, Rpc::Append(append)).await) };
-            async move {
-                match sent.ok_or_else(|| unreachable("the member is too far behind"))?.appended().await? {
-                    AppendEntriesResponse::Conflict if previous.is_none() => {
-                        Err(unreachable("a conflict before the first entry").into())
-                    }
-                    response => Ok(response.into_stream_result(previous, last)),
-                }
-            }
+            async move { sent.ok_or_else(|| unreachable("the member is too far behind"))?.appended(span).await }
         });
         Box::pin(std::future::ready(Ok(sent.buffered(REQUESTS_IN_FLIGHT_MAX).boxed())))
     }
@@ -198,7 +213,8 @@ impl RaftNetworkV2<TypeConfig> for Client {
         rpc: VoteRequest<TypeConfig>,
         _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.send(&self.control, Rpc::Vote(rpc)).await.voted().await
+        let rpc = if rpc.leadership_transfer_from.is_some() { Rpc::TransferVote(rpc) } else { Rpc::Vote(rpc) };
+        self.send(&self.control, rpc).await.voted().await
     }
 
     async fn pre_vote(
@@ -220,6 +236,9 @@ impl RaftNetworkV2<TypeConfig> for Client {
 
     /// The store that is sent may be ahead of the snapshot's flush mark. openraft then appends from the mark, and the
     /// member skips the entries that it has committed.
+    ///
+    /// openraft expects an installed snapshot, and this one is only stored. That is as good, because the member answers
+    /// nothing until it has installed the store, also after a crash (P67).
     async fn full_snapshot(
         &mut self,
         vote: Vote,

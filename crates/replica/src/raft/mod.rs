@@ -21,7 +21,6 @@ mod member;
 mod member_network;
 #[cfg(test)]
 mod members_test;
-mod network;
 mod node;
 mod record;
 mod requests;
@@ -37,7 +36,7 @@ mod unflushed;
 pub(crate) use failure::FirstFailure;
 pub(crate) use log_store::LogStore;
 pub use member::{Member, MemberConfig};
-pub(crate) use network::{Network, NoNetwork};
+pub(crate) use member_network::MemberNetwork;
 pub(crate) use node::Node;
 pub(crate) use openraft::Config;
 pub(crate) use record::{entry_from_log, log_index};

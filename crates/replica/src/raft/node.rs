@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{Fatal, LinearizableReadError, RaftError};
 use openraft::impls::ProgressResponder;
@@ -15,7 +16,7 @@ use tokio::task::unconstrained;
 
 use super::failure::FirstFailure;
 use super::log_store::LogStore;
-use super::network::Network;
+use super::member_network::MemberNetwork;
 use super::state_machine_adapter::{AdapterDropped, StateMachineAdapter};
 use super::type_config::{CommittedLeaderId, LogId, Payload, Raft, TypeConfig};
 use crate::error::{BarrierError, StartError, StopReason};
@@ -30,20 +31,27 @@ pub(crate) struct Node {
 
 impl Node {
     /// Starts the node and replays the entries that are known to be committed. The node is not the leader yet.
-    pub(crate) async fn start(
+    ///
+    /// The future is boxed so that openraft is compiled in this crate, and not in each one that awaits it.
+    pub(crate) fn start(
         id: u64,
         settings: Arc<Config>,
-        network: impl Network,
+        network: MemberNetwork,
         store: LogStore,
         adapter: StateMachineAdapter,
         failure: FirstFailure,
-    ) -> Result<Self, StopReason> {
-        let adapter_dropped = adapter.end();
-        let raft = Raft::new(id, settings, network, store, adapter).await;
-        let raft = raft.map_err(|fatal| reason(&failure, &fatal))?;
-        let node = Node { raft, adapter_dropped, failure };
-        tokio::spawn(node.clone().stop_when_adapter_drops());
-        Ok(node)
+    ) -> BoxFuture<'static, Result<Self, StopReason>> {
+        Box::pin(async move {
+            let adapter_dropped = adapter.end();
+            let raft = Raft::new(id, settings, network, store, adapter).await;
+            let raft = raft.map_err(|error| match error {
+                RaftError::Fatal(fatal) => reason(&failure, &fatal),
+                RaftError::APIError(invalid) => StopReason::Raft { report: invalid.to_string() },
+            })?;
+            let node = Node { raft, adapter_dropped, failure };
+            tokio::spawn(node.clone().stop_when_adapter_drops());
+            Ok(node)
+        })
     }
 
     /// Stops the node as soon as the state machine panics (D12). openraft would notice only at the next entry. In every
@@ -134,7 +142,10 @@ impl Node {
     /// Stops the node and waits until the state machine has applied the entries that were already sent to it. May be
     /// called again on a stopped node.
     pub(crate) async fn stop(&self) {
-        if let Err(panicked) = self.raft.shutdown().await {
+        if self.raft.metrics().borrow_watched().running_state.is_ok() {
+            self.failure.request_stop();
+        }
+        if let Err(panicked) = self.raft.try_shutdown().await {
             tracing::error!(%panicked, "the Raft core did not shut down cleanly");
         }
         self.adapter_dropped.clone().reached().await;
@@ -191,7 +202,9 @@ fn leadership_of(server: &RaftServerMetrics<TypeConfig>) -> Leadership {
 pub(super) fn reason(failure: &FirstFailure, fatal: &Fatal<TypeConfig>) -> StopReason {
     match (failure.cause(), fatal) {
         (Some(cause), _) => cause,
-        (None, Fatal::Stopped) => StopReason::Shutdown,
+        (None, Fatal::Stopped) if failure.is_stop_requested() => StopReason::Shutdown,
+        // openraft reports the end of the state machine's task as an ordinary stop.
+        (None, Fatal::Stopped) => StopReason::StateMachinePanicked,
         (None, Fatal::Panicked | Fatal::StorageError(_)) => StopReason::Raft { report: fatal.to_string() },
     }
 }

@@ -1,7 +1,9 @@
 //! Converts between openraft's requests and responses and the messages of `codec/messages.rs`.
 
 use bytes::{Bytes, BytesMut};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse};
+use openraft::raft::{
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderRequest, VoteRequest, VoteResponse,
+};
 
 use super::record::{encode_entry, entry_from_log, log_index};
 use super::type_config::{EntryPayload, LogId, TypeConfig, Vote};
@@ -14,6 +16,8 @@ pub(super) enum Rpc {
     Append(AppendEntriesRequest<TypeConfig>),
     Vote(VoteRequest<TypeConfig>),
     PreVote(VoteRequest<TypeConfig>),
+    /// A vote for the target of a leadership transfer. The message does not name the leader that asked for it.
+    TransferVote(VoteRequest<TypeConfig>),
     Transfer(TransferLeaderRequest<TypeConfig>),
 }
 
@@ -33,11 +37,11 @@ impl Rpc {
                 previous: append.prev_log_id.as_ref().map(LogIdRecord::from),
                 committed: append.leader_commit.as_ref().map(LogIdRecord::from),
             },
-            Rpc::Vote(vote) | Rpc::PreVote(vote) => Request::Vote {
+            Rpc::Vote(vote) | Rpc::PreVote(vote) | Rpc::TransferVote(vote) => Request::Vote {
                 vote: (&vote.vote).into(),
                 last: vote.last_log_id.as_ref().map(LogIdRecord::from),
                 is_pre_vote: matches!(self, Rpc::PreVote(_)),
-                is_transfer: vote.leadership_transfer,
+                is_transfer: matches!(self, Rpc::TransferVote(_)),
             },
             Rpc::Transfer(transfer) => Request::Transfer {
                 vote: transfer.from_leader().into(),
@@ -74,9 +78,12 @@ impl Rpc {
                 })
             }
             Request::Vote { vote, last, is_pre_vote, is_transfer } => {
-                let (vote, last_log_id) = (vote.into(), last.map(LogId::from));
-                let request = VoteRequest { vote, last_log_id, leadership_transfer: is_transfer };
-                if is_pre_vote { Rpc::PreVote(request) } else { Rpc::Vote(request) }
+                let request = VoteRequest::new(vote.into(), last.map(LogId::from));
+                match (is_pre_vote, is_transfer) {
+                    (true, _) => Rpc::PreVote(request),
+                    (false, true) => Rpc::TransferVote(request),
+                    (false, false) => Rpc::Vote(request),
+                }
             }
             Request::Transfer { vote, to, last } => {
                 Rpc::Transfer(TransferLeaderRequest::new(vote.into(), to, last.map(LogId::from)))
@@ -95,14 +102,12 @@ pub fn reencode_reply(frame: &Bytes) -> Result<Bytes, DecodeError> {
     Ok(messages::encode_reply(&messages::decode_reply(frame)?))
 }
 
-impl From<AppendEntriesResponse<TypeConfig>> for Reply {
-    fn from(response: AppendEntriesResponse<TypeConfig>) -> Reply {
-        match response {
-            AppendEntriesResponse::Success => Reply::Done,
-            AppendEntriesResponse::Conflict => Reply::Conflict,
-            AppendEntriesResponse::HigherVote(vote) => Reply::HigherVote((&vote).into()),
-            // Only a network that shortens requests produces this response.
-            AppendEntriesResponse::PartialSuccess(_) => Reply::Unavailable,
+impl From<AppendResult<TypeConfig>> for Reply {
+    fn from(result: AppendResult<TypeConfig>) -> Reply {
+        match result {
+            Ok(_) => Reply::Done,
+            Err(AppendError::Conflict { .. }) => Reply::Conflict,
+            Err(AppendError::HigherVote(vote)) => Reply::HigherVote((&vote).into()),
         }
     }
 }

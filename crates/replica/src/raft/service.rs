@@ -77,9 +77,15 @@ impl Member {
         let reply = match rpc {
             Rpc::Append(append) if !append.entries.is_empty() && self.refuses_entries.load(Ordering::Relaxed) => None,
             Rpc::Append(append) => raft.append_entries(append).await.ok().map(Reply::from),
-            Rpc::Vote(vote) | Rpc::PreVote(vote) if self.tenures.is_new() && !vote.leadership_transfer => None,
             Rpc::Vote(vote) => raft.vote(vote).await.ok().map(Reply::from),
             Rpc::PreVote(vote) => raft.pre_vote(vote).await.ok().map(Reply::from),
+            Rpc::TransferVote(mut request) => {
+                // The target campaigns in the term after that of the leader that asked, and a term has one leader.
+                let own = raft.server_metrics().borrow_watched().vote;
+                let follows_that_leader = request.vote.leader_id.term.checked_sub(1) == Some(own.leader_id.term);
+                request.leadership_transfer_from = follows_that_leader.then_some(own);
+                raft.vote(request).await.ok().map(Reply::from)
+            }
             // openraft campaigns after a transfer even if elections are disabled.
             Rpc::Transfer(transfer) if *transfer.to_node_id() == self.id && !self.tenures.may_campaign() => None,
             Rpc::Transfer(transfer) => raft.handle_transfer_leader(transfer).await.ok().map(|_| Reply::Done),

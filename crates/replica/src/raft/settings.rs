@@ -27,18 +27,12 @@ pub(crate) fn member_settings(election_timeout: Duration) -> Arc<Config> {
         enable_elect: false,
         // Without it, a member that returns from a partition would depose the leader.
         enable_pre_vote: Some(true),
-        backoff: "20ms 40ms ...200ms".to_owned(),
+        backoff: Some("20ms 40ms ...200ms".to_owned()),
         // The log is purged only on request, when no member needs it any more (P66).
         max_in_snapshot_log_to_keep: u64::MAX,
         // The Raft core must not wait for a slow state machine, or it would miss heartbeats (P84).
         notification_channel_size: Some(MEMBER_QUEUED_MAX),
         state_machine_channel_size: Some(MEMBER_QUEUED_MAX),
-        #[cfg(test)]
-        enable_leader_restore: if super::members_test::Mutant::RestoresLeader.is_on() {
-            Some(true)
-        } else {
-            single().enable_leader_restore
-        },
         ..single()
     })
 }
@@ -58,12 +52,11 @@ fn single() -> Config {
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: 0,
         purge_batch_size: 1,
-        // Every restart needs a new election, and thus a new epoch (P2). The election also makes the state machine
-        // catch up if its store is behind the commit index.
+        // A restarted leader would campaign at once, even if its clock is wrong (P78).
         enable_leader_restore: Some(false),
         max_append_entries: Some(APPEND_ENTRIES_MAX),
         api_channel_size: Some(PROPOSALS_QUEUED_MAX),
-        api_batch_capacity: APPEND_ENTRIES_MAX,
+        api_batch_capacity: Some(APPEND_ENTRIES_MAX),
         notification_channel_size: Some(NOTIFICATIONS_QUEUED_MAX),
         state_machine_channel_size: Some(APPLIES_QUEUED_MAX),
         ..Config::default()

@@ -9,7 +9,7 @@ use std::io;
 use bytes::Bytes;
 use openraft::{RaftSnapshotBuilder, Snapshot};
 
-use super::type_config::{CommittedLeaderId, FlushMark, TypeConfig};
+use super::type_config::{CommittedLeaderId, FlushMark, Membership, TypeConfig};
 use crate::codec;
 use crate::error::DecodeError;
 
@@ -17,7 +17,7 @@ use crate::error::DecodeError;
 #[derive(Debug)]
 pub(crate) struct NoSnapshotData;
 
-pub(crate) type MarkSnapshot = Snapshot<CommittedLeaderId, u64, Bytes, NoSnapshotData>;
+pub(crate) type MarkSnapshot = Snapshot<CommittedLeaderId, Membership, NoSnapshotData>;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SnapshotError {

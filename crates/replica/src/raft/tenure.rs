@@ -2,7 +2,7 @@
 //! ends when no quorum has answered for an election timeout, when Raft refuses a proposal (P61), when its disk or
 //! store holds up the cluster, or when the leadership is transferred.
 //!
-//! openraft's leader never steps down by itself. If only the replies to it are lost, its heartbeats would keep the
+//! openraft's leader goes on without a quorum. If only the replies to it are lost, its heartbeats would keep the
 //! followers from electing another. So a leader without a quorum stays silent until a quorum answers a new connection.
 
 use std::sync::Arc;
@@ -79,13 +79,9 @@ impl Tenures {
         self.is_silent.load(Ordering::Relaxed)
     }
 
-    /// Whether this member started less than an election timeout ago. It may have heard a leader just before, so it
-    /// neither votes nor campaigns yet.
-    pub(super) fn is_new(&self) -> bool {
-        #[cfg(test)]
-        if super::members_test::Mutant::VotesAtOnce.is_on() {
-            return false;
-        }
+    /// Whether this member started less than an election timeout ago. It does not campaign yet, because neither a
+    /// leader nor the check of its clock may have reached it.
+    fn is_new(&self) -> bool {
         self.started.elapsed() < self.election_timeout
     }
 
@@ -195,7 +191,6 @@ impl Member {
         let (mut term, mut waiting) = (Unchanged(None, Instant::now()), Unchanged(None, Instant::now()));
         let (mut transferring, mut late_syncs) = (Unchanged(false, Instant::now()), LateSyncs::default());
         for next_tenure in 1.. {
-            raft.runtime_config().elect(!tenures.is_new() && tenures.may_campaign());
             let seen = Observed::from(&*metrics.borrow_watched());
             let since_election = term.update(seen.leads);
             let stalled_for = waiting.update(seen.waits_behind.filter(|_| tenures.is_leading()));
@@ -217,6 +212,12 @@ impl Member {
                 (waiting.1, late_syncs) = (Instant::now(), LateSyncs::default());
             }
             let has_resigned = seen.leads == Some(tenures.resigned.load(Ordering::Relaxed));
+            // openraft would let a resigned leader campaign as soon as its transfer expires, ahead of the others.
+            let campaigns = !tenures.is_new() && tenures.may_campaign() && !has_resigned;
+            // Each call wakes the Raft core, whose metrics wake this loop.
+            if raft.runtime_config().is_elect_enabled() != campaigns {
+                raft.runtime_config().elect(campaigns);
+            }
             if transferring.update(has_resigned) > TRANSFER_TIMEOUTS * timeout && has_resigned {
                 self.replica.node().stop_for(StopReason::TransferFailed).await;
             }

@@ -274,6 +274,18 @@ async fn a_panic_of_the_state_machine_stops_the_replica_at_once() {
 }
 
 #[tokio::test]
+async fn a_panic_with_more_entries_to_apply_is_no_clean_shutdown() {
+    let directory = tempfile::tempdir().unwrap();
+    let machine = Recorder::opened_with(Contents::default()).0.panicking_on(b"payload 0");
+    let replica = Replica::start(ReplicaConfig::default(), open_log(directory.path()), machine).await.unwrap();
+    while replica.propose(payload(0)).await.is_ok() {
+        tokio::task::yield_now().await;
+    }
+    let reason = until_stopped(&replica).await;
+    assert!(matches!(reason, StopReason::StateMachinePanicked), "{reason}");
+}
+
+#[tokio::test]
 async fn every_call_returns_stopped_after_shutdown() {
     let directory = tempfile::tempdir().unwrap();
     let (replica, record) = start(directory.path(), Contents::default()).await;

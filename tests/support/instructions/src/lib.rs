@@ -1,21 +1,28 @@
 //! Counts the instructions of a process with valgrind. Unlike time, the count does not depend on the host's load or
 //! speed.
 
+use std::path::Path;
 use std::process::{Command, Output};
 
+use handfast_test_disks::skipped;
+
 /// Runs the binary with the given arguments. Returns its instruction count and its standard error, which includes
-/// valgrind's output. Prints a note and returns `None` if valgrind is not installed.
+/// valgrind's output. Reports the test as left out, and returns `None`, without valgrind or in a release build.
 ///
 /// # Panics
 ///
 /// Panics if the binary fails.
 pub fn instructions(binary: &str, arguments: &[&str]) -> Option<(u64, String)> {
+    if !Path::new(binary).parent().is_some_and(|directory| directory.ends_with("debug")) {
+        skipped("instruction counts", &"they are those of the profile dev");
+        return None;
+    }
     let valgrind = Command::new("valgrind")
         .args(["--tool=callgrind", "--callgrind-out-file=/dev/null", binary])
         .args(arguments)
         .output();
     let Ok(Output { status, stderr, .. }) = valgrind else {
-        println!("skipped: valgrind is not installed");
+        skipped("instruction counts", &"install valgrind");
         return None;
     };
     let text = String::from_utf8_lossy(&stderr).into_owned();

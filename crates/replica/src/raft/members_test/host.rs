@@ -17,7 +17,7 @@ use crate::{Member, offline};
 
 /// Segments are small, so that a run changes them often and a purge frees them. The largest append of a leader to a member
 /// that was away must fit.
-const SEGMENT_BYTES: u64 = 256 << 10;
+const SEGMENT_BYTES: u64 = 512 << 10;
 
 /// The cache is small, so that replay and replication read segments, too.
 const CACHE_BYTES: usize = 4 << 10;

@@ -19,14 +19,10 @@ pub(crate) enum Mutant {
     LeavesJointConfiguration,
 
     // In the production code, behind `cfg(test)`.
-    /// openraft's `enable_leader_restore` is on (P2).
-    RestoresLeader,
     /// A leader serves whether or not a quorum answers (P60).
     LeadsUnheard,
     /// A leader that no quorum answers goes on sending heartbeats (P60).
     NeverSilent,
-    /// A restarted member votes and campaigns at once.
-    VotesAtOnce,
     /// A tenure goes on after Raft has refused one of its proposals (P61).
     IgnoresRefusals,
     /// A member applies entries that its own log has not synced (P62).

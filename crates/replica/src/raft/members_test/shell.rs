@@ -10,11 +10,13 @@ use handfast_state_machine::limits::FEATURE_LEVEL;
 use handfast_state_machine::{Action, Entry, Event, Fatal, Node, Refusal, Response};
 use handfast_store::MemStore;
 use handfast_wal::LogWriter;
+use openraft::rt::AsyncRuntime;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::sleep;
 use uuid::Uuid;
 
 use super::network::{Connection, Stream};
+use super::runtime::SeededRuntime;
 use super::{Mutant, TIMEOUT, peers, time_of};
 use crate::raft::log_index;
 use crate::{
@@ -155,18 +157,18 @@ impl Shell {
         };
         let shell = Shell { id: start.id, state: Arc::new(Mutex::new(state)) };
         let running = shell.clone();
-        tokio::spawn(async move {
+        SeededRuntime::spawn(async move {
             let (replica, member) = match running.start_replica(start, log).await {
                 Ok(started) => started,
                 Err(error) => return running.end(Ended::Start(error)),
             };
             running.state().replica = Some(replica.clone());
             running.state().member.clone_from(&member);
-            tokio::spawn(propose(replica.clone(), proposed));
-            tokio::spawn(running.clone().pass_barriers(replica.clone(), asked));
-            tokio::spawn(running.follow_leadership(replica));
+            SeededRuntime::spawn(propose(replica.clone(), proposed));
+            SeededRuntime::spawn(running.clone().pass_barriers(replica.clone(), asked));
+            SeededRuntime::spawn(running.follow_leadership(replica));
             while let (Some(member), Some((channel, stream))) = (&member, connections.recv().await) {
-                tokio::spawn(peers::serve(member.clone(), channel, stream));
+                SeededRuntime::spawn(peers::serve(member.clone(), channel, stream));
             }
         });
         shell

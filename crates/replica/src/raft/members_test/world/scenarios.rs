@@ -16,7 +16,7 @@ const FOREVER: u64 = 1_000 * TIMEOUT;
 const FAILOVER: u64 = 4 * TIMEOUT;
 
 impl World {
-    /// Waits until three members vote. Returns the leader and the followers.
+    /// Waits until all members vote. Returns the leader and two followers.
     fn form(&mut self) -> Result<[u64; 3], Violation> {
         self.until(20 * TIMEOUT, "the cluster forms", |world| world.is_complete() && world.leader().is_some())?;
         // A member that has just started does not vote.
@@ -99,6 +99,17 @@ pub fn replies_cut(world: &mut World) -> Result<(), Violation> {
     world.until_replaced(leader, TIMEOUT + FAILOVER - TIMEOUT / 2)
 }
 
+/// Of five members, one is dead and only one answers the leader. The other two need its vote.
+pub fn replies_of_a_minority(world: &mut World) -> Result<(), Violation> {
+    world.plan.members = 5;
+    let [leader, first, second] = world.form()?;
+    let dead = world.others(leader)[2];
+    world.crash_for(dead, Crash::ProcessKill, FOREVER);
+    world.cut(first, leader, FOREVER);
+    world.cut(second, leader, FOREVER);
+    world.until_replaced(leader, 2 * TIMEOUT + FAILOVER)
+}
+
 pub fn leader_disk_hung(world: &mut World) -> Result<(), Violation> {
     let [leader, ..] = world.form()?;
     world.hang_disk(leader, FOREVER);
@@ -164,8 +175,10 @@ pub fn follower_disk_hung(world: &mut World) -> Result<(), Violation> {
 /// More entries are committed, one by one, than openraft's queue of commands holds. Then the leader needs the follower
 /// for its quorum. At the end the follower catches up, either after a restart or when its store goes on.
 pub fn follower_store_hung(world: &mut World) -> Result<(), Violation> {
+    // openraft reads this many entries ahead of its queue.
+    const PREFETCHED: u64 = 1024;
     // The entries that the follower misses arrive at once, and must fit in one segment of its log.
-    const FILLING: u64 = MEMBER_QUEUED_MAX + MEMBER_QUEUED_MAX / 8;
+    const FILLING: u64 = PREFETCHED + MEMBER_QUEUED_MAX + MEMBER_QUEUED_MAX / 8;
     let [leader, hung, other] = world.form()?;
     world.process(hung).expect("it runs").shell.state().apply_time = time_of(FILLING + 8 * TIMEOUT);
     world.plan.fillers = Some(1);
