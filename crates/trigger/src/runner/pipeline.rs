@@ -68,7 +68,8 @@ impl Runner {
             return false;
         }
         // All reports are queued before the session writes any, so that they share one write.
-        let reports = join_all(taken.into_iter().map(async |Follower { transaction, messages, .. }| {
+        // With an async closure here, an incremental build crashes rustc 1.95.
+        let reports = join_all(taken.into_iter().map(|Follower { transaction, messages, .. }| async move {
             (Committing::new(&transaction, &messages), transaction.try_commit_phase_one().await)
         }));
         let reports = if have_committed {
