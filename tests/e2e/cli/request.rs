@@ -275,9 +275,13 @@ pub fn request_over_faults(url: &str, queue: &'static str, mut fault: impl FnMut
 async fn request_until_answered(client: &Handfast, queue: &str, number: u64) {
     let body = json!({"n": number}).to_string();
     let once = SendOptions::new().once(format!("quote-{number}"));
-    let options = RequestOptions::new().wait(Duration::from_secs(1)).reply_to("replies").send_options(once);
-    loop {
-        match client.request_with(queue, Message::text(&body), options.clone()).await {
+    let options = RequestOptions::new().reply_to("replies").send_options(once);
+    // The wait grows, because on a slow host the repetitions would leave the responder no time.
+    for wait in (1..).map(Duration::from_secs) {
+        match client
+            .request_with(queue, Message::text(&body), options.clone().wait(wait.min(Duration::from_secs(10))))
+            .await
+        {
             Ok(reply) => return assert_eq!(reply.text().unwrap(), body),
             Err(error @ ReplyError::Failed { .. }) => panic!("{error}"),
             Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,

@@ -9,7 +9,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use handfast_store::{Family, Store, StoreError};
 use handfast_store_rocksdb::RocksStore;
@@ -26,8 +26,10 @@ const STARTS: u32 = 2;
 /// The flushes after each start. After the last one there are enough files for RocksDB to merge.
 const FLUSHES: u32 = 2;
 
-/// The wait for a merge ends after this time. Without space, or without the disk, the files are never merged.
-const COMPACTION_TIMEOUT: Duration = Duration::from_millis(300);
+/// The wait for a merge ends when RocksDB's threads have slept for this long, however slow the host is. Without space, or
+/// without the disk, the files are never merged.
+const IDLE_MAX: Duration = Duration::from_millis(300);
+const POLL_EVERY: Duration = Duration::from_millis(20);
 
 /// Numbers of files that the writer may come to.
 const NUMBERS: u64 = 40;
@@ -184,8 +186,17 @@ fn wait_for_compaction(parent: &Path) {
         let names = fs::read_dir(&files).unwrap().map(|file| file.unwrap().file_name());
         names.filter(|name| name.to_string_lossy().ends_with(".sst")).count()
     };
-    let begun = Instant::now();
-    while tables() > Family::ALL.len() && begun.elapsed() < COMPACTION_TIMEOUT {
-        thread::sleep(Duration::from_millis(1));
+    let mut idle = Duration::ZERO;
+    while tables() > Family::ALL.len() && idle < IDLE_MAX {
+        thread::sleep(POLL_EVERY);
+        if threads_awake() <= 1 {
+            idle += POLL_EVERY;
+        }
     }
+}
+
+fn threads_awake() -> usize {
+    let threads = fs::read_dir("/proc/self/task").unwrap().flatten();
+    let states = threads.filter_map(|thread| fs::read_to_string(thread.path().join("stat")).ok());
+    states.filter(|state| !state.contains(") S ")).count()
 }
