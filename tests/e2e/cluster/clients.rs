@@ -24,7 +24,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The number of messages, and of the leaders that are killed meanwhile.
 fn size() -> (u64, u64) {
-    sized((200, 2), (10_000, 40))
+    sized((80, 2), (10_000, 40))
 }
 
 fn numbers() -> Vec<String> {

@@ -74,8 +74,7 @@ fn postgres_gets_texts_lists_and_bytes() {
 }
 
 #[test]
-#[ignore = "nightly: CI has no time for it"]
-fn nightly_mariadb_gets_texts_lists_and_bytes() {
+fn mariadb_gets_texts_lists_and_bytes() {
     let lines = "select code from json_table(:lines, '$.Line[*]' columns (code text path '$.Code')) line";
     assert_types(Kind::Mariadb, &["cast(:code as char)"], lines, ("blob", "lower(hex(content))"));
 }

@@ -33,8 +33,12 @@ fn postgres() -> PostgresServer {
 
 #[test]
 fn the_leader_is_killed() {
+    holds("kill", &["--postgres", &postgres().url()]);
+}
+
+#[test]
+fn the_leader_of_batches_and_keys_is_killed() {
     let postgres = postgres();
-    holds("kill", &["--postgres", &postgres.url()]);
     holds("kill", &["--batch", "10", "--keys", "10", "--workers", "2", "--postgres", &postgres.url()]);
 }
 

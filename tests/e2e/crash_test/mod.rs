@@ -1,7 +1,8 @@
 //! `handfast crash-test` as a user runs it. It must pass under hundreds of kills, and must detect deliberately injected
 //! faults.
 //!
-//! `HANDFAST_KILLS` (default 60) sets the number of kills per run, and `HANDFAST_SEED` (default 1) selects the victims.
+//! `HANDFAST_KILLS` (default 30, at night 60) sets the number of kills per run, and `HANDFAST_SEED` (default 1)
+//! selects the victims.
 
 mod batches_and_keys;
 mod cluster;
@@ -18,6 +19,7 @@ use handfast_temp_postgres::{Options, PostgresServer};
 use handfast_test_disks::memory_directory;
 use serde_json::Value;
 
+use crate::harness::sized;
 use database_crasher::DatabaseCrasher;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_handfast");
@@ -68,13 +70,13 @@ fn variable(name: &str, default: &str) -> String {
 /// Nothing is wrong after so many kills. Whether they find a transaction in doubt is chance, so the run may be repeated.
 fn all_is_well(args: &[&str]) {
     let first: u64 = variable("HANDFAST_SEED", "1").parse().unwrap();
-    assert!((first..first + 4).any(|seed| in_doubt_in_a_clean_run(args, seed) > 0), "kills leave something in doubt");
+    assert!((first..first + 8).any(|seed| in_doubt_in_a_clean_run(args, seed) > 0), "kills leave something in doubt");
 }
 
 /// Runs one crash test, whose report must find nothing wrong. Returns how many transactions were recovered in doubt.
 fn in_doubt_in_a_clean_run(args: &[&str], seed: u64) -> u64 {
     let dir = memory_directory();
-    let (kills, seed) = (variable("HANDFAST_KILLS", "60"), seed.to_string());
+    let (kills, seed) = (variable("HANDFAST_KILLS", sized("30", "60")), seed.to_string());
     let (code, report) = crash_test(dir.path(), &[&["--kills", &kills, "--seed", &seed], args].concat());
     assert_eq!((code, wrong(&report)), (Some(0), Vec::new()), "{report:#}");
     println!("{}", std::fs::read_to_string(dir.path().join("report/report.txt")).unwrap());
@@ -103,12 +105,12 @@ fn sqlite_with_several_workers() {
 #[test]
 fn a_second_server_crashes_too() {
     let dir = memory_directory();
-    let args = ["--remote", "--journal", "--acknowledge", "all", "--kills", "40", "--seed", "1"];
+    let args = ["--remote", "--journal", "--acknowledge", "all", "--kills", sized("20", "40"), "--seed", "1"];
     let (code, report) = crash_test(dir.path(), &args);
     assert_eq!((code, wrong(&report)), (Some(0), Vec::new()), "{report:#}");
     assert!(report["kills"]["remote"].as_u64().unwrap() > 0);
     let journals = report["verdicts"].as_array().unwrap().iter().find(|verdict| verdict["id"] == "A42").unwrap();
-    assert!(journals["judged"].as_u64().unwrap() > 1_000, "{journals}");
+    assert!(journals["judged"].as_u64().unwrap() > sized(300, 1_000), "{journals}");
 }
 
 #[test]

@@ -21,8 +21,7 @@ pub fn data(body: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-#[ignore = "nightly: CI runs one test for each connector"]
-fn nightly_modified_and_malformed_count_attempts_and_a_full_queue_does_not() {
+fn modified_and_malformed_count_attempts_and_a_full_queue_does_not() {
     let (server, broker) = (Server::start(), Broker::listen());
     server.run(&["queue", "create", "orders", "--max-attempts", "2", "--retry", "10ms"]).ok();
     send_all(&server, "orders", [Message::text("x".repeat(2_000))]);
@@ -48,8 +47,7 @@ fn nightly_modified_and_malformed_count_attempts_and_a_full_queue_does_not() {
 }
 
 #[test]
-#[ignore = "nightly: CI runs one test for each connector"]
-fn nightly_a_message_that_ends_the_link_does_not_block_the_next() {
+fn a_message_that_ends_the_link_does_not_block_the_next() {
     let (server, broker) = (Server::start().with_queues(&["orders"]), Broker::listen());
     send_all(&server, "orders", numbered(0..2));
     let mut trigger = Trigger::start(&mut outbound(&server, &broker.keys()));
@@ -66,8 +64,7 @@ fn nightly_a_message_that_ends_the_link_does_not_block_the_next() {
 }
 
 #[test]
-#[ignore = "nightly: CI runs one test for each connector"]
-fn nightly_a_slow_broker_gets_heartbeats_and_no_second_copy() {
+fn a_slow_broker_gets_heartbeats_and_no_second_copy() {
     let (server, broker) = (Server::start().with_queues(&["orders"]), Broker::listen());
     send_all(&server, "orders", numbered(0..1));
     let mut trigger = Trigger::start(&mut impatient(&server, &broker.keys()));
@@ -107,8 +104,7 @@ fn nightly_a_silent_broker_is_left_in_both_directions() {
 }
 
 #[test]
-#[ignore = "nightly: CI runs one test for each connector"]
-fn nightly_messages_that_no_queue_can_take_are_dead_letters_and_the_next_one_passes() {
+fn messages_that_no_queue_can_take_are_dead_letters_and_the_next_one_passes() {
     let (server, broker) = (Server::start().with_queues(&["inbox"]), Broker::listen());
     let _trigger = Trigger::start(&mut inbound(&server, &broker.keys()));
     let mut link = broker.attach();

@@ -81,8 +81,7 @@ fn each_mail_becomes_one_message_despite_kills() {
 }
 
 #[test]
-#[ignore = "nightly: starts Dovecot"]
-fn nightly_a_mail_that_was_sent_but_not_moved_is_not_sent_again() {
+fn a_mail_that_was_sent_but_not_moved_is_not_sent_again() {
     let (server, dovecot) = (Server::start(), Dovecot::start());
     server.run(&["queue", "create", "mails"]).ok();
     let mut client = dovecot.client();
@@ -96,8 +95,7 @@ fn nightly_a_mail_that_was_sent_but_not_moved_is_not_sent_again() {
 }
 
 #[test]
-#[ignore = "nightly: starts Dovecot"]
-fn nightly_a_folder_that_is_made_again_loses_no_mail() {
+fn a_folder_that_is_made_again_loses_no_mail() {
     let (server, dovecot) = (Server::start().with_queues(&["mails"]), Dovecot::start());
     let mut client = dovecot.client();
     for number in [7, 8] {
@@ -110,8 +108,7 @@ fn nightly_a_folder_that_is_made_again_loses_no_mail() {
 }
 
 #[test]
-#[ignore = "nightly: starts Dovecot"]
-fn nightly_two_triggers_share_a_folder() {
+fn two_triggers_share_a_folder() {
     let (server, dovecot) = (Server::start().with_queues(&["mails"]), Dovecot::start());
     let mut client = dovecot.client();
     let mut command = reader(&server, &dovecot, &imaps(&dovecot, "INBOX"), PASSWORD_ENV);
@@ -139,8 +136,7 @@ fn nightly_a_mail_server_that_is_away_makes_the_trigger_wait() {
 }
 
 #[test]
-#[ignore = "nightly: starts Dovecot"]
-fn nightly_wrong_settings_take_no_mail() {
+fn wrong_settings_take_no_mail() {
     let (server, dovecot) = (Server::start().with_queues(&["mails"]), Dovecot::start());
     dovecot.client().append("INBOX", mail(7));
     let inbox = imaps(&dovecot, "INBOX");
@@ -161,8 +157,7 @@ fn nightly_wrong_settings_take_no_mail() {
 }
 
 #[test]
-#[ignore = "nightly: starts Dovecot"]
-fn nightly_a_misspelt_key_takes_no_mail_and_a_mail_without_a_value_fails_alone() {
+fn a_misspelt_key_takes_no_mail_and_a_mail_without_a_value_fails_alone() {
     let (server, dovecot) = (Server::start().with_queues(&["mails"]), Dovecot::start());
     let mut client = dovecot.client();
     client.append("INBOX", b"Subject: no sender\r\n\r\ntext");

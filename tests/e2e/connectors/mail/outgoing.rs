@@ -65,8 +65,7 @@ fn each_message_is_sent_or_dead_lettered() {
 }
 
 #[test]
-#[ignore = "nightly: starts aiosmtpd"]
-fn nightly_a_refused_login_or_sender_leaves_the_message() {
+fn a_refused_login_or_sender_leaves_the_message() {
     let (server, smtp) = (server(), Aiosmtpd::start());
     send_all(&server, "answers", [answer("a@example.org", "", "")]);
     for (right, wrong, expected) in [

@@ -36,8 +36,7 @@ fn columns_of_sqlite_shape_the_messages() {
 }
 
 #[test]
-#[ignore = "nightly: CI has no time for it"]
-fn nightly_columns_of_postgres_and_mariadb_shape_the_messages() {
+fn columns_of_postgres_and_mariadb_shape_the_messages() {
     for kind in [Kind::Postgres, Kind::Mariadb] {
         assert_columns_shape_the_messages(&Shop::start(kind, &[]));
     }

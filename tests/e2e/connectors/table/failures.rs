@@ -24,8 +24,7 @@ fn assert_unfit_tables_are_refused(shop: &Shop) {
 }
 
 #[test]
-#[ignore = "nightly: CI has no time for it"]
-fn nightly_sqlite_keeps_the_rows_that_cannot_be_sent() {
+fn sqlite_keeps_the_rows_that_cannot_be_sent() {
     let shop = Shop::start(Kind::Sqlite, &[]);
     assert_unfit_tables_are_refused(&shop);
     insert(&shop, [1, 2, 3, 12_345, 20_000]);
@@ -40,8 +39,7 @@ fn nightly_sqlite_keeps_the_rows_that_cannot_be_sent() {
 }
 
 #[test]
-#[ignore = "nightly: CI has no time for it"]
-fn nightly_a_queue_with_less_room_than_a_batch_gets_all_rows_in_order() {
+fn a_queue_with_less_room_than_a_batch_gets_all_rows_in_order() {
     let shop = Shop::start(Kind::Sqlite, &[]);
     shop.sql(OUTBOX);
     insert(&shop, 100..200);
@@ -59,8 +57,7 @@ fn nightly_a_queue_with_less_room_than_a_batch_gets_all_rows_in_order() {
 }
 
 #[test]
-#[ignore = "nightly: CI has no time for it"]
-fn nightly_postgres_keeps_the_rows_that_its_user_may_not_delete() {
+fn postgres_keeps_the_rows_that_its_user_may_not_delete() {
     let shop = Shop::start(Kind::Postgres, &[]);
     assert_unfit_tables_are_refused(&shop);
     insert(&shop, [1, 2]);
@@ -79,8 +76,7 @@ fn nightly_postgres_keeps_the_rows_that_its_user_may_not_delete() {
 }
 
 #[test]
-#[ignore = "nightly: CI has no time for it"]
-fn nightly_mariadb_needs_a_transactional_engine_and_its_writers_do_not_wait() {
+fn mariadb_needs_a_transactional_engine_and_its_writers_do_not_wait() {
     let shop = Shop::start(Kind::Mariadb, &[]);
     assert_unfit_tables_are_refused(&shop);
     shop.sql("create table old (id int primary key, payload text) engine = MyISAM");
@@ -100,8 +96,7 @@ fn nightly_mariadb_needs_a_transactional_engine_and_its_writers_do_not_wait() {
 }
 
 #[test]
-#[ignore = "nightly: CI has no time for it"]
-fn nightly_a_trigger_waits_for_its_database_and_for_a_late_commit() {
+fn a_trigger_waits_for_its_database_and_for_a_late_commit() {
     for kind in [Kind::Postgres, Kind::Mariadb] {
         let mut shop = Shop::start(kind, &[]);
         shop.sql(OUTBOX);

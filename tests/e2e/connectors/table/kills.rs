@@ -13,14 +13,12 @@ fn each_row_of_postgres_is_one_message() {
 }
 
 #[test]
-#[ignore = "nightly: CI has no time for it"]
-fn nightly_each_row_of_postgres_is_one_message_in_two_phases() {
+fn each_row_of_postgres_is_one_message_in_two_phases() {
     run(Kind::Postgres, &["--two-phase"], "bigserial primary key");
 }
 
 #[test]
-#[ignore = "nightly: CI has no time for it"]
-fn nightly_each_row_of_mariadb_is_one_message() {
+fn each_row_of_mariadb_is_one_message() {
     run(Kind::Mariadb, &[], "bigint auto_increment primary key");
     if std::env::var_os("HANDFAST_MYSQL").is_some() {
         run(Kind::Mariadb, &["--two-phase"], "bigint auto_increment primary key");
@@ -28,8 +26,7 @@ fn nightly_each_row_of_mariadb_is_one_message() {
 }
 
 #[test]
-#[ignore = "nightly: CI has no time for it"]
-fn nightly_each_row_of_sqlite_is_one_message() {
+fn each_row_of_sqlite_is_one_message() {
     run(Kind::Sqlite, &[], "integer primary key");
 }
 

@@ -24,8 +24,7 @@ const UUIDS: &str =
     "('f0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11', '[2]'), ('10eebc99-9c0b-4ef8-bb6d-6bb9bd380a11', '[1.50]')";
 
 #[test]
-#[ignore = "nightly: CI has no time for it"]
-fn nightly_values_of_postgres_arrive_unchanged() {
+fn values_of_postgres_arrive_unchanged() {
     let shop = Shop::start(Kind::Postgres, &[]);
     shop.sql("create domain bytes as bytea");
     let cases: [Case<'_>; _] = [
@@ -55,8 +54,7 @@ fn nightly_values_of_postgres_arrive_unchanged() {
 }
 
 #[test]
-#[ignore = "nightly: CI has no time for it"]
-fn nightly_values_of_mariadb_arrive_unchanged() {
+fn values_of_mariadb_arrive_unchanged() {
     let shop = Shop::start(Kind::Mariadb, &[]);
     let latin = "text character set latin1";
     let cases: [Case<'_>; _] = [

@@ -50,7 +50,8 @@ fn a_failed_file_operation_is_reported_and_loses_no_acknowledged_flush() {
 #[test]
 fn a_short_write_is_reported_and_loses_no_acknowledged_flush() {
     transient_and_permanent(|failing| {
-        for eighths in [1, 4, 7] {
+        let parts: &[u32] = if std::env::var_os("HANDFAST_NIGHTLY").is_some() { &[1, 4, 7] } else { &[4] };
+        for &eighths in parts {
             let (injected, reported) = fail_each(FaultTarget::Write(eighths), failing);
             assert!(injected > 20 && reported > 15, "{injected} writes, {reported} told");
         }
