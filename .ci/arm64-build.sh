@@ -46,10 +46,5 @@ export BINDGEN_EXTRA_CLANG_ARGS="-I$root/usr/aarch64-linux-gnu/include"
 
 variables=$(CXX=$root/g++ scripts/rocksdb.sh unoptimised)
 eval "$variables"
-set -- --config profile.ci.incremental=false
-optimised=$(sed -n '/^\[profile.ci.package\]/,/^$/s/^\(handfast[a-z-]*\)[. ].*/\1/p' Cargo.toml)
-for crate in $optimised; do
-    set -- "$@" --config "profile.ci.package.$crate.opt-level=0"
-done
-cargo build --locked --profile ci --target-dir "$HANDFAST_CACHE/target" --bin handfast "$@"
+CARGO_INCREMENTAL=0 cargo build --locked --target-dir "$HANDFAST_CACHE/target" --package handfast --bin handfast
 echo "$HANDFAST_CACHE" >&3

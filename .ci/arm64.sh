@@ -16,7 +16,7 @@ if [ $# = 0 ]; then
     fi
     exit
 fi
-arm=$1/target/aarch64-unknown-linux-gnu/ci/handfast
+arm=$1/target/aarch64-unknown-linux-gnu/debug/handfast
 x86=$HANDFAST_PROGRAM
 export QEMU_LD_PREFIX="$1/sysroot/usr/aarch64-linux-gnu"
 mount -t binfmt_misc none /proc/sys/fs/binfmt_misc

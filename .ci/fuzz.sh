@@ -4,7 +4,7 @@
 #     . scripts/env.sh; .ci/fuzz.sh [TARGET...]
 #
 # HANDFAST_FUZZ_SECONDS (default 60) is the time per target. Failing inputs are written to fuzz/artifacts; replay one with
-# "$CARGO_TARGET_DIR/nightly/TARGET" FILE. Inputs with new coverage go to a corpus in the cache, never to the checkout's.
+# "$CARGO_TARGET_DIR/release/TARGET" FILE. Inputs with new coverage go to a corpus in the cache, never to the checkout's.
 set -eu
 cd "$(dirname -- "$0")/.."
 
@@ -13,7 +13,8 @@ found=$HANDFAST_CACHE/fuzz
 targets=$(sed -n 's/^path = "fuzz_targets\/\(.*\)\.rs"$/\1/p' fuzz/Cargo.toml)
 
 # Only our crates are instrumented. Those that are fuzzed have no unsafe code, so no sanitizer is needed.
-RUSTC_WORKSPACE_WRAPPER=$PWD/.ci/covered.sh cargo build --locked --profile nightly --workspace \
+export CARGO_PROFILE_RELEASE_OVERFLOW_CHECKS=true
+RUSTC_WORKSPACE_WRAPPER=$PWD/.ci/covered.sh cargo build --locked --release --workspace \
     --features handfast-fuzz/libfuzzer $(printf -- '--bin %s ' $targets)
 
 [ $# -gt 0 ] || set -- $targets
@@ -34,4 +35,4 @@ printf '%s\n' "$@" | xargs -P "$together" -I TARGET sh -euc '
         echo "fuzz: TARGET: FAILED" >&2
         tail -n 60 "$log" >&2
         exit 1
-    fi' sh "$found" "$CARGO_TARGET_DIR/nightly" "$seconds"
+    fi' sh "$found" "$CARGO_TARGET_DIR/release" "$seconds"

@@ -27,9 +27,8 @@ build() {
         variables=$(scripts/rocksdb.sh unoptimised)
         eval "$variables"
     fi
-    (cd "$old/source" && cargo build --locked --profile ci --config profile.ci.incremental=false \
-        --target-dir "$old/target" --bin handfast)
-    mv "$old/target/ci/handfast" "$old/handfast"
+    (cd "$old/source" && CARGO_INCREMENTAL=0 cargo build --locked --target-dir "$old/target" --bin handfast)
+    mv "$old/target/debug/handfast" "$old/handfast"
     rm -rf "$old/source" "$old/source.tar" "$old/target"
 }
 

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs cargo with the profile, the features and the RocksDB of ./check, so that every command reuses its build.
+# Runs cargo with the target directory, the features and the RocksDB of ./check, so that every command reuses its build.
 #
 #     scripts/cargo.sh test -p handfast-queue
 #     scripts/cargo.sh test -p handfast --test e2e -- --nocapture cli::
@@ -22,4 +22,4 @@ export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-${HANDFAST_CACHE:-${XDG_CACHE_HOME:
 export RUSTC_WRAPPER="$PWD/scripts/rustc.sh"
 # The variable would override the profile, and with it the instruction counts that tests compare.
 unset CARGO_INCREMENTAL
-exec cargo "$command" --locked --profile ci --package handfast-test-features "$@"
+exec cargo "$command" --locked --package handfast-test-features "$@"

@@ -1,6 +1,5 @@
 #!/bin/sh
-# Builds programs for ./demo and the examples as quickly as possible, and prints their directory. Nothing of the workspace
-# is optimised. The dependencies are those of ./check, which reuses them.
+# Builds programs for ./demo and the examples beside RocksDB, and prints their directory. ./check reuses the build.
 #
 #     scripts/demo-build.sh -p handfast --bin handfast
 set -eu
@@ -11,14 +10,6 @@ step() {
     echo "[$1/4] $2 ($(($(date +%s) - started)) s so far)"
 }
 
-# The programs have a directory of their own, so that they do not replace those of ./check.
-shared=${CARGO_TARGET_DIR:-${HANDFAST_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/handfast}/target}
-export CARGO_BUILD_BUILD_DIR="$shared" CARGO_TARGET_DIR="$shared/demo"
-settings=--config=profile.ci.incremental=false
-optimised=$(sed -n '/^\[profile.ci.package\]/,/^$/s/^\(handfast[a-z-]*\)[. ].*/\1/p' Cargo.toml)
-for crate in $optimised; do
-    settings="$settings --config=profile.ci.package.$crate.opt-level=0"
-done
 started=$(date +%s)
 
 step 1 'Checking the system packages'
@@ -34,13 +25,11 @@ HANDFAST_JOBS=$((($(nproc) + 1) / 2)) timeout 0 nice -n 19 scripts/rocksdb.sh un
 rocksdb=$!
 trap 'kill "$rocksdb" 2>/dev/null || true' EXIT
 trap 'exit 1' HUP INT TERM
-# The settings are separate words.
-# shellcheck disable=SC2086
-scripts/cargo.sh build --lib --examples -p handfast $settings
+scripts/cargo.sh build --lib --examples -p handfast
 
 step 4 'Finishing RocksDB, and linking'
 wait "$rocksdb"
 trap - EXIT
 # shellcheck disable=SC2086
-scripts/cargo.sh build --examples $settings "$@"
-echo "$CARGO_TARGET_DIR/ci" >&3
+scripts/cargo.sh build --examples "$@"
+echo "${CARGO_TARGET_DIR:-${HANDFAST_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/handfast}/target}/debug" >&3

@@ -19,10 +19,10 @@ if [ $# -eq 0 ]; then
     host=$(rustc -vV | sed -n 's/^host: //p')
     if [ -x "$(rustc --print sysroot)/lib/rustlib/$host/bin/llvm-profdata" ]; then
         scripts/release.sh >&2
-        binaries=$HANDFAST_CACHE/release/$host/release
+        binaries=$HANDFAST_CACHE/release/$host/dist
     else
-        cargo build --release --locked -p handfast -p handfast-c -p handfast-odbc >&2
-        binaries=$CARGO_TARGET_DIR/release
+        cargo build --profile dist --locked -p handfast -p handfast-c -p handfast-odbc >&2
+        binaries=$CARGO_TARGET_DIR/dist
     fi
     unset HANDFAST_BUILD_COMMIT
     packages=dist

@@ -25,7 +25,7 @@ trap 'exit 1' INT TERM
 build() {
     # The targets are separate words.
     # shellcheck disable=SC2086
-    cargo build --release --locked $3 --target "$host" --target-dir "$1" --config "target.$host.rustflags = ['$2']"
+    cargo build --profile dist --locked $3 --target "$host" --target-dir "$1" --config "target.$host.rustflags = ['$2']"
 }
 
 # Fixed directories, so that unchanged crates are not rebuilt.
@@ -33,7 +33,7 @@ counts=$HANDFAST_CACHE/release-counting/counts
 profile=$HANDFAST_CACHE/release/profile
 build "$HANDFAST_CACHE/release-counting" "-Cprofile-generate=$counts" --bin=handfast
 rm -rf "$counts"
-handfast=$HANDFAST_CACHE/release-counting/$host/release/handfast
+handfast=$HANDFAST_CACHE/release-counting/$host/dist/handfast
 "$handfast" serve --data "$scratch/data" --listen 127.0.0.1:0 >"$scratch/stdout" &
 server=$!
 until address=$(sed -n 's/.*listening on \(http:[^ ]*\).*/\1/p' "$scratch/stdout") && [ -n "$address" ]; do
@@ -68,4 +68,4 @@ mkdir -p "$HANDFAST_CACHE/release"
 "$profdata" merge -o "$profile" "$counts"
 
 build "$HANDFAST_CACHE/release" "-Cprofile-use=$profile" '-p handfast -p handfast-c -p handfast-odbc'
-echo "handfast, handfast-coordinator, handfast-odbc and libhandfast.so are in $HANDFAST_CACHE/release/$host/release"
+echo "handfast, handfast-coordinator, handfast-odbc and libhandfast.so are in $HANDFAST_CACHE/release/$host/dist"

@@ -2,19 +2,20 @@
 # Installs the missing Debian packages that the build and the tests need, and prints the reason for each. It needs root or
 # sudo only if something is missing, and never reads standard input.
 #
-#     scripts/setup.sh          # for .ci/run: the build, the Rust tests, the packages and the clients
-#     scripts/setup.sh check    # for the build and the Rust tests
-#     scripts/setup.sh nightly  # also for .ci/nightly
-#     scripts/setup.sh build    # for the build and the demo only
-#     scripts/setup.sh package  # for the build and the packages
-#     scripts/setup.sh dist     # for all files of a release
+#     scripts/setup.sh            # for .ci/run: the build, the Rust tests, the packages and the clients
+#     scripts/setup.sh check      # for the build and all Rust tests
+#     scripts/setup.sh selection  # for the build and the tests of plain ./check
+#     scripts/setup.sh nightly    # also for .ci/nightly
+#     scripts/setup.sh build      # for the build and the demo only
+#     scripts/setup.sh package    # for the build and the packages
+#     scripts/setup.sh dist       # for all files of a release
 set -eu
 
 purpose=${1:-tests}
 case $purpose in
-    build | check | package | dist | tests | nightly) ;;
+    build | selection | check | package | dist | tests | nightly) ;;
     *)
-        echo "usage: $0 [build | check | package | dist | nightly]" >&2
+        echo "usage: $0 [build | selection | check | package | dist | nightly]" >&2
         exit 2
         ;;
 esac
@@ -26,6 +27,10 @@ packages=''
 need() {
     echo "missing: $1: $2"
     packages="$packages $1"
+}
+
+is_for() {
+    case " $* " in *" $purpose "*) ;; *) return 1 ;; esac
 }
 
 have() {
@@ -47,42 +52,44 @@ found /usr/lib/llvm-*/lib/libclang.so || found /usr/lib/*/libclang.so || found /
     need libclang-dev 'reads the headers of RocksDB for its Rust bindings'
 found /usr/lib/postgresql/*/bin/initdb || have initdb ||
     need postgresql 'the tests and the demo start a private PostgreSQL from its binaries'
-if [ "$purpose" != build ] && [ "$purpose" != package ] && [ "$purpose" != dist ]; then
+if is_for selection check tests nightly; then
     have mariadbd || [ -x /usr/sbin/mariadbd ] || need mariadb-server-core 'tests start a private MariaDB from its binaries'
     have mariadb || need mariadb-client-core 'tests install the tables of MariaDB'
-    have nginx || [ -x /usr/sbin/nginx ] || need nginx-light "a test runs the manual's configuration of nginx"
-    [ -x /usr/lib/dovecot/imap ] || need dovecot-imapd 'tests start a private IMAP server from its binaries'
-    /usr/bin/python3 -c 'import aiosmtpd' 2>/dev/null || need python3-aiosmtpd 'tests start a private SMTP server'
     found /usr/lib/*/odbc/psqlodbcw.so || need odbc-postgresql 'tests reach PostgreSQL through ODBC'
-    found /usr/lib/*/odbc/libmaodbc.so || need odbc-mariadb 'tests reach MariaDB through ODBC'
-    have virtuoso-t || need virtuoso-opensource-7-bin 'tests start a private Virtuoso, a database that locks rows'
-    found /usr/lib/*/odbc/virtodbc_r.so || need libvirtodbc0 'tests reach Virtuoso through ODBC'
     have jq || need jq './check and the examples read JSON'
     have openssl || need openssl 'tests make certificates'
     have curl || need curl 'tests speak HTTP/2 over TLS'
-    have ip || [ -x /usr/sbin/ip ] || need iproute2 "a test runs the manual's cluster in network namespaces"
-    have valgrind || need valgrind 'a test counts instructions'
+    /usr/bin/python3 -c 'import aiosmtpd' 2>/dev/null || need python3-aiosmtpd 'tests start a private SMTP server'
     have faketime || need faketime 'tests give servers wrong clocks'
     have strace || need strace 'tests fail and kill at the nth system call'
     have xfs_io || have /usr/sbin/xfs_io || need xfsprogs 'tests cut the power of a file system'
 fi
+if is_for check tests nightly; then
+    have nginx || [ -x /usr/sbin/nginx ] || need nginx-light "a test runs the manual's configuration of nginx"
+    [ -x /usr/lib/dovecot/imap ] || need dovecot-imapd 'tests start a private IMAP server from its binaries'
+    found /usr/lib/*/odbc/libmaodbc.so || need odbc-mariadb 'tests reach MariaDB through ODBC'
+    have virtuoso-t || need virtuoso-opensource-7-bin 'tests start a private Virtuoso, a database that locks rows'
+    found /usr/lib/*/odbc/virtodbc_r.so || need libvirtodbc0 'tests reach Virtuoso through ODBC'
+    have ip || [ -x /usr/sbin/ip ] || need iproute2 "a test runs the manual's cluster in network namespaces"
+    have valgrind || need valgrind 'a test counts instructions'
+fi
 if [ "$purpose" != build ]; then
     found /usr/lib/*/libodbc.so || need unixodbc-dev 'handfast-odbc links the ODBC driver manager'
 fi
-if [ "$purpose" != build ] && [ "$purpose" != check ]; then
+if is_for package dist tests nightly; then
     have dh || need debhelper 'makes the .deb'
     [ -d /usr/share/build-essential ] || need build-essential 'dpkg-buildpackage refuses to run without it'
     python3 -m pip --version >/dev/null 2>&1 || need python3-pip 'makes the wheel'
 fi
-if [ "$purpose" = dist ] || [ "$purpose" = tests ] || [ "$purpose" = nightly ]; then
+if is_for dist tests nightly; then
     have mmdebstrap || need mmdebstrap 'makes an empty system, for an image and for the test of the packages'
     have javac || need default-jdk-headless 'compiles the Java client'
     have mvn || need maven 'builds and tests the Java client'
 fi
-if [ "$purpose" = dist ] || [ "$purpose" = nightly ]; then
+if is_for dist nightly; then
     have umoci || need umoci 'builds the container images'
 fi
-if [ "$purpose" = tests ] || [ "$purpose" = nightly ]; then
+if is_for tests nightly; then
     python3 -c 'import ensurepip' 2>/dev/null || need python3-venv 'the Python client is tested in an environment of its own'
     pkg-config --exists libmariadb 2>/dev/null || pkg-config --exists mysqlclient 2>/dev/null ||
         need libmariadb-dev 'the tests of the Python client compile mysqlclient'

@@ -11,9 +11,9 @@ COPY scripts/setup.sh scripts/
 RUN scripts/setup.sh build && apt-get update && apt-get install --yes --no-install-recommends python3 unixodbc-dev
 COPY . .
 RUN --mount=type=cache,target=/cache . scripts/env.sh \
-    && cargo build --release --locked -p handfast -p handfast-odbc \
-    && packaging/image/root.sh minimal "$CARGO_TARGET_DIR/release" /minimal \
-    && packaging/image/root.sh odbc "$CARGO_TARGET_DIR/release" /odbc \
+    && cargo build --profile dist --locked -p handfast -p handfast-odbc \
+    && packaging/image/root.sh minimal "$CARGO_TARGET_DIR/dist" /minimal \
+    && packaging/image/root.sh odbc "$CARGO_TARGET_DIR/dist" /odbc \
     && chown 10001:10001 /minimal/var/lib/handfast /odbc/var/lib/handfast
 
 FROM docker.io/library/debian:bookworm-slim AS odbc

@@ -212,6 +212,11 @@ impl Catalog {
         assert!(self.slots.iter().zip(self.slots.iter().skip(1)).all(|(one, next)| one.serial < next.serial));
     }
 
+    /// A check reads every slot, so checking a long log at each append would take quadratic time.
+    pub(crate) fn is_due_for_check(&self) -> bool {
+        self.slots.len() < 1024 || self.slots.len().is_power_of_two()
+    }
+
     fn push(&mut self, index: u64, payload_bytes: usize, location: Option<EntryLocation>) {
         self.summary.entry(index);
         self.slots.push_back(Slot { serial: self.next_serial, bytes_before: self.bytes_end, location });

@@ -203,7 +203,7 @@ pub(crate) fn ensure_spare<D: Disk>(chain: &mut SegmentChain<D>) -> Result<(), D
 }
 
 pub(crate) fn debug_assert_invariants(catalog: &Catalog) {
-    if cfg!(debug_assertions) {
+    if cfg!(debug_assertions) && catalog.is_due_for_check() {
         catalog.check_invariants();
     }
 }

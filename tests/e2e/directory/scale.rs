@@ -1,7 +1,7 @@
 //! Time and memory with the documents of 1,000 machines that have 100 public queues each:
 //!
 //! ```sh
-//! HANDFAST_NIGHTLY=1 cargo test --profile nightly --test e2e -- --ignored --nocapture directory::scale
+//! HANDFAST_NIGHTLY=1 cargo test --release --test e2e -- --ignored --nocapture directory::scale
 //! ```
 
 use std::time::Instant;

@@ -4,7 +4,7 @@
 //! CI runs small loads. The figures in `docs/concepts/performance.md` come from the ignored tests, run one at a time:
 //!
 //! ```sh
-//! cargo test --profile nightly --test e2e -- --ignored --nocapture figures::crowd
+//! cargo test --release --test e2e -- --ignored --nocapture figures::crowd
 //! ```
 
 #![cfg(target_os = "linux")]

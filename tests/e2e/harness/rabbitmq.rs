@@ -14,7 +14,8 @@ pub fn installation() -> Option<PathBuf> {
     if let Some(prefix) = std::env::var_os("HANDFAST_RABBITMQ") {
         return Some(prefix.into());
     }
-    let run = Run::of(Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/.ci/rabbitmq.sh")).stdin(Stdio::null()));
+    let mut conda = Command::new(".ci/conda.sh");
+    let run = Run::of(conda.args(["rabbitmq", "the tests with RabbitMQ", "rabbitmq-server=4.2"]).stdin(Stdio::null()));
     let prefix = run.done().trim_end();
     if prefix.is_empty() {
         say(run.stderr.trim_end());

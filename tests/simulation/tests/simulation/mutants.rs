@@ -294,3 +294,14 @@ fn every_mutant_is_detected_for_the_expected_reason() {
         std::fs::write(path, plans.into_values().collect::<String>()).unwrap();
     }
 }
+
+/// Each stored plan fails if the code has its mutant's bug, so these few runs stand for many seeds.
+#[test]
+fn the_stored_plans_pass_without_their_bugs() {
+    for line in KNOWN.lines() {
+        let words: Vec<&str> = line.split(' ').filter(|word| !word.starts_with("mutant=")).collect();
+        if let Err(failed) = try_plan(&Plan::of_text(&words.join(" ")).unwrap()) {
+            panic!("{failed}");
+        }
+    }
+}
