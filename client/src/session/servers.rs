@@ -68,7 +68,9 @@ impl Servers {
             false => (0, self.attempt(0, shared, generation).await?),
         };
         let welcome = link.welcome();
-        if self.listed > 1 || !welcome.members.is_empty() {
+        // A session in the server's process cannot follow the leader, so it must not wait for a failover.
+        let is_remote = matches!(self.addresses[index], ServerAddress::Url(_));
+        if self.listed > 1 || is_remote && !welcome.members.is_empty() {
             self.cluster = Some(welcome.manager_id.clone());
         }
         if self.route == Route::Leader {
