@@ -80,7 +80,17 @@ groups:
           summary: A consumer has held a message for {{ $value | humanizeDuration }}
           description: >-
             `handfast connection list --held-for 5m` shows it. Closing its connection releases the message.
-      - alert: HandfastQueueStalled
+      - alert: HandfastQueueBehind
+        expr: >-
+          handfast_queue_oldest_message_seconds{queue!="dead-letter"} > 900 and rate(handfast_queue_received_total[15m])
+          > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The consumers of queue {{ $labels.queue }} are {{ $value | humanizeDuration }} behind
+          description: >-
+            `handfast queue show NAME` shows the backlog and its failures. Add consumers, or receive in batches.
+      - alert: HandfastQueueUnread
         expr: >-
           handfast_queue_oldest_message_seconds{queue!="dead-letter"} > 900 and rate(handfast_queue_received_total[15m])
           == 0
@@ -102,13 +112,11 @@ groups:
             `handfast dead-letter groups` shows the errors.
       - alert: HandfastQueueStalled
         expr: handfast_queue_stalled_messages > 0
-        for: 1m
         labels: {severity: warning}
         annotations:
-          summary: The consumer of {{ $labels.queue }} cannot pass its messages on
+          summary: Messages of queue {{ $labels.queue }} keep failing
           description: >-
             `handfast trigger stalls` shows the error. If the messages are at fault, run `handfast trigger reject`.
-            Later messages can pass only with several workers or order keys.
       - alert: HandfastQueueFull
         expr: increase(handfast_full_refused_total[5m]) > 0
         for: 10m
