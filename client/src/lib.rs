@@ -140,8 +140,8 @@ pub use users::{MadeKey, NewKey, RightsView, UserKeyView, UserView};
 pub use view::{
     BackupView, BranchView, ChecksumsView, ConnectionPage, ConnectionView, ConsumerView, DeadLetterGroup,
     DeadLetterGroups, Finding, GaugeView, HeldMessage, HeldPage, HolderConnection, KeyPage, KeyState, KeyView,
-    MemberChecksumView, MemberView, MembersView, OpenTransactionView, Overview, PeekedMessage, QueueView, ResourceView,
-    ServerView, TransactionView, Usage,
+    MemberChecksumView, MemberView, MembersView, OpenTransactionView, Overview, PeekedMessage, QueueDetails, QueueView,
+    ResourceView, Retry, ServerView, TransactionView, Usage,
 };
 pub use xa::XaBranch;
 

@@ -1,12 +1,12 @@
-//! `handfast find`: searches for messages by id, label or correlation id.
+//! `handfast find`: searches for messages by id, label, correlation id or body.
 
 use handfast_client::MessageSearch;
 use handfast_json::FoundMessageRecord;
 use handfast_protocol::{MessageId, QueueName};
 
-use super::output::{counted, print_list, print_note};
+use super::output::{ListPrinter, counted, print_note};
 use super::queue::queue_to_read;
-use super::{CommandError, Ended, Options};
+use super::{CommandError, Ended, Options, OutputFormat};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -15,6 +15,7 @@ Upper and lower case differ. The exit code is 3 if no message is found.
 
 Examples:
   handfast find order-17
+  handfast find --body 4711
   handfast find --label invoice --queue orders
   handfast find --id 0198c5f2a6b77c10b3f1a2b3c4d5e6f7-1099511627777")]
 pub struct Args {
@@ -42,31 +43,41 @@ struct Wanted {
     /// Only match the correlation ID
     #[arg(long, value_name = "ID")]
     correlation_id: Option<String>,
+    /// Match bodies that contain this text, except encrypted ones
+    #[arg(long, value_name = "TEXT")]
+    body: Option<String>,
 }
 
 impl Args {
     pub async fn run(self, options: &Options) -> Result<Ended, CommandError> {
+        let is_general = self.wanted.text.is_some();
         let search = match self.wanted {
+            Wanted { body: Some(part), .. } => MessageSearch::body(part),
             Wanted { id: Some(id), .. } => MessageSearch::id(id),
             Wanted { label: Some(label), .. } => MessageSearch::label(&label),
             Wanted { correlation_id: Some(id), .. } => MessageSearch::correlation_id(id),
             Wanted { text, .. } => MessageSearch::text(&text.unwrap_or_default()),
         };
         let mut search = self.queue.iter().map(QueueName::as_str).fold(search, MessageSearch::queue);
-        let (handfast, mut records, mut left) = (options.connect().await?, Vec::new(), self.count);
+        let (handfast, mut left) = (options.connect().await?, self.count);
+        let mut list =
+            ListPrinter::new(options.output, &["queue", "place", "id", "label", "correlation_id", "arrived_at"]);
         let is_finished = loop {
             let page = handfast.find_messages(search.clone().limit(left)).await?;
             left = left.saturating_sub(u32::try_from(page.messages.len()).unwrap_or(u32::MAX));
-            records.extend(page.messages.into_iter().map(FoundMessageRecord::from));
+            list.extend(page.messages.into_iter().map(FoundMessageRecord::from))?;
             match page.next {
                 Some(next) if left > 0 => search = search.after(&next),
                 next => break next.is_none(),
             }
         };
-        print_list(options.output, &records, &["queue", "place", "id", "label", "correlation_id", "arrived_at"])?;
+        list.end()?;
+        if left == self.count && is_general && options.output == OutputFormat::Text {
+            print_note("no ID or label matches; to search the bodies, run: handfast find --body TEXT");
+        }
         if !is_finished {
             print_note(&format!("stopped after {}; raise --count to see more", counted(self.count.into(), "message")));
         }
-        Ok(if records.is_empty() { Ended::NoMessage } else { Ended::Done })
+        Ok(if left == self.count { Ended::NoMessage } else { Ended::Done })
     }
 }

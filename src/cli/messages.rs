@@ -2,12 +2,12 @@
 
 use std::io::{self, BufWriter, IsTerminal, Stdout, Write};
 
-use handfast_client::{Received, Signer};
+use handfast_client::{Received, Retry, Signer};
 use handfast_json::MessageRecord;
 
 use super::OutputFormat;
 use super::escape::{self, SafeJson};
-use super::output::JsonArray;
+use super::output::{JsonArray, counted, print_note};
 use super::protection::Opened;
 
 /// Prints messages one after the other. Text is followed by a line end; other bodies are written as they are. A
@@ -36,15 +36,31 @@ impl MessagePrinter {
     }
 
     pub fn print(&mut self, message: &Received) -> io::Result<()> {
-        self.print_with(message, None, None)
+        self.print_with(message, None, None, None)
     }
 
-    /// Prints a message with the transaction that holds it, if one does.
-    pub fn print_opened(&mut self, opened: &Opened, holder: Option<&str>) -> io::Result<()> {
-        self.print_with(&opened.message, holder, opened.signer.as_ref())
+    pub fn print_opened(&mut self, opened: &Opened) -> io::Result<()> {
+        self.print_with(&opened.message, None, opened.signer.as_ref(), None)
     }
 
-    fn print_with(&mut self, message: &Received, holder: Option<&str>, signer: Option<&Signer>) -> io::Result<()> {
+    /// Also prints who holds the message, and why it is retried. As text, the latter goes to standard error.
+    pub fn print_peeked(&mut self, opened: &Opened, holder: Option<&str>, retry: Option<&Retry>) -> io::Result<()> {
+        self.print_with(&opened.message, holder, opened.signer.as_ref(), retry)?;
+        if let (MessagePrinter::Text { out, .. }, Some(Retry { error, failures, next_try_at, .. })) = (self, retry) {
+            out.flush()?;
+            let next = next_try_at.map_or_else(|| "now".to_owned(), |at| format!("at {at}"));
+            print_note(&format!("  {}, next try {next}: {error}", counted((*failures).into(), "failure")));
+        }
+        Ok(())
+    }
+
+    fn print_with(
+        &mut self,
+        message: &Received,
+        holder: Option<&str>,
+        signer: Option<&Signer>,
+        retry: Option<&Retry>,
+    ) -> io::Result<()> {
         match self {
             MessagePrinter::Text { out, places, is_terminal } => {
                 if *places {
@@ -71,7 +87,9 @@ impl MessagePrinter {
                 }
                 Ok(())
             }
-            MessagePrinter::Json(array) => array.push(&MessageRecord::from(message).held_by(holder).signed_by(signer)),
+            MessagePrinter::Json(array) => {
+                array.push(&MessageRecord::from(message).held_by(holder).signed_by(signer).retrying(retry.cloned()))
+            }
         }
     }
 

@@ -21,14 +21,7 @@ pub fn print_list<T: Serialize>(format: OutputFormat, records: &[T], columns: &[
     let mut out = io::stdout().lock();
     match format {
         OutputFormat::Json => print_json(&mut out, records)?,
-        OutputFormat::Text => {
-            let mut rows = vec![columns.iter().map(|column| column.replace('_', " ").to_uppercase()).collect()];
-            for record in records {
-                let fields = serde_json::to_value(record)?;
-                rows.push(columns.iter().map(|column| cell(&fields[*column])).collect());
-            }
-            print_table(&mut out, &rows)?;
-        }
+        OutputFormat::Text => Table::new(columns).print(&mut out, records)?,
     }
     out.flush()
 }
@@ -117,18 +110,64 @@ impl<W: Write> JsonArray<W> {
     }
 }
 
-fn print_table(out: &mut impl Write, rows: &[Vec<String>]) -> io::Result<()> {
-    let columns = rows.first().map_or(0, Vec::len);
-    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
-    let widths: Vec<usize> = (0..columns).map(width).collect();
-    for row in rows {
-        let mut line = String::new();
-        for (cell, width) in row.iter().zip(&widths) {
-            line.push_str(&format!("{cell:width$}  "));
-        }
-        writeln!(out, "{}", line.trim_end())?;
+/// A table that can be printed in parts. Its columns widen when a later part needs that.
+#[derive(Debug)]
+struct Table<'a> {
+    columns: &'a [&'a str],
+    /// Empty until the heading is printed.
+    widths: Vec<usize>,
+}
+
+impl<'a> Table<'a> {
+    fn new(columns: &'a [&'a str]) -> Table<'a> {
+        Table { columns, widths: Vec::new() }
     }
-    Ok(())
+
+    fn print<T: Serialize>(&mut self, out: &mut impl Write, records: &[T]) -> io::Result<()> {
+        let mut rows: Vec<Vec<String>> = Vec::new();
+        if self.widths.is_empty() {
+            self.widths = vec![0; self.columns.len()];
+            rows.push(self.columns.iter().map(|column| column.replace('_', " ").to_uppercase()).collect());
+        }
+        for record in records {
+            let fields = serde_json::to_value(record)?;
+            rows.push(self.columns.iter().map(|column| cell(&fields[*column])).collect());
+        }
+        for (column, width) in self.widths.iter_mut().enumerate() {
+            *width = rows.iter().map(|row| row[column].chars().count()).fold(*width, usize::max);
+        }
+        for row in rows {
+            let cells: Vec<_> = row.iter().zip(&self.widths).map(|(cell, width)| format!("{cell:width$}")).collect();
+            writeln!(out, "{}", cells.join("  ").trim_end())?;
+        }
+        Ok(())
+    }
+}
+
+/// Like [`print_list`], for records that arrive slowly. The table grows as they do; the JSON array is printed whole.
+#[derive(Debug)]
+pub struct ListPrinter<'a, T> {
+    format: OutputFormat,
+    table: Table<'a>,
+    unprinted: Vec<T>,
+}
+
+impl<'a, T: Serialize> ListPrinter<'a, T> {
+    pub fn new(format: OutputFormat, columns: &'a [&'a str]) -> ListPrinter<'a, T> {
+        ListPrinter { format, table: Table::new(columns), unprinted: Vec::new() }
+    }
+
+    pub fn extend(&mut self, records: impl Iterator<Item = T>) -> io::Result<()> {
+        self.unprinted.extend(records);
+        if self.format == OutputFormat::Text && !self.unprinted.is_empty() {
+            self.table.print(&mut io::stdout().lock(), &std::mem::take(&mut self.unprinted))?;
+        }
+        Ok(())
+    }
+
+    pub fn end(self) -> io::Result<()> {
+        if self.table.widths.is_empty() { print_list(self.format, &self.unprinted, self.table.columns) } else { Ok(()) }
+    }
 }
 
 /// Prints names beside their values. Nested values follow below, indented.
@@ -148,6 +187,10 @@ fn print_fields(out: &mut impl Write, value: &Value, indent: &str) -> io::Result
                     }
                     print_fields(out, element, &format!("{indent}  "))?;
                 }
+            }
+            Value::Object(nested) if !nested.is_empty() => {
+                writeln!(out, "{indent}{name}")?;
+                print_fields(out, value, &format!("{indent}  "))?;
             }
             value => writeln!(out, "{}", format!("{indent}{name:width$}  {}", cell(value)).trim_end())?,
         }
@@ -182,10 +225,9 @@ mod tests {
 
     #[test]
     fn columns_are_as_wide_as_their_widest() {
-        let rows = [["NAME", "MESSAGES"], ["bestell\u{fc}ng", "1"], ["o", "1000000000"]];
-        let rows: Vec<Vec<String>> = rows.iter().map(|row| row.iter().map(ToString::to_string).collect()).collect();
+        let rows = [json!({"name": "bestell\u{fc}ng", "messages": 1}), json!({"name": "o", "messages": 1_000_000_000})];
         let expected = "NAME        MESSAGES\nbestell\u{fc}ng  1\no           1000000000\n";
-        assert_eq!(text(|out| print_table(out, &rows)), expected);
+        assert_eq!(text(|out| Table::new(&["name", "messages"]).print(out, &rows)), expected);
     }
 
     #[test]

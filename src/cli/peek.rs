@@ -19,7 +19,8 @@ const PAGE: u32 = 100;
 #[command(after_help = "\
 Prints the messages that are available to receive, in delivery order. Messages locked by a transaction are omitted \
 unless you pass --held. With --wait, the exit code is 3 if no message arrives. A message that cannot be verified or \
-decrypted is named on standard error, and makes the exit code 1.
+decrypted is named on standard error, and makes the exit code 1. The last error and the next try of a message \
+that has failed also go to standard error.
 
 Examples:
   handfast peek orders --count 5
@@ -84,10 +85,10 @@ impl Args {
                 left = if page.is_empty() { 0 } else { left };
             }
             for peeked in page {
-                let holder = peeked.held_by.clone();
+                let (holder, retry) = (peeked.held_by.clone(), peeked.retry.clone());
                 let Some(message) = whole(&handfast, peeked).await? else { continue };
                 match opener.open(&handfast, &message).await? {
-                    Ok(opened) => printer.print_opened(&opened, holder.as_deref())?,
+                    Ok(opened) => printer.print_peeked(&opened, holder.as_deref(), retry.as_ref())?,
                     Err(unreadable) => {
                         print_note(&unreadable.to_string());
                         ended = Ended::Unsound;

@@ -3,11 +3,11 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use handfast_client::{Fate, Handfast, MoveOptions, QueuePurge, QueueView, RefusalCode, RequestError};
+use handfast_client::{Fate, Handfast, MoveOptions, QueueDetails, QueuePurge, QueueView, RefusalCode, RequestError};
 pub use handfast_client::{queue_name, queue_to_read};
-use handfast_json::{QueueCreated, QueueDeleted, QueueMovedRecord, QueuePurged, QueueRecord, QueueSet};
+use handfast_json::{QueueCreated, QueueDeleted, QueueMovedRecord, QueuePaused, QueuePurged, QueueRecord, QueueSet};
 use handfast_protocol::settings::{SettingRow, WebForm};
-use handfast_protocol::{QueueName, Settings, Timestamp};
+use handfast_protocol::{QueueName, Settings, SettingsInForce, Timestamp};
 
 use super::form;
 use super::order_key::KeysArgs;
@@ -15,19 +15,31 @@ use super::output::{counted, print_done, print_list, print_note, print_one};
 use super::progress::Progress;
 use super::public_queues::PublicAction;
 use super::rights::RightsAction;
-use super::settings::SettingFlags;
+use super::settings::{SettingFlags, other_limit};
 use super::{CommandError, Ended, Options, OutputFormat, connection, subscriptions, terminal};
 
 /// Interval at which the bar's progress is read from a queue that is being emptied.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-const LIST_COLUMNS: &[&str] =
-    &["name", "messages", "bytes", "locked", "in_doubt", "max_attempts", "full", "scheduled", "journaled"];
+const LIST_COLUMNS: &[&str] = &[
+    "name",
+    "messages",
+    "bytes",
+    "locked",
+    "in_doubt",
+    "max_attempts",
+    "max_abandoned",
+    "full",
+    "paused",
+    "scheduled",
+    "journaled",
+];
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  handfast queue create orders --max-attempts 3
+  handfast queue create orders --order strict --max-failures 10
+  handfast queue pause orders
   handfast queue set orders --quota 1GiB --retry 1s,10s,30s
   handfast queue list --output json
   handfast queue keys orders --blocked
@@ -61,6 +73,18 @@ enum Action {
         #[command(flatten)]
         settings: SettingFlags,
     },
+    /// Stop delivering a queue's messages; sends and running transactions go on
+    Pause {
+        /// Name of the queue
+        #[arg(value_parser = queue_name)]
+        queue: QueueName,
+    },
+    /// Deliver the messages of a paused queue again
+    Resume {
+        /// Name of the queue
+        #[arg(value_parser = queue_name)]
+        queue: QueueName,
+    },
     /// List all queues
     List {
         /// Only list queues of this type
@@ -73,7 +97,7 @@ enum Action {
         #[arg(long, value_name = "N")]
         count: Option<usize>,
     },
-    /// Show a queue's settings and message counts
+    /// Show a queue's settings, its message counts, and the error of a message that is being retried
     Show {
         /// Name of the queue
         #[arg(value_parser = queue_to_read)]
@@ -168,6 +192,8 @@ impl Args {
                 form::open(&handfast, output, &queue, &WebForm::new(&origin, &then)?).await?;
             }
             Action::Set { queue, settings } => set(&handfast, output, &queue, settings.0).await?,
+            Action::Pause { queue } => set_paused(&handfast, output, queue.as_str(), true).await?,
+            Action::Resume { queue } => set_paused(&handfast, output, queue.as_str(), false).await?,
             Action::List { r#type, after, count } => {
                 let views = handfast.queues().await?;
                 let is_behind = |name: &str| {
@@ -237,8 +263,8 @@ impl Args {
 
 /// The queue that a command reads or empties. The error for a missing queue does not propose to create it, as it would
 /// be empty.
-async fn existing(handfast: &Handfast, queue: &QueueName) -> Result<QueueView, CommandError> {
-    handfast.queue(queue.as_str()).await.map_err(|error| match error.code() {
+async fn existing(handfast: &Handfast, queue: &QueueName) -> Result<QueueDetails, CommandError> {
+    handfast.queue_details(queue.as_str()).await.map_err(|error| match error.code() {
         Some(RefusalCode::QueueNotFound) => CommandError::NoQueue { queue: queue.clone() },
         _ => error.into(),
     })
@@ -261,7 +287,7 @@ async fn confirm_purge(handfast: &Handfast, queue: &QueueName) -> Result<(), Com
 async fn if_permitted(handfast: &Handfast, queue: &QueueName) -> Result<Option<QueueView>, CommandError> {
     match existing(handfast, queue).await {
         Err(CommandError::Request(error)) if error.code() == Some(RefusalCode::AccessDenied) => Ok(None),
-        found => found.map(Some),
+        found => found.map(|details| Some(details.view)),
     }
 }
 
@@ -310,7 +336,9 @@ async fn create(
         }
         Err(error) => return Err(error.into()),
     };
-    let sentence = if created { format!("queue {queue} created") } else { format!("queue {queue} already exists") };
+    let other = other_limit(&settings, &SettingsInForce::default());
+    let sentence =
+        if created { format!("queue {queue} created{other}") } else { format!("queue {queue} already exists") };
     Ok(print_done(output, &QueueCreated { queue, created }, &sentence)?)
 }
 
@@ -322,6 +350,12 @@ fn ignored_settings(requested: &Settings, queue: &QueueView) -> Vec<String> {
     others.map(note).collect()
 }
 
+async fn set_paused(handfast: &Handfast, output: OutputFormat, queue: &str, paused: bool) -> Result<(), CommandError> {
+    handfast.set_paused(queue, paused).await?;
+    let sentence = format!("queue {queue} {}", if paused { "paused" } else { "resumed" });
+    Ok(print_done(output, &QueuePaused { queue, paused }, &sentence)?)
+}
+
 async fn set(
     handfast: &Handfast,
     output: OutputFormat,
@@ -331,12 +365,16 @@ async fn set(
     if settings.is_empty() {
         return Err(CommandError::NothingToSet { queue: queue.clone() });
     }
-    let before = existing(handfast, queue).await?.settings;
+    let before = existing(handfast, queue).await?.view.settings;
     handfast.set_queue(queue.as_str(), settings.clone()).await?;
     let after = before.changed(&settings).unwrap_or_else(|_| before.clone());
     let change =
         |(row, _): (&SettingRow, &str)| format!("{} {} (was {})", row.name, row.shown(&after), row.shown(&before));
     let changes: Vec<String> = settings.changes().map(change).collect();
     let record = QueueSet { queue: queue.as_str(), set: settings.changes().map(|(row, _)| row.field()).collect() };
-    Ok(print_done(output, &record, &format!("queue {queue}: {}", changes.join(", ")))?)
+    Ok(print_done(
+        output,
+        &record,
+        &format!("queue {queue}: {}{}", changes.join(", "), other_limit(&settings, &after)),
+    )?)
 }

@@ -197,7 +197,7 @@ impl Reader<'_> {
             match result {
                 Ok(opened) => {
                     let printer = self.printer.take().map_or_else(|| MessagePrinter::begin(self.format), Ok)?;
-                    self.printer.insert(printer).print_opened(&opened, None)?;
+                    self.printer.insert(printer).print_opened(&opened)?;
                 }
                 Err(unreadable) => {
                     transaction.reject(message, &unreadable.cause.to_string()).await?;

@@ -101,7 +101,7 @@ impl Args {
             let print = |reply: Received| async move {
                 let opened = opener.open(handfast, &reply).await??;
                 let mut printer = MessagePrinter::begin(options.output)?;
-                printer.print_opened(&opened, None)?;
+                printer.print_opened(&opened)?;
                 Ok::<_, CommandError>(printer.end()?)
             };
             let request_options = self.request_options(self.protect.protection(handfast, self.queue.as_str()).await?);

@@ -3,7 +3,7 @@
 use clap::error::ErrorKind;
 use clap::{Arg, ArgMatches, Command, Error, FromArgMatches};
 use handfast_client::{PublicKey, queue_name};
-use handfast_protocol::settings::{SETTINGS, SettingRow};
+use handfast_protocol::settings::{MAX_FAILURES, SETTINGS, SettingRow};
 use handfast_protocol::{SettingInvalid, Settings, SettingsInForce};
 
 /// The settings that a command line names.
@@ -13,9 +13,9 @@ pub struct SettingFlags(pub Settings);
 impl FromArgMatches for SettingFlags {
     fn from_arg_matches(matches: &ArgMatches) -> Result<SettingFlags, Error> {
         let mut settings = Settings::new();
-        for row in SETTINGS {
-            if let Some(text) = matches.get_one::<String>(row.name) {
-                let set = settings.set(row.name, text);
+        for name in SETTINGS.iter().map(|row| row.name).chain([MAX_FAILURES]) {
+            if let Some(text) = matches.get_one::<String>(name) {
+                let set = settings.set(name, text);
                 settings = set.map_err(|invalid| Error::raw(ErrorKind::ValueValidation, invalid))?;
             }
         }
@@ -30,12 +30,23 @@ impl FromArgMatches for SettingFlags {
 
 impl clap::Args for SettingFlags {
     fn augment_args(command: Command) -> Command {
-        SETTINGS.iter().fold(command, |command, row| command.arg(flag(row)))
+        let help = "Number of failures before a message is dead-lettered, or none; sets the next two limits";
+        let both = flag(&SETTINGS[0]).id(MAX_FAILURES).long(MAX_FAILURES).help(help);
+        SETTINGS.iter().fold(command.arg(both), |command, row| command.arg(flag(row)))
     }
 
     fn augment_args_for_update(command: Command) -> Command {
         SettingFlags::augment_args(command)
     }
+}
+
+/// Names the other failure limit if `changes` has only one of the two. `after` includes the changes.
+pub fn other_limit(changes: &Settings, after: &SettingsInForce) -> String {
+    let is_kept = |row: &&SettingRow| changes.changes().all(|(changed, _)| changed.tag != row.tag);
+    let limits = SETTINGS.iter().filter(|row| matches!(row.name, "max-attempts" | "max-abandoned"));
+    let [other] = limits.filter(is_kept).collect::<Vec<_>>()[..] else { return String::new() };
+    let failures = if other.name == "max-attempts" { "refused values" } else { "exceptions and timeouts" };
+    format!("; for {failures} the limit is --{} {}, and --{MAX_FAILURES} sets both", other.name, other.shown(after))
 }
 
 fn flag(row: &'static SettingRow) -> Arg {

@@ -14,7 +14,7 @@ const RETRY_EVERY: Duration = Duration::from_millis(100);
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Action {
-    /// List the queues whose trigger keeps failing at its outside action, or where a message keeps returning
+    /// List the queues whose messages keep failing, with any kind of consumer
     Stalls,
     /// Dead-letter the stalled messages of a queue, so that its consumer goes on with the next ones
     Reject {

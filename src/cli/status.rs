@@ -69,7 +69,10 @@ fn summary(overview: &Overview) -> Vec<(&'static str, String)> {
 }
 
 fn problem(Stall { queue, error, messages, .. }: &Stall) -> (&'static str, String) {
-    let first = messages.first().map(|(id, _)| id.to_string()).unwrap_or_default();
+    let Some((first, _)) = messages.first() else {
+        let remedy = format!("to stop that, run: handfast queue pause {queue}");
+        return ("problem", format!("the messages of queue {queue} keep failing: {error:?}; {remedy}"));
+    };
     let remedy = format!("if the message is at fault, run: handfast trigger reject {queue}");
     ("problem", format!("queue {queue} is stalled at message {first}: {error:?}; {remedy}"))
 }

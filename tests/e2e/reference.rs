@@ -27,7 +27,8 @@ fn the_command_reference_is_current() {
 fn the_settings_reference_is_current() {
     let mut page = "# Queue settings\n\nSet these with `handfast queue create` or `handfast queue set`, and read them with \
                     `handfast queue show`. The server's own settings are the flags of [`handfast serve`](cli.md#handfast-serve).\
-                    \n\n| Flag | JSON field | Default | Description |\n|---|---|---|---|\n"
+                    \n\n| Flag | JSON field | Default | Description |\n|---|---|---|---|\n\
+                    | `--max-failures N` | `max_failures` | | Sets the next two limits; it is not shown itself |\n"
         .to_owned();
     for row in SETTINGS {
         let default = row.text(&SettingsInForce::default());

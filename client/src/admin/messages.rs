@@ -1,5 +1,7 @@
 //! Searching for messages, and removing a single one.
 
+use std::time::{Duration, Instant};
+
 use bytes::Bytes;
 use handfast_protocol::{MessageId, QueueName, QueuePart};
 use handfast_wire::v1::find_messages::Wanted;
@@ -14,6 +16,13 @@ use crate::session::{Ask, expect_response};
 use crate::view::PeekedMessage;
 
 const OLDER_THAN_SEARCH: &str = "this server is too old to search for or remove a message; upgrade the server";
+
+const BODIES_SINCE: u32 = 18;
+
+/// A search of bodies pauses after each page, so that it takes about a tenth of the server's time. The limit is for a
+/// distant client, whose pages spend most of their time in the network.
+const PAUSE_FACTOR: u32 = 9;
+const PAUSE_MAX: Duration = Duration::from_millis(250);
 
 /// What to search for. By default, all queues are searched, and a page has at most 100 messages.
 #[derive(Debug, Clone)]
@@ -41,6 +50,11 @@ impl MessageSearch {
 
     pub fn correlation_id(id: impl AsRef<[u8]>) -> MessageSearch {
         MessageSearch::of(Wanted::CorrelationId(Bytes::copy_from_slice(id.as_ref())))
+    }
+
+    /// Finds the messages whose body contains these bytes. The server cannot read an encrypted body.
+    pub fn body(part: impl AsRef<[u8]>) -> MessageSearch {
+        MessageSearch::of(Wanted::Body(Bytes::copy_from_slice(part.as_ref())))
     }
 
     /// Searches only this queue with its subqueues, or one subqueue such as `orders+journal`.
@@ -82,10 +96,19 @@ impl Handfast {
     /// Examines the next few thousand messages at which the user may peek, including held ones. A message that moves
     /// while a search is under way may be missed, or found twice.
     pub async fn find_messages(&self, search: MessageSearch) -> Result<SearchPage, RequestError> {
+        let reads_bodies = matches!(search.0.wanted, Some(Wanted::Body(_)));
+        if reads_bodies && self.session.connection().await?.version < BODIES_SINCE {
+            let text = "this server is too old to search bodies; upgrade the server".to_owned();
+            return Err(RequestError::Refused(Refused { code: RefusalCode::Invalid, text, expected: 0 }));
+        }
+        let began = Instant::now();
         let answer = self.session.send_request(Ask::FindMessages(search.0)).await;
         let answer = answer.map_err(|error| or_older(error, OLDER_THAN_SEARCH))?;
         let v1::FoundMessages { messages, examined, next } =
             expect_response!(self.session, answer, FoundMessages, "find messages")?;
+        if reads_bodies && next.is_some() {
+            tokio::time::sleep(PAUSE_MAX.min(began.elapsed() * PAUSE_FACTOR)).await;
+        }
         let found = |v1::FoundMessage { queue, message }| -> Result<FoundMessage, Malformed> {
             Ok(FoundMessage { queue, peeked: message.ok_or(Malformed::Missing("message"))?.try_into()? })
         };

@@ -9,7 +9,7 @@ use crate::handfast::Handfast;
 use crate::reply_queue::create_temporary;
 use crate::send_options::OLDER_THAN_KEYS;
 use crate::session::{Ask, expect_response};
-use crate::view::{KeyPage, KeyView, QueueView};
+use crate::view::{KeyPage, KeyView, QueueDetails, QueueView};
 
 /// The basic settings of a new queue. `None` selects the server's default.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -73,6 +73,12 @@ impl Handfast {
         self.change_queue(name, &settings, false).await
     }
 
+    /// Pauses or resumes the receives of a queue, through its setting `closed`. Sends and running transactions go on.
+    pub async fn set_paused(&self, name: &str, is_paused: bool) -> Result<(), RequestError> {
+        let closed = self.queue(name).await?.settings.closed;
+        self.set_queue(name, Settings::new().closed(closed.with_receives_paused(is_paused))).await
+    }
+
     async fn change_queue(&self, name: &str, settings: &Settings, create: bool) -> Result<(), RequestError> {
         let ask = v1::SetQueue { name: name.to_owned(), settings: v1::Setting::all(settings), create };
         let older = "this server is too old for these settings; upgrade the server, or omit them";
@@ -108,8 +114,13 @@ impl Handfast {
     }
 
     pub async fn queue(&self, name: &str) -> Result<QueueView, RequestError> {
-        let views = self.queue_views(Ask::ShowQueue(v1::ShowQueue { name: name.to_owned() })).await?;
-        self.only(views, "queues")
+        Ok(self.queue_details(name).await?.view)
+    }
+
+    /// Like [`Handfast::queue`], with the queue's failures.
+    pub async fn queue_details(&self, name: &str) -> Result<QueueDetails, RequestError> {
+        let answer = self.session.send_request(Ask::ShowQueue(v1::ShowQueue { name: name.to_owned() })).await?;
+        self.only(expect_response!(self.session, answer, Queues, "queues")?.queues, "queues").map(QueueDetails::from)
     }
 
     /// Lists up to `limit` keys of a keyed queue, in the order of their first messages. With `blocked`, keys whose first

@@ -1,6 +1,6 @@
 //! Queue statistics and peeked messages.
 
-use handfast_protocol::{Settings, SettingsInForce, Timestamp};
+use handfast_protocol::{MessageId, Settings, SettingsInForce, Timestamp};
 use handfast_wire::{Malformed, v1};
 
 use crate::message::Received;
@@ -81,6 +81,44 @@ impl From<v1::Queue> for QueueView {
     }
 }
 
+/// A queue with its failures. The counts start again when the server restarts or its leader changes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct QueueDetails {
+    pub view: QueueView,
+    /// The number of failed deliveries, whatever their cause.
+    pub failures: u64,
+    /// The number of a topic's messages that were dropped because no subscriber wanted them.
+    pub unmatched: u64,
+    /// The first message that is being retried.
+    pub retrying: Option<(MessageId, Retry)>,
+}
+
+impl From<v1::Queue> for QueueDetails {
+    fn from(mut wire: v1::Queue) -> QueueDetails {
+        let retrying = wire.retrying_id.parse().ok().zip(wire.retrying.take().map(Retry::from));
+        QueueDetails { failures: wire.failures, unmatched: wire.unmatched, retrying, view: wire.into() }
+    }
+}
+
+/// Why a message is retried, and when.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Retry {
+    /// The last error. Empty for a user who may not peek into the queue.
+    pub error: String,
+    /// Includes failures that count toward no limit, such as those in an outage.
+    pub failures: u32,
+    /// `None` if the message waits only for a consumer, or one is trying it now.
+    pub next_try_at: Option<Timestamp>,
+}
+
+impl From<v1::Retry> for Retry {
+    fn from(v1::Retry { error, failures, next_try_at_ms }: v1::Retry) -> Retry {
+        Retry { error, failures, next_try_at: next_try_at_ms.map(Timestamp) }
+    }
+}
+
 /// A message returned by a peek. It remains in its queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PeekedMessage {
@@ -94,18 +132,21 @@ pub struct PeekedMessage {
     /// The transaction that has locked the message. Locked messages are listed only with
     /// [`PeekOptions::held`](crate::PeekOptions::held).
     pub held_by: Option<String>,
+    /// Set if the message has failed in this queue.
+    pub retry: Option<Retry>,
     pub(crate) apart_body: u64,
 }
 
 impl TryFrom<v1::Received> for PeekedMessage {
     type Error = Malformed;
 
-    fn try_from(wire: v1::Received) -> Result<PeekedMessage, Malformed> {
+    fn try_from(mut wire: v1::Received) -> Result<PeekedMessage, Malformed> {
         let place = QueuePosition::new(wire.key.ok_or(Malformed::Missing("key"))?);
         let (body_length, apart_body) = (wire.body_length, wire.apart_body);
         // The server may omit the length of an inline body.
         let body_length = body_length.max(wire.body.len() as u64);
         let held_by = Some(wire.held_by.clone()).filter(|xid| !xid.is_empty());
-        Ok(PeekedMessage { place, message: received(wire)?, body_length, held_by, apart_body })
+        let retry = wire.retry.take().map(|retry| Retry::from(*retry));
+        Ok(PeekedMessage { place, message: received(wire)?, body_length, held_by, retry, apart_body })
     }
 }

@@ -5,7 +5,7 @@ import type { Setting } from "./generated/wire.js";
 import { asQueue } from "./names.js";
 
 /**
- * The flags of `handfast queue create` in camel case, such as `{ maxAttempts: 3, quota: "1GiB", order: "key" }`. A
+ * The flags of `handfast queue create` in camel case, such as `{ maxFailures: 3, quota: "1GiB", order: "key" }`. A
  * duration can be a number of milliseconds, and null removes a limit.
  */
 export type QueueSettings = Readonly<Record<string, string | number | boolean | PublicKey | null | undefined>>;

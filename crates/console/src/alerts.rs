@@ -57,6 +57,7 @@ pub struct Observed {
     /// Queues without consumers, each with its message count and the age of its oldest message.
     pub unread: Vec<(QueueName, u64, Duration)>,
     pub full: Vec<QueueName>,
+    pub paused: Vec<QueueName>,
     pub stalls: Vec<Stall>,
     /// The first connections that have held a message for [`LOCKED_FOR`], and the number of all.
     pub slow_consumers: (Vec<ConnectionView>, u64),
@@ -127,6 +128,13 @@ pub fn alerts(seen: &Observed) -> Vec<Alert> {
         remedy: page("queue?name=", queue.as_str(), "View queue"),
     });
     alerts.extend(first_of(full, "queues are full", "queues?sort=messages"));
+    let paused = seen.paused.iter().map(|queue| Alert {
+        urgency: Urgency::Soon,
+        title: format!("{queue} is paused"),
+        text: "Its messages wait until it is resumed.".to_owned(),
+        remedy: Remedy::Command(format!("handfast queue resume {queue}")),
+    });
+    alerts.extend(first_of(paused, "queues are paused", "queues?sort=messages"));
     alerts.extend(suspended(seen));
     alerts.extend(first_of(seen.stalls.iter().map(stalled), "queues are stalled", "queues?sort=messages"));
     alerts.extend(slow_consumers(seen));
@@ -186,19 +194,20 @@ fn suspended(seen: &Observed) -> Option<Alert> {
 }
 
 fn stalled(Stall { queue, error, messages, .. }: &Stall) -> Alert {
-    let messages = match &messages[..] {
-        [(id, _)] => format!("message {id}"),
-        all => counted(all.len() as u64, "message", "messages"),
-    };
     let cause = if error.is_empty() { String::new() } else { format!(" ({})", visible(error)) };
+    let kept = "Delivery resumes by itself when the cause is fixed. If the messages are at fault, dead-letter them.";
+    let (messages, advice, command) = match &messages[..] {
+        [] => {
+            ("every message".to_owned(), "Pause the queue to keep the others from being dead-lettered.", "queue pause")
+        }
+        [(id, _)] => (format!("message {id}"), kept, "trigger reject"),
+        all => (counted(all.len() as u64, "message", "messages"), kept, "trigger reject"),
+    };
     Alert {
         urgency: Urgency::Now,
         title: format!("{queue} is stalled"),
-        text: format!(
-            "Its consumer cannot pass on {messages}{cause}. Delivery resumes when the destination recovers. If the \
-             messages are at fault, dead-letter them. In strict order, no later message can pass."
-        ),
-        remedy: Remedy::Command(format!("handfast trigger reject {queue}")),
+        text: format!("Its consumer keeps failing for {messages}{cause}. {advice}"),
+        remedy: Remedy::Command(format!("handfast {command} {queue}")),
     }
 }
 

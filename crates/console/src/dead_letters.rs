@@ -80,7 +80,7 @@ pub fn describe_reason(reason: DeadLetterReason) -> &'static str {
     match reason {
         DeadLetterReason::ReceiveTimeout => "not received in time",
         DeadLetterReason::MaxAttempts => "too many failed attempts",
-        DeadLetterReason::MaxAbandoned => "too many deliveries ended in a consumer crash, timeout or disconnect",
+        DeadLetterReason::MaxAbandoned => "too many deliveries ended in an exception, a timeout or a lost consumer",
         DeadLetterReason::QueueDeleted => "queue deleted",
         DeadLetterReason::Rejected => "rejected by a consumer",
         DeadLetterReason::Purged => "queue purged",

@@ -166,6 +166,8 @@ fn notice(fields: &Fields) -> String {
         "signing-keys-changed" => "Signing keys changed.".to_owned(),
         "sent" => "Message sent.".to_owned(),
         "copied" => "Copy sent. The original message is unchanged.".to_owned(),
+        "queue-paused" => "Queue paused.".to_owned(),
+        "queue-resumed" => "Queue resumed.".to_owned(),
         "purged" => format!("{} deleted.", counted(number, "message", "messages")),
         "returned" => format!("{} returned.{held}", counted(number, "dead letter", "dead letters")),
         "dropped" => format!("{} discarded.{held}", counted(number, "dead letter", "dead letters")),

@@ -17,6 +17,9 @@ pub const CONSUMERS_SHOWN: u32 = 10;
 /// How long a page goes on searching before it offers to continue.
 pub const SEARCH_TIME: Duration = Duration::from_millis(100);
 
+/// The same for a search of bodies, which pauses for most of that time.
+pub const BODY_SEARCH_TIME: Duration = Duration::from_secs(3);
+
 /// Changes that the comparison of a definitions file lists.
 pub const CHANGES_SHOWN: usize = 1_000;
 

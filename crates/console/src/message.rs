@@ -90,13 +90,19 @@ fn delivery_facts(received: &Received) -> impl Iterator<Item = (&'static str, St
 }
 
 impl MessageDetails {
-    pub fn new(received: &Received) -> MessageDetails {
+    pub fn new(PeekedMessage { message: received, retry, .. }: &PeekedMessage) -> MessageDetails {
         let (message, properties) = (&received.message, &received.message.properties);
         let mut others = vec![
             ("Priority".to_owned(), properties.priority.get().to_string()),
             ("Failed attempts".to_owned(), message.attempts.to_string()),
             ("Abandoned deliveries".to_owned(), message.abandoned.to_string()),
         ];
+        if let Some(retry) = retry {
+            let next = retry.next_try_at.map_or_else(|| "now".to_owned(), |at| RelativeTime(at).text());
+            let facts =
+                [("Failures", retry.failures.to_string()), ("Last error", visible(&retry.error)), ("Next try", next)];
+            others.splice(..0, facts.map(|(name, value)| (name.to_owned(), value)));
+        }
         let key = received.order_key.as_deref().map(|key| ("Order key".to_owned(), visible(key)));
         let sender = received.sender().map(|sender| ("Sender".to_owned(), visible(sender)));
         let reply = properties.response_queue.as_ref().map(|queue| ("Response queue".to_owned(), queue.to_string()));
@@ -156,7 +162,7 @@ pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fie
     let (queue, place) = (fields.queue_to_read("queue")?, fields.text("place"));
     let peeked = at_place(&user.client, &queue, place).await?;
     let begin = user.client.peeked_body_begin(&peeked).await?;
-    let facts = MessageDetails::new(&peeked.message);
+    let facts = MessageDetails::new(&peeked);
     let title = if facts.label.is_empty() { format!("Message {place}") } else { facts.label.clone() };
     let dead_letter = peeked.message.dead_letter.as_ref().map(|letter| DeadLetterInfo {
         queue: letter.queue.to_string(),

@@ -43,10 +43,11 @@ pub fn busiest(queues: &[QueueView], rates: impl Fn(&QueueName) -> Rates) -> Vec
 /// Returns the selected queues in the form that a queue search sorts first.
 pub fn select(queues: &[QueueView], rates: impl Fn(&QueueName) -> Rates) -> BTreeMap<QueueName, u64> {
     let full = queues.iter().filter(|queue| queue.full).take(FULL_QUEUES_MAX);
+    let paused = queues.iter().filter(|queue| queue.settings.closed.to_receives()).take(FULL_QUEUES_MAX);
     let topics = queues.iter().filter(|queue| queue.settings.topic).take(TOPIC_LOOKUPS_MAX);
     let unread = highest(queues, OLDEST_LOOKUPS_MAX, |queue| {
         (queue.messages > 0 && is_unread(queue, rates(&queue.name))).then_some(queue.messages)
     });
-    let all = full.chain(topics).chain(unread).chain(busiest(queues, &rates));
+    let all = full.chain(paused).chain(topics).chain(unread).chain(busiest(queues, &rates));
     all.map(|queue| (queue.name.clone(), 1)).collect()
 }

@@ -220,6 +220,7 @@ async fn observe(
         hidden: parts.into_iter().filter(|(is_seen, _)| !is_seen).map(|(_, part)| part).collect(),
         groups: groups.unwrap_or_default(),
         full,
+        paused: queues.iter().filter(|it| it.settings.closed.to_receives()).map(|it| it.name.clone()).collect(),
         stalls: if_may(console.role == Role::QueueManager, client.stalls()).await?.unwrap_or_default(),
         refusals: refusals.unwrap_or_default(),
         slow_consumers: slow_consumers.unwrap_or_default(),

@@ -4,7 +4,7 @@
 use askama::Template;
 use axum::extract::State;
 use axum::response::Response;
-use handfast_client::{PeekOptions, PeekedMessage, QueuePosition, QueueView};
+use handfast_client::{PeekOptions, PeekedMessage, QueueDetails, QueuePosition, QueueView};
 use handfast_protocol::settings::Audit;
 use handfast_protocol::{Closed, Order, QueueName, QueuePart, Rights, RightsOn, show_byte_count};
 use handfast_queue::leader::{Request as QueueRequest, Response as QueueResponse};
@@ -83,8 +83,10 @@ pub struct MessageRow {
     pub key: String,
     pub preview: String,
     pub arrived: RelativeTime,
-    /// Failed attempts plus abandoned deliveries.
+    /// The failures of any cause.
     pub attempts: u32,
+    pub last_error: Option<String>,
+    pub next_try: Option<RelativeTime>,
     /// When a scheduled message is due, or when a journaled one was received.
     pub due_or_received: Option<RelativeTime>,
     /// The id of the message that this one acknowledges.
@@ -106,7 +108,9 @@ impl MessageRow {
                 None => preview(&message.body, peeked.body_length),
             },
             arrived: RelativeTime(message.arrived_at),
-            attempts: message.attempts + message.abandoned,
+            attempts: peeked.retry.as_ref().map_or(message.attempts + message.abandoned, |retry| retry.failures),
+            last_error: peeked.retry.as_ref().and_then(|retry| retry.error.lines().next()).map(visible),
+            next_try: peeked.retry.as_ref().and_then(|retry| retry.next_try_at).map(RelativeTime),
             due_or_received: journaled_at.or(message.deliver_at).map(RelativeTime),
             acknowledges: message
                 .acknowledgment_class
@@ -127,7 +131,8 @@ struct Draft {
 pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fields) -> Result<Response, PageError> {
     let (client, listed) = (&user.client, fields.queue_to_read("name")?);
     let (name, part) = (listed.whole().into_owned(), listed.part());
-    let queue = client.queue(name.as_str()).await?;
+    let details = client.queue_details(name.as_str()).await?;
+    let (figures, queue) = (figures(&details), details.view);
     let options = PeekOptions::new().limit(MESSAGES_SHOWN).body_bytes(PREVIEW_BYTES).held(true);
     let options = match fields.given("after").map(str::parse::<QueuePosition>) {
         None => options,
@@ -150,12 +155,12 @@ pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fie
         listed: listed.to_string(),
         part,
         tabs: tabs(&name, part),
-        figures: figures(&queue),
+        figures,
         closed: match queue.settings.closed {
             Closed::None => "",
             Closed::Sends => "closed for sends",
-            Closed::Receives => "closed for receives",
-            Closed::Both => "closed",
+            Closed::Receives => "paused",
+            Closed::Both => "paused and closed for sends",
         },
         charts: console.history.charts(Some(&name), Past::Hour),
         blocked: if may(Rights::PEEK_MESSAGE) { BlockedKeys::of(client, &queue).await? } else { None },
@@ -223,7 +228,7 @@ fn tabs(queue: &QueueName, listed: Option<QueuePart>) -> Vec<Tab> {
         .into()
 }
 
-fn figures(queue: &QueueView) -> Vec<Figure> {
+fn figures(QueueDetails { view: queue, failures, unmatched, .. }: &QueueDetails) -> Vec<Figure> {
     let oldest = queue.oldest_at.map_or_else(|| "–".to_owned(), |at| approximate(wall_clock().since(at)));
     let readers = queue.waiting_receives.max(queue.has_exclusive_reader.into());
     let all = [
@@ -235,6 +240,7 @@ fn figures(queue: &QueueView) -> Vec<Figure> {
         ("Locked", grouped(queue.locked)),
         ("In doubt", grouped(queue.in_doubt)),
         ("Waiting consumers", grouped(readers)),
+        if queue.settings.topic { ("Unmatched", grouped(*unmatched)) } else { ("Failures", grouped(*failures)) },
     ];
     all.map(|(name, value)| Figure { name, value }).into()
 }

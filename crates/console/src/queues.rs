@@ -43,6 +43,7 @@ struct ColumnHead {
 pub struct QueueRow {
     pub name: String,
     pub is_full: bool,
+    pub is_paused: bool,
     pub is_temporary: bool,
     pub is_topic: bool,
     pub messages: String,
@@ -105,6 +106,7 @@ pub fn row(console: &Console, queue: &QueueView) -> QueueRow {
     QueueRow {
         name: queue.name.to_string(),
         is_full: queue.full,
+        is_paused: queue.settings.closed.to_receives(),
         is_temporary: queue.temporary,
         is_topic: queue.settings.topic,
         messages: grouped(queue.messages),

@@ -1,4 +1,4 @@
-//! The page that finds messages by id, label or correlation id. It searches for a limited time, and then offers to
+//! The page that finds messages by id, label, correlation id or body. It searches for a limited time, and then offers to
 //! continue.
 
 use std::time::Instant;
@@ -12,7 +12,7 @@ use super::error::PageError;
 use super::fields::Fields;
 use super::format::counted;
 use super::layout::{At, Layout};
-use super::limits::{MESSAGES_SHOWN, SEARCH_TIME};
+use super::limits::{BODY_SEARCH_TIME, MESSAGES_SHOWN, SEARCH_TIME};
 use super::queue::MessageRow;
 use super::user::ConsoleUser;
 use super::{Console, page};
@@ -48,8 +48,12 @@ pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fie
 async fn search(client: &Handfast, text: &str, fields: &Fields) -> Result<Results, PageError> {
     let (began, mut rows, mut examined) = (Instant::now(), Vec::new(), 0);
     let mut after = fields.given("after").map(str::to_owned);
+    let (wanted, time) = match fields.given("bodies") {
+        Some(_) => (MessageSearch::body(text), BODY_SEARCH_TIME),
+        None => (MessageSearch::text(text), SEARCH_TIME),
+    };
     loop {
-        let mut search = MessageSearch::text(text).limit(MESSAGES_SHOWN - rows.len() as u32);
+        let mut search = wanted.clone().limit(MESSAGES_SHOWN - rows.len() as u32);
         if let Some(queue) = fields.given("queue") {
             search = search.queue(queue);
         }
@@ -59,8 +63,9 @@ async fn search(client: &Handfast, text: &str, fields: &Fields) -> Result<Result
         let found = client.find_messages(search).await?;
         rows.extend(found.messages.into_iter().map(|found| (found.queue, MessageRow::new(&found.peeked))));
         (examined, after) = (examined + found.examined, found.next);
-        if after.is_none() || rows.len() >= MESSAGES_SHOWN as usize || began.elapsed() >= SEARCH_TIME {
-            let more = after.map(|after| fields.next_page("search", &["text", "queue"], &after)).unwrap_or_default();
+        if after.is_none() || rows.len() >= MESSAGES_SHOWN as usize || began.elapsed() >= time {
+            let more =
+                after.map(|after| fields.next_page("search", &["text", "queue", "bodies"], &after)).unwrap_or_default();
             return Ok(Results { rows, examined: counted(examined, "message", "messages"), more });
         }
     }

@@ -8,7 +8,7 @@ use std::thread;
 
 use handfast_client::PublicKey;
 use handfast_import::Text;
-use handfast_protocol::settings::SETTINGS;
+use handfast_protocol::settings::{MAX_FAILURES, SETTINGS};
 use handfast_protocol::{
     EncodedKey, Filter, QueueName, RemoteName, ResourceKind, ResourceName, Rights, RightsOn, ServerList, Settings,
     UserName,
@@ -241,11 +241,12 @@ impl Definitions {
             match entry.key {
                 "owner" => queue.access.owner = Some(self.refer(entry, entry.text()?, Referred::Owner)?),
                 "permissions" => queue.access.permissions = Some(self.read_permissions(entry, RightsOn::Queue)?),
-                key if SETTINGS.iter().any(|row| row.name == key) => {
+                key if key == MAX_FAILURES || SETTINGS.iter().any(|row| row.name == key) => {
                     settings = entry.check(settings.set(key, &entry.setting()?))?;
                 }
                 _ => {
-                    let known = ["owner", "permissions"].into_iter().chain(SETTINGS.iter().map(|row| row.name));
+                    let known =
+                        ["owner", "permissions", MAX_FAILURES].into_iter().chain(SETTINGS.iter().map(|row| row.name));
                     return Err(entry.unknown(&known.collect::<Vec<_>>().join(", ")));
                 }
             }

@@ -129,6 +129,8 @@ fn described_routes() -> OpenApiRouter<Gateway> {
     OpenApiRouter::with_openapi(openapi::OpenApiHead::openapi())
         .routes(routes!(queues::list))
         .routes(routes!(queues::show, queues::create, queues::set, queues::delete))
+        .routes(routes!(queues::pause))
+        .routes(routes!(queues::resume))
         .routes(routes!(queues::purge))
         .routes(routes!(queues::move_messages))
         .routes(routes!(connections::held))

@@ -290,7 +290,7 @@ pub async fn peek_page(
                 bytes += body.len();
                 let mut received = peeked.message;
                 received.message.body = body;
-                records.push(MessageRecord::from(&received));
+                records.push(MessageRecord::from(&received).retrying(peeked.retry));
             }
         }
     }

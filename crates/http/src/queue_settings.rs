@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use handfast_protocol::settings::{Figure, SETTINGS};
+use handfast_protocol::settings::{Figure, MAX_FAILURES, SETTINGS};
 use handfast_protocol::{Settings, SettingsInForce};
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, Visitor};
 use serde_json::{Map, Value};
@@ -10,7 +10,7 @@ use serde_json::{Map, Value};
 use super::Problem;
 
 /// An example for errors.
-pub const EXAMPLE: &str = r#"{"max_attempts": 3, "quota": "1GiB"}"#;
+pub const EXAMPLE: &str = r#"{"max_failures": 3, "quota": "1GiB"}"#;
 
 /// A JSON object in which no member is repeated.
 #[derive(Debug, Default)]
@@ -43,10 +43,14 @@ impl<'de> Visitor<'de> for SettingMembers {
 pub fn settings(fields: &SettingMembers) -> Result<Settings, Problem> {
     let mut settings = Settings::new();
     for (field, value) in &fields.0 {
-        let row = SETTINGS.iter().find(|row| row.field() == *field);
+        let sets_both = field == "max_failures";
+        let row = SETTINGS.iter().find(|row| row.field() == if sets_both { "max_attempts" } else { field });
         let row = row.ok_or_else(|| {
             let known: Vec<String> = SETTINGS.iter().map(|row| row.field()).collect();
-            Problem::malformed(format!("unknown queue setting {field:?}; expected one of: {}", known.join(", ")))
+            Problem::malformed(format!(
+                "unknown queue setting {field:?}; expected one of: max_failures, {}",
+                known.join(", ")
+            ))
         })?;
         let text = match value {
             Value::Null if !matches!(row.figure(&SettingsInForce::default()), Figure::Text(_)) => "none".to_owned(),
@@ -60,7 +64,8 @@ pub fn settings(fields: &SettingMembers) -> Result<Settings, Problem> {
                 )));
             }
         };
-        settings = settings.set(row.name, &text).map_err(|error| Problem::malformed(error.to_string()))?;
+        let name = if sets_both { MAX_FAILURES } else { row.name };
+        settings = settings.set(name, &text).map_err(|error| Problem::malformed(error.to_string()))?;
     }
     Ok(settings)
 }

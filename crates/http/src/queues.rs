@@ -1,4 +1,4 @@
-//! The queue routes: list, show, create, change, purge, move and delete.
+//! The queue routes: list, show, create, change, pause, purge, move and delete.
 
 use axum::Json;
 use axum::body::Body;
@@ -6,7 +6,9 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use handfast_client::{Fate, MoveOptions, QueueMoved, QueuePurge};
-use handfast_json::{QueueCreated, QueueDeleted, QueueMovedRecord, QueuePurged, QueueRecord, QueueSet, SettingFields};
+use handfast_json::{
+    QueueCreated, QueueDeleted, QueueMovedRecord, QueuePaused, QueuePurged, QueueRecord, QueueSet, SettingFields,
+};
 use handfast_protocol::QueueName;
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
@@ -53,7 +55,7 @@ pub async fn list(caller: Caller, Parameters(pagination): Parameters<Pagination>
     ),
 )]
 pub async fn show(caller: Caller, QueueToRead(queue): QueueToRead) -> Result<Json<QueueRecord>, Problem> {
-    Ok(Json(caller.client().await?.queue(queue.as_str()).await?.into()))
+    Ok(Json(caller.client().await?.queue_details(queue.as_str()).await?.into()))
 }
 
 /// Creates a queue with the settings in the body.
@@ -104,6 +106,28 @@ pub async fn set(
     let set = settings.changes().map(|(row, _)| row.field()).collect();
     caller.client().await?.set_queue(queue.as_str(), settings).await?;
     Ok(Json(QueueSet { queue: queue.as_str(), set }).into_response())
+}
+
+/// Withholds the messages of a queue from receives. Sends go on.
+#[utoipa::path(
+    post, path = "/queues/{queue}/pause", tag = "queues", operation_id = "pauseQueue",
+    params(QueueInPath),
+    responses((status = OK, description = "The queue is paused", body = QueuePaused), ErrorResponses),
+)]
+pub async fn pause(caller: Caller, QueueInPath(queue): QueueInPath) -> Result<Response, Problem> {
+    caller.client().await?.set_paused(queue.as_str(), true).await?;
+    Ok(Json(QueuePaused { queue: queue.as_str(), paused: true }).into_response())
+}
+
+/// Lets a paused queue deliver its messages again.
+#[utoipa::path(
+    post, path = "/queues/{queue}/resume", tag = "queues", operation_id = "resumeQueue",
+    params(QueueInPath),
+    responses((status = OK, description = "The queue is resumed", body = QueuePaused), ErrorResponses),
+)]
+pub async fn resume(caller: Caller, QueueInPath(queue): QueueInPath) -> Result<Response, Problem> {
+    caller.client().await?.set_paused(queue.as_str(), false).await?;
+    Ok(Json(QueuePaused { queue: queue.as_str(), paused: false }).into_response())
 }
 
 #[derive(Debug, Deserialize, IntoParams)]

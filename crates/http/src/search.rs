@@ -16,7 +16,7 @@ use super::openapi::ErrorResponses;
 use super::pages::{Pagination, page};
 use super::parameters::{MessageInPath, Parameters, QueueToRead, message_id, parsed};
 
-/// What to search for, and where. Exactly one of the first four parameters is required.
+/// What to search for, and where. Exactly one of the first five parameters is required.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
@@ -29,6 +29,8 @@ pub struct SearchQuery {
     label: Option<String>,
     /// A correlation ID.
     correlation_id: Option<String>,
+    /// A part of a body.
+    body: Option<String>,
     /// Only search this queue and its subqueues.
     queue: Option<String>,
     /// Pagination cursor, taken from the `Link` header of the previous page.
@@ -49,13 +51,14 @@ pub struct SearchQuery {
     ),
 )]
 pub async fn find(caller: Caller, Parameters(wanted): Parameters<SearchQuery>) -> Result<Response, Problem> {
-    let SearchQuery { text, id, label, correlation_id, queue, after, limit } = wanted;
-    let search = match (&text, &id, &label, &correlation_id) {
-        (Some(text), None, None, None) => MessageSearch::text(text),
-        (None, Some(id), None, None) => MessageSearch::id(message_id(id)?),
-        (None, None, Some(label), None) => MessageSearch::label(label),
-        (None, None, None, Some(id)) => MessageSearch::correlation_id(id),
-        _ => return Err(Problem::malformed("specify one of text, id, label and correlation-id, as in ?label=invoice")),
+    let SearchQuery { text, id, label, correlation_id, body, queue, after, limit } = wanted;
+    let search = match (&text, &id, &label, &correlation_id, &body) {
+        (Some(text), None, None, None, None) => MessageSearch::text(text),
+        (None, Some(id), None, None, None) => MessageSearch::id(message_id(id)?),
+        (None, None, Some(label), None, None) => MessageSearch::label(label),
+        (None, None, None, Some(id), None) => MessageSearch::correlation_id(id),
+        (None, None, None, None, Some(part)) => MessageSearch::body(part),
+        _ => return Err(Problem::malformed("specify one of text, id, label, correlation-id and body, as in ?body=17")),
     };
     let search = queue.as_deref().into_iter().fold(search, MessageSearch::queue);
     let pagination = Pagination { after, limit };
@@ -71,7 +74,14 @@ pub async fn find(caller: Caller, Parameters(wanted): Parameters<SearchQuery>) -
             break;
         }
     }
-    let asked = [("text", text), ("id", id), ("label", label), ("correlation-id", correlation_id), ("queue", queue)];
+    let asked = [
+        ("text", text),
+        ("id", id),
+        ("label", label),
+        ("correlation-id", correlation_id),
+        ("body", body),
+        ("queue", queue),
+    ];
     Ok(page(&records, next.map(|next| pagination.next_with(next, asked))))
 }
 

@@ -56,7 +56,9 @@ pub use message::{
     DeadLetterGroupRecord, DeadLettersDiscarded, DeadLettersReturned, FoundMessageRecord, MessageRecord, MessageRemoved,
 };
 pub use order_key::OrderKeyRecord;
-pub use queue::{QueueCreated, QueueDeleted, QueueMovedRecord, QueuePurged, QueueRecord, QueueSet, SettingFields};
+pub use queue::{
+    QueueCreated, QueueDeleted, QueueMovedRecord, QueuePaused, QueuePurged, QueueRecord, QueueSet, SettingFields,
+};
 pub use remote::{RemoteChanged, RemoteRecord};
 pub use resource::{FindingRecord, ResourceChanged, ResourceRecord};
 pub use sending::{ImportPreview, MessageCancelled, MessageSent, MessagesImported, PreviewRecord, ReachRecord};

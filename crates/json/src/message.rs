@@ -3,7 +3,7 @@
 use std::marker::PhantomData;
 use std::time::Duration;
 
-use handfast_client::{AcknowledgmentClass, Bytes, DeadLetterGroup, FoundMessage, Received, Signer};
+use handfast_client::{AcknowledgmentClass, Bytes, DeadLetterGroup, FoundMessage, Received, Retry, Signer};
 use serde::Serialize;
 use utoipa::openapi::{RefOr, Schema};
 use utoipa::{PartialSchema, ToSchema};
@@ -92,6 +92,24 @@ pub struct MessageRecord {
     #[serde(flatten)]
     #[schema(value_type = JournalFields)]
     journaled: Option<JournalRecord>,
+    #[serde(flatten)]
+    #[schema(value_type = RetryFields)]
+    retry: Option<RetryRecord>,
+}
+
+/// The additional fields of a message that is being retried.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct RetryRecord {
+    last_error: String,
+    /// Includes failures that count toward no limit.
+    failures: u32,
+    next_try_at: Option<String>,
+}
+
+impl From<Retry> for RetryRecord {
+    fn from(Retry { error, failures, next_try_at, .. }: Retry) -> RetryRecord {
+        RetryRecord { last_error: error, failures, next_try_at: next_try_at.map(|at| at.to_string()) }
+    }
 }
 
 /// The place of a message in the transaction that has sent it.
@@ -115,6 +133,7 @@ struct JournalRecord {
 struct Rare<T>(PhantomData<T>);
 
 type DeadLetterFields = Rare<DeadLetterRecord>;
+type RetryFields = Rare<RetryRecord>;
 type JournalFields = Rare<JournalRecord>;
 
 impl<T: ToSchema> ToSchema for Rare<T> {}
@@ -196,6 +215,7 @@ impl From<&Received> for MessageRecord {
             encrypted_for: received.encrypted_for().map(|key| key.to_string()),
             signer: None,
             nonce: None,
+            retry: None,
             dead_letter,
             journaled: received.journaled.as_ref().map(|journaled| JournalRecord {
                 queue: received.queue.to_string(),
@@ -212,6 +232,12 @@ impl MessageRecord {
     pub fn signed_by(self, signer: Option<&Signer>) -> MessageRecord {
         let (signer, nonce) = signer.map(|signer| (signer.name.clone(), signer.nonce.to_string())).unzip();
         MessageRecord { signer, nonce, ..self }
+    }
+
+    /// Sets what a peek says about the message's failures.
+    #[must_use]
+    pub fn retrying(self, retry: Option<Retry>) -> MessageRecord {
+        MessageRecord { retry: retry.map(RetryRecord::from), ..self }
     }
 
     /// Sets the transaction that has locked the message, if any.

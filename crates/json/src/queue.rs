@@ -1,11 +1,13 @@
 //! JSON records for queues and the results of queue operations.
 
 use handfast_client::settings::{Figure, SETTINGS, SettingRow};
-use handfast_client::{QueueView, SettingsInForce};
+use handfast_client::{QueueDetails, QueueView, SettingsInForce};
 use serde::{Serialize, Serializer};
 use utoipa::openapi::schema::{ObjectBuilder, SchemaType, Type};
 use utoipa::openapi::{RefOr, Schema};
 use utoipa::{PartialSchema, ToSchema};
+
+use crate::message::RetryRecord;
 
 #[derive(Debug, Serialize, ToSchema)]
 pub struct QueueRecord {
@@ -31,10 +33,28 @@ pub struct QueueRecord {
     arrived: u64,
     oldest_at: Option<String>,
     full: bool,
+    /// The setting `closed` withholds the messages from receives.
+    paused: bool,
     /// The queue is deleted with the connection that created it.
     temporary: bool,
+    /// The failed deliveries under the current leader, whatever their cause. Not in lists.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    failures: Option<u64>,
+    /// The messages of a topic that no subscriber wanted, under the current leader. Not in lists.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unmatched: Option<u64>,
+    /// The first message that is being retried, if any. Not in lists.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    retrying: Option<RetryingRecord>,
     #[serde(flatten)]
     settings: SettingFields,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+struct RetryingRecord {
+    id: String,
+    #[serde(flatten)]
+    retry: RetryRecord,
 }
 
 /// The remaining queue settings.
@@ -61,7 +81,9 @@ impl PartialSchema for SettingFields {
             Figure::Null | Figure::Number(_) => SchemaType::from_iter([Type::Integer, Type::String, Type::Null]),
         };
         let field = |row| ObjectBuilder::new().schema_type(kinds(row)).description(Some(row.help));
-        SETTINGS.iter().fold(ObjectBuilder::new(), |all, row| all.property(row.field(), field(row))).into()
+        let both = field(&SETTINGS[0]).description(Some("Sets max_attempts and max_abandoned")).write_only(true);
+        let start = ObjectBuilder::new().property("max_failures", both);
+        SETTINGS.iter().fold(start, |all, row| all.property(row.field(), field(row))).into()
     }
 }
 
@@ -99,8 +121,23 @@ impl From<QueueView> for QueueRecord {
             arrived: view.arrived,
             oldest_at: view.oldest_at.map(|at| at.to_string()),
             full: view.is_full,
+            paused: view.settings.closed.to_receives(),
+            failures: None,
+            unmatched: None,
+            retrying: None,
             temporary: view.is_temporary,
             settings: SettingFields(view.settings),
+        }
+    }
+}
+
+impl From<QueueDetails> for QueueRecord {
+    fn from(QueueDetails { view, failures, unmatched, retrying, .. }: QueueDetails) -> QueueRecord {
+        QueueRecord {
+            failures: Some(failures),
+            unmatched: view.settings.topic.then_some(unmatched),
+            retrying: retrying.map(|(id, retry)| RetryingRecord { id: id.to_string(), retry: retry.into() }),
+            ..view.into()
         }
     }
 }
@@ -122,6 +159,12 @@ pub struct QueueSet<'a> {
     pub queue: &'a str,
     /// The settings that the request specified, named as in the queue record.
     pub set: Vec<String>,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+pub struct QueuePaused<'a> {
+    pub queue: &'a str,
+    pub paused: bool,
 }
 
 #[derive(Debug, Serialize, ToSchema)]

@@ -275,6 +275,10 @@ mutants! {
     PassesNoOutage = "passes-no-outage",
     /// Such a message lets others pass in strict order too (P132).
     PassesInStrictOrder = "passes-in-strict-order",
+    /// A message lets others pass although its database may be restarting (Q34).
+    PassesInRestart = "passes-in-restart",
+    /// The messages of a queue in strict order have no common key (Q33).
+    IgnoresStrictOrder = "ignores-strict-order",
     /// A reported outage counts although no other message has succeeded (P133).
     CountsUnseenOutages = "counts-unseen-outages",
     /// A message that blocks its queue is not reported (P134).

@@ -181,3 +181,6 @@ const _: () = assert!(SWEEP_CHUNK <= SWEEP_MESSAGES_MAX as usize);
 
 /// The conditions of a subscription to a remote's topic. With their names, they must fit into the headers of a message.
 pub const REMOTE_FILTERS_BYTES_MAX: usize = 24 << 10;
+
+/// The first feature level with queues in strict order.
+pub const STRICT_ORDER_LEVEL: u16 = 24;

@@ -1,5 +1,6 @@
 //! Identifies the key of a message in a keyed queue.
 
+use handfast_mutants::{Mutant, is};
 use handfast_protocol::Order;
 use sha2::{Digest, Sha256};
 
@@ -23,12 +24,16 @@ pub struct QueueKey {
     pub hash: KeyHash,
 }
 
+/// The key of all messages of a queue in strict order (Q33). Its hash is stored.
+const STRICT_KEY: &[u8] = b"*";
+
 impl StoredMessage {
     /// Returns the key that orders the message in a queue with this `order`, or `None` if it waits for no other message.
     pub fn key_under(&self, order: Order) -> Option<&[u8]> {
         match order {
             Order::Key => self.more.as_ref()?.order_key.as_ref().map(String::as_bytes),
             Order::Correlation => Some(&self.properties.correlation_id[..]).filter(|id| !id.is_empty()),
+            Order::Strict if !is(Mutant::IgnoresStrictOrder) => Some(STRICT_KEY),
             _ => None,
         }
     }

@@ -153,11 +153,15 @@ pub enum Grouping {
     Numbers,
     /// Also ids, e-mail addresses, quoted values, and the rows in PostgreSQL's errors.
     Values,
+    /// As `Values`, but the source location and the name of a missing field are kept, because they distinguish bugs.
+    Locations,
 }
 
 impl Grouping {
     /// The first feature level at which new dead letters use [`Grouping::Values`].
     pub const VALUES_LEVEL: u16 = 8;
+    /// The same for [`Grouping::Locations`].
+    pub const LOCATIONS_LEVEL: u16 = 24;
 }
 
 impl More {

@@ -157,8 +157,8 @@ impl<S: Store> Node<S> {
     pub fn gauges(&self) -> Vec<Gauge> {
         let prepared = "Prepared branches of any coordinator";
         let prepared = Gauge::new("branches_prepared", prepared, self.state.queue.branches().count());
-        let low = "1 while all new messages are refused for lack of disk space";
-        let low = Gauge::new("disk_refuses_messages", low, u64::from(self.space == Space::Low));
+        let low = "1 while new messages are refused for lack of disk space";
+        let low = Gauge::new("disk_refuses_messages", low, u64::from(self.space >= Space::Low));
         let scarce = "1 while new messages for remotes are refused for lack of disk space";
         let scarce = Gauge::new("disk_refuses_remote_messages", scarce, u64::from(self.space != Space::Ample));
         let (subscriptions, bytes) = self.state.queue.subscription_usage();

@@ -294,6 +294,17 @@ impl Closed {
     pub fn to_receives(self) -> bool {
         matches!(self, Closed::Receives | Closed::Both)
     }
+
+    /// Returns the value that pauses or resumes receives, and leaves sends as they are.
+    #[must_use]
+    pub fn with_receives_paused(self, is_paused: bool) -> Closed {
+        match (self.to_sends(), is_paused) {
+            (false, false) => Closed::None,
+            (false, true) => Closed::Receives,
+            (true, false) => Closed::Sends,
+            (true, true) => Closed::Both,
+        }
+    }
 }
 
 /// The value type for [`Closed`].
@@ -335,7 +346,7 @@ impl Kind for Ordering {
 
     fn read(text: &str) -> Result<Order, SettingInvalid> {
         let found = Order::ALL.into_iter().find(|order| order.as_str() == text);
-        found.map_or_else(|| invalid("queue, key or correlation"), Ok)
+        found.map_or_else(|| invalid("queue, strict, key or correlation"), Ok)
     }
 
     fn text(value: &Order) -> String {

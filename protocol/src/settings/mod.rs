@@ -30,6 +30,9 @@ pub use retry::{RetryDelays, RetryDelaysError};
 
 use crate::QueueName;
 
+/// The name under which [`Settings::set`] takes [`Settings::max_failures`]. It is not stored, and so has no row.
+pub const MAX_FAILURES: &str = "max-failures";
+
 /// The error returned for an invalid setting value or an unknown setting name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
@@ -109,7 +112,7 @@ settings! {
         "Number of failures caused by a message before it is dead-lettered";
     /// The number of abandoned deliveries before a message is dead-lettered.
     2 max_abandoned "max-abandoned": Count = 20,
-        "Number of abandoned deliveries (lost consumer, timeout or unknown error) before a message is dead-lettered";
+        "Number of other failures (exception, timeout or lost consumer) before a message is dead-lettered";
     /// The maximum total size of the queue's messages, including uncommitted sends.
     3 quota "quota": ByteSize = None,
         "Maximum total size of the messages in the queue, such as 1GiB";
@@ -152,8 +155,8 @@ settings! {
         "Forwarding priority of a remote queue, from -32768 to 32767; higher values are forwarded first";
     /// Which messages are received one after the other. It can change only while the queue is empty.
     15 order "order": Ordering = Order::Queue,
-        "Scope of message order: queue, key (one transaction at a time for each key) or correlation (the correlation \
-         id is the key)";
+        "Scope of message order: queue, strict (one transaction at a time), key (one at a time for each key) or \
+         correlation (the correlation id is the key)";
     /// Whether the queue is a topic, whose messages are copied to its subscribers. It is fixed when the queue is created.
     16 topic "topic": Flag = false,
         "Make the queue a topic, which copies each message to its subscribers; only when it is created";
@@ -198,10 +201,22 @@ impl Settings {
 
     /// Sets a setting by its command-line name, such as `max-attempts`. `text` uses the command-line syntax.
     pub fn set(self, name: &str, text: &str) -> Result<Settings, SettingInvalid> {
+        if name == MAX_FAILURES {
+            let limit = Count::read(text).and_then(|limit| Count::check(&limit).map(|()| limit));
+            return Ok(self.max_failures(limit.map_err(|invalid| SettingInvalid(format!("{name}: {invalid}")))?));
+        }
         let row = SETTINGS.iter().find(|row| row.name == name);
         let row = row.ok_or_else(|| SettingInvalid(format!("no setting of a queue is called {name:?}")))?;
         let value = row.canonical(text).map_err(|invalid| SettingInvalid(format!("{name}: {invalid}")))?;
         Ok(self.with(row.tag, value))
+    }
+
+    /// Sets both `max_attempts` and `max_abandoned`, unless these changes give one of them a value of its own.
+    #[must_use]
+    pub fn max_failures(self, limit: u32) -> Settings {
+        let mut both = Settings::new().max_attempts(limit).max_abandoned(limit);
+        both.changes.extend(self.changes);
+        both
     }
 
     fn with(mut self, tag: u32, text: String) -> Settings {
@@ -446,7 +461,7 @@ mod tests {
             ("retry", "500d", "retry: at most 400d"),
             ("label", &"x".repeat(125), "label: at most 124 characters"),
             ("closed", "yes", "closed: sends, receives, both or none"),
-            ("order", "keys", "order: queue, key or correlation"),
+            ("order", "keys", "order: queue, strict, key or correlation"),
             ("dead-letter", "Home", "dead-letter: the name home is reserved and cannot name a dead-letter queue"),
             ("base-priority", "40000", "base-priority: not a number from -32768 to 32767"),
             ("ttbr", "5", "ttbr: \"5\" is not a duration such as 200ms, 5s, 2m or 1h"),

@@ -11,10 +11,12 @@ pub enum Order {
     Key,
     /// Like [`Order::Key`], with the correlation id as the key.
     Correlation,
+    /// Like [`Order::Key`], with one key for all messages: no message passes another, whatever its consumers do.
+    Strict,
 }
 
 impl Order {
-    pub(super) const ALL: [Order; 3] = [Order::Queue, Order::Key, Order::Correlation];
+    pub(super) const ALL: [Order; 4] = [Order::Queue, Order::Key, Order::Correlation, Order::Strict];
 
     pub fn is_keyed(self) -> bool {
         self != Order::Queue
@@ -25,6 +27,7 @@ impl Order {
             Order::Queue => "queue",
             Order::Key => "key",
             Order::Correlation => "correlation",
+            Order::Strict => "strict",
         }
     }
 }

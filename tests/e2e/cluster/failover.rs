@@ -2,13 +2,14 @@
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use handfast_client::Handfast;
+use handfast_client::{Handfast, Message};
 use rustix::process::Signal;
 
 use super::Cluster;
 use crate::harness::http_get;
+use crate::http::request_with;
 
 fn with_queue() -> Cluster {
     let cluster = Cluster::start();
@@ -67,6 +68,10 @@ fn p60_without_a_quorum_nothing_is_served_and_the_list_says_why() {
     let leader = cluster.leader();
     let others = [(leader + 1) % 3, (leader + 2) % 3];
     others.into_iter().for_each(|member| cluster[member].kill());
+    // A member cannot repeat a send at another leader, so it must not try for the 15 seconds that a client does.
+    let began = Instant::now();
+    let sent = request_with(&cluster[leader], "POST /v1/queues/orders/messages", "idempotency-key: 1\r\n", b"tea");
+    assert!(sent.status >= 500 && began.elapsed() < Duration::from_secs(15), "{} {:?}", sent.status, began.elapsed());
     cluster.until("the leader has noticed", || cluster[leader].run(&["member", "list"]).text().contains("No leader: "));
     assert!(http_get(cluster[leader].address(), "/health").starts_with("HTTP/1.1 503"));
     let refused = http_get(cluster[leader].address(), "/v1/queues");
@@ -90,4 +95,22 @@ fn p82_a_member_without_disk_space_does_not_lead_and_sends_go_on() {
     cluster.until("another member leads", || cluster.leader() != full);
     cluster.run(&["send", "orders", "accepted"]).done();
     assert!(cluster.run(&["member", "lead", &super::name(full)]).refused(1).contains("cannot become the leader"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn q37_a_cluster_whose_disks_are_all_full_drains() {
+    let mut cluster = with_queue();
+    cluster.run(&["send", "orders", "tea"]).done();
+    let disk = rustix::fs::statvfs(cluster[0].data()).unwrap();
+    let reserve = (disk.f_bavail * disk.f_frsize / 4 * 5).to_string();
+    for member in 0..3 {
+        cluster[member].kill();
+        cluster[member].program.flags.extend(["--reserve".to_owned(), reserve.clone()]);
+    }
+    (0..3).for_each(|member| cluster[member].start_again());
+    cluster.until("sends are refused", || cluster.run(&["send", "orders", "milk"]).stderr.contains("no disk space"));
+    let client = Handfast::connect(&cluster.url()).await.unwrap();
+    let (mut transaction, _) = client.begin_receive("orders", Duration::from_secs(30)).await.unwrap().unwrap();
+    transaction.send("orders", Message::text("x".repeat(3 << 20))).await.unwrap();
+    transaction.commit().await.into_result().unwrap();
 }

@@ -66,6 +66,15 @@ async fn a_search_finds_messages_wherever_the_user_may_peek() {
     assert_eq!(find(&handfast, MessageSearch::text("order").queue("shop+later")).await.0, all[3..]);
     assert!(find(&handfast, MessageSearch::correlation_id("shop")).await.0.is_empty(), "only a label matches in part");
 
+    assert_eq!(find(&handfast, MessageSearch::body("d").limit(1)).await.0, all);
+    // The number spans two parts of the stored body.
+    let large = Message::text(format!("{}4711", "x".repeat((256 << 10) - 2))).label("scan");
+    let large = handfast.send("orders", large).await.unwrap().to_string();
+    assert!(server.run(&["find", "--body", "x4711"]).ok().contains(&large));
+    assert_eq!(each(&request(&server, "GET /v1/messages?body=4711", "").json(), "id"), [&large]);
+    assert!(http_get(server.address(), "/search?text=4711&bodies=yes").contains(">scan</a>"));
+    assert!(server.run(&["find", "--body", "d", "--count", "1"]).stderr.contains("stopped after 1 message"));
+
     let (transaction, held) = handfast.begin_receive("shop", LONG).await.unwrap().unwrap();
     let (id, holder) = (held.id.to_string(), transaction.id().to_string());
     for wanted in [&[id.as_str()][..], &["--id", &id], &["shop ready"], &["--correlation-id", "shop ready"]] {
@@ -87,6 +96,7 @@ async fn a_search_finds_messages_wherever_the_user_may_peek() {
     handfast.grant(Some("shop"), "ann", Rights::PEEK_MESSAGE, Rights::NONE).await.unwrap();
     let (found, examined) = find(&ann, MessageSearch::label("order")).await;
     assert_eq!((found, examined), ([all[0], all[1], all[3]].map(str::to_owned).into(), vec![3]));
+    assert_eq!(find(&ann, MessageSearch::body("d")).await.0, [all[0], all[1], all[3]]);
     let hidden = ann.find_messages(MessageSearch::label("order").queue("payroll")).await;
     assert_eq!(code(hidden), Some(RefusalCode::QueueNotFound));
 }
@@ -182,6 +192,7 @@ async fn a_message_that_keeps_returning_is_named_everywhere_until_an_operator_re
     let tea = &request(&server, "GET /v1/queues/orders/messages", "").json()[0];
     assert_eq!([&tea["deliveries"], &tea["redelivered"], &tea["abandoned"]], [&json!(1), &json!(true), &json!(0)]);
 
+    server.run(&["queue", "set", "orders", "--retry", "1ms"]).ok();
     let _reader = handfast.open_exclusive("orders", LONG).await.unwrap();
     for earlier in 1..=100 {
         assert_eq!(handfast.stalls().await.unwrap(), []);

@@ -1,6 +1,7 @@
 //! What an operator sees and does on a running server, through the client, the command line and HTTP.
 
 mod connections;
+mod failures;
 mod messages;
 mod queues;
 

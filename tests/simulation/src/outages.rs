@@ -1,11 +1,14 @@
-//! Simulates the failure policy (P130 to P135, Q31): consumers meet outages, bad messages and timeouts for hours, in each
-//! kind of order. No good message becomes a dead letter (A9), order holds where it is promised (A8), and no message
+//! Simulates the failure policy (P130 to P135, Q31, Q33 to Q36): consumers meet outages, bad messages and timeouts for
+//! hours, in each kind of order.
+//!
+//! No good message becomes a dead letter (A9), order holds where it is promised (A8), and no message
 //! blocks others silently (A61).
 
 use std::time::Duration;
 
 use handfast_coordinator::{self as coordinator, CallFailed, Report, Resource, ResourceRequest, ResourceResponse};
 use handfast_protocol::{ConnectionId, GlobalId, QueueName, ResourceKind, ResourceName, Settings, Timestamp};
+use handfast_queue::leader::limits::{OUTAGE_DELAY, OVERDUE_RETRY};
 use handfast_queue::leader::{self, NewBody, NewMessage};
 use handfast_queue::{Blame, SettingsInForce};
 use handfast_state_machine::{Action, Event, Request, Response};
@@ -28,9 +31,10 @@ pub enum Order {
     Receives,
     /// Even and odd messages have a key each.
     Keys,
+    Strict,
 }
 
-pub const ORDERS: [Order; 4] = [Order::Any, Order::Exclusive, Order::Receives, Order::Keys];
+pub const ORDERS: [Order; 5] = [Order::Any, Order::Exclusive, Order::Receives, Order::Keys, Order::Strict];
 
 /// A server with the queue `orders` and the database `shop`. The body of a message is its number.
 struct World {
@@ -73,7 +77,11 @@ impl World {
         let server = Member::new(1, now);
         let mut world =
             World { server, now, order, is_down: false, checked_at: now, sent: messages, committed: Vec::new() };
-        let keyed = Some(("order", "key")).filter(|_| order == Order::Keys);
+        let keyed = match order {
+            Order::Keys => Some(("order", "key")),
+            Order::Strict => Some(("order", "strict")),
+            Order::Any | Order::Exclusive | Order::Receives => None,
+        };
         let changes = settings.iter().chain(&keyed).try_fold(Settings::new(), |all, (name, text)| all.set(name, text));
         let settings =
             changes.and_then(|changes| SettingsInForce::default().changed(&changes)).expect("they are valid");
@@ -123,7 +131,15 @@ impl World {
     fn call(&mut self, request: Request) -> Option<Response> {
         let request = self.server.send_request(self.now, CONSUMER, request);
         self.settle();
-        self.server.answer(request).expect("nothing is left to wait for").ok()
+        let answer = self.server.answer(request).or_else(|| {
+            // The longest backoff (Q35), and the time until a receive that has outlasted it ends.
+            for time in [OUTAGE_DELAY, OVERDUE_RETRY] {
+                self.tick(time);
+                self.settle();
+            }
+            self.server.answer(request)
+        });
+        answer.expect("nothing is left to wait for").ok()
     }
 
     fn receive(&mut self) -> Option<(GlobalId, u8)> {
@@ -206,6 +222,36 @@ pub fn seen_outage(order: Order, seed: u64) -> Result<(), Violation> {
     world.consume(Duration::from_hours(2), seed, |_| Some(blames[seed as usize % 3].clone()));
     world.is_down = false;
     world.consume(Duration::from_mins(5), seed, |_| None);
+    world.judge(&[])
+}
+
+/// The database restarts between two health checks, under one consumer that retries at once. One that reports outages
+/// then fails on four stale connections too.
+pub fn restart(order: Order, seed: u64) -> Result<(), Violation> {
+    let mut world = World::new(order, &[], MESSAGES);
+    let (blame, stale) = if seed < 3 { (outage(), 4) } else { (Blame::Unknown { error: "closed".to_owned() }, 0) };
+    for (is_down, failures) in [(true, 1 + seed % 3), (false, stale)] {
+        world.is_down = is_down;
+        for _ in 0..failures {
+            let Some(received) = world.receive() else { continue };
+            world.finish(received, Some(blame.clone()), false);
+        }
+    }
+    world.consume(Duration::from_mins(1), seed, |_| None);
+    require(world.committed.is_sorted(), "A8", || format!("{:?}", world.committed))?;
+    world.judge(&[])
+}
+
+/// Every message fails with one blame until the deployment is rolled back. The queue is reported only in between.
+pub fn bad_deployment(order: Order, seed: u64) -> Result<(), Violation> {
+    let mut world = World::new(order, &[("max-failures", "none")], MESSAGES);
+    let error = "connection refused".to_owned();
+    let blames = [outage(), Blame::Unknown { error: error.clone() }, Blame::Message { error }];
+    world.consume(Duration::from_secs(45), seed, |_| Some(blames[seed as usize % 3].clone()));
+    let stalls = world.stalls();
+    require(stalls.iter().any(|it| it.report.error.contains("refused")), "A61", || format!("{stalls:?}"))?;
+    world.consume(Duration::from_mins(3), seed, |_| None);
+    require(world.stalls().is_empty(), "A61", || "the queue is still reported".to_owned())?;
     world.judge(&[])
 }
 

@@ -21,7 +21,7 @@ from .views import KeyView, MembersView, MemberView, QueueView
 
 A = TypeVar("A", bound=wire.Answer)
 
-Order = Literal["queue", "key", "correlation"]
+Order = Literal["queue", "strict", "key", "correlation"]
 Setting = Union[str, int, float, timedelta, PublicKey, None]
 
 # The settings for which a number is seconds, as everywhere in this package.
@@ -61,7 +61,7 @@ async def create_queue(
     server: Server, name: str, order: Order, exist_ok: bool, settings: Mapping[str, Setting]
 ) -> None:
     if order not in get_args(Order):
-        raise ValueError(f"order must be 'queue', 'key' or 'correlation', not {order!r}")
+        raise ValueError(f"order must be 'queue', 'strict', 'key' or 'correlation', not {order!r}")
     ask = wire.SetQueue(as_queue("name", name), [as_setting(*each) for each in settings.items()], create=True)
     session = await server.session()
     try:

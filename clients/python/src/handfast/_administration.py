@@ -22,8 +22,10 @@ class Administration:
         """Creates a queue. If it exists, raises `Refused`, or leaves it unchanged with `exist_ok`.
 
         With the `order` "key" or "correlation", the queue keeps the order of each order key or correlation ID, and
-        workers process different ones in parallel. `settings` are the flags of `handfast queue create`, such as
-        `max_attempts=3`, `quota="1GiB"` or `topic=True`. A duration may be seconds or a `timedelta`, and `None` means
+        workers process different ones in parallel. With "strict", no message passes another.
+
+        `settings` are the flags of `handfast queue create`, such as
+        `max_failures=3`, `quota="1GiB"` or `topic=True`. A duration may be seconds or a `timedelta`, and `None` means
         no limit.
         """
         run(admin.create_queue(self._server, name, order, exist_ok, settings))
@@ -122,8 +124,10 @@ class AsyncAdministration:
         """Creates a queue. If it exists, raises `Refused`, or leaves it unchanged with `exist_ok`.
 
         With the `order` "key" or "correlation", the queue keeps the order of each order key or correlation ID, and
-        workers process different ones in parallel. `settings` are the flags of `handfast queue create`, such as
-        `max_attempts=3`, `quota="1GiB"` or `topic=True`. A duration may be seconds or a `timedelta`, and `None` means
+        workers process different ones in parallel. With "strict", no message passes another.
+
+        `settings` are the flags of `handfast queue create`, such as
+        `max_failures=3`, `quota="1GiB"` or `topic=True`. A duration may be seconds or a `timedelta`, and `None` means
         no limit.
         """
         (await admin.create_queue(self._server, name, order, exist_ok, settings))

@@ -47,6 +47,7 @@ const RETURNED_BY: u32 = 29;
 const MARKED_QUEUE: u32 = 30;
 const ACKNOWLEDGE_BODY: u32 = 31;
 const BOUNDARY: u32 = 32;
+const GROUPED_BY_LOCATIONS: u32 = 36;
 
 pub(super) fn more_pairs(more: &More) -> MorePairs {
     let More {
@@ -81,6 +82,7 @@ pub(super) fn more_pairs(more: &More) -> MorePairs {
     add(&mut pairs, COPIED, copied.as_ref().map(|copied| (copied.topic.as_str(), copied.passed)).as_ref());
     add(&mut pairs, SUBSCRIPTION, subscription.map(|mark| (mark.outgoing.0, mark.user.0)).as_ref());
     add(&mut pairs, GROUPED_BY_VALUES, (*grouping == Grouping::Values).then_some(&()));
+    add(&mut pairs, GROUPED_BY_LOCATIONS, (*grouping == Grouping::Locations).then_some(&()));
     add(&mut pairs, ORDER_KEY, order_key.as_ref());
     add(&mut pairs, ADDRESSEE, addressee.as_ref().map(QueueName::as_str).as_ref());
     add(&mut pairs, UNDELIVERABLE, undeliverable.map(DeadLetterReason::as_str).as_ref());
@@ -130,6 +132,7 @@ pub(super) fn more_of(pairs: MorePairs) -> Result<Option<Box<More>>, Unreadable>
             RETRY_AT => more.retry_at = Some(Timestamp(read_form(&value)?)),
             RECEIVED_AT => more.received_at = Some(Timestamp(read_form(&value)?)),
             TRANSACTION => more.transaction = Some(read_form::<&str>(&value)?.to_owned()),
+            GROUPED_BY_LOCATIONS => more.grouping = read_form(&value).map(|()| Grouping::Locations)?,
             GROUPED_BY_VALUES => more.grouping = read_form(&value).map(|()| Grouping::Values)?,
             ORDER_KEY => more.order_key = Some(read_form::<&str>(&value)?.to_owned()),
             ADDRESSEE => more.addressee = Some(queue_name(read_form(&value)?)?),

@@ -140,6 +140,7 @@ impl Manager {
         if let Ok(done) = result {
             self.unlock_removed(&received.key);
             self.returned.forget(&received.key);
+            self.failing.end_streak(received.key.queue);
             // The received message was added to its queue's journal, which may now exceed its quota.
             if let Done::Committed(places) = done {
                 places.iter().for_each(|key| self.arrive(cx, *key, WindowEntry::Fresh));

@@ -145,6 +145,10 @@ impl LiveBranch {
         self.sends.is_empty() && self.receives.is_empty() && self.parts == 0
     }
 
+    pub fn has_received(&self) -> bool {
+        !self.receives.is_empty()
+    }
+
     pub fn add_send(&mut self, message: OutgoingMessage) {
         self.sends_bytes += send_bytes(&message);
         self.sends.push(message);

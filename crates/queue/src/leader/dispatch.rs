@@ -56,6 +56,12 @@ pub(super) type Found = (MessageKey, Box<Reading>);
 impl Manager {
     /// Dispatches messages to the queue's waiting receives until none can be served.
     pub(super) fn serve(&mut self, cx: &mut StepContext<'_>, queue: QueueId) -> Result<(), StoreError> {
+        if let Some(until) = self.failing.expire_backoff(queue, cx.now) {
+            // The window has the queue's timer.
+            self.ready.edit(queue, |_| ());
+            self.set_wake(cx.now, queue, Some(until));
+            return Ok(());
+        }
         let (mut unfinished, mut wake_at_once, mut for_selectors) = (false, false, None);
         if self.waiting.count(queue) > 0 {
             // Receives with a selector go first, because they have less choice.

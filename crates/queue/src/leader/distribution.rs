@@ -113,12 +113,12 @@ impl Manager {
         Ok(())
     }
 
-    /// Copies multiply what was accepted, so they wait while the disk or the server is full. The messages in topics do
-    /// not count here, because only distribution removes them.
+    /// Copies multiply what was accepted, so they wait while the disk or the server is full. Only distribution empties a
+    /// topic, so it may use the headroom of Q37, and the messages in topics do not count here.
     fn has_room_for_copies(&self, cx: &StepContext<'_>) -> bool {
         let (stored, limit) = (cx.state.stored_bytes(), self.sizes.stored_bytes_max);
         let in_topics = || cx.state.topics().iter().filter_map(|topic| cx.state.queue(*topic)).map(|topic| topic.bytes);
-        self.space != Space::Low && (stored < limit || stored - in_topics().sum::<u64>() < limit)
+        self.space != Space::Exhausted && (stored < limit || stored - in_topics().sum::<u64>() < limit)
     }
 
     fn propose_step(

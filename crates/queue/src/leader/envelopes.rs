@@ -34,7 +34,7 @@ impl Manager {
     ) -> Result<(), RequestRefused> {
         let (cx, reserve) = (&mut StepContext { state, store, now, out }, self.sizes.reserve_bytes);
         match self.space {
-            Space::Low => return Err(RequestRefused::NoSpace { reserve }),
+            Space::Low | Space::Exhausted => return Err(RequestRefused::NoSpace { reserve }),
             Space::Scarce if !is_exempt => return Err(RequestRefused::NoSpaceForRemotes { reserve }),
             Space::Scarce | Space::Ample => {}
         }

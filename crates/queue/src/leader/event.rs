@@ -60,14 +60,16 @@ pub enum Resolved {
 }
 
 /// How much disk space is left for the log and the store (P18).
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum Space {
     #[default]
     Ample,
     /// Sends to remotes are refused, so that an unreachable remote cannot use up the space of local queues.
     Scarce,
-    /// Sends and prepares are refused. Receives, commits and phase two continue.
+    /// Sends and prepares are refused, except those of branches that have received, which drain the queues (Q37).
     Low,
+    /// Theirs are refused too. Receives, commits and phase two continue.
+    Exhausted,
 }
 
 /// Returns the earlier of two times, where `None` means never.

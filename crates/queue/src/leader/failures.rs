@@ -1,8 +1,9 @@
-//! The failure policy (P130 to P135): what becomes of the messages of a rollback. A message returns at once, or stays
+//! The failure policy (P130 to P135, Q34, Q35): what becomes of the messages of a rollback. A message returns at once, or stays
 //! locked until one record has counted its failure or delayed it.
 
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use handfast_mutants::{Mutant, is};
@@ -13,7 +14,8 @@ use super::completion::RespondTo;
 use super::context::StepContext;
 use super::in_flight::Continuation;
 use super::limits::{
-    DELIVERIES_UNREPORTED, OUTAGE_DELAY, RETURN_BATCH, SPREAD_ORIGINS_MAX, SPREAD_STEP_MAX, SPREAD_STEPS, STALLED_AFTER,
+    OUTAGE_DELAY, RECONNECT_TIME, RESTART_TIME, RETURN_BATCH, SPREAD_ORIGINS_MAX, SPREAD_STEP_MAX, SPREAD_STEPS,
+    STALLED_AFTER,
 };
 use super::locks::Owner;
 use super::returned::{History, Origin};
@@ -27,7 +29,7 @@ use crate::{Blame, Command, MessageKey, QueueId, Status};
 pub enum Outage {
     #[default]
     Unseen,
-    /// The transaction may need resources, which the caller probes before a message becomes a dead letter.
+    /// The transaction may need resources, which the caller probes before a message loses its position.
     Possible,
     Seen,
 }
@@ -145,14 +147,27 @@ impl Manager {
         }
         let spread = self.spread(cx, &failure);
         let mut records: Vec<(Fate, Vec<MessageKey>)> = Vec::new();
+        let error: Option<Arc<str>> = failure.blame.as_ref().map(|blame| error_of(blame).into());
+        let mut backs_off: BTreeMap<QueueId, bool> = BTreeMap::new();
         for &key in &failure.keys {
             let (history, mut fate) = self.judge(cx, &key, &failure);
             fate.delay = if cx.state.level() >= FAILURE_POLICY_LEVEL { fate.delay + spread } else { Duration::ZERO };
-            self.remember(cx, key, history, &failure, &fate);
+            self.remember(cx, (key, history), failure.consumer, &fate, error.as_ref());
+            *backs_off.entry(key.queue).or_default() |=
+                fate == Fate::default() && (history.is_suspect() || failure.consumer.is_excused());
             match records.last_mut() {
                 _ if fate == Fate::default() => self.requeue(cx, key),
                 Some((last, keys)) if *last == fate => keys.push(key),
                 _ => records.push((fate, vec![key])),
+            }
+        }
+        // A deployment ends many consumers at once, and they do not spin.
+        if let Some(error) = error.filter(|_| failure.blame != Some(Blame::Vanished)) {
+            for (queue, backs_off) in backs_off {
+                self.failing.extend_streak(queue, cx.now, &error);
+                if let Some(record) = cx.state.queue(queue).filter(|_| backs_off) {
+                    self.failing.back_off(queue, cx.now, &record.settings.retry);
+                }
             }
         }
         match (records.pop(), to) {
@@ -191,28 +206,49 @@ impl Manager {
         self.locks.note_returning(*key);
     }
 
-    /// Whether a count would make a dead letter, although a resource may have failed since its last health check.
+    /// Whether a message would be dead-lettered or passed, although a resource may have failed since its last health
+    /// check.
     fn needs_probe(&self, cx: &StepContext<'_>, failure: &Failure) -> bool {
-        let is_last = |key: &MessageKey| {
-            let counted = self.judge(cx, key, failure).1.blame.zip(cx.state.queue(key.queue));
-            counted
-                .is_some_and(|(blame, queue)| blamed(&mut status(cx, key), cx.now, &queue.settings, &blame).is_some())
+        let loses_position = |key: &MessageKey| {
+            let (history, fate) = self.judge(cx, key, failure);
+            let (not_before, is_last) = counted(cx, key, &fate);
+            let is_passed = match failure.blame {
+                Some(Blame::Outage { .. }) => self.lets_others_pass(cx, key.queue, history, failure.consumer),
+                Some(Blame::Unknown { .. }) => not_before > cx.now && failure.timed_out_since.is_none(),
+                _ => false,
+            };
+            is_last && !is(Mutant::DeadLettersUnprobed)
+                || is_passed && self.may_pass(cx, key.queue, failure.consumer) && !is(Mutant::PassesInRestart)
         };
         failure.consumer.outage == Outage::Possible
             && !matches!(failure.blame, Some(Blame::Reject { .. }))
-            && !is(Mutant::DeadLettersUnprobed)
-            && failure.keys.iter().any(is_last)
+            && failure.keys.iter().any(loses_position)
+    }
+
+    /// Whether a message has failed in so many outages, and for so long, that the next one should go first (P132, Q34).
+    fn lets_others_pass(&self, cx: &StepContext<'_>, queue: QueueId, history: History, consumer: Consumer) -> bool {
+        let may_reconnect = consumer.outage == Outage::Possible
+            && cx.now.since(history.outages_since) < RECONNECT_TIME
+            && !self.failing.is_passing(queue, cx.now);
+        history.is_suspect() && !consumer.has_batch && (!may_reconnect || is(Mutant::PassesInRestart))
     }
 
     /// Returns the message's history after this failure, and its fate.
     fn judge(&self, cx: &StepContext<'_>, key: &MessageKey, failure: &Failure) -> (History, Fate) {
-        let (history, consumer) = (self.returned.of(key), failure.consumer);
+        let (mut history, consumer) = (self.returned.of(key), failure.consumer);
+        if history.outages == 0 {
+            history.outages_since = cx.now;
+        }
         let outages = history.outages.saturating_add(1);
+        let is_down = consumer.outage == Outage::Seen && consumer.is_excused();
+        let in_place = History { blocks_since: None, outages: if is_down { 0 } else { history.outages }, ..history };
+        let may_restart = is_down
+            && history.failing_since.is_none_or(|since| cx.now.since(since) < RESTART_TIME)
+            && !self.failing.is_passing(key.queue, cx.now);
         match &failure.blame {
             None => (history, Fate::default()),
-            Some(Blame::Vanished | Blame::Outage { .. }) if consumer.is_excused() => {
-                (History { blocks_since: None, ..history }, Fate::default())
-            }
+            Some(Blame::Vanished | Blame::Outage { .. }) if consumer.is_excused() => (in_place, Fate::default()),
+            Some(Blame::Unknown { .. }) if may_restart => (in_place, Fate::default()),
             // The consumer does not know of the outage, and relies on the retry delay.
             Some(Blame::Message { .. } | Blame::Unknown { .. }) if consumer.is_excused() => {
                 let Status { attempts, abandoned, .. } = status(cx, key);
@@ -260,13 +296,23 @@ impl Manager {
     }
 
     /// Updates the leader's memory for a message that returns with this fate.
-    fn remember(&mut self, cx: &StepContext<'_>, key: MessageKey, history: History, failure: &Failure, fate: &Fate) {
-        let Failure { consumer, blame, .. } = failure;
+    fn remember(
+        &mut self,
+        cx: &StepContext<'_>,
+        (key, mut history): (MessageKey, History),
+        consumer: Consumer,
+        fate: &Fate,
+        error: Option<&Arc<str>>,
+    ) {
         let is_outage = history.outages > self.returned.of(&key).outages;
         if self.returned.make_room(cx.now) {
             self.end_all_passing();
         }
-        self.returned.record(key, history);
+        if error.is_some() {
+            history.awaited_until = self.holds_up_others(cx, key.queue, consumer).then(|| counted(cx, &key, fate).0);
+        }
+        self.returned.record(cx.now, key, history, error);
+        self.failing.note_return(key.queue, cx.now, error.is_some());
         if is_outage {
             self.returned.watch(key.queue, consumer.origin);
         }
@@ -275,11 +321,8 @@ impl Manager {
             self.failures.unblocked.insert(key.queue, cx.now);
             return;
         }
-        if is_outage && history.is_suspect() && !consumer.has_batch {
-            self.let_others_pass(cx, key, *consumer);
-        }
-        if history.deliveries >= DELIVERIES_UNREPORTED || is_stalled(history, cx.now) {
-            self.name_blocker(cx.now, key, blame.as_ref());
+        if is_outage && self.lets_others_pass(cx, key.queue, history, consumer) {
+            self.let_others_pass(cx, key, consumer);
         }
     }
 
@@ -302,11 +345,29 @@ impl Manager {
     /// Records that a consumer has committed the receive of this message.
     pub(super) fn note_consumed(&mut self, key: &MessageKey, origin: Origin) {
         self.returned.note_commit(key.queue, origin);
+        self.failing.end_streak(key.queue);
         if self.returned.forget(key).is_some_and(History::is_suspect) {
             // The outage was real, and is over.
             self.end_passing(key.queue);
         }
     }
+}
+
+fn error_of(blame: &Blame) -> &str {
+    match blame {
+        Blame::Message { error } | Blame::Reject { error } | Blame::Unknown { error } | Blame::Outage { error } => {
+            error
+        }
+        Blame::Vanished => "the consumer disconnected",
+    }
+}
+
+/// Returns until when a fate delays its message, and whether it makes a dead letter.
+fn counted(cx: &StepContext<'_>, key: &MessageKey, fate: &Fate) -> (Timestamp, bool) {
+    let mut status = status(cx, key);
+    let counted = fate.blame.as_ref().zip(cx.state.queue(key.queue));
+    let reason = counted.and_then(|(blame, queue)| blamed(&mut status, cx.now, &queue.settings, blame));
+    (status.not_before.max(cx.now).after(fate.delay), reason.is_some())
 }
 
 fn is_stalled(history: History, now: Timestamp) -> bool {

@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use handfast_mutants::{Mutant, is};
+use handfast_protocol::Order;
 use handfast_store::{Overlay, StoreError};
 
 use super::branch::BranchId;
@@ -222,12 +223,15 @@ impl Manager {
         self.branches.get_mut(branch?)?.keys.get_mut(&queue)
     }
 
-    /// Refuses the waiting receives by key if the queue is no longer keyed, and those with a selector if it now is.
+    /// Refuses the waiting receives whose key or selector the queue's new order does not allow.
     pub(super) fn end_waits_by_key(&mut self, cx: &mut StepContext<'_>, queue: QueueId) {
         let Some((name, order)) = cx.state.queue(queue).map(|record| (record.name.clone(), record.order())) else {
             return;
         };
-        if order.is_keyed() {
+        if order == Order::Strict {
+            let refused = RequestRefused::ChoiceInStrictOrder { name };
+            self.end_waits(cx, queue, |waiter| waiter.selector.is_some() || waiter.key.is_some(), &refused);
+        } else if order.is_keyed() {
             self.end_waits(
                 cx,
                 queue,

@@ -179,7 +179,7 @@ pub const RETURN_BATCH: usize = 256;
 /// The reports of stalled queues that are kept, so that their list fits into one response. The oldest report gives way.
 pub const STALLS_MAX: usize = 256;
 
-/// The returned messages that the leader remembers, which take about 15 MB.
+/// The returned messages that the leader remembers, which take about 25 MB.
 pub const RETURNED_MAX: usize = 131_072;
 
 /// The return with an outage from which a message lets others pass (P132). A conflict rarely repeats so often.
@@ -188,11 +188,31 @@ pub const OUTAGES_IN_PLACE: u32 = 3;
 /// The messages of one queue that others may pass. After so many failures, the next message would fail too.
 pub const PASSED_MAX: usize = 1_024;
 
-/// The least delay after a failure that does not count, if the consumer may not pause by itself (P131).
+/// The longest backoff of a queue in an outage (Q35), and the least delay of a message whose failure does not count.
 pub const OUTAGE_DELAY: Duration = Duration::from_secs(1);
 
-/// How long a message may block others, and how often any message may return, before it is reported (P130, P134).
-pub const STALLED_AFTER: Duration = Duration::from_secs(60);
+/// How long a message keeps its position although its databases answer the server, because a consumer's pool may still
+/// have connections from before a restart (Q34).
+pub const RECONNECT_TIME: Duration = Duration::from_secs(5);
+
+/// How long it does so while a database is down, if its consumer reports no outage and so may not need that one (Q34).
+pub const RESTART_TIME: Duration = Duration::from_mins(5);
+
+/// The error texts of returned messages that the leader remembers, and the queues with failures. Each takes up to 2 KiB.
+pub const ERRORS_MAX: usize = 4_096;
+pub const FAILING_QUEUES_MAX: usize = 4_096;
+
+/// The remembered messages that one look at a queue reads, to find one that is still there.
+pub const RETRIES_EXAMINED_MAX: usize = 256;
+
+/// The failures from which a message, or a queue without a commit, is reported after [`STALLED_AFTER`] (Q36).
+pub const FAILURES_REPORTED: u32 = 3;
+
+/// How long a queue stays reported after its last failure, if no failed message is left in it.
+pub const FAILURES_REPORTED_FOR: Duration = Duration::from_mins(5);
+
+/// How long failures may last, and how often any message may return, before that is reported (P130, Q36).
+pub const STALLED_AFTER: Duration = Duration::from_secs(30);
 pub const DELIVERIES_UNREPORTED: u32 = 100;
 
 /// Transactions that time out together are delayed by 0 to 3 steps, each twice their duration up to a maximum (P135).

@@ -1,18 +1,20 @@
-//! Searches messages by id, label or correlation id. None of them has an index for all messages, so a search reads the
-//! queues in the order of their ids, a bounded part per request.
+//! Searches messages by id, label, correlation id or body. None of them has an index for all messages, so a search reads
+//! the queues in the order of their ids, a bounded part per request.
 
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
+use handfast_protocol::limits::ERROR_TEXT_BYTES_MAX;
 use handfast_protocol::{MessageId, QueueName, Timestamp};
 use handfast_store::{Store, StoreError};
+use memchr::memmem::Finder;
 
 use super::context::StepContext;
 use super::limits::{FIND_BYTES_PER_COST, FIND_COST_MAX, FIND_QUEUES_MAX, FIND_SCAN_COST, FOUND_BODY_BYTES};
 use super::queues::PageSize;
 use super::{Manager, Received};
 use crate::state::State;
-use crate::{MessageKey, QueueId, QueueRecord, StoredMessage};
+use crate::{Body, BodyId, MessageKey, QueueId, QueueRecord, StoredMessage};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MessageSearch {
@@ -30,6 +32,8 @@ pub struct Wanted {
     /// A substring of the label.
     pub label: Option<String>,
     pub correlation_id: Option<Bytes>,
+    /// A part of the body.
+    pub body: Option<Bytes>,
 }
 
 /// Where a search continues.
@@ -69,6 +73,7 @@ impl Manager {
         let from = search.from.unwrap_or(SearchPosition { queue: QueueId::DEAD_LETTER, after: None });
         let size = PageSize { limit: search.limit, body_bytes: FOUND_BODY_BYTES, held: true };
         let (mut matches, mut cost) = (Matches::default(), 0);
+        let finder = search.wanted.body.as_deref().map(Finder::new);
         for (passed, record) in searched(state, search.queue.as_ref(), from.queue).enumerate() {
             let (queue, after) = (record.id, from.after.filter(|_| record.id == from.queue));
             if cost >= FIND_COST_MAX || passed >= FIND_QUEUES_MAX {
@@ -87,7 +92,17 @@ impl Manager {
                 cost += cost_of(&message);
                 if may_see(queue, &message) {
                     matches.examined += 1;
-                    if search.wanted.matches(&message) {
+                    let is_candidate = match (&finder, &message.body) {
+                        _ if search.wanted.matches(&message) => true,
+                        (None, _) => false,
+                        (Some(finder), Body::Inline(bytes)) => finder.find(bytes).is_some(),
+                        (Some(_), Body::Apart { length, .. }) => {
+                            cost += length / FIND_BYTES_PER_COST;
+                            true
+                        }
+                    };
+                    if is_candidate {
+                        cost += ERROR_TEXT_BYTES_MAX as u64 / FIND_BYTES_PER_COST;
                         found.push((key, message));
                     }
                 }
@@ -97,7 +112,17 @@ impl Manager {
                 matches.next = Some(SearchPosition { queue, after: Some((key.priority_level, key.sequence)) });
                 ControlFlow::Break(())
             })?;
-            self.show(&cx, &record.name, found, size, &mut matches.messages, &mut 0)?;
+            let mut shown = Vec::with_capacity(found.len());
+            for (key, message) in found {
+                if let (Some(finder), Body::Apart { body, .. }) = (&finder, &message.body)
+                    && !search.wanted.matches(&message)
+                    && !parts_contain(&cx, *body, finder)?
+                {
+                    continue;
+                }
+                shown.push((key, message));
+            }
+            self.show(&cx, &record.name, shown, size, &mut matches.messages, &mut 0)?;
             if matches.next.is_some() {
                 break;
             }
@@ -119,6 +144,21 @@ fn searched<'a>(
     }
     ids.sort_unstable();
     Box::new(ids.into_iter().filter(move |id| *id >= from).filter_map(|id| state.queue(id)))
+}
+
+/// Searches a body that is stored out of line, one part at a time.
+fn parts_contain(cx: &StepContext<'_>, body: BodyId, finder: &Finder<'_>) -> Result<bool, StoreError> {
+    let (mut text, mut part) = (Vec::new(), 0);
+    while let Some(bytes) = cx.state.body_part(cx.store, body, part)? {
+        // A match may begin in an earlier part.
+        text.drain(..text.len().saturating_sub(finder.needle().len()));
+        text.extend_from_slice(&bytes);
+        if finder.find(&text).is_some() {
+            return Ok(true);
+        }
+        part += 1;
+    }
+    Ok(false)
 }
 
 fn cost_of(message: &StoredMessage) -> u64 {

@@ -43,6 +43,7 @@ mod exclusive;
 mod expire;
 mod expiry;
 mod express;
+mod failing;
 mod failures;
 mod foreign;
 mod gauges;
@@ -79,6 +80,7 @@ mod replies;
 mod reply_marks;
 pub mod request;
 mod request_fields;
+mod retries;
 mod return_paths;
 mod returned;
 mod scheduled;
@@ -121,6 +123,7 @@ pub use remotes::{Incoming, IncomingBundle, IncomingMessage, Obstacle, Taken};
 pub use replies::NewReply;
 pub use request::{Deliver, NewBody, NewMessage, QueueView, Received, Request, Response};
 pub use request_fields::{Messages, QueueNames};
+pub use retries::Retry;
 pub use return_paths::SourceName;
 pub use search::{QueueOrder, QueueSearch};
 pub use sizes::Sizes;
@@ -138,6 +141,7 @@ use deferred::Deferred;
 use distribution::Distribution;
 use exclusive::ExclusiveReaders;
 use expiry::Expiry;
+use failing::Failing;
 use failures::Failures;
 use in_flight::InFlight;
 use journals::JournalChecks;
@@ -149,7 +153,6 @@ use reach_waits::ReachWaits;
 use ready::Ready;
 use removals::Removals;
 use returned::Returned;
-use stalls::Blocker;
 use timers::Timers;
 use waiting::Waiting;
 
@@ -168,7 +171,7 @@ pub struct Manager {
     reach_waits: ReachWaits,
     exclusive: ExclusiveReaders,
     stalls: BTreeMap<QueueId, Stall>,
-    blockers: BTreeMap<QueueId, Blocker>,
+    failing: Failing,
     returned: Returned,
     passed: Passed,
     failures: Failures,
@@ -228,7 +231,7 @@ impl Manager {
             reach_waits: ReachWaits::default(),
             exclusive: ExclusiveReaders::default(),
             stalls: BTreeMap::new(),
-            blockers: BTreeMap::new(),
+            failing: Failing::default(),
             returned: Returned::default(),
             passed: Passed::default(),
             failures: Failures::default(),

@@ -65,9 +65,7 @@ impl Manager {
                 if record.id == from.queue {
                     return Err(RequestRefused::ThereAlready { name }.into());
                 }
-                if self.space == Space::Low {
-                    return Err(RequestRefused::NoSpace { reserve: self.sizes.reserve_bytes }.into());
-                }
+                self.validate_space(Some(branch_id))?;
                 if self.has_limits(record) {
                     record.admit_stored(&message)?;
                     self.validate_size(record, message.body.len(), size, &mut capacity)?;
@@ -123,7 +121,7 @@ impl Manager {
         if target.id == QueueId::DEAD_LETTER {
             return Err(Refused::DeadLetterQueue.into());
         }
-        if self.space == Space::Low {
+        if self.space >= Space::Low {
             return Err(RequestRefused::NoSpace { reserve: self.sizes.reserve_bytes }.into());
         }
         if target.settings.require.signed() {

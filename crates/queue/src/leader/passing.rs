@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use handfast_mutants::{Mutant, is};
+use handfast_protocol::Order;
 
 use super::Manager;
 use super::context::StepContext;
@@ -39,15 +40,19 @@ impl Manager {
         cx.state.order_of(queue).is_keyed() || !self.may_pass(cx, queue, consumer)
     }
 
-    fn may_pass(&self, cx: &StepContext<'_>, queue: QueueId, consumer: Consumer) -> bool {
-        let is_strict = consumer.in_order || self.exclusive.reader(queue).is_some();
+    pub(super) fn may_pass(&self, cx: &StepContext<'_>, queue: QueueId, consumer: Consumer) -> bool {
+        let is_strict = match cx.state.order_of(queue) {
+            Order::Queue => consumer.in_order || self.exclusive.reader(queue).is_some(),
+            order => order == Order::Strict,
+        };
         let has_room = self.passed.0.get(&queue).is_none_or(|keys| keys.len() < PASSED_MAX);
-        has_room && (!is_strict || cx.state.order_of(queue).is_keyed() || is(Mutant::PassesInStrictOrder))
+        has_room && (!is_strict || is(Mutant::PassesInStrictOrder))
     }
 
     pub(super) fn let_others_pass(&mut self, cx: &StepContext<'_>, key: MessageKey, consumer: Consumer) {
         if self.may_pass(cx, key.queue, consumer) && !is(Mutant::PassesNoOutage) {
             self.passed.0.entry(key.queue).or_default().push(key);
+            self.failing.note_passing(key.queue, cx.now);
         }
     }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use handfast_protocol::{Caller, QueueName, Timestamp};
+use handfast_protocol::{Caller, Order, QueueName, Timestamp};
 use handfast_store::StoreError;
 
 use super::context::{Reply, StepContext};
@@ -110,7 +110,7 @@ impl Manager {
         let whole = named(cx, &name.whole())?.id;
         let queue = name.part().map_or(whole, |part| whole.with(part));
         let after = after.map(|after| MessageKey { queue, ..after });
-        let in_order = in_order && !cx.state.order_of(queue).is_keyed();
+        let in_order = in_order && matches!(cx.state.order_of(queue), Order::Queue | Order::Strict);
         let (found, delay) = match in_order {
             true => self.first_in_order(cx, (queue, &name), after, held)?,
             false => (self.first_shown(cx, (queue, &name), after, held)?, None),

@@ -6,7 +6,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use handfast_protocol::settings::SettingRow;
-use handfast_protocol::{Caller, Message, ProducerName, QueueName, QueuePart, Selector, Settings, Timestamp, UserId};
+use handfast_protocol::{
+    Caller, Message, Order, ProducerName, QueueName, QueuePart, Selector, Settings, Timestamp, UserId,
+};
 use handfast_store::{Store, StoreError};
 
 use super::branch::envelope_bytes;
@@ -122,7 +124,7 @@ impl Manager {
         shown.take(limit).map(|record| self.view(&cx, record)).collect()
     }
 
-    pub(super) fn show_queue(&self, cx: &StepContext<'_>, name: &QueueName) -> Reply {
+    pub(super) fn show_queue(&mut self, cx: &StepContext<'_>, name: &QueueName) -> Reply {
         let record = match named(cx, name) {
             Ok(record) => record,
             // The part has never held a message.
@@ -131,7 +133,8 @@ impl Manager {
             Err(refused) => return Err(refused.into()),
         };
         let oldest = cx.state.oldest(cx.store, name)?;
-        Ok(Some(Response::Queue(Box::new(QueueView { oldest, ..self.view(cx, record) }))))
+        let retrying = self.first_retry(cx, record.id)?.map(Box::new);
+        Ok(Some(Response::Queue(Box::new(QueueView { oldest, retrying, ..self.view(cx, record) }))))
     }
 
     pub(super) fn show_recipient(cx: &StepContext<'_>, name: &QueueName) -> Reply {
@@ -171,6 +174,8 @@ impl Manager {
             exclusive_reader: self.exclusive.reader(record.id).is_some(),
             temporary: record.id.is_temporary(),
             tally: cx.state.tally_of(record.id),
+            failures: self.failing.total(record.id),
+            retrying: None,
         }
     }
 
@@ -273,8 +278,10 @@ impl Manager {
                 continue;
             }
             let status = cx.state.status(cx.store, &key)?;
+            let retry = self.retry_of(cx.now, (message.id, key), &status);
+            *bytes += retry.as_ref().map_or(0, |retry| retry.error.len());
             let mut shown = self.returned.mark(received(name, key, Reading { message, status }));
-            shown.held_by = holder;
+            (shown.held_by, shown.retry) = (holder, retry.map(Box::new));
             if shown.message.body.len() > body_bytes {
                 // Copy the prefix, so that the response does not keep a large body in memory.
                 shown.message.body = Bytes::copy_from_slice(&shown.message.body[..body_bytes]);
@@ -308,7 +315,11 @@ pub(super) fn has_expired(cx: &StepContext<'_>, key: &MessageKey, message: &Stor
 }
 
 /// Refuses settings that the feature level in force does not have.
-fn require_level_of(cx: &StepContext<'_>, changes: &Settings, is_outgoing: bool) -> Result<(), RequestRefused> {
+pub(super) fn require_level_of(
+    cx: &StepContext<'_>,
+    changes: &Settings,
+    is_outgoing: bool,
+) -> Result<(), RequestRefused> {
     if changes.changes().any(|(row, _)| matches!(row.name, "require" | "recipient")) {
         cx.require_level(PROTECTION_LEVEL)?;
     }
@@ -320,6 +331,9 @@ fn require_level_of(cx: &StepContext<'_>, changes: &Settings, is_outgoing: bool)
     }
     if changes.changes().any(|(row, _)| row.name == "public") {
         cx.require_level(MACHINES_LEVEL)?;
+    }
+    if changes.changes().any(|(row, text)| row.name == "order" && text == Order::Strict.as_str()) {
+        cx.require_level(crate::limits::STRICT_ORDER_LEVEL)?;
     }
     let is_new = |(row, _): (&SettingRow, &str)| match row.name {
         "ttrq" | "when-full" => true,
@@ -373,6 +387,8 @@ fn unused(cx: &StepContext<'_>, name: &QueueName) -> Response {
         exclusive_reader: false,
         temporary: false,
         tally: Tally::default(),
+        failures: 0,
+        retrying: None,
     }))
 }
 
@@ -475,5 +491,6 @@ pub(super) fn received(queue: &QueueName, key: MessageKey, reading: Reading) -> 
         class,
         deliveries: 0,
         maybe_redelivered: false,
+        retry: None,
     }
 }

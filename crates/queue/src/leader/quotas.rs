@@ -16,7 +16,7 @@ use super::limits::{REQUEST_MESSAGES_MAX, RESERVATION_BYTES_MAX, RESERVATION_TTL
 use super::queues::named;
 use super::timers::Timer;
 use super::waiting::WaitId;
-use super::{Manager, QueueLimit, RequestRefused, Response};
+use super::{Manager, QueueLimit, RequestRefused, Response, Space};
 use crate::{Load, Loads, QueueId, QueueRecord, Refused};
 
 /// A pseudo-queue for the server-wide limit that all queues share. No real queue has this id.
@@ -30,6 +30,19 @@ impl Manager {
 
     pub(super) fn has_limit_of_all(&self) -> bool {
         self.sizes.stored_bytes_max != u64::MAX
+    }
+
+    /// The disk space for the sends of a branch. One that has received may use a part of the reserve (Q37).
+    pub(super) fn space_for(&self, branch: Option<BranchId>) -> Space {
+        let has_received = || branch.and_then(|id| self.branches.get(id)).is_some_and(LiveBranch::has_received);
+        if matches!(self.space, Space::Scarce | Space::Low) && has_received() { Space::Ample } else { self.space }
+    }
+
+    pub(super) fn validate_space(&self, branch: Option<BranchId>) -> Result<(), RequestRefused> {
+        match self.space_for(branch) {
+            Space::Ample | Space::Scarce => Ok(()),
+            Space::Low | Space::Exhausted => Err(RequestRefused::NoSpace { reserve: self.sizes.reserve_bytes }),
+        }
     }
 
     /// Adds a message to the load of each limit that applies to it.
@@ -65,8 +78,11 @@ impl Manager {
             }
             let reserved =
                 connection.map(|connection| self.capacity.reserved_for(connection, queue)).unwrap_or_default();
-            let used = self.used(cx, queue).without(reserved);
-            if let Some(reached) = beyond(used + more, limit) {
+            let mut used = self.used(cx, queue).without(reserved) + more;
+            if queue == ALL_QUEUES && branch.is_some_and(LiveBranch::has_received) {
+                used.bytes = used.bytes.saturating_sub(self.sizes.stored_headroom());
+            }
+            if let Some(reached) = beyond(used, limit) {
                 return Err(full(cx, queue, reached));
             }
         }

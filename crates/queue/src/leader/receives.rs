@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use handfast_protocol::{Caller, ConnectionId, QueueName, RequestId, Selector, Xid};
+use handfast_protocol::{Caller, ConnectionId, Order, QueueName, RequestId, Selector, Xid};
 
 use super::batches::Batch;
 use super::context::{Reply, StepContext};
@@ -82,6 +82,9 @@ impl Manager {
         (queue, name): (QueueId, &QueueName),
         batch: &Batch,
     ) -> Result<(Option<KeyHash>, Option<Selector>), RequestRefused> {
+        if (batch.order_key.is_some() || batch.selector.is_some()) && cx.state.order_of(queue) == Order::Strict {
+            return Err(RequestRefused::ChoiceInStrictOrder { name: name.clone() });
+        }
         let Some(selector) = &batch.selector else {
             if batch.order_key.is_some() && !cx.state.order_of(queue).is_keyed() {
                 return Err(RequestRefused::NotKeyed { name: name.clone() });
@@ -96,9 +99,11 @@ impl Manager {
         Ok((None, Some(shared.ok_or_else(|| RequestRefused::TooManySelectors { name: name.clone() })?)))
     }
 
-    /// Until the search finishes, it is unknown whether the queue has a message for the receive.
+    /// Until the search finishes, it is unknown whether the queue has a message for the receive. A backoff postpones the
+    /// search (Q35).
     fn is_searching_for(&self, waiter: &Waiter) -> bool {
         match &waiter.selector {
+            _ if self.failing.backoff(waiter.queue).is_some() => true,
             Some(selector) => self.cursors.get(waiter.queue, selector).is_some_and(|cursor| cursor.is_searching),
             None => self.ready.get(waiter.queue).is_some_and(|window| window.unfinished),
         }
@@ -199,7 +204,8 @@ impl Manager {
     pub(super) fn time_out_receive(&mut self, cx: &mut StepContext<'_>, id: WaitId) {
         let Some(waiter) = self.waiting.get(id) else { return };
         if self.is_searching_for(waiter) {
-            let (queue, again) = (waiter.queue, cx.now.after(OVERDUE_RETRY));
+            let queue = waiter.queue;
+            let again = cx.now.max(self.failing.backoff(queue).unwrap_or_default()).after(OVERDUE_RETRY);
             let mut waiter = self.waiting.remove(id).expect("it was found above");
             waiter.deadline = again;
             self.enqueue_waiter(waiter);

@@ -208,12 +208,16 @@ pub enum RequestRefused {
         if *order == Order::Key { "JMSXGroupID" } else { "JMSCorrelationID" }
     )]
     SelectorOfKeyed { name: QueueName, order: Order },
+    #[error("queue {name} has strict order, so a receive cannot skip messages; omit the selector or the key")]
+    ChoiceInStrictOrder { name: QueueName },
     #[error(
         "too many different selectors are waiting: at most {CURSORS_PER_QUEUE_MAX} on queue {name}, and about \
          4,000 on all queues; use several queues, or --order correlation for replies"
     )]
     TooManySelectors { name: QueueName },
-    #[error("{name} cannot be ordered by key; set the order on the queue from which the messages are consumed")]
+    #[error(
+        "{name} cannot be ordered by key or strictly; set the order on the queue from which the messages are consumed"
+    )]
     NeverKeyed { name: QueueName },
     #[error("{name} cannot be public; publish an ordinary queue, at the machine that has it")]
     NeverPublic { name: QueueName },

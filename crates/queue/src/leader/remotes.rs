@@ -320,7 +320,7 @@ impl Manager {
                     cx.require_level(PROTECTION_LEVEL)
                 }
                 None if is_known => Ok(()),
-                None if self.space == Space::Low => Err(RequestRefused::NoSpace { reserve: self.sizes.reserve_bytes }),
+                None if self.space >= Space::Low => Err(RequestRefused::NoSpace { reserve: self.sizes.reserve_bytes }),
                 None if is_crowded => Err(RequestRefused::BehindRefused),
                 // Do not reveal a queue's state or limits to a source that may not send to it (S7).
                 None if bundle.refused.is_some() => Ok(()),

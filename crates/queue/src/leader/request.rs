@@ -16,6 +16,7 @@ use super::key_list::KeyView;
 use super::moves::MoveTarget;
 use super::remotes::{Incoming, Taken};
 use super::replies::NewReply;
+use super::retries::Retry;
 use super::return_paths::SourceName;
 use super::search::QueueSearch;
 use super::stalls::{Stall, StallReport};
@@ -482,6 +483,8 @@ pub struct Received {
     pub deliveries: u32,
     /// Whether there may have been returns that this leader does not know.
     pub maybe_redelivered: bool,
+    /// In a peek, set if the message has failed.
+    pub retry: Option<Box<Retry>>,
 }
 
 /// A queue as `queue show` prints it.
@@ -514,4 +517,8 @@ pub struct QueueView {
     pub temporary: bool,
     /// Counters since the start of the epoch.
     pub tally: Tally,
+    /// The failed deliveries since then, whatever their blame.
+    pub failures: u64,
+    /// A message that is being retried. Omitted when queues are listed.
+    pub retrying: Option<Box<(MessageId, Retry)>>,
 }

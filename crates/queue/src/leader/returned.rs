@@ -3,11 +3,13 @@
 
 use core::net::IpAddr;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use handfast_protocol::{MessageId, Timestamp, UserId};
 
 use super::Received;
-use super::limits::{OUTAGES_IN_PLACE, RETURNED_MAX};
+use super::limits::{ERRORS_MAX, OUTAGES_IN_PLACE, RETURNED_MAX};
+use super::purge::full_range;
 use crate::{MessageKey, QueueId};
 
 /// The user and the host of a consumer.
@@ -16,8 +18,16 @@ pub(super) type Origin = (UserId, Option<IpAddr>);
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct History {
     pub deliveries: u32,
-    /// The returns that were put down to an outage.
+    pub first_returned_at: Timestamp,
+    /// The returns with a blame, the time of the first, and the number of the last.
+    pub failures: u32,
+    pub failing_since: Option<Timestamp>,
+    pub failure_number: u64,
+    /// If other messages had to wait for it after its last failure, the end of its retry delay.
+    pub awaited_until: Option<Timestamp>,
+    /// The returns that were put down to an outage since a resource was last seen down, and the time of the first.
     pub outages: u32,
+    pub outages_since: Timestamp,
     /// Since when other messages have had to wait for it, in an outage that the server does not see (P134).
     pub blocks_since: Option<Timestamp>,
     /// The number of its last return.
@@ -38,6 +48,8 @@ pub(super) struct Returned {
     set_aside: BTreeMap<MessageId, History>,
     /// For the consumers that have reported an outage, the number of returns at their last commit in that queue.
     commits: BTreeMap<(QueueId, Origin), u64>,
+    /// The latest errors, by [`History::failure_number`].
+    errors: BTreeMap<u64, Arc<str>>,
     /// The number of returns so far, which orders returns and commits.
     count: u64,
     /// A message that had arrived by this time may have had returns that are not recorded here.
@@ -49,19 +61,44 @@ impl Returned {
         self.by_key.get(key).copied().unwrap_or_default()
     }
 
+    /// Like [`Returned::of`], but also finds a message that was set aside.
+    pub fn of_message(&self, key: &MessageKey, id: MessageId) -> History {
+        self.by_key.get(key).or_else(|| self.set_aside.get(&id)).copied().unwrap_or_default()
+    }
+
+    pub fn in_queue(&self, queue: QueueId) -> impl Iterator<Item = (&MessageKey, &History)> {
+        let (from, through) = full_range(queue);
+        self.by_key.range(from..=through)
+    }
+
+    pub fn error(&self, history: History) -> Option<&str> {
+        self.errors.get(&history.failure_number).map(|error| &**error)
+    }
+
     pub fn len(&self) -> usize {
         self.by_key.len() + self.set_aside.len() + self.commits.len()
     }
 
-    /// Records one more return of a message.
-    pub fn record(&mut self, key: MessageKey, history: History) {
+    /// Records one more return of a message, which is a failure if it has an error.
+    pub fn record(&mut self, now: Timestamp, key: MessageKey, mut history: History, error: Option<&Arc<str>>) {
         self.count += 1;
+        if history.deliveries == 0 {
+            history.first_returned_at = now;
+        }
+        if let Some(error) = error {
+            self.errors.remove(&std::mem::replace(&mut history.failure_number, self.count));
+            self.errors.insert(self.count, Arc::clone(error));
+            if self.errors.len() > ERRORS_MAX {
+                self.errors.pop_first();
+            }
+            history.failures = history.failures.saturating_add(1);
+            history.failing_since.get_or_insert(now);
+        }
         let deliveries = history.deliveries.saturating_add(1);
         self.by_key.insert(key, History { deliveries, number: self.count, ..history });
     }
 
-    /// Forgets all but the latest returns if the limit is reached, and returns whether it has. Messages that were purged
-    /// or have expired leave in no other way.
+    /// Forgets all but the latest returns if the limit is reached, and returns whether it has.
     pub fn make_room(&mut self, now: Timestamp) -> bool {
         let is_full = self.len() >= RETURNED_MAX;
         if is_full {
@@ -75,7 +112,7 @@ impl Returned {
     }
 
     pub fn forget(&mut self, key: &MessageKey) -> Option<History> {
-        self.by_key.remove(key)
+        self.by_key.remove(key).inspect(|history| _ = self.errors.remove(&history.failure_number))
     }
 
     pub fn set_aside(&mut self, key: &MessageKey, id: MessageId) {
@@ -91,8 +128,7 @@ impl Returned {
 
     /// Adds to a message what its reader is told about earlier deliveries.
     pub fn mark(&self, mut received: Received) -> Received {
-        let history = self.by_key.get(&received.key).or_else(|| self.set_aside.get(&received.message.id));
-        received.deliveries = history.map_or(0, |history| history.deliveries);
+        received.deliveries = self.of_message(&received.key, received.message.id).deliveries;
         received.maybe_redelivered = Some(received.message.arrived_at) <= self.incomplete_until;
         received
     }

@@ -366,9 +366,7 @@ impl Manager {
         messages: &[NewMessage],
     ) -> Result<(Vec<Target>, Loads), RequestRefused> {
         let Origin { connection, branch, is_repeated, .. } = origin;
-        if self.space == Space::Low {
-            return Err(RequestRefused::NoSpace { reserve: self.sizes.reserve_bytes });
-        }
+        self.validate_space(branch)?;
         let (mut named_bodies, mut capacity) = (BTreeSet::new(), Loads::default());
         let mut targets = Vec::with_capacity(messages.len());
         for message in messages {
@@ -459,7 +457,7 @@ impl Manager {
         if !target.queue.is_outgoing() {
             return Ok(target);
         }
-        if self.space == Space::Scarce {
+        if self.space_for(origin.branch) == Space::Scarce {
             return Err(RequestRefused::NoSpaceForRemotes { reserve: self.sizes.reserve_bytes });
         }
         let bytes = self.body_bytes(origin.connection, &message.body);

@@ -45,6 +45,11 @@ impl Default for Sizes {
 }
 
 impl Sizes {
+    /// By how much branches that have received may exceed `stored_bytes_max` (Q37).
+    pub(super) fn stored_headroom(&self) -> u64 {
+        (self.stored_bytes_max / 10).max(self.body_bytes_max as u64)
+    }
+
     pub(super) fn within_limits(self) -> Sizes {
         Sizes {
             body_bytes_max: self.body_bytes_max.min(BODY_BYTES_MAX),

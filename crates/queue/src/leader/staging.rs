@@ -41,8 +41,11 @@ impl Manager {
         rejected: bool,
         request: Option<RequestId>,
     ) -> Result<(BodyId, bool), RequestRefused> {
-        if self.space == Space::Low {
-            return Err(RequestRefused::NoSpace { reserve: self.sizes.reserve_bytes });
+        if self.space >= Space::Low {
+            // A body belongs to no branch until it is sent.
+            let consumer =
+                self.branches.iter().find(|(_, branch)| branch.consumer.connection == Some(caller.connection));
+            self.validate_space(consumer.map(|(id, _)| *id))?;
         }
         let begun = match body {
             Some(id) => {

@@ -1,21 +1,21 @@
 //! Keeps what consumers report about messages that they cannot pass on, for operators and for the consumer's next run.
-//! The leader itself reports a message that keeps returning (P130, P134). A report does not affect dispatch. A queue is
-//! stalled as long as it has one of the reported messages.
+//! A report does not affect dispatch. A queue is stalled as long as it has one of the reported messages, or the leader
+//! itself finds that its messages keep failing (Q36).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
-use handfast_mutants::{Mutant, is};
 use handfast_protocol::{Caller, MessageId, QueueName, Timestamp};
 use handfast_store::StoreError;
 
 use super::completion::RespondTo;
 use super::context::{Reply, StepContext};
 use super::failures::Fate;
-use super::limits::{STALLED_AFTER, STALLS_MAX};
+use super::limits::STALLS_MAX;
 use super::locks::Owner;
 use super::queues::receivable;
+use super::retries::Finding;
 use super::{Manager, RequestRefused, Response};
 use crate::{Blame, MessageKey, QueueId};
 
@@ -35,44 +35,7 @@ pub struct Stall {
     reported_at: Timestamp,
 }
 
-/// The message for which the leader reports a queue as stalled.
-#[derive(Debug, Clone)]
-pub(super) struct Blocker {
-    key: MessageKey,
-    error: String,
-    since: Timestamp,
-    returned_at: Timestamp,
-}
-
 impl Manager {
-    /// Reports a message that has just returned, unless another one of its queue is reported and still returns.
-    pub(super) fn name_blocker(&mut self, now: Timestamp, key: MessageKey, blame: Option<&Blame>) {
-        let is_current = |blocker: &Blocker| {
-            self.returned.of(&blocker.key).deliveries > 0 && now.since(blocker.returned_at) < STALLED_AFTER
-        };
-        let history = self.returned.of(&key);
-        let since = match self.blockers.get(&key.queue) {
-            _ if is(Mutant::BlocksSilently) => return,
-            Some(blocker) if blocker.key == key => blocker.since,
-            Some(blocker) if is_current(blocker) => return,
-            Some(_) | None => history.blocks_since.unwrap_or(now),
-        };
-        let cause = match blame {
-            Some(
-                Blame::Message { error } | Blame::Reject { error } | Blame::Unknown { error } | Blame::Outage { error },
-            ) => error,
-            Some(Blame::Vanished) => "the consumer disconnected",
-            None => "rolled back without a cause",
-        };
-        let error = format!("{cause} (returned {} times)", history.deliveries);
-        self.blockers.insert(key.queue, Blocker { key, error, since, returned_at: now });
-        if self.blockers.len() > STALLS_MAX
-            && let Some((&oldest, _)) = self.blockers.iter().min_by_key(|(_, blocker)| blocker.returned_at)
-        {
-            self.blockers.remove(&oldest);
-        }
-    }
-
     pub(super) fn report_stall(&mut self, cx: &StepContext<'_>, mut report: StallReport) -> Reply {
         let queue = receivable(cx, &report.queue)?;
         let ongoing = self.reported_stall(cx, queue)?.filter(|stall| !stall.report.messages.is_empty());
@@ -90,13 +53,13 @@ impl Manager {
         Ok(Some(Response::Stalls(Vec::from_iter(self.stall(cx, queue)?))))
     }
 
-    pub(super) fn list_stalls(&self, cx: &StepContext<'_>, only: Option<&QueueName>) -> Reply {
+    pub(super) fn list_stalls(&mut self, cx: &StepContext<'_>, only: Option<&QueueName>) -> Reply {
         if let Some(name) = only {
             return Ok(Some(Response::Stalls(Vec::from_iter(self.stall(cx, receivable(cx, name)?)?))));
         }
         let mut stalls = Vec::new();
-        for queue in self.stalls.keys().chain(self.blockers.keys()).collect::<BTreeSet<_>>() {
-            stalls.extend(self.stall(cx, *queue)?.filter(|stall| !stall.report.messages.is_empty()));
+        for queue in self.stalls.keys().copied().chain(self.failing.queues()).collect::<BTreeSet<_>>() {
+            stalls.extend(self.ongoing_stall(cx, queue)?);
         }
         stalls.truncate(STALLS_MAX);
         stalls.iter_mut().for_each(|stall| stall.report.checkpoint.clear());
@@ -110,7 +73,8 @@ impl Manager {
         name: &QueueName,
         ids: &BTreeSet<MessageId>,
     ) -> Reply {
-        let stall = self.stall(cx, receivable(cx, name)?)?;
+        let queue = receivable(cx, name)?;
+        let stall = self.ongoing_stall(cx, queue)?;
         let (error, stalled) = stall.map(|Stall { report, .. }| (report.error, report.messages)).unwrap_or_default();
         let mut keys = Vec::new();
         for &id in ids {
@@ -127,25 +91,30 @@ impl Manager {
             self.ready.touch(key.queue, |window| window.forget(key));
             self.locks.lock(*key, Owner::Command);
         }
+        self.failing.end_streak(queue);
         let blame = Blame::Reject { error: format!("rejected by an operator while the queue was stalled: {error}") };
         let fate = Fate { blame: Some(blame.shortened()), delay: Duration::ZERO };
         self.record_return(cx, &keys, &fate, RespondTo::Caller(caller.request));
         Ok(keys.is_empty().then_some(Response::Done))
     }
 
+    /// Also returns a report that has only a checkpoint.
+    fn stall(&mut self, cx: &StepContext<'_>, queue: QueueId) -> Result<Option<Stall>, StoreError> {
+        self.ongoing_stall(cx, queue)?.map_or_else(|| self.reported_stall(cx, queue), |stall| Ok(Some(stall)))
+    }
+
     /// The consumer's report. If that names no message, the leader's own takes the place of all but its checkpoint.
-    fn stall(&self, cx: &StepContext<'_>, queue: QueueId) -> Result<Option<Stall>, StoreError> {
-        let reported = self.reported_stall(cx, queue)?;
-        let has_messages = reported.as_ref().is_some_and(|stall| !stall.report.messages.is_empty());
-        let blocker = self.blockers.get(&queue).filter(|_| !has_messages);
-        let Some((Blocker { key, error, since, returned_at }, record)) = blocker.zip(cx.state.queue(queue)) else {
-            return Ok(reported);
+    fn ongoing_stall(&mut self, cx: &StepContext<'_>, queue: QueueId) -> Result<Option<Stall>, StoreError> {
+        let checkpoint = match self.reported_stall(cx, queue)? {
+            Some(stall) if !stall.report.messages.is_empty() => return Ok(Some(stall)),
+            reported => reported.map(|stall| stall.report.checkpoint).unwrap_or_default(),
         };
-        let Some(message) = cx.state.message(cx.store, key)? else { return Ok(reported) };
-        let checkpoint = reported.map(|stall| stall.report.checkpoint).unwrap_or_default();
-        let messages = vec![(message.id, *key)];
-        let report = StallReport { queue: record.name.clone(), error: error.clone(), messages, checkpoint };
-        Ok(Some(Stall { report, since: *since, reported_at: *returned_at }))
+        let Some(record) = cx.state.queue(queue).filter(|record| record.deleting.is_none()) else { return Ok(None) };
+        Ok(self.find_stall(cx, queue)?.map(|Finding { message, error, since }| {
+            let report =
+                StallReport { queue: record.name.clone(), error, messages: Vec::from_iter(message), checkpoint };
+            Stall { report, since, reported_at: cx.now }
+        }))
     }
 
     /// The consumer's report without the messages that have left the queue.

@@ -25,6 +25,7 @@ impl Manager {
         changes: &Settings,
     ) -> Reply {
         cx.require_level(ACKNOWLEDGMENTS_LEVEL)?;
+        super::queues::require_level_of(cx, changes, false)?;
         let mut default = SettingsInForce::default();
         default.quota = Some(TEMPORARY_QUOTA_MAX);
         let settings = Arc::new(temporary_settings(&default, changes)?);

@@ -100,7 +100,7 @@ impl Manager {
             }
             return Ok(Some(Response::Voted(PrepareVote::ReadOnly)));
         }
-        if self.space == Space::Low {
+        if self.space == Space::Exhausted || self.space == Space::Low && !branch.has_received() {
             return Err(RequestRefused::NoSpace { reserve: self.sizes.reserve_bytes }.into());
         }
         let work = branch.take_work();

@@ -10,7 +10,7 @@ use handfast_protocol::{DeadLetter, DeadLetterReason, QueueName, Timestamp};
 use handfast_store::{Overlay, StoreError};
 
 use super::keys::{Key, KeyKind};
-use super::masking::mask_values;
+use super::masking::{mask_values, missing_field, split_location};
 use super::{State, records};
 use crate::codec;
 use crate::digest::Digest;
@@ -65,6 +65,9 @@ impl StoredMessage {
 
     /// Sets the grouping of a new dead letter. It is stored only if it makes a difference (Q7).
     pub(super) fn group_by(&mut self, grouping: Grouping, error: &str) {
+        if grouping == Grouping::Locations && pattern(error, grouping) == pattern(error, Grouping::Values) {
+            return self.group_by(Grouping::Values, error);
+        }
         if grouping != Grouping::Numbers && pattern(error, grouping) != pattern(error, Grouping::Numbers) {
             self.more.get_or_insert_default().grouping = grouping;
         }
@@ -77,6 +80,7 @@ fn pattern(error: &str, grouping: Grouping) -> String {
     let error = match grouping {
         Grouping::Numbers => error,
         Grouping::Values => &mask_values(error),
+        Grouping::Locations => return pattern_with_location(error),
     };
     let mut pattern = String::new();
     for character in error[..error.floor_char_boundary(GROUP_ERROR_BYTES_MAX)].chars() {
@@ -87,6 +91,14 @@ fn pattern(error: &str, grouping: Grouping) -> String {
         }
     }
     pattern
+}
+
+fn pattern_with_location(error: &str) -> String {
+    let (error, location) = split_location(error);
+    let (named, rest) = error.split_at(missing_field(error).unwrap_or(0));
+    let mut text = pattern(named, Grouping::Numbers) + &pattern(rest, Grouping::Values);
+    text.truncate(text.floor_char_boundary(GROUP_ERROR_BYTES_MAX - location.len()));
+    text + location
 }
 
 /// The first feature level at which a group's text keeps a SQLSTATE. It is no part of the group's id.
@@ -175,7 +187,11 @@ impl Groups {
 impl State {
     /// The grouping of messages that are dead-lettered now.
     pub(super) fn grouping(&self) -> Grouping {
-        if self.level >= Grouping::VALUES_LEVEL { Grouping::Values } else { Grouping::Numbers }
+        match self.level {
+            Grouping::LOCATIONS_LEVEL.. => Grouping::Locations,
+            Grouping::VALUES_LEVEL.. => Grouping::Values,
+            _ => Grouping::Numbers,
+        }
     }
 
     /// All groups, and the number of dead letters that predate grouping.

@@ -43,6 +43,29 @@ const BEFORE_ROWS: [&str; 2] = [")=(", "row contains ("];
 const VALUE_WORDS_MAX: usize = 3;
 const BEFORE_VALUES: [&str; 2] = ["entry", "value"];
 
+/// Python and JavaScript name a missing field after these strings.
+const BEFORE_FIELDS: [&str; 2] = ["KeyError: '", "(reading '"];
+const LOCATION_BYTES_MAX: usize = 100;
+
+/// If the first line ends with a source location, as in `KeyError: 'id' (at tasks.py:12)`, returns the text before it,
+/// and the location.
+pub(super) fn split_location(error: &str) -> (&str, &str) {
+    let line = prefix(error, |character| character != '\n');
+    let is_location = |(_, location): &(&str, &str)| {
+        let number = location.strip_suffix(')').and_then(|inner| inner.rsplit_once(':'));
+        location.len() <= LOCATION_BYTES_MAX && number.is_some_and(|(_, number)| number.parse::<u32>().is_ok())
+    };
+    line.rfind(" (at ").map(|at| line.split_at(at)).filter(is_location).unwrap_or((error, ""))
+}
+
+/// Returns the length up to and including the quoted name of a missing field. A key that looks like no name is a value.
+pub(super) fn missing_field(error: &str) -> Option<usize> {
+    let start = BEFORE_FIELDS.iter().find_map(|before| Some(error.find(before)? + before.len()))?;
+    let name = prefix(&error[start..], |character| character.is_ascii_alphabetic() || character == '_');
+    let end = start + name.len();
+    (name.starts_with(|first: char| first.is_ascii_lowercase()) && error[end..].starts_with('\'')).then_some(end + 1)
+}
+
 pub(super) fn mask_values(error: &str) -> String {
     let (mut masked, mut at) = (String::new(), 0);
     while let Some(first) = error[at..].chars().next() {

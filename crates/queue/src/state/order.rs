@@ -240,7 +240,7 @@ impl State {
         Ok(found)
     }
 
-    /// Returns at most `limit` messages of a keyed queue that have a status, in order, starting at `from`.
+    /// Returns at most `limit` messages of one priority that have a status, in order, starting at `from`.
     pub fn scan_failed(
         &self,
         store: &dyn Store,

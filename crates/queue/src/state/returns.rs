@@ -6,9 +6,10 @@ use std::time::Duration;
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::limits::ERROR_TEXT_BYTES_MAX;
 use handfast_protocol::{DeadLetterReason, QueueName, QueuePart, Timestamp, UserId};
-use handfast_store::{Overlay, StoreError};
+use handfast_store::{Overlay, Store, StoreError};
 
 use super::State;
+use super::empty_ranges::PRIORITY_LEVELS;
 use crate::{Blame, Done, MessageKey, QueueId, Refused, SettingsInForce, Status, StoredMessage};
 
 impl State {
@@ -70,6 +71,19 @@ impl State {
                 Ok(false)
             }
         }
+    }
+
+    /// Returns the first message of the queue that has a status.
+    pub fn first_failed(&self, store: &dyn Store, queue: QueueId) -> Result<Option<MessageKey>, StoreError> {
+        let Some(entry) = self.queues.get(queue) else { return Ok(None) };
+        for priority_level in 0..PRIORITY_LEVELS {
+            if let Some((sequence, _)) = entry.occupied(priority_level, 0, u64::MAX).into_iter().next()
+                && let Some(key) = self.scan_failed(store, MessageKey { queue, priority_level, sequence }, 1)?.pop()
+            {
+                return Ok(Some(key));
+            }
+        }
+        Ok(None)
     }
 
     /// Returns the dead letters, each with its target queue.

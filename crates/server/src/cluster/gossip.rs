@@ -34,6 +34,7 @@ impl LocalMember {
             wall_clock_ms: wall_clock().0,
             applied,
             space: DiskSpace::from(local.space).into(),
+            is_space_exhausted: local.space == Space::Exhausted,
             has_wrong_clock: local.has_wrong_clock,
             problems: progress.into_iter().chain(clock_problem).chain(lasting).collect(),
             settings: self.profile.shared_settings().collect(),
@@ -112,15 +113,20 @@ impl LocalMember {
             (local.space, local.free_bytes) = (space, free_bytes);
         }
         self.raft.set_refuses_entries(free_bytes < self.profile.reserve / 2);
-        let (own, heard, voters) = (DiskSpace::from(space), self.registry.heard(), self.registry.roster().voters);
-        let reachable = |id| heard.get(id).filter(|heard| heard.is_reachable).map(|heard| heard.status.space());
-        let mut spaces: Vec<DiskSpace> = voters.iter().filter_map(reachable).chain([own]).collect();
+        let (heard, voters) = (self.registry.heard(), self.registry.roster().voters);
+        let reachable = |id| heard.get(id).filter(|heard| heard.is_reachable).map(|heard| space_of(&heard.status));
+        let mut spaces: Vec<Space> = voters.iter().filter_map(reachable).chain([space]).collect();
         spaces.sort();
-        match spaces.get(voters.len() / 2).map_or(own, |&of_quorum| of_quorum.max(own)) {
-            DiskSpace::Ample => Space::Ample,
-            DiskSpace::Scarce => Space::Scarce,
-            DiskSpace::Low => Space::Low,
-        }
+        spaces.get(voters.len() / 2).map_or(space, |&of_quorum| of_quorum.max(space))
+    }
+}
+
+fn space_of(status: &Status) -> Space {
+    match status.space() {
+        DiskSpace::Ample => Space::Ample,
+        DiskSpace::Scarce => Space::Scarce,
+        DiskSpace::Low if status.is_space_exhausted => Space::Exhausted,
+        DiskSpace::Low => Space::Low,
     }
 }
 
@@ -129,7 +135,7 @@ impl From<Space> for DiskSpace {
         match space {
             Space::Ample => DiskSpace::Ample,
             Space::Scarce => DiskSpace::Scarce,
-            Space::Low => DiskSpace::Low,
+            Space::Low | Space::Exhausted => DiskSpace::Low,
         }
     }
 }

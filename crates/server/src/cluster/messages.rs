@@ -137,6 +137,9 @@ pub struct Status {
     /// The sender's `--cluster`, if it has one.
     #[prost(string, tag = "15")]
     pub list: String,
+    /// Set in addition to [`DiskSpace::Low`], because an older member would take a new value for ample space.
+    #[prost(bool, tag = "16")]
+    pub is_space_exhausted: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Enumeration)]

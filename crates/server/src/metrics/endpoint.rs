@@ -131,7 +131,7 @@ async fn write_stalls(page: &mut Page, core: &Core, user: UserId) -> Option<()> 
     let name = "handfast_queue_stalled_messages";
     page.head(MetricKind::Gauge, name, "Messages that the queue's consumer cannot pass on; only for a stalled queue");
     for stall in stalls {
-        page.line(name, &[("queue", stall.report.queue.as_str())], stall.report.messages.len() as u64);
+        page.line(name, &[("queue", stall.report.queue.as_str())], stall.report.messages.len().max(1) as u64);
     }
     Some(())
 }
@@ -223,7 +223,7 @@ fn write_queues(page: &mut Page, queues: &[QueueView]) {
     page.single(MetricKind::Gauge, "handfast_message_bytes", bytes, total(|queue| queue.bytes));
 }
 
-const OF_QUEUES: [(MetricKind, Series<QueueView>); 10] = [
+const OF_QUEUES: [(MetricKind, Series<QueueView>); 11] = [
     (
         MetricKind::Gauge,
         ("handfast_queue_messages", "Messages in the queue, locked ones included", |queue| queue.messages),
@@ -268,6 +268,10 @@ const OF_QUEUES: [(MetricKind, Series<QueueView>); 10] = [
         ("handfast_queue_failed_attempts_total", "Receives that failed because of the message itself", |queue| {
             queue.tally.failed_attempts
         }),
+    ),
+    (
+        MetricKind::Counter,
+        ("handfast_queue_failures_total", "Receives that failed, whatever the cause", |queue| queue.failures),
     ),
 ];
 

@@ -147,9 +147,13 @@ fn of_subscriptions(view: &RemoteView) -> Option<(String, Health)> {
 }
 
 fn of_stall(Stall { report, .. }: &Stall) -> (String, Health) {
-    let (queue, first) = (&report.queue, report.messages.first().map(|(id, _)| id.to_string()).unwrap_or_default());
-    let remedy = format!("if the message is at fault, run: handfast trigger reject {queue}");
-    let problem = format!("message {first} keeps failing: {:?}; {remedy}", report.error);
+    let leader::StallReport { queue, error, messages, .. } = report;
+    let problem = match messages.first() {
+        Some((id, _)) => {
+            format!("message {id} keeps failing: {error:?}; if it is at fault, run: handfast trigger reject {queue}")
+        }
+        None => format!("its messages keep failing: {error:?}; to stop that, run: handfast queue pause {queue}"),
+    };
     (format!("queue {queue}"), Health::Unavailable { state: "stalled", problem })
 }
 

@@ -44,10 +44,20 @@ fn log_change(space: Space, free_bytes: u64, reserve: u64) {
     let (refused, mark) = match space {
         Space::Ample => return tracing::info!(free_bytes, ?space, "disk space: all messages are accepted again"),
         Space::Scarce => ("new messages for remotes", reserve.saturating_mul(2)),
-        Space::Low => ("all new messages", reserve),
+        Space::Low => ("new messages, except those of transactions that receive,", reserve),
+        Space::Exhausted => {
+            let floor = show_byte_count(floor(reserve));
+            return tracing::error!(free_bytes, ?space, "disk space: all new messages are refused below {floor}");
+        }
     };
     let needed = show_byte_count(mark.saturating_add(space_margin(reserve)));
     tracing::warn!(free_bytes, ?space, "disk space: {refused} are refused until more than {needed} are free");
+}
+
+/// The free space below which not even a transaction that receives may send (Q37). It is above half of the reserve, where
+/// a follower takes no more entries (P82).
+fn floor(reserve: u64) -> u64 {
+    reserve / 8 * 5
 }
 
 /// Returns the free space of the file system that contains `path`.
@@ -75,7 +85,7 @@ impl Watch {
         let space = self.classify(free);
         let changed = (space != self.known).then_some(space);
         self.known = space;
-        self.looks = if space == Space::Low { self.looks + 1 } else { 0 };
+        self.looks = if space >= Space::Low { self.looks + 1 } else { 0 };
         let flush_now = self.looks > 0 && self.looks.is_multiple_of(LOOKS_PER_FLUSH) && free >= FLUSH_SPACE_BYTES;
         Seen { changed, flush_now }
     }
@@ -84,7 +94,9 @@ impl Watch {
     fn classify(&self, free: u64) -> Space {
         let slack = space_margin(self.reserve);
         let below = |mark: u64, is_there: bool| free < mark || is_there && free <= mark.saturating_add(slack);
-        if below(self.reserve, self.known == Space::Low) {
+        if free < floor(self.reserve) {
+            Space::Exhausted
+        } else if below(self.reserve, self.known >= Space::Low) {
             Space::Low
         } else if below(self.reserve.saturating_mul(2), self.known != Space::Ample) {
             Space::Scarce
@@ -107,6 +119,9 @@ mod tests {
             (100, Space::Scarce, 251, Space::Ample),
             (100, Space::Scarce, 100, Space::Scarce),
             (100, Space::Ample, 99, Space::Low),
+            (800, Space::Low, 499, Space::Exhausted),
+            (800, Space::Exhausted, 500, Space::Low),
+            (800, Space::Exhausted, 1_200, Space::Low),
             (100, Space::Low, 150, Space::Low),
             (100, Space::Low, 151, Space::Scarce),
             (1 << 40, Space::Low, (1 << 40) + (256 << 20), Space::Low),

@@ -116,6 +116,7 @@ impl Calendar {
                     }
                 }
             }
+            Response::Stalls(stalls) => self.convert(stalls.iter_mut().map(|stall| &mut stall.since)),
             Response::Groups { groups, .. } => {
                 self.convert(groups.iter_mut().flat_map(|(_, group, _)| [&mut group.first_at, &mut group.last_at]));
             }
@@ -151,11 +152,13 @@ impl Calendar {
 
     fn queue(&self, view: &mut QueueView) {
         self.convert([&mut view.created_at, &mut view.modified_at].into_iter().chain(&mut view.oldest));
+        self.convert(view.retrying.as_mut().and_then(|retrying| retrying.1.next_try_at.as_mut()));
     }
 
-    fn message(&self, Received { message, deliver_at, journaled, .. }: &mut Received) {
+    fn message(&self, Received { message, deliver_at, journaled, retry, .. }: &mut Received) {
         self.convert([&mut message.sent_at, &mut message.arrived_at].into_iter().chain(deliver_at));
         self.convert(message.dead_letter.as_mut().map(|dead| &mut dead.dead_at));
         self.convert(journaled.as_mut().map(|(at, _)| at));
+        self.convert(retry.as_mut().and_then(|retry| retry.next_try_at.as_mut()));
     }
 }

@@ -416,25 +416,29 @@ pub(super) fn may_look(context: StepContext<'_>, user: UserId, queue: &QueueName
     authorize_queue(context, user, queue, Rights::GET_QUEUE_PROPERTIES, "look at").is_ok()
 }
 
-/// Filters a list of queues to those that the user may see.
+/// Filters a list of queues to those that the user may see. An error may quote a message, so it needs the permission to
+/// peek at all messages of its queue.
 fn hide_queues(context: StepContext<'_>, caller: Caller, responses: &mut [Action]) {
+    let may_peek = |queue: &QueueName| {
+        authorize_queue(context, caller.user, queue, Rights::PEEK_MESSAGE, "peek into").is_ok()
+            && (*queue != QueueName::dead_letter() || sees_all_dead_letters(context, caller.user))
+    };
     for action in responses {
-        if let Action::Response { request, response: Ok(Response::Queue(leader::Response::Queues(queues))) } = action
-            && *request == caller.request
-        {
-            queues.retain(|view| may_look(context, caller.user, &view.name));
-        }
-        if let Action::Response { request, response: Ok(Response::Queue(leader::Response::Stalls(stalls))) } = action
-            && *request == caller.request
-        {
-            stalls.retain_mut(|leader::Stall { report, .. }| {
-                if authorize_queue(context, caller.user, &report.queue, Rights::PEEK_MESSAGE, "peek into").is_ok() {
+        let Action::Response { request, response: Ok(Response::Queue(response)) } = action else { continue };
+        match response {
+            _ if *request != caller.request => {}
+            leader::Response::Queues(queues) => queues.retain(|view| may_look(context, caller.user, &view.name)),
+            leader::Response::Queue(view) if !may_peek(&view.name) => {
+                view.retrying.iter_mut().for_each(|retrying| retrying.1.error.clear());
+            }
+            leader::Response::Stalls(stalls) => stalls.retain_mut(|leader::Stall { report, .. }| {
+                if may_peek(&report.queue) {
                     return true;
                 }
-                // The error may quote a message.
                 report.error.clear();
                 may_look(context, caller.user, &report.queue)
-            });
+            }),
+            _ => {}
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Tells the queue leader whether an outage explains a rollback, and probes the transaction's resources before a count
-//! makes a dead letter (P131).
+//! Tells the queue leader whether an outage explains a rollback, and probes the transaction's resources before a
+//! message is dead-lettered or passed (P131, Q34).
 
 use std::collections::BTreeMap;
 

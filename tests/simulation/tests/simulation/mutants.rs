@@ -197,6 +197,8 @@ const OF_OTHERS: &[&str] = &[
     "counts-unseen-outages",
     "blocks-silently",
     "redelivers-together",
+    "passes-in-restart",
+    "ignores-strict-order",
     "passes-returning",
     "sets-aside-in-order",
     "selects-once",

@@ -1,10 +1,10 @@
-//! Tests the failure policy (P130 to P135, Q31).
+//! Tests the failure policy (P130 to P135, Q31, Q33 to Q36).
 //!
 //! `cargo test -p handfast-simulation --features mutants --test simulation outages::`
 
 use handfast_simulation::delivery::Violation;
 use handfast_simulation::outages::{
-    ORDERS, Order, bad_message, blocked_thread, retries_in_order, seen_outage, unseen_outage,
+    ORDERS, Order, bad_deployment, bad_message, blocked_thread, restart, retries_in_order, seen_outage, unseen_outage,
 };
 
 /// Enough for each blame, before and after the delegation.
@@ -38,6 +38,16 @@ fn a_bad_message_blocks_no_unordered_queue_and_no_ordered_one_silently() {
 }
 
 #[test]
+fn a_restart_of_the_database_reorders_nothing_for_a_lone_consumer() {
+    in_each_order(restart);
+}
+
+#[test]
+fn a_bad_deployment_is_reported_within_a_minute_whatever_the_blame() {
+    in_each_order(bad_deployment);
+}
+
+#[test]
 fn a_receive_in_order_keeps_the_order_over_retries() {
     assert_eq!(play(retries_in_order), Ok(()));
 }
@@ -52,7 +62,9 @@ fn a_message_that_blocks_its_process_takes_no_other_to_the_dead_letters() {
 fn each_mutant_is_detected() {
     use handfast_mutants::{Mutant, choose};
     type Run = fn(u64) -> Result<(), Violation>;
-    let expected: [(Mutant, Run, &str); 9] = [
+    let expected: [(Mutant, Run, &str); 11] = [
+        (Mutant::PassesInRestart, |seed| restart(Order::Any, seed), "A8"),
+        (Mutant::IgnoresStrictOrder, |seed| bad_deployment(Order::Strict, seed), "A8"),
         (Mutant::CountsInOutages, |seed| seen_outage(Order::Any, seed), "A9"),
         (Mutant::DeadLettersUnprobed, |seed| seen_outage(Order::Any, seed), "A9"),
         (Mutant::PassesNoOutage, |seed| bad_message(Order::Any, seed), "A61"),

@@ -7,7 +7,7 @@ use std::fs;
 use handfast_simulation::plan::Mutant;
 
 /// The rule, the fault that it prevents, and the mutants that cause this fault, or tests as `FILE::FUNCTION`.
-const RULES: [(&str, &str, &[&str]); 178] = [
+const RULES: [(&str, &str, &[&str]); 180] = [
     ("P1", "a delayed message about an old transaction ends a new transaction", &["reuses-transaction-ids"]),
     (
         "P2",
@@ -228,6 +228,7 @@ const RULES: [(&str, &str, &[&str]); 178] = [
     ("P133", "a host loses its route to the database, and dead-letters the queue", &["counts-unseen-outages"]),
     ("P134", "an ordered queue stands still, and nobody learns why", &["blocks-silently"]),
     ("P135", "a message that blocks an event loop takes its neighbours to the dead letters", &["redelivers-together"]),
+    ("Q34", "a database restarts, and a lone consumer books the fourth order before the third", &["passes-in-restart"]),
     (
         "P122",
         "a daily limit dead-letters the whole queue",
@@ -293,6 +294,7 @@ const RULES: [(&str, &str, &[&str]); 178] = [
         &["releases-key-early"],
     ),
     ("Q30", "one bad message takes 99 good ones to the dead letters", &["batches-failed"]),
+    ("Q33", "the second message passes the first while that waits for its retry", &["ignores-strict-order"]),
     (
         "Q20",
         "a client retries a send that a full queue refused and is told that it was already sent, although no \

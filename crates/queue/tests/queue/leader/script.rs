@@ -68,7 +68,11 @@ impl Script {
             ["level", level] => return self.world.state.set_level(level.parse().unwrap()),
             ["host", last] => return self.world.manager.set_address(Some([192, 0, 2, number(last) as u8].into())),
             ["space", space] => {
-                let space = if space == "low" { Space::Low } else { Space::Ample };
+                let space = match space {
+                    "low" => Space::Low,
+                    "exhausted" => Space::Exhausted,
+                    _ => Space::Ample,
+                };
                 return self.world.manager.set_space(space);
             }
             ["idle"] => {

@@ -76,12 +76,16 @@ pub fn find(wire: v1::FindMessages) -> Result<Request, Malformed> {
         Wire::Id(id) => Wanted { id: Some(id.parse()?), ..Wanted::default() },
         Wire::Label(label) => Wanted { label: Some(label), ..Wanted::default() },
         Wire::CorrelationId(id) => Wanted { correlation_id: Some(id), ..Wanted::default() },
-        Wire::Text(text) => {
-            Wanted { id: text.parse().ok(), correlation_id: Some(Bytes::from(text.clone())), label: Some(text) }
-        }
+        Wire::Body(part) => Wanted { body: Some(part), ..Wanted::default() },
+        Wire::Text(text) => Wanted {
+            id: text.parse().ok(),
+            correlation_id: Some(Bytes::from(text.clone())),
+            label: Some(text),
+            body: None,
+        },
     };
     if wanted.label.as_ref().is_some_and(String::is_empty)
-        || wanted.correlation_id.as_ref().is_some_and(Bytes::is_empty)
+        || wanted.correlation_id.iter().chain(&wanted.body).any(Bytes::is_empty)
     {
         return Err(Malformed::EmptySearch);
     }

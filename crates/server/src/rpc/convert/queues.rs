@@ -77,5 +77,9 @@ pub fn encode_queue(view: &QueueView) -> v1::Queue {
         scheduled: view.scheduled,
         journaled: view.journaled,
         temporary: view.temporary,
+        failures: view.failures,
+        unmatched: view.tally.unmatched,
+        retrying_id: view.retrying.as_deref().map(|(id, _)| id.to_string()).unwrap_or_default(),
+        retrying: view.retrying.as_deref().map(|(_, retry)| super::receiving::encode_retry(retry.clone())),
     }
 }

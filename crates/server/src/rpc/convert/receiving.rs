@@ -163,6 +163,7 @@ pub fn encode_received(received: Received) -> v1::Received {
         class,
         deliveries,
         maybe_redelivered,
+        retry,
     } = received;
     let (received_at_ms, transaction) =
         journaled.map(|(at, transaction)| (Some(at.0), transaction)).unwrap_or_default();
@@ -182,6 +183,7 @@ pub fn encode_received(received: Received) -> v1::Received {
         dead_letter: message.dead_letter.map(v1::DeadLetter::from),
         deliveries,
         maybe_redelivered,
+        retry: retry.map(|retry| Box::new(encode_retry(*retry))),
         begun: None,
         held_by: held_by.map(|xid| xid.to_string()).unwrap_or_default(),
         deliver_at_ms: deliver_at.map(|at| at.0),
@@ -193,6 +195,10 @@ pub fn encode_received(received: Received) -> v1::Received {
         acknowledgment_class: encode_class(class),
         class_number: class.map_or(0, |class| class.number().into()),
     }
+}
+
+pub fn encode_retry(leader::Retry { error, failures, next_try_at }: leader::Retry) -> v1::Retry {
+    v1::Retry { error, failures, next_try_at_ms: next_try_at.map(|at| at.0) }
 }
 
 pub fn encode_batch(messages: Vec<Received>, begun: Option<v1::Begun>) -> v1::ReceivedMany {

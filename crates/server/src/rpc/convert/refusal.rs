@@ -108,7 +108,7 @@ fn queue_refusal_code(refused: &leader::RequestRefused) -> Code {
         | RequestRefused::HasJournal { .. }
         | RequestRefused::InJournal { .. } => Code::Invalid,
         RequestRefused::NotKeyed { .. } | RequestRefused::NeverKeyed { .. } => Code::Invalid,
-        RequestRefused::SelectorOfKeyed { .. } => Code::SelectorInvalid,
+        RequestRefused::SelectorOfKeyed { .. } | RequestRefused::ChoiceInStrictOrder { .. } => Code::SelectorInvalid,
         RequestRefused::TooManySelectors { .. } => Code::TooMuch,
         RequestRefused::NeverPublic { .. }
         | RequestRefused::Transit { .. }

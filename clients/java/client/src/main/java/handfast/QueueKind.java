@@ -4,7 +4,7 @@ package handfast;
  * What every user who may send to a queue, or peek into it, can know about it.
  *
  * @param isTopic whether it is a topic
- * @param order its setting {@code order}: "queue", "key" or "correlation"
+ * @param order its setting {@code order}: "queue", "strict", "key" or "correlation"
  * @param hasSubscribers whether it is a topic to which a queue has subscribed
  */
 public record QueueKind(boolean isTopic, String order, boolean hasSubscribers) {

@@ -1,0 +1,115 @@
+//! Tells operators why a message is retried and when, and which queues keep failing (Q36).
+
+use handfast_mutants::{Mutant, is};
+use handfast_protocol::{MessageId, QueuePart, Timestamp};
+use handfast_store::StoreError;
+
+use super::Manager;
+use super::context::StepContext;
+use super::limits::{
+    DELIVERIES_UNREPORTED, FAILURES_REPORTED, FAILURES_REPORTED_FOR, RETRIES_EXAMINED_MAX, STALLED_AFTER,
+};
+use super::returned::History;
+use crate::{MessageKey, QueueId, Status};
+
+/// The state of a message that has failed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Retry {
+    pub error: String,
+    /// Includes the failures that count toward no limit, as far as this leader remembers them.
+    pub failures: u32,
+    /// `None` if the message waits for no time.
+    pub next_try_at: Option<Timestamp>,
+}
+
+/// The leader's own reason to report a queue as stalled.
+pub(super) struct Finding {
+    /// `None` if the failed messages have left the queue.
+    pub message: Option<(MessageId, MessageKey)>,
+    pub error: String,
+    pub since: Timestamp,
+}
+
+impl Manager {
+    /// Returns `None` unless the message has failed. The store has only the errors of counted failures.
+    pub(super) fn retry_of(
+        &self,
+        now: Timestamp,
+        (id, key): (MessageId, MessageKey),
+        status: &Status,
+    ) -> Option<Retry> {
+        let history = self.returned.of_message(&key, id);
+        let failures = history.failures.max(status.attempts.saturating_add(status.abandoned));
+        (failures > 0).then(|| {
+            let next = status.not_before.max(self.failing.backoff(key.queue).unwrap_or_default());
+            let error = self.returned.error(history).unwrap_or(&status.error).to_owned();
+            Retry { error, failures, next_try_at: (next > now).then_some(next) }
+        })
+    }
+
+    /// Returns a message of the queue that has failed, preferably the first.
+    pub(super) fn first_retry(
+        &mut self,
+        cx: &StepContext<'_>,
+        queue: QueueId,
+    ) -> Result<Option<(MessageId, Retry)>, StoreError> {
+        let mut keys = Vec::from_iter(self.first_returned(cx, queue, |it| it.failures > 0)?.map(|(_, key)| key));
+        for queue in [queue].into_iter().chain(queue.part().is_none().then(|| queue.with(QueuePart::Later))) {
+            keys.extend(cx.state.first_failed(cx.store, queue)?);
+        }
+        for key in keys {
+            if let Some(message) = cx.state.message(cx.store, &key)?
+                && let Some(retry) = self.retry_of(cx.now, (message.id, key), &cx.state.status(cx.store, &key)?)
+            {
+                return Ok(Some((message.id, retry)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Finds a message that keeps failing or that others wait for, or else a streak of failures.
+    pub(super) fn find_stall(&mut self, cx: &StepContext<'_>, queue: QueueId) -> Result<Option<Finding>, StoreError> {
+        if is(Mutant::BlocksSilently) {
+            return Ok(None);
+        }
+        let has_lasted = |since: Timestamp| cx.now.since(since) >= STALLED_AFTER;
+        let is_stalled = |history: &History| {
+            let is_awaited = history.awaited_until.is_some_and(|until| until > cx.now || history.failures > 1);
+            history.deliveries > DELIVERIES_UNREPORTED
+                || history.failing_since.is_some_and(has_lasted)
+                    && (history.failures >= FAILURES_REPORTED || is_awaited)
+        };
+        let streak = self.failing.streak(queue).filter(|it| it.failures >= FAILURES_REPORTED && has_lasted(it.since));
+        let streak = streak.cloned();
+        let message = self.first_returned(cx, queue, |it| is_stalled(it) || streak.is_some() && it.failures > 0)?;
+        let Some((id, key)) = message else {
+            return Ok(streak.filter(|it| cx.now.since(it.last_at) < FAILURES_REPORTED_FOR).map(|streak| {
+                let error = format!("{} ({} failures since the last commit)", streak.error, streak.failures);
+                Finding { message: None, error, since: streak.since }
+            }));
+        };
+        let (history, retry) =
+            (self.returned.of(&key), self.retry_of(cx.now, (id, key), &cx.state.status(cx.store, &key)?));
+        let cause = retry.as_ref().map_or("rolled back without a cause", |retry| &retry.error);
+        let error = format!("{cause} (returned {} times)", history.deliveries);
+        let since = history.failing_since.unwrap_or(history.first_returned_at);
+        Ok(Some(Finding { message, error, since: streak.map_or(since, |streak| streak.since.min(since)) }))
+    }
+
+    /// Returns the first remembered message that is wanted, and forgets those before it that were purged or moved.
+    fn first_returned(
+        &mut self,
+        cx: &StepContext<'_>,
+        queue: QueueId,
+        is_wanted: impl Fn(&History) -> bool,
+    ) -> Result<Option<(MessageId, MessageKey)>, StoreError> {
+        let wanted = self.returned.in_queue(queue).filter(|(_, history)| is_wanted(history));
+        for key in wanted.map(|(key, _)| *key).take(RETRIES_EXAMINED_MAX).collect::<Vec<_>>() {
+            if let Some(message) = cx.state.message(cx.store, &key)? {
+                return Ok(Some((message.id, key)));
+            }
+            self.returned.forget(&key);
+        }
+        Ok(None)
+    }
+}
