@@ -96,7 +96,7 @@ pub enum EnlistError {
     NoFile { resource: ResourceName, path: String },
     /// The database at the address is not the registered database. No work was done there.
     #[error(
-        "{resource} is not the registered database: its id is {}, expected {expected}; register it again with: handfast resource add {resource} ...",
+        "{resource} is not the registered database: its id is {}, expected {expected}; check its address, or, if Handfast's tables were dropped, run: handfast resource repair {resource}",
         found.as_deref().unwrap_or("missing")
     )]
     WrongDatabase { resource: ResourceName, expected: Uuid, found: Option<String> },

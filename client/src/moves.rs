@@ -61,6 +61,16 @@ impl Handfast {
         Ok(QueueMoved { moved, held, scheduled })
     }
 
+    /// Moves those messages of `journal`, such as `orders+journal`, whose commits the database `resource` has lost. The
+    /// call can be repeated until the loss is confirmed.
+    pub async fn move_lost(&self, journal: &str, to: &str, resource: &str) -> Result<QueueMoved, RequestError> {
+        let moves = v1::MoveLost { journal: journal.to_owned(), to: to.to_owned(), resource: resource.to_owned() };
+        let older = |error| or_older(error, "this server is too old to find lost commits; move their time span");
+        let answer = self.session.send_request(Ask::MoveLost(moves)).await.map_err(older)?;
+        let v1::Moved { moved, held, scheduled } = expect_response!(self.session, answer, Moved, "move lost")?;
+        Ok(QueueMoved { moved, held, scheduled })
+    }
+
     /// Like [`Self::move_queue_with`], for all messages or for the first `count`.
     pub async fn move_queue(&self, queue: &str, to: &str, count: Option<u64>) -> Result<QueueMoved, RequestError> {
         self.move_queue_with(queue, to, MoveOptions { count, ..MoveOptions::default() }).await

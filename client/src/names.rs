@@ -75,6 +75,7 @@ pub(crate) fn translate_request(ask: &mut Ask) -> Result<(), NameError> {
         | Ask::ReturnDeadLetters(v1::ReturnDeadLetters { to: Some(queue), .. })
         | Ask::EndDeadLetterGroup(v1::EndDeadLetterGroup { to: Some(queue), .. }) => translate(queue),
         Ask::MoveQueue(v1::MoveQueue { name: one, to: other, .. })
+        | Ask::MoveLost(v1::MoveLost { journal: one, to: other, .. })
         | Ask::MoveSpan(v1::MoveQueue { name: one, to: other, .. })
         | Ask::Subscribe(v1::Subscribe { topic: one, queue: other, .. })
         | Ask::Resubscribe(v1::Subscribe { topic: one, queue: other, .. })

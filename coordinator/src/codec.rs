@@ -6,6 +6,7 @@
 #[cfg(test)]
 mod codec_test;
 mod command;
+mod dropped;
 mod history;
 mod record;
 
@@ -19,6 +20,7 @@ use uuid::Uuid;
 use crate::limits::RECORD_BYTES_MAX;
 
 pub use command::{decode_command, encode_command};
+pub(crate) use dropped::{decode_dropped, encode_dropped};
 pub(crate) use history::{
     HistoryRecord, decode_commit, decode_history, encode_commit, encode_discarded, encode_history,
 };

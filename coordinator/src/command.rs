@@ -44,6 +44,9 @@ pub enum Command {
     CommitsLost { series: u64, loss: Loss },
     /// Ends the report of a loss. Refused if the resource's loss is another by now. -> [`Done::Recorded`]
     ConfirmLoss { resource: ResourceName, loss: Loss },
+    /// Records that the marker rows up to `through` may have been dropped (P145), and whether an operator now
+    /// recreates the tables (P146). -> [`Done::Recorded`]
+    TablesMissing { resource: ResourceName, through: GlobalId, recreates: bool },
 }
 
 /// A branch, identified by the name of its resource. Its xid is derived from the transaction id.
@@ -80,7 +83,7 @@ pub enum Refused {
     EpochEnded { id: GlobalId, epoch: u64 },
     #[error("transaction {id} has no heuristic outcome to forget")]
     NothingToForget { id: GlobalId },
-    #[error("resource {name} has no lost commits to confirm")]
+    #[error("resource {name} has no lost commits to confirm or replay")]
     NoLoss { name: ResourceName },
     #[error("resource {name} has lost further commits meanwhile; see: handfast resource list")]
     LossChanged { name: ResourceName },

@@ -104,6 +104,15 @@ pub const MARKERS_PERIOD: Duration = Duration::from_secs(30);
 /// The first feature level that records the commits of each database (P111).
 pub const HISTORY_LEVEL: u16 = 14;
 
+/// The first feature level that records missing tables (P145), and the commits that have survived a loss (P148).
+pub const REPAIR_LEVEL: u16 = 24;
+
+/// The ranges of surviving commits in one loss, which must fit a record. Concurrent consumers cause a few at each end.
+pub const KEPT_RANGES_MAX: usize = 512;
+
+/// The commits of one step of a replay, which reads their part of a journal.
+pub const REPLAYED_AT_ONCE: u64 = 250;
+
 /// The size of the ring of each database's commits, which is part of the stored format. Each takes about 80 bytes in
 /// the store, and no memory. A loss of older commits is reported with its time span, but they are not counted.
 pub const COMMITS_KEPT: u64 = if cfg!(test) { 16 } else { 1_000_000 };

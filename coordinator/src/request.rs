@@ -7,6 +7,7 @@ use handfast_protocol::{
     GlobalId, Heuristic, LostCommits, Outcome, ResourceKind, ResourceName, RollbackReason, Timestamp, Xid,
 };
 
+use crate::state::LostPage;
 use crate::{CallFailed, Identity, Refused, Remembered, Resource, Token};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -88,6 +89,22 @@ pub enum Request {
     /// Registers a resource. The caller must first have the driver install Handfast's tables.
     AddResource {
         resource: Resource,
+    },
+    /// Precedes the driver's work on the tables. With `recreates`, the response waits until the log says that they are
+    /// missing (P146).
+    BeginRepair {
+        name: ResourceName,
+        recreates: bool,
+    },
+    /// Attaches a repaired database anew. `registered` is the registration that was repaired.
+    EndRepair {
+        registered: Box<Resource>,
+        schema: String,
+    },
+    /// Lists lost commits, from this number on (P148). -> [`Response::Lost`]
+    ListLost {
+        name: ResourceName,
+        first: u64,
     },
     RemoveResource {
         name: ResourceName,
@@ -196,6 +213,8 @@ pub enum Response {
     MarkerOpen(Box<Within>),
     /// The resources that support `within`.
     Anchors(Vec<Resource>),
+    /// `None` after the last page.
+    Lost(Option<LostPage>),
     Outcome(KnownOutcome),
     /// The database's transaction with the early marker has not ended. The outcome is undecided, unless it is a rollback
     /// whose messages wait for that end.
@@ -375,6 +394,12 @@ pub enum RequestRefused {
     NeedsForce { id: GlobalId },
     #[error("resolving transaction {id} requires feature level 14; upgrade every member of the cluster first")]
     NeedsLevel { id: GlobalId },
+    #[error("a repair requires feature level 24; upgrade every member of the cluster first")]
+    RepairNeedsLevel,
+    #[error(
+        "the server no longer knows each commit that {name} has lost; use the time span of: handfast resource list"
+    )]
+    LossTooOld { name: ResourceName },
     #[error("resource {name} is being added or removed; try again in a moment")]
     BeingChanged { name: ResourceName },
     #[error("transaction {id} has reached the limit of {limit} resources")]

@@ -64,6 +64,7 @@ actions! {
     ResourceAdopt = "resource.adopt",
     ResourceConfirmLoss = "resource.confirm-loss",
     ResourceRemove = "resource.remove",
+    ResourceRepair = "resource.repair",
     SiteCreate = "site.create",
     SiteGate = "site.gate",
     SiteLink = "site.link",

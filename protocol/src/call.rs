@@ -117,14 +117,27 @@ pub enum CallFailed {
     #[error("{resource} did not answer in time")]
     TimedOut { resource: ResourceName },
     /// The address leads to a different or empty database. The resource's branches remain in doubt.
-    #[error("{resource} is another database: its id is {}, expected {expected}", id_text(found))]
+    #[error("{}", wrong_resource(resource, expected, found))]
     WrongResource { resource: ResourceName, expected: Uuid, found: Option<Uuid> },
     #[error("{resource} refused: {cause}")]
     Refused { resource: ResourceName, cause: String },
 }
 
-fn id_text(found: &Option<Uuid>) -> String {
-    found.map_or_else(|| "missing".to_owned(), |id| id.to_string())
+impl CallFailed {
+    /// Whether a database has answered, but lacks a table of Handfast or its id.
+    pub fn lacks_tables(&self) -> bool {
+        matches!(self, CallFailed::WrongResource { found: None, .. })
+    }
+}
+
+fn wrong_resource(resource: &ResourceName, expected: &Uuid, found: &Option<Uuid>) -> String {
+    match found {
+        Some(found) => format!("{resource} is another database: its id is {found}, expected {expected}"),
+        None => format!(
+            "Handfast's tables at {resource} were dropped, or its address leads elsewhere; if it is the right \
+             database, run: handfast resource repair {resource}"
+        ),
+    }
 }
 
 /// The former name of [`ResourceRequest`].

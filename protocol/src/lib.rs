@@ -41,6 +41,7 @@ mod queue_name;
 mod remote;
 mod resource;
 mod rights;
+mod schema_name;
 mod selector;
 mod server_list;
 pub mod settings;
@@ -86,6 +87,7 @@ pub use resource::{
     ForeignName, PreparedName, Resource, ResourceKind, ResourceName, ResourceNameError, UnknownKind, marker,
 };
 pub use rights::{Rights, RightsOn, UnknownRight};
+pub use schema_name::{SchemaName, SchemaNameError};
 pub use selector::{Selectable, Selector, SelectorInvalid, StoredFacts};
 pub use server_list::{ServerList, ServerListError};
 pub use settings::{Closed, FullQueue, Order, Require, RetryDelays, SettingInvalid, Settings, SettingsInForce};

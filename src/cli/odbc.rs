@@ -6,10 +6,8 @@ use std::path::{Path, PathBuf};
 use handfast_db_odbc::limits::DIALECT_FILE_BYTES_MAX;
 use handfast_db_odbc::{Dialect, FILE_DIALECT, dialect_names};
 use handfast_protocol::ResourceKind;
-use serde_json::json;
 
-use super::output::print_report;
-use super::{CommandError, Ended, Options};
+use super::CommandError;
 
 /// Each flag adds an option to the URL.
 #[derive(Debug, clap::Args)]
@@ -55,13 +53,10 @@ fn read(path: &Path) -> Result<(String, Dialect), CommandError> {
     Ok((text, dialect))
 }
 
-pub fn print_sql(options: &Options, name: Option<&str>, file: Option<&Path>) -> Result<Ended, CommandError> {
+pub fn setup_sql(name: Option<&str>, file: Option<&Path>) -> Result<Vec<String>, CommandError> {
     let dialect = match file {
         Some(file) => read(file)?.1,
         None => name.and_then(Dialect::shipped).expect("clap has checked the name"),
     };
-    let statements = dialect.setup_sql();
-    let lines: Vec<String> = statements.iter().map(|statement| format!("{statement};")).collect();
-    print_report(options.output, &json!({ "sql": statements }), &lines.join("\n"))?;
-    Ok(Ended::Done)
+    Ok(dialect.setup_sql())
 }

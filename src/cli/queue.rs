@@ -158,6 +158,9 @@ enum Action {
         /// Only move messages that arrived before this time
         #[arg(long = "to", id = "to_time", value_name = "TIME")]
         before: Option<Timestamp>,
+        /// Only move those messages of a journal whose commits this database has lost
+        #[arg(long, value_name = "RESOURCE", conflicts_with_all = ["count", "since", "to_time"])]
+        lost_at: Option<String>,
     },
     /// Allow an HTML form to send to a queue
     ///
@@ -234,11 +237,16 @@ impl Args {
                 let removed = counted(removed, "message");
                 print_done(output, &purged, &format!("{removed} removed from queue {queue}{left}"))?;
             }
-            Action::Move { queue, to, count, since, before } => {
+            Action::Move { queue, to, count, since, before, lost_at } => {
                 let options = count.map_or(MoveOptions::new(), |count| MoveOptions::new().count(count));
                 let options = since.map_or(options, |since| options.since(since));
                 let options = before.map_or(options, |before| options.before(before));
-                let moving = handfast.move_queue_with(queue.as_str(), to.as_str(), options);
+                let moving = async {
+                    match &lost_at {
+                        Some(resource) => handfast.move_lost(queue.as_str(), to.as_str(), resource).await,
+                        None => handfast.move_queue_with(queue.as_str(), to.as_str(), options).await,
+                    }
+                };
                 let moved = with_progress(&handfast, &queue, moving).await?;
                 let (moved, held, scheduled) = (moved.moved, moved.held, moved.scheduled);
                 let record = QueueMovedRecord { queue: queue.as_str(), to: to.as_str(), moved, held, scheduled };

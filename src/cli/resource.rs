@@ -3,12 +3,14 @@
 use std::path::{Path, PathBuf};
 
 use handfast_client::{Finding, Handfast, NewResource};
+use handfast_drivers::databases;
 use handfast_json::{FindingRecord, ResourceChanged, ResourceRecord};
-use handfast_protocol::{ResourceKind, ResourceName, ResourceNameError};
+use handfast_protocol::{ResourceKind, ResourceName, ResourceNameError, SchemaName};
+use serde_json::json;
 
 use super::database::{self, DatabaseArgs};
 use super::odbc::{self, OdbcArgs};
-use super::output::{print_done, print_list, print_note};
+use super::output::{print_done, print_list, print_note, print_report};
 use super::{CommandError, Ended, Options, terminal};
 
 #[derive(Debug, clap::Args)]
@@ -18,7 +20,7 @@ Do not put a password in the URL. The server and its clients read it from HANDFA
 
 Examples:
   handfast resource add ledger --sqlite ledger.db
-  handfast resource add ledger --postgres postgres://app@127.0.0.1/shop
+  handfast resource add ledger --postgres postgres://app@127.0.0.1/shop --schema handfast
   handfast resource add ledger --database odbc://app@shop
   handfast resource add stock --participant http://127.0.0.1:8000
   handfast resource test ledger")]
@@ -53,18 +55,37 @@ enum Action {
         /// Enforce foreign keys in a SQLite database; SQLite does not enforce them by default
         #[arg(long, conflicts_with_all = ["postgres", "service", "participant"])]
         foreign_keys: bool,
+        /// Put Handfast's tables into this PostgreSQL schema, out of the reach of migration tools, and create it if
+        /// needed [default: the user's default schema]
+        #[arg(long, value_name = "NAME", conflicts_with_all = ["sqlite", "service", "participant"])]
+        schema: Option<SchemaName>,
         #[command(flatten)]
         odbc: OdbcArgs,
     },
-    /// Print the SQL with which a DBA creates Handfast's tables in an ODBC database, and grants their use
+    /// Recreate Handfast's tables after they were dropped, or move them to another PostgreSQL schema
+    ///
+    /// Applications can keep running. A transaction whose marker row may have been dropped stays in doubt until you
+    /// resolve it.
+    Repair {
+        /// Name of the resource
+        #[arg(value_parser = resource_name)]
+        name: ResourceName,
+        /// Move the tables to this PostgreSQL schema, and create it if needed
+        #[arg(long, value_name = "NAME")]
+        schema: Option<SchemaName>,
+    },
+    /// Print the SQL with which a DBA creates Handfast's tables in PostgreSQL or an ODBC database, and grants their use
     Sql {
-        /// The database's dialect
+        /// The ODBC database's dialect
         #[arg(long, value_name = "NAME", value_parser = handfast_db_odbc::dialect_names())]
-        #[arg(required_unless_present = "dialect_file")]
+        #[arg(required_unless_present_any = ["dialect_file", "schema"])]
         dialect: Option<String>,
         /// A dialect file of your own
         #[arg(long, value_name = "FILE", conflicts_with = "dialect")]
         dialect_file: Option<PathBuf>,
+        /// The schema in PostgreSQL; run the output with: psql -v role=USER
+        #[arg(long, value_name = "NAME", conflicts_with_all = ["dialect", "dialect_file"])]
+        schema: Option<SchemaName>,
     },
     /// List all resources
     List,
@@ -104,8 +125,8 @@ fn resource_name(text: &str) -> Result<ResourceName, ResourceNameError> {
 
 impl Args {
     pub async fn run(self, options: &Options) -> Result<Ended, CommandError> {
-        if let Action::Sql { dialect, dialect_file } = &self.action {
-            return odbc::print_sql(options, dialect.as_deref(), dialect_file.as_deref());
+        if let Action::Sql { dialect, dialect_file, schema } = &self.action {
+            return print_sql(options, schema.as_ref(), dialect.as_deref(), dialect_file.as_deref());
         }
         let (handfast, output) = (options.connect().await?, options.output);
         let done = |name: &ResourceName, action: &'static str| {
@@ -113,7 +134,7 @@ impl Args {
             print_done(output, &changed, &format!("resource {name} {action}"))
         };
         match self.action {
-            Action::Add { name, database, service, participant, two_phase, foreign_keys, odbc } => {
+            Action::Add { name, database, service, participant, two_phase, foreign_keys, schema, odbc } => {
                 let (kind, address, is_file) = match database.named()? {
                     Some(named) => (database::kind(&named, two_phase)?, named.address, named.database.is_file()),
                     None => match participant {
@@ -124,9 +145,15 @@ impl Args {
                 let (address, dialect) = odbc.apply(kind, address)?;
                 let replaced = confirm(&handfast, &name, &address, is_file).await?;
                 let new = NewResource::new(name.as_str(), kind, address).foreign_keys(foreign_keys);
+                let new = schema.iter().map(SchemaName::as_str).fold(new, NewResource::schema);
                 let notes = handfast.add_resource_with(dialect.into_iter().fold(new, NewResource::dialect)).await?;
                 replaced.iter().for_each(|replaced| print_note(replaced));
                 done(&name, "added")?;
+                notes.iter().for_each(|note| print_note(&format!("note: {note}")));
+            }
+            Action::Repair { name, schema } => {
+                let notes = handfast.repair_resource(name.as_str(), schema.as_ref().map(SchemaName::as_str)).await?;
+                done(&name, "repaired")?;
                 notes.iter().for_each(|note| print_note(&format!("note: {note}")));
             }
             Action::List => {
@@ -163,6 +190,23 @@ impl Args {
         }
         Ok(Ended::Done)
     }
+}
+
+fn print_sql(
+    options: &Options,
+    schema: Option<&SchemaName>,
+    dialect: Option<&str>,
+    file: Option<&Path>,
+) -> Result<Ended, CommandError> {
+    let statements = match schema {
+        Some(schema) => databases::of(ResourceKind::PostgresMarker)
+            .and_then(|postgres| postgres.setup_sql(schema))
+            .ok_or(CommandError::UnknownDatabase)?,
+        None => odbc::setup_sql(dialect, file)?,
+    };
+    let lines: Vec<String> = statements.iter().map(|statement| format!("{statement};")).collect();
+    print_report(options.output, &json!({ "sql": statements }), &lines.join("\n"))?;
+    Ok(Ended::Done)
 }
 
 /// Asks before a resource is replaced or a database file is created, because the name or the path may be mistyped. The

@@ -3,13 +3,15 @@
 use handfast_protocol::{LostCommits, ResourceKind, Timestamp};
 use handfast_wire::v1;
 
-use crate::error::RequestError;
+use crate::admin::or_older;
+use crate::error::{RefusalCode, Refused, RequestError};
 use crate::handfast::Handfast;
 use crate::new_resource::NewResource;
 use crate::session::{Ask, expect_response};
 use crate::view::{Finding, ResourceView};
 
 const SHOW_RESOURCE_SINCE: u32 = 13;
+const SCHEMA_SINCE: u32 = 18;
 
 impl Handfast {
     /// Registers a resource and creates its tables. The address must not contain a password.
@@ -29,8 +31,21 @@ impl Handfast {
 
     /// Like [`Self::register_resource`], with additional settings.
     pub async fn add_resource_with(&self, resource: NewResource) -> Result<Vec<String>, RequestError> {
+        if resource.schema.is_some() && self.session.connection().await?.version < SCHEMA_SINCE {
+            let text = "this server is too old for a choice of schema; upgrade the server".to_owned();
+            return Err(RequestError::Refused(Refused { code: RefusalCode::Invalid, text, expected: 0 }));
+        }
         let answer = self.session.send_request(Ask::AddResource(resource.into())).await?;
         expect_response!(self.session, answer, Done, "add resource").map(|done| done.notes)
+    }
+
+    /// Recreates Handfast's tables in a database after they were dropped. At PostgreSQL, `schema` also moves them.
+    /// Returns notes for the operator.
+    pub async fn repair_resource(&self, name: &str, schema: Option<&str>) -> Result<Vec<String>, RequestError> {
+        let ask = Ask::RepairResource(v1::RepairResource { name: name.to_owned(), schema: schema.map(str::to_owned) });
+        let older = |error| or_older(error, "this server is too old to repair a resource; upgrade the server");
+        let answer = self.session.send_request(ask).await.map_err(older)?;
+        expect_response!(self.session, answer, Done, "repair resource").map(|done| done.notes)
     }
 
     pub async fn remove_resource(&self, name: &str) -> Result<(), RequestError> {

@@ -271,7 +271,7 @@ fn first() -> GlobalId {
 
 fn loss() -> crate::state::Loss {
     let commits = handfast_protocol::LostCommits { count: 1, from: Timestamp(2), to: Timestamp(3) };
-    crate::state::Loss { commits, numbers: 4..5 }
+    crate::state::Loss { commits, numbers: 4..5, kept: Vec::new() }
 }
 
 #[test]
@@ -283,4 +283,31 @@ fn commit_histories_keep_their_bytes() {
     assert_eq!(hexadecimal(&encode_discarded(9, 2)), "01010902");
     let commit = crate::state::Commit { number: 4, id: id(), from: Timestamp(5), to: Timestamp(6) };
     assert_eq!(hexadecimal(&encode_commit(&commit)), "0104c0fb2c0102030506");
+}
+
+#[test]
+fn the_forms_of_level_24_keep_their_bytes() {
+    use crate::state::{Dropped, History, Loss, Recreated};
+
+    let through = super::IdForm { coordinator: 1, incarnation: 2, epoch: 3, sequence: 4 }.into();
+    let loss = Loss { numbers: 4..9, kept: vec![5..6, 7..8], ..loss() };
+    let commands: [(Command, &[u8]); 2] = [
+        (Command::TablesMissing { resource: name("a"), through, recreates: true }, &[1, 15, 1, 97, 1, 2, 3, 4, 1]),
+        (Command::CommitsLost { series: 7, loss: loss.clone() }, &[1, 16, 7, 1, 2, 3, 4, 9, 2, 5, 6, 7, 8]),
+    ];
+    for (command, bytes) in commands {
+        let mut encoded = Vec::new();
+        super::encode_command(&command, &mut encoded);
+        assert_eq!((encoded.as_slice(), super::decode_command(bytes)), (bytes, Ok(command)));
+    }
+
+    let start = handfast_protocol::Watermark { commits: 6, time: Timestamp(7) };
+    let dropped = Dropped { through, commits: 5, recreated: Some(Recreated { through, start }) };
+    let bytes: &[u8] = &[1, 1, 2, 3, 4, 5, 1, 1, 2, 3, 4, 6, 7];
+    assert_eq!((&*super::encode_dropped(&dropped), super::decode_dropped(bytes)), (bytes, Ok(dropped)));
+
+    let history = History { series: 7, since: Timestamp(1), next: 0, sources: Vec::new(), loss: Some(loss) };
+    let bytes: &[u8] = &[1, 2, 7, 1, 97, 0, 1, 0, 1, 1, 2, 3, 4, 9, 2, 5, 6, 7, 8];
+    assert_eq!(super::encode_history(&(name("a"), uuid::Uuid::nil()), &history), bytes);
+    assert!(matches!(super::decode_history(bytes), Ok(super::HistoryRecord::Kept(_, read)) if read == history));
 }

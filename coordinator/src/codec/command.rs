@@ -1,5 +1,7 @@
 //! Serialization of commands. A variant is stored by its index, so new variants go at the end.
 
+use std::ops::Range;
+
 use handfast_protocol::{GlobalId, Timestamp};
 use serde::{Deserialize, Serialize};
 
@@ -9,6 +11,7 @@ use super::{
     CommandUnreadable, IdForm, RecordUnreadable, VERSION, decode, encode, heuristic, heuristic_number, name, outcome,
     outcome_number,
 };
+use crate::state::Loss;
 use crate::{Branch, Command, Resource};
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -81,6 +84,17 @@ enum CommandForm {
         branches: Vec<String>,
         chain: u64,
     },
+    /// Since feature level 24, like the next.
+    TablesMissing {
+        resource: String,
+        through: IdForm,
+        recreates: bool,
+    },
+    CommitsLostWithGaps {
+        series: u64,
+        loss: LossForm,
+        kept: Vec<Range<u64>>,
+    },
 }
 
 /// Appends the serialized form of `command`.
@@ -127,6 +141,14 @@ fn to_form(command: &Command) -> CommandForm {
         },
         Command::Forget { id } => CommandForm::Forget { id: (*id).into() },
         Command::ForgetOutcomes { before } => CommandForm::ForgetOutcomes { before: before.0 },
+        Command::TablesMissing { resource, through, recreates } => CommandForm::TablesMissing {
+            resource: resource.to_string(),
+            through: (*through).into(),
+            recreates: *recreates,
+        },
+        Command::CommitsLost { series, loss } if !loss.kept.is_empty() => {
+            CommandForm::CommitsLostWithGaps { series: *series, loss: loss.into(), kept: loss.kept.clone() }
+        }
         Command::CommitsLost { series, loss } => CommandForm::CommitsLost { series: *series, loss: loss.into() },
         Command::ConfirmLoss { resource, loss } => {
             CommandForm::ConfirmLoss { resource: resource.to_string(), loss: loss.into() }
@@ -174,6 +196,12 @@ fn from_form(form: CommandForm) -> Result<Command, RecordUnreadable> {
         },
         CommandForm::Forget { id } => Command::Forget { id: id.into() },
         CommandForm::ForgetOutcomes { before } => Command::ForgetOutcomes { before: Timestamp(before) },
+        CommandForm::TablesMissing { resource, through, recreates } => {
+            Command::TablesMissing { resource: name(resource)?, through: through.into(), recreates }
+        }
+        CommandForm::CommitsLostWithGaps { series, loss, kept } => {
+            Command::CommitsLost { series, loss: Loss { kept, ..loss.into() } }
+        }
         CommandForm::CommitsLost { series, loss } => Command::CommitsLost { series, loss: loss.into() },
         CommandForm::ConfirmLoss { resource, loss } => {
             Command::ConfirmLoss { resource: name(resource)?, loss: loss.into() }

@@ -1,5 +1,7 @@
 //! Serialization of commit histories, which exist from feature level 14.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 use handfast_protocol::{LostCommits, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -16,14 +18,18 @@ pub(super) struct LossForm {
 }
 
 impl From<&Loss> for LossForm {
-    fn from(Loss { commits, numbers }: &Loss) -> LossForm {
+    fn from(Loss { commits, numbers, .. }: &Loss) -> LossForm {
         LossForm { count: commits.count, times: (commits.from.0, commits.to.0), numbers: (numbers.start, numbers.end) }
     }
 }
 
 impl From<LossForm> for Loss {
     fn from(LossForm { count, times: (from, to), numbers: (start, end) }: LossForm) -> Loss {
-        Loss { commits: LostCommits { count, from: Timestamp(from), to: Timestamp(to) }, numbers: start..end }
+        Loss {
+            commits: LostCommits { count, from: Timestamp(from), to: Timestamp(to) },
+            numbers: start..end,
+            kept: Vec::new(),
+        }
     }
 }
 
@@ -35,18 +41,37 @@ pub(crate) enum HistoryRecord {
 
 #[derive(Debug, Serialize, Deserialize)]
 enum HistoryForm {
-    Kept { series: u64, resource: String, resource_id: u128, since: u64, sources: Vec<u32>, loss: Option<LossForm> },
-    Discarded { series: u64, records: u64 },
+    Kept(KeptForm),
+    Discarded {
+        series: u64,
+        records: u64,
+    },
+    /// Since feature level 24, with the commits that have survived the loss.
+    KeptWithGaps(KeptForm, Vec<Range<u64>>),
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct KeptForm {
+    series: u64,
+    resource: String,
+    resource_id: u128,
+    since: u64,
+    sources: Vec<u32>,
+    loss: Option<LossForm>,
 }
 
 pub(crate) fn encode_history((resource, id): &Owner, history: &History) -> Bytes {
-    encode_whole(&HistoryForm::Kept {
+    let form = KeptForm {
         series: history.series,
         resource: resource.to_string(),
         resource_id: id.as_u128(),
         since: history.since.0,
         sources: history.sources.clone(),
         loss: history.loss.as_ref().map(LossForm::from),
+    };
+    encode_whole(&match history.loss.as_ref().filter(|loss| !loss.kept.is_empty()) {
+        Some(loss) => HistoryForm::KeptWithGaps(form, loss.kept.clone()),
+        None => HistoryForm::Kept(form),
     })
 }
 
@@ -55,13 +80,14 @@ pub(crate) fn encode_discarded(series: u64, records: u64) -> Bytes {
 }
 
 pub(crate) fn decode_history(bytes: &[u8]) -> Result<HistoryRecord, RecordUnreadable> {
-    Ok(match decode(bytes)? {
-        HistoryForm::Kept { series, resource, resource_id, since, sources, loss } => {
-            let history = History { series, since: Timestamp(since), next: 0, sources, loss: loss.map(Loss::from) };
-            HistoryRecord::Kept((name(resource)?, Uuid::from_u128(resource_id)), history)
-        }
-        HistoryForm::Discarded { series, records } => HistoryRecord::Discarded { series, records },
-    })
+    let (KeptForm { series, resource, resource_id, since, sources, loss }, kept) = match decode(bytes)? {
+        HistoryForm::Kept(form) => (form, Vec::new()),
+        HistoryForm::KeptWithGaps(form, kept) => (form, kept),
+        HistoryForm::Discarded { series, records } => return Ok(HistoryRecord::Discarded { series, records }),
+    };
+    let loss = loss.map(|loss| Loss { kept, ..loss.into() });
+    let history = History { series, since: Timestamp(since), next: 0, sources, loss };
+    Ok(HistoryRecord::Kept((name(resource)?, Uuid::from_u128(resource_id)), history))
 }
 
 #[derive(Debug, Serialize, Deserialize)]

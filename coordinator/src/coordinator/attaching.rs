@@ -47,16 +47,21 @@ impl Coordinator {
     }
 
     /// Records the result of a health check, unless the resource was removed or re-registered meanwhile.
-    pub(super) fn probed(&mut self, now: Timestamp, resource: &Resource, failure: Option<CallFailed>) {
+    pub(super) fn probed(&mut self, cx: &mut Context<'_>, resource: &Resource, failure: Option<CallFailed>) {
         let Some(attachment) = self.attachments.get_mut(&resource.name) else { return };
         if attachment.resource != *resource || attachment.attach_state != AttachState::Attached {
             return;
         }
         if failure.is_none() {
             attachment.problem.take_if(|problem| is_unreachable(problem));
-            attachment.last_up = Some(now);
+            attachment.last_up = Some(cx.now);
+            // A health check reads only one table, so the verification decides if there is one.
+            attachment.missing.failure.take_if(|_| cx.state.history(&resource.name).is_none());
         }
         attachment.outage = failure;
+        if attachment.outage.as_ref().is_some_and(CallFailed::lacks_tables) {
+            self.tables_are_missing(cx, &resource.name, None);
+        }
     }
 
     pub(super) fn note_uptime(&mut self, now: Timestamp, resource: &Resource, uptime: Duration) {

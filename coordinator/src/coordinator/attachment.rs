@@ -7,6 +7,7 @@ use handfast_protocol::{GlobalId, RequestId, Timestamp, Xid};
 
 use super::calls::ResourceCall;
 use super::checks::Checks;
+use super::dropped::Missing;
 use super::note::NoteTimes;
 use super::verification::Verification;
 use crate::limits::{IN_FLIGHT_MAX, NAMED_MAX, SLOTS_RESERVED};
@@ -45,6 +46,7 @@ pub(super) struct Attachment {
     pub fencing: BTreeSet<GlobalId>,
     pub markers: Markers,
     pub checks: Checks,
+    pub missing: Missing,
     pub verification: Option<Verification>,
     pub noted: NoteTimes,
 }
@@ -124,6 +126,7 @@ impl Attachment {
             fencing: BTreeSet::new(),
             markers: Markers::default(),
             checks: Checks::default(),
+            missing: Missing::default(),
             verification: None,
             noted: NoteTimes::default(),
         }
@@ -168,7 +171,7 @@ impl Attachment {
             )),
             AttachState::Attaching => Some(self.delay()),
             AttachState::Attached => {
-                let failure = self.outage.as_ref().or(self.problem.as_ref());
+                let failure = self.outage.as_ref().or(self.missing.failure.as_ref()).or(self.problem.as_ref());
                 failure.map(CallFailed::to_string).or_else(|| self.orphans_text())
             }
         }

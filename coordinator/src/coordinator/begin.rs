@@ -111,6 +111,9 @@ impl Coordinator {
             AttachState::Attaching => return unusable(attachment.delay()),
             AttachState::Attached => {}
         }
+        if let Some(failure) = &attachment.missing.failure {
+            return unusable(failure.to_string());
+        }
         if let Some(CallFailed::WrongResource { .. }) = &attachment.problem {
             return unusable(attachment.failure().to_string());
         }

@@ -206,6 +206,7 @@ impl Coordinator {
                 self.note_failure(cx, &name, failure);
             }
         }
+        self.note_tables(cx, &name, &result);
         let attachment = self.attachments.get_mut(&name).expect("it was there above");
         match purpose {
             ResourceCall::Attach { .. } | ResourceCall::Scan | ResourceCall::Verify(_) => {}

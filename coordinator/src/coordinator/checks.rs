@@ -44,7 +44,9 @@ pub(super) struct Checks {
 impl LiveTransaction {
     fn needs_check(&self) -> bool {
         match self.phase {
-            Phase::Holding => self.early.as_ref().is_some_and(|early| early.awaited.is_none()),
+            Phase::Holding => {
+                !self.fence.is_inconclusive && self.early.as_ref().is_some_and(|early| early.awaited.is_none())
+            }
             Phase::Delegated | Phase::InDoubt => {
                 !self.fence.is_rolled_back && !self.fence.is_inconclusive && !self.fence.in_flight
             }
@@ -271,7 +273,7 @@ impl Coordinator {
         let mut closed: Vec<GlobalId> = ids
             .into_iter()
             .zip(found)
-            .filter(|(id, found)| self.needs_fence(cx, *id, *found))
+            .filter(|(id, found)| self.needs_fence(cx, (*id, name), *found))
             .map(|(id, _)| id)
             .collect();
         if is(Mutant::ConcludesOutOfOrder) {
@@ -285,7 +287,8 @@ impl Coordinator {
     }
 
     /// Acts on what a check has found, unless a fence must decide.
-    fn needs_fence(&mut self, cx: &mut Context<'_>, id: GlobalId, found: MarkerState) -> bool {
+    fn needs_fence(&mut self, cx: &mut Context<'_>, (id, name): (GlobalId, &ResourceName), found: MarkerState) -> bool {
+        let may_be_dropped = self.may_be_dropped(cx, id, name);
         let Some(transaction) = self.transactions.get_mut(&id).filter(|it| it.needs_check()) else { return false };
         (transaction.fence.is_open, transaction.fence.failure) = (found == MarkerState::Open, None);
         let is_past_insert = transaction.early.as_ref().is_some_and(|early| early.is_past_insert);
@@ -300,6 +303,7 @@ impl Coordinator {
                 self.respond_all(cx, requests, &Err(RequestRefused::DatabaseOpen { id, name }));
             }
             (MarkerState::Stored, Phase::Holding) => self.release(cx, id, Outcome::Committed),
+            (MarkerState::Absent, Phase::Holding) if may_be_dropped => return true,
             (MarkerState::Absent, Phase::Holding) if is_past_insert || is(Mutant::ReturnsBeforeInsert) => {
                 self.release(cx, id, Outcome::RolledBack);
             }

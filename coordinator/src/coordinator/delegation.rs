@@ -226,7 +226,14 @@ impl Coordinator {
         name: &ResourceName,
         marker: Outcome,
     ) -> Result<(), StoreError> {
-        let logged = match self.transactions.get(&id).map(|transaction| transaction.phase) {
+        let phase = self.transactions.get(&id).map(|transaction| transaction.phase);
+        if marker == Outcome::RolledBack && self.may_be_dropped(cx, id, name) {
+            if let Some(Phase::Holding | Phase::Delegated | Phase::InDoubt) = phase {
+                self.marker_is_missing(cx, id, name);
+            }
+            return Ok(());
+        }
+        let logged = match phase {
             Some(Phase::Concluding { outcome } | Phase::Ending { outcome }) => outcome,
             None => match cx.state.outcome(cx.store, id)? {
                 Recorded::Decided { outcome, heuristic: None } => outcome,

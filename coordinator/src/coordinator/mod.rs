@@ -15,6 +15,7 @@ mod checks;
 mod commit;
 mod delegation;
 mod dependents;
+mod dropped;
 mod early;
 mod event;
 mod joins;
@@ -207,7 +208,7 @@ impl Coordinator {
                 Ok(())
             }
             Event::Probed { resource, failure } => {
-                self.probed(now, &resource, failure);
+                self.probed(&mut cx, &resource, failure);
                 Ok(())
             }
             Event::Disconnected { connection } | Event::Interrupted { connection } => {
@@ -303,6 +304,9 @@ impl Coordinator {
             Request::Rollback { id } => self.rollback_requested(cx, caller, id, None, Asker::Waiting)?,
             Request::Outcome { id, wait } => self.outcome_requested(cx, request, id, wait)?,
             Request::AddResource { resource } => self.add_resource(cx, request, resource)?,
+            Request::BeginRepair { name, recreates } => self.begin_repair(cx, request, &name, recreates),
+            Request::EndRepair { registered, schema } => self.end_repair(cx, request, *registered, schema),
+            Request::ListLost { name, first } => self.list_lost(cx, request, name, first)?,
             Request::RemoveResource { name } => self.remove_resource(cx, request, name),
             Request::ListResources => self.list_resources(cx, request, None),
             Request::ShowResource { name } => self.list_resources(cx, request, Some(&name)),

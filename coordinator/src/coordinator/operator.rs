@@ -26,6 +26,7 @@ impl Coordinator {
             self.respond(cx, request, Err(RequestRefused::OutOfTurn { id, after }));
             return Ok(());
         }
+        let lacks_marker = self.lacks_marker(cx, id);
         let Some(transaction) = self.transactions.get_mut(&id) else {
             if self.is_unknown(id) {
                 return self.resolve_unknown(cx, id, Resolver { request, outcome, force });
@@ -42,6 +43,11 @@ impl Coordinator {
             Phase::Active | Phase::Preparing => self.respond(cx, request, Err(RequestRefused::NotInDoubt { id })),
             Phase::Deciding | Phase::Delegating => {
                 self.respond(cx, request, Err(RequestRefused::CommitInProgress { id }));
+            }
+            Phase::Holding if lacks_marker => {
+                transaction.resolvers.push(Resolver { request, outcome, force });
+                let name = transaction.last.clone().expect("it has an early marker");
+                self.marker_is_missing(cx, id, &name);
             }
             Phase::Holding if outcome == Outcome::Committed => {
                 self.respond(cx, request, Err(Refused::OtherwiseDecided { id, outcome: Outcome::RolledBack }.into()));

@@ -40,6 +40,10 @@ pub(super) enum Pending {
     },
     ForgetOutcomes,
     CommitsLost,
+    /// `request` is set if an operator is about to recreate the tables.
+    TablesMissing {
+        request: Option<RequestId>,
+    },
     ConfirmLoss {
         request: RequestId,
     },
@@ -90,6 +94,7 @@ impl Coordinator {
             | Pending::Contradiction { .. }
             | Pending::ForgetOutcomes
             | Pending::CommitsLost
+            | Pending::TablesMissing { .. }
             | Pending::MarkersCleared { .. } => None,
         }
     }
@@ -110,7 +115,8 @@ impl Coordinator {
             Pending::Forget { request, services } => self.forgotten(cx, request, services, result),
             Pending::ForgetOutcomes => self.forget_outcomes(cx)?,
             Pending::CommitsLost => self.resume_verification(cx, Awaited::Proposal(proposal.0)),
-            Pending::ConfirmLoss { request } => {
+            Pending::TablesMissing { request: None } => {}
+            Pending::ConfirmLoss { request } | Pending::TablesMissing { request: Some(request) } => {
                 self.respond(cx, request, result.map(|_| Response::Done).map_err(Into::into))
             }
             Pending::AddResource { name, request } => self.resource_added(cx, request, &name, result),

@@ -130,7 +130,7 @@ impl Coordinator {
         let undecided: Vec<GlobalId> = self.attachments[name].users.iter().copied().filter(is_undecided).collect();
         // In a chain, a rollback takes the later transactions with it.
         for id in undecided.into_iter().rev() {
-            let reason = "its address has changed".to_owned();
+            let reason = "its address or its tables have changed".to_owned();
             self.rollback(cx, id, RollbackReason::Refused { participant: name.to_string(), reason });
         }
         // A timeout keeps the order of commits (P19), and permits no forced decision (P16).

@@ -112,7 +112,7 @@ impl Coordinator {
         let all = enlisted.is_empty().then(|| self.attachments.values().filter(is_recent));
         let needed = enlisted.iter().filter_map(|name| self.attachments.get(name)).chain(all.into_iter().flatten());
         needed.filter_map(|found| {
-            let has_failed = found.problem.is_some() || found.outage.is_some();
+            let has_failed = found.problem.is_some() || found.outage.is_some() || found.missing.failure.is_some();
             let is_down = found.attach_state == AttachState::Attaching || has_failed;
             (is_down || found.attach_state == AttachState::Attached).then_some((&found.resource, is_down))
         })

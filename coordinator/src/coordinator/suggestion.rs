@@ -27,6 +27,8 @@ pub(super) enum Waits<'a> {
     ForPredecessor(GlobalId),
     /// Neither the log nor a resource has the outcome (P115).
     ForOperator,
+    /// The marker row may have been dropped with its table (P145).
+    Dropped(&'a ResourceName),
     ForNothing,
 }
 
@@ -53,6 +55,7 @@ pub(super) fn suggestion(view: &TransactionView, waits: Waits<'_>) -> String {
              loses messages or processes them twice. After a restore, a commit leaves out this server's own queues: \
              they deliver its received messages again, and lack those that it sent."
         ),
+        _ if let Waits::Dropped(name) = waits => dropped(view, name),
         _ if matches!(waits, Waits::ForOwner) => format!(
             "The transaction has rolled back. Its messages stay locked until the application has ended it too, or \
              until its timeout. If the application hangs, stop it. Or run: handfast transaction resolve {id} \
@@ -128,8 +131,22 @@ fn undecided(waits: Waits<'_>) -> String {
         | Waits::ForNotification(_)
         | Waits::ForPredecessor(_)
         | Waits::ForOperator
+        | Waits::Dropped(_)
         | Waits::ForNothing => "Wait: the outcome is being written to the log.".to_owned(),
     }
+}
+
+fn dropped(view: &TransactionView, name: &ResourceName) -> String {
+    let effect = match view.state {
+        TransactionState::Aborting => ", which makes its messages dead letters because it has not prepared",
+        _ => "",
+    };
+    format!(
+        "Decide yourself: Handfast's tables at {name} were dropped, perhaps with this transaction's marker row. Its \
+         messages stay locked. If your own tables have its rows, run: handfast transaction resolve {id} commit \
+         --force{effect}; otherwise use rollback --force. The wrong decision loses messages or processes them twice.",
+        id = view.id
+    )
 }
 
 fn forced(view: &TransactionView) -> String {

@@ -7,7 +7,7 @@ use handfast_store::StoreError;
 use super::note::Note;
 use super::proposals::Pending;
 use super::suggestion::{Waits, suggestion};
-use super::transaction::Resolver;
+use super::transaction::{Phase, Resolver};
 use super::{Action, Context, Coordinator};
 use crate::{Branch, BranchView, Command, Done, Refused, RequestRefused, TransactionState, TransactionView};
 
@@ -81,15 +81,19 @@ impl Coordinator {
         self.await_branches(cx, id);
     }
 
-    /// Handles a transaction that another incarnation has delegated, and that has no `committed` row. That incarnation
-    /// may have completed it after the backup, and deleted the row (P14).
+    /// Handles a transaction without a `committed` row, which may have had one. Either another incarnation has completed
+    /// it after the backup and deleted the row (P14), or the tables were dropped (P145).
     pub(super) fn marker_is_missing(&mut self, cx: &mut Context<'_>, id: GlobalId, name: &ResourceName) {
         let transaction = self.transactions.get_mut(&id).expect("the caller found it");
         (transaction.fence.in_flight, transaction.fence.failure) = (false, None);
+        if transaction.phase == Phase::Delegated {
+            transaction.phase = Phase::InDoubt;
+        }
         if !std::mem::replace(&mut transaction.fence.is_inconclusive, true) {
             cx.out.push(Action::Note(Note::Unknown { id, resource: name.clone() }));
         }
         match transaction.resolvers.iter().find(|resolver| resolver.force) {
+            Some(&Resolver { outcome, .. }) if transaction.phase == Phase::Holding => self.release(cx, id, outcome),
             Some(&Resolver { outcome, .. }) => self.conclude(cx, id, outcome, false),
             None => {
                 let requests = transaction.resolvers.drain(..).map(|resolver| resolver.request).collect();

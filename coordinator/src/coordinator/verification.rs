@@ -27,7 +27,7 @@ use crate::limits::{
     BACKLOG_PARTS, RECHECK_AFTER, UNVERIFIED_REPORTED_AFTER, VERIFIED_AT_ONCE, VERIFIED_AT_ONCE_MAX, VERIFY_PERIOD,
 };
 use crate::state::{Commit, History, Loss};
-use crate::{CallFailed, CallId, Command, Refused, RequestRefused, ResourceRequest, ResourceResponse};
+use crate::{CallFailed, CallId, Command, Refused, RequestRefused, ResourceRequest, ResourceResponse, Response};
 
 /// The leader's state for one attached database.
 #[derive(Debug, Clone)]
@@ -88,7 +88,7 @@ enum Step {
 enum Next {
     After(Duration),
     Barrier,
-    Log(Command),
+    Log { series: u64, loss: Loss },
 }
 
 impl Round {
@@ -97,6 +97,7 @@ impl Round {
         let each = lost.map(|&Commit { number, from, to, .. }| Loss {
             commits: LostCommits { count: 1, from, to },
             numbers: number..number + 1,
+            kept: Vec::new(),
         });
         self.expired.clone().into_iter().chain(each).reduce(Loss::merged)
     }
@@ -118,7 +119,10 @@ impl Verification {
 
     fn plan(&self, cx: &Context<'_>, name: &ResourceName, history: &History) -> Result<Round, StoreError> {
         let identity = cx.state.identity().expect("the epoch has begun");
-        let mut from = self.watermark.unwrap_or(Watermark { commits: 0, time: history.since });
+        // Recreated tables have no watermark, and no marker rows from before the repair (P146).
+        let recreated = cx.state.recreated(name).map(|found| found.start);
+        let recreated = recreated.filter(|start| start.commits > 0 && self.watermark.is_none());
+        let mut from = self.watermark.or(recreated).unwrap_or(Watermark { commits: 0, time: history.since });
         // A watermark from before this server's restore may count commits that the backup lacks (P114).
         let resumed = history.first_after_restore(cx.store, identity.incarnation)?;
         if let Some(first) = resumed.filter(|first| from.time < first.from) {
@@ -137,13 +141,15 @@ impl Verification {
         let expired = commits.first().filter(|oldest| oldest.number > from.commits).map(|oldest| Loss {
             commits: LostCommits { count: 0, from: from.time, to: oldest.to },
             numbers: from.commits..oldest.number,
+            kept: Vec::new(),
         });
         let check = MarkerCheck {
             coordinator: identity.coordinator,
             series: history.series,
             ids: commits.iter().map(|commit| commit.id).collect(),
             expected: self.watermark,
-            next: (self.has_read && !commits.is_empty() && expired.is_none()).then_some(target),
+            next: (self.has_read && (!commits.is_empty() || recreated.is_some()) && expired.is_none())
+                .then_some(target),
         };
         Ok(Round { step: Step::Check, check, commits, target, reaches_end, expired, missing: BTreeSet::new() })
     }
@@ -214,7 +220,7 @@ impl Verification {
             (Step::Recheck, Some(loss)) if before == round.missing => {
                 let series = round.check.series;
                 self.round = Some(round.passing());
-                Next::Log(Command::CommitsLost { series, loss })
+                Next::Log { series, loss }
             }
             _ => self.fail(now, "its marker rows keep changing, or a write to them has no effect".to_owned()),
         }
@@ -311,8 +317,9 @@ impl Coordinator {
                 cx.out.push(Action::Barrier { barrier });
                 Awaited::Barrier(barrier)
             }
-            Next::Log(command) => {
-                self.propose(cx.out, command, Pending::CommitsLost);
+            Next::Log { series, loss } => {
+                let loss = if cx.state.has_repair_level() { loss } else { loss.without_kept() };
+                self.propose(cx.out, Command::CommitsLost { series, loss }, Pending::CommitsLost);
                 Awaited::Proposal(self.last_proposal)
             }
         };
@@ -329,12 +336,29 @@ impl Coordinator {
         }
     }
 
+    pub(super) fn list_lost(
+        &mut self,
+        cx: &mut Context<'_>,
+        request: RequestId,
+        name: ResourceName,
+        first: u64,
+    ) -> Result<(), StoreError> {
+        let response = match cx.state.history(&name).filter(|history| history.loss.is_some()) {
+            Some(history) if history.can_list_loss() => Ok(Response::Lost(history.lost_page(cx.store, first)?)),
+            Some(_) => Err(RequestRefused::LossTooOld { name }),
+            None if cx.state.resource(&name).is_some() => Err(Refused::NoLoss { name }.into()),
+            None => Err(RequestRefused::UnknownResource { name }),
+        };
+        self.respond(cx, request, response);
+        Ok(())
+    }
+
     pub(super) fn confirm_loss(&mut self, cx: &mut Context<'_>, request: RequestId, name: ResourceName) {
         match (cx.state.resource(&name), cx.state.loss(&name)) {
             (None, _) => self.respond(cx, request, Err(RequestRefused::UnknownResource { name })),
             (_, None) => self.respond(cx, request, Err(Refused::NoLoss { name }.into())),
             (_, Some(loss)) => {
-                let command = Command::ConfirmLoss { resource: name, loss: loss.clone() };
+                let command = Command::ConfirmLoss { resource: name, loss: loss.without_kept() };
                 self.propose(cx.out, command, Pending::ConfirmLoss { request });
             }
         }

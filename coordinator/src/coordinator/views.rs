@@ -17,10 +17,14 @@ impl Coordinator {
             let attachment = self.attachments.get(&resource.name);
             ResourceView {
                 resource: resource.clone(),
-                attached: attachment
-                    .is_some_and(|found| found.attach_state == AttachState::Attached && found.outage.is_none()),
+                attached: attachment.is_some_and(|found| {
+                    found.attach_state == AttachState::Attached
+                        && found.outage.is_none()
+                        && found.missing.failure.is_none()
+                }),
                 problem: attachment
                     .and_then(super::Attachment::problem_text)
+                    .or_else(|| self.dropped_markers_text(cx, &resource.name))
                     .or_else(|| attachment?.verification.as_ref()?.problem(cx.now)),
                 in_doubt: cx.state.in_doubt_of(&resource.name)
                     + attachment.map_or(0, |found| found.sweep.unknown.len() as u64),
@@ -144,7 +148,11 @@ impl Coordinator {
             suggestion: String::new(),
             steps: steps(live, outcome),
         };
-        let waits = self.predecessor(id).map_or_else(|| self.waits(live), Waits::ForPredecessor);
+        let waits = match (self.predecessor(id), &live.last) {
+            (Some(after), _) => Waits::ForPredecessor(after),
+            (None, Some(name)) if self.lacks_marker(cx, id) => Waits::Dropped(name),
+            (None, _) => self.waits(live),
+        };
         view.suggestion = suggestion(&view, waits);
         view
     }
@@ -264,12 +272,12 @@ fn branch_state(phase: Phase, branch: &LiveBranch) -> &'static str {
 fn last_state(live: &LiveTransaction) -> &'static str {
     match live.phase {
         Phase::Active | Phase::Preparing | Phase::Deciding | Phase::Delegating => "enlisted",
+        Phase::Holding | Phase::InDoubt if live.fence.is_inconclusive => "no marker row, outcome unknown",
         Phase::Holding if live.fence.is_open => "still open in the application",
         Phase::Holding if live.awaits_owner() => "the application has yet to end its transaction",
         Phase::Holding => "it is being asked whether rows are stored",
         Phase::Delegated | Phase::InDoubt if live.fence.is_open => "decides: still open in the application",
         Phase::Delegated => "decides: its client is committing",
-        Phase::InDoubt if live.fence.is_inconclusive => "no marker row, outcome unknown",
         Phase::InDoubt => "decides: it is being asked",
         Phase::Concluding { outcome: Outcome::Committed } | Phase::Ending { outcome: Outcome::Committed } => {
             "committed"

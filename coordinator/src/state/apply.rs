@@ -52,6 +52,9 @@ impl State {
     ) -> Result<Done, StoreError> {
         Ok(match command {
             Command::AddResource { resource } => {
+                if self.resource(&resource.name).is_some_and(|registered| registered.id != resource.id) {
+                    self.forget_dropped(overlay, &resource.name);
+                }
                 overlay.put(Family::State, keys::resource(&resource.name), codec::encode_resource(&resource, None));
                 self.resources.insert(resource.name.clone(), Registered { resource, cleared: None });
                 self.discard_histories(overlay, None);
@@ -67,6 +70,7 @@ impl State {
             Command::RemoveResource { name } => {
                 overlay.delete(Family::State, keys::resource(&name));
                 self.resources.remove(&name);
+                self.forget_dropped(overlay, &name);
                 self.discard_histories(overlay, None);
                 Done::Recorded
             }
@@ -88,6 +92,9 @@ impl State {
             Command::MarkersCleared { resource, through } => self.markers_are_cleared(overlay, &resource, through),
             Command::CommitsLost { series, loss } => self.record_loss(overlay, series, loss),
             Command::ConfirmLoss { resource, loss: _ } => self.confirm_loss(overlay, &resource),
+            Command::TablesMissing { resource, through, recreates } => {
+                self.record_dropped(overlay, resource, through, recreates.then_some(now))
+            }
         })
     }
 

@@ -5,15 +5,14 @@
 //! because an operator may remove a resource and add it again with the address of a promoted standby.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::time::Duration;
 
-use handfast_protocol::{GlobalId, Incarnation, LostCommits, ResourceName, Timestamp};
+use handfast_protocol::{GlobalId, Incarnation, ResourceName, Timestamp};
 use handfast_store::{Family, Overlay, Store, StoreError};
 use uuid::Uuid;
 
 use super::outcomes::first_without;
-use super::{State, entries, keys, unreadable};
+use super::{Loss, State, entries, keys, same_maker, unreadable};
 use crate::limits::{
     COMMITS_KEPT, HISTORIES_UNREGISTERED_MAX, HISTORY_LEVEL, OUTCOMES_FORGOTTEN_AT_ONCE_MAX, SOURCES_KEPT_MAX,
 };
@@ -42,26 +41,6 @@ pub(crate) struct Commit {
     pub id: GlobalId,
     pub from: Timestamp,
     pub to: Timestamp,
-}
-
-/// Lost commits, and the range in which their numbers lie.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Loss {
-    pub commits: LostCommits,
-    pub numbers: Range<u64>,
-}
-
-impl Loss {
-    /// Combines two reports. Those that overlap may count the same commits, as after a change of leader.
-    pub(crate) fn merged(self, other: Loss) -> Loss {
-        let (Loss { commits: one, numbers: first }, Loss { commits: two, numbers: second }) = (self, other);
-        let overlap = first.start < second.end && second.start < first.end;
-        let count = if overlap { one.count.max(two.count) } else { one.count.saturating_add(two.count) };
-        Loss {
-            commits: LostCommits { count, from: one.from.min(two.from), to: one.to.max(two.to) },
-            numbers: first.start.min(second.start)..first.end.max(second.end),
-        }
-    }
 }
 
 impl History {
@@ -205,6 +184,10 @@ impl State {
         (from, now): (Timestamp, Timestamp),
     ) {
         let Some(owner) = self.history_owner(name) else { return };
+        // The new tables may lack this marker row (P146).
+        if self.recreated(name).is_some_and(|found| same_maker(id, found.through) && id <= found.through) {
+            return;
+        }
         let history = self.histories.begin(overlay, &owner, id, from);
         let commit = Commit { number: history.next, id, from, to: now.after(Duration::from_millis(1)) };
         let key = keys::commit(history.series, commit.number % COMMITS_KEPT);
@@ -213,8 +196,10 @@ impl State {
     }
 
     pub(super) fn record_loss(&mut self, overlay: &mut Overlay<'_>, series: u64, loss: Loss) -> Done {
+        let has_kept = self.has_repair_level();
         if let Some((owner, history)) = self.histories.kept.iter_mut().find(|(_, kept)| kept.series == series) {
-            history.loss = history.loss.take().into_iter().chain([loss]).reduce(Loss::merged);
+            let merged = history.loss.take().into_iter().chain([loss]).reduce(Loss::merged);
+            history.loss = merged.map(|loss| if has_kept { loss } else { loss.without_kept() });
             history.save(overlay, owner);
         }
         Done::Recorded

@@ -12,6 +12,7 @@
 //! | C6   | series                | commit history      | from a database's first transaction on (P111)          |
 //! | C7   | series, slot          | commit              | until the ring overwrites it, or its history is gone   |
 //! | C8   | epoch, big-endian     | start of its ids    | permanent; since feature level 14 (P115)               |
+//! | C9   | resource name         | dropped tables      | from TablesMissing to the end of the registration      |
 
 use bytes::Bytes;
 use handfast_protocol::{GlobalId, ResourceName};
@@ -29,11 +30,12 @@ pub(super) enum KeyKind {
     History = 0xC6,
     Commit = 0xC7,
     Epoch = 0xC8,
+    Dropped = 0xC9,
 }
 
 impl KeyKind {
     #[cfg(test)]
-    pub const ALL: [KeyKind; 9] = [
+    pub const ALL: [KeyKind; 10] = [
         KeyKind::Identity,
         KeyKind::Resource,
         KeyKind::Transaction,
@@ -43,6 +45,7 @@ impl KeyKind {
         KeyKind::History,
         KeyKind::Commit,
         KeyKind::Epoch,
+        KeyKind::Dropped,
     ];
 
     fn key(self, rest: &[u8]) -> Bytes {
@@ -70,6 +73,10 @@ pub(super) fn epoch(epoch: u64) -> Bytes {
 
 pub(super) fn resource(name: &ResourceName) -> Bytes {
     KeyKind::Resource.key(name.as_str().as_bytes())
+}
+
+pub(super) fn dropped(name: &ResourceName) -> Bytes {
+    KeyKind::Dropped.key(name.as_str().as_bytes())
 }
 
 pub(super) fn transaction(id: GlobalId) -> Bytes {

@@ -6,11 +6,13 @@
 //! abort, D4).
 
 mod apply;
+mod dropped;
 mod ended;
 mod epochs;
 mod history;
 mod invariants;
 mod keys;
+mod loss;
 mod outcomes;
 #[cfg(test)]
 mod state_test;
@@ -30,9 +32,11 @@ use crate::{Identity, Resource};
 use history::Histories;
 use outcomes::Outcomes;
 
+pub use dropped::{Dropped, Recreated};
+pub use history::History;
 pub(crate) use history::{Commit, Owner};
-pub use history::{History, Loss};
 pub use invariants::InvariantBroken;
+pub use loss::{Loss, LostPage};
 pub use transaction::{Recorded, RecordedBranch, Transaction};
 
 /// The coordinator's durable state.
@@ -48,6 +52,7 @@ pub struct State {
     in_doubt: BTreeMap<ResourceName, u64>,
     outcomes: Outcomes,
     histories: Histories,
+    dropped: BTreeMap<ResourceName, Dropped>,
     level: u16,
 }
 
@@ -73,9 +78,11 @@ impl State {
             in_doubt: BTreeMap::new(),
             outcomes: Outcomes::open(store, identity)?,
             histories: Histories::open(store)?,
+            dropped: BTreeMap::new(),
             level: 0,
         };
         state.read_resources(store)?;
+        state.read_dropped(store)?;
         state.read_transactions(store)?;
         Ok(state)
     }

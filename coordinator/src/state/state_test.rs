@@ -264,6 +264,7 @@ fn every_key_is_of_its_kind_and_below_its_end() {
         (keys::history(u64::MAX), keys::KeyKind::History),
         (keys::commit(u64::MAX, u64::MAX), keys::KeyKind::Commit),
         (keys::epoch(u64::MAX), keys::KeyKind::Epoch),
+        (keys::dropped(&name("ledger")), keys::KeyKind::Dropped),
     ];
     assert_eq!(keys.iter().map(|(_, kind)| *kind).collect::<Vec<_>>(), keys::KeyKind::ALL);
     for (key, kind) in keys {

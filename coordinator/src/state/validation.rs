@@ -29,10 +29,12 @@ impl State {
             }
             Command::Forget { id } => Ok(self.validate_forget(*id)),
             Command::ForgetOutcomes { before: _ } => Ok(Ok(())),
-            Command::MarkersCleared { resource, through: _ } => Ok(self.known(resource)),
+            Command::MarkersCleared { resource, .. } | Command::TablesMissing { resource, .. } => {
+                Ok(self.known(resource))
+            }
             Command::CommitsLost { .. } => Ok(Ok(())),
             Command::ConfirmLoss { resource, loss } => Ok(match self.loss(resource) {
-                Some(current) if current == loss => Ok(()),
+                Some(current) if current.without_kept() == *loss => Ok(()),
                 Some(_) => Err(Refused::LossChanged { name: resource.clone() }),
                 None => Err(Refused::NoLoss { name: resource.clone() }),
             }),

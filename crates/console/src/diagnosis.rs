@@ -108,6 +108,10 @@ pub fn needs_adoption(view: &ResourceView) -> bool {
     view.problem.contains("resource adopt")
 }
 
+pub fn needs_repair(view: &ResourceView) -> bool {
+    view.resource.kind.is_database() && view.problem.contains("resource repair")
+}
+
 pub fn has_lost_commits(view: &ResourceView) -> bool {
     view.problem.contains("resource confirm-loss")
 }

@@ -177,6 +177,7 @@ fn notice(fields: &Fields) -> String {
         }
         "forgotten" => "Heuristic outcome forgotten.".to_owned(),
         "adopted" => "Database adopted. The server is querying it now.".to_owned(),
+        "tables-recreated" => "Tables recreated. Check the transactions in doubt.".to_owned(),
         "loss-confirmed" => "Loss confirmed. The audit log keeps its time span.".to_owned(),
         "silent" => "The database is still not responding. Start it or restore the connection first.".to_owned(),
         _ => String::new(),

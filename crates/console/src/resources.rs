@@ -4,10 +4,10 @@ use askama::Template;
 use axum::extract::State;
 use axum::response::Response;
 use handfast_client::{Finding, ResourceView};
-use handfast_protocol::Rights;
+use handfast_protocol::{Rights, SchemaName};
 
 use super::alerts::sentence;
-use super::diagnosis::{has_lost_commits, needs_adoption};
+use super::diagnosis::{has_lost_commits, needs_adoption, needs_repair};
 use super::error::PageError;
 use super::fields::{Fields, redirect};
 use super::format::{grouped, visible};
@@ -38,8 +38,10 @@ struct ResourceRow {
     name: String,
     kind: &'static str,
     address: String,
+    schema: Option<SchemaName>,
     is_attached: bool,
     needs_adoption: bool,
+    needs_repair: bool,
     has_lost_commits: bool,
     /// Empty if there is none.
     problem: String,
@@ -52,8 +54,10 @@ impl ResourceRow {
             name: view.resource.name.to_string(),
             kind: view.resource.kind.as_str(),
             address: visible(&view.resource.address),
+            schema: SchemaName::of(&view.resource),
             is_attached: view.is_attached,
             needs_adoption: needs_adoption(view),
+            needs_repair: needs_repair(view),
             has_lost_commits: has_lost_commits(view),
             problem: if view.problem.is_empty() { String::new() } else { sentence(&view.problem) },
             in_doubt: grouped(view.in_doubt),
@@ -81,6 +85,10 @@ pub async fn act(State(console): State<Console>, user: ConsoleUser, fields: Fiel
         "adopt" => {
             user.client.adopt_resource(name).await?;
             Ok(redirect("resource", &[("name", name), ("done", "adopted")]))
+        }
+        "repair" => {
+            user.client.repair_resource(name, None).await?;
+            Ok(redirect("resource", &[("name", name), ("done", "tables-recreated")]))
         }
         "confirm-loss" => {
             user.client.confirm_loss(name).await?;

@@ -37,7 +37,7 @@ use async_trait::async_trait;
 use handfast_db::sql::Dialect;
 use handfast_db::{
     AdminConnection, AdminError, AnchorSql, BranchStatus, Columns, ConnectionPool, Database, Driver, Finding,
-    InstallError, Installed, JoinError, Reader, Registration, Secrets, Target, WithinSql,
+    InstallError, Installed, JoinError, Reader, Registration, Repair, RepairError, Secrets, Target, WithinSql,
 };
 use handfast_protocol::marker::Anchor;
 use handfast_protocol::{CallFailed, GlobalId, Resource, ResourceKind};
@@ -123,5 +123,9 @@ impl Database for Mysql {
 
     async fn install(&self, registration: Registration<'_>, secrets: &Secrets) -> Result<Installed, InstallError> {
         coordinator::install(registration, secrets).await
+    }
+
+    async fn repair(&self, repair: Repair<'_>, secrets: &Secrets) -> Result<Installed, RepairError> {
+        coordinator::repair(repair, secrets).await
     }
 }

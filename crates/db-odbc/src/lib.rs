@@ -32,7 +32,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use handfast_db::{
     AdminConnection, AdminError, AnchorSql, BranchStatus, Columns, ConnectionPool, Database, Driver, Finding,
-    InstallError, Installed, JoinError, OutboxSyntax, Reader, Registration, Secrets, Target, WithinSql,
+    InstallError, Installed, JoinError, OutboxSyntax, Reader, Registration, Repair, RepairError, Secrets, Target,
+    WithinSql,
 };
 use handfast_protocol::marker::Anchor;
 use handfast_protocol::{CallFailed, GlobalId, Resource, ResourceKind};
@@ -116,6 +117,10 @@ impl Database for Odbc {
 
     async fn install(&self, registration: Registration<'_>, secrets: &Secrets) -> Result<Installed, InstallError> {
         coordinator::install(registration, secrets).await
+    }
+
+    async fn repair(&self, repair: Repair<'_>, secrets: &Secrets) -> Result<Installed, RepairError> {
+        coordinator::repair(repair, secrets).await
     }
 
     async fn qualify(&self, resource: &Resource, secrets: &Secrets) -> Option<Vec<Finding>> {

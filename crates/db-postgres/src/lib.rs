@@ -23,10 +23,10 @@ use async_trait::async_trait;
 use handfast_db::sql::Dialect;
 use handfast_db::{
     AdminConnection, AdminError, AnchorSql, BranchStatus, Columns, ConnectionPool, Database, Driver, Finding,
-    InstallError, Installed, JoinError, Reader, Registration, Secrets, Target, WithinSql,
+    InstallError, Installed, JoinError, Reader, Registration, Repair, RepairError, Secrets, Target, WithinSql,
 };
 use handfast_protocol::marker::Anchor;
-use handfast_protocol::{CallFailed, GlobalId, Resource, ResourceKind};
+use handfast_protocol::{CallFailed, GlobalId, Resource, ResourceKind, SchemaName};
 
 use admin::PostgresAdmin;
 
@@ -102,5 +102,17 @@ impl Database for Postgres {
 
     async fn install(&self, registration: Registration<'_>, secrets: &Secrets) -> Result<Installed, InstallError> {
         coordinator::install(registration, secrets).await
+    }
+
+    async fn repair(&self, repair: Repair<'_>, secrets: &Secrets) -> Result<Installed, RepairError> {
+        coordinator::repair(repair, secrets).await
+    }
+
+    async fn finish_move(&self, old: &Resource, secrets: &Secrets) -> Result<(), RepairError> {
+        coordinator::drop_views(old, secrets).await
+    }
+
+    fn setup_sql(&self, schema: &SchemaName) -> Option<Vec<String>> {
+        Some(coordinator::setup_sql(schema))
     }
 }

@@ -37,7 +37,8 @@ use async_trait::async_trait;
 use handfast_db::sql::Dialect;
 use handfast_db::{
     AdminConnection, AdminError, AnchorSql, BranchStatus, Columns, ConnectionPool, Database, Driver, Finding,
-    InstallError, Installed, JoinError, OutboxSyntax, Reader, Registration, Secrets, Target, WithinSql,
+    InstallError, Installed, JoinError, OutboxSyntax, Reader, Registration, Repair, RepairError, Secrets, Target,
+    WithinSql,
 };
 use handfast_protocol::marker::Anchor;
 use handfast_protocol::{CallFailed, GlobalId, Resource, ResourceKind};
@@ -124,6 +125,10 @@ impl Database for Sqlite {
 
     async fn install(&self, registration: Registration<'_>, _: &Secrets) -> Result<Installed, InstallError> {
         coordinator::install(registration).await
+    }
+
+    async fn repair(&self, repair: Repair<'_>, _: &Secrets) -> Result<Installed, RepairError> {
+        coordinator::repair(repair).await
     }
 
     fn setting(&self, of: &Resource) -> Option<Finding> {

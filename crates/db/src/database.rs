@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use handfast_protocol::marker::Anchor;
-use handfast_protocol::{CallFailed, GlobalId, Resource, ResourceKind};
+use handfast_protocol::{CallFailed, GlobalId, Resource, ResourceKind, SchemaName};
 
 use crate::admin::{AdminConnection, AdminError, Columns};
 use crate::branch::{ConnectionPool, JoinError};
@@ -15,7 +15,7 @@ use crate::driver::Driver;
 use crate::early::{AnchorSql, WithinSql};
 use crate::findings::{Finding, Target};
 use crate::reader::Reader;
-use crate::registration::{InstallError, Installed, Registration};
+use crate::registration::{InstallError, Installed, Registration, Repair, RepairError};
 use crate::secrets::Secrets;
 use crate::sql::Dialect;
 
@@ -106,6 +106,20 @@ pub trait Database: Debug + Send + Sync {
     /// resource id, and writes this coordinator's row so that its next attach succeeds (P3). A row that is ahead is
     /// left unchanged and reported in the notes.
     async fn install(&self, registration: Registration<'_>, secrets: &Secrets) -> Result<Installed, InstallError>;
+
+    /// Like [`Self::install`], for a registered database, whose id it restores. The caller has logged missing tables
+    /// (P146).
+    async fn repair(&self, repair: Repair<'_>, secrets: &Secrets) -> Result<Installed, RepairError>;
+
+    /// Removes what a move has left for the clients of the registration `old` (P147).
+    async fn finish_move(&self, _old: &Resource, _secrets: &Secrets) -> Result<(), RepairError> {
+        Ok(())
+    }
+
+    /// The statements with which a DBA creates the tables. `None` if the product has no choice of schema.
+    fn setup_sql(&self, _schema: &SchemaName) -> Option<Vec<String>> {
+        None
+    }
 
     /// Repeats the tests that `resource add` runs against a database that Handfast's own tests do not cover. `None` if
     /// the product needs none.

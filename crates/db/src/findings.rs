@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use handfast_protocol::{Resource, ResourceKind, ResourceName};
+use handfast_protocol::{Resource, ResourceKind, ResourceName, SchemaName};
 
 /// The result of one check.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,6 +25,14 @@ impl Finding {
 
     pub fn bad(what: impl Into<String>, remedy: impl Into<String>) -> Finding {
         Finding { ok: false, what: what.into(), remedy: Some(remedy.into()) }
+    }
+
+    /// A table of the registered database `name` is missing.
+    pub fn dropped(table: &str, name: &ResourceName) -> Finding {
+        Finding::bad(
+            format!("table {table} is missing"),
+            format!("if it was dropped, run: handfast resource repair {name}"),
+        )
     }
 
     /// Returns the `good` finding if `holds`, and otherwise the `wrong` finding with its remedy.
@@ -51,6 +59,7 @@ pub enum Target<'a> {
         kind: ResourceKind,
         address: &'a str,
         passwords_bound: bool,
+        schema: Option<&'a SchemaName>,
     },
 }
 

@@ -87,7 +87,9 @@ pub use lock_waits::LockWaits;
 pub use panics::{DriverPanic, catch_panic};
 pub use reader::Reader;
 pub use recipe::{fill, recipe};
-pub use registration::{InstallError, Installed, Registration, adopt_note, tables_note};
+pub use registration::{
+    InstallError, Installed, Registration, Repair, RepairError, adopt_note, other_tables, tables_note,
+};
 pub use rollback::{BranchFailure, DatabaseRefusal, RollbackCause};
 pub use rows::{Field, JsonRows, NamedFields, Wanted};
 pub use secret_files::{SecretFileError, read_secret_file};

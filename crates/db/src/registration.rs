@@ -4,7 +4,8 @@
 use std::borrow::Borrow;
 use std::error::Error;
 
-use handfast_protocol::{Identity, Resource, ResourceKind, ResourceName};
+use handfast_protocol::{Identity, Resource, ResourceKind, ResourceName, SchemaName};
+use uuid::Uuid;
 
 use crate::findings::Finding;
 
@@ -20,6 +21,8 @@ pub struct Registration<'a> {
     pub identity: Identity,
     /// The text of a dialect file, for ODBC.
     pub dialect: Option<&'a str>,
+    /// For PostgreSQL. Without it, the tables go into the user's default schema.
+    pub schema: Option<&'a SchemaName>,
 }
 
 /// A resource that is ready to be registered, with notes for its administrator.
@@ -27,6 +30,33 @@ pub struct Registration<'a> {
 pub struct Installed {
     pub resource: Resource,
     pub notes: Vec<String>,
+}
+
+/// A registered database whose tables are to be recreated or moved.
+#[derive(Debug, Clone, Copy)]
+pub struct Repair<'a> {
+    pub resource: &'a Resource,
+    pub identity: Identity,
+    /// For PostgreSQL, the schema that the tables move to.
+    pub schema: Option<&'a SchemaName>,
+}
+
+pub type RepairError = Box<dyn Error + Send + Sync>;
+
+impl Repair<'_> {
+    /// The result of a repair that has created `made`, after which the tables have the id `found`.
+    pub fn done(&self, found: Uuid, made: &[impl Borrow<str>]) -> Result<Installed, RepairError> {
+        if found != self.resource.id {
+            return Err(other_tables(found));
+        }
+        let notes = (!made.is_empty()).then(|| tables_note(made)).into_iter().collect();
+        Ok(Installed { resource: self.resource.clone(), notes })
+    }
+}
+
+/// The refusal to repair the tables of another resource (P3).
+pub fn other_tables(found: Uuid) -> RepairError {
+    format!("the tables there belong to another resource, whose id is {found}; check the address and the schema").into()
 }
 
 /// Why the setup failed. Nothing was registered. Tables that were already created remain, and a retry is safe.

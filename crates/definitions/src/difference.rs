@@ -230,11 +230,18 @@ impl Comparison<'_> {
             let before = self.server.resources.get(name);
             // The server never turns foreign keys off at the same address.
             let is_same = |before: &Resource| {
-                *before == Resource { foreign_keys: resource.foreign_keys || before.foreign_keys, ..resource.clone() }
+                let schema = resource.schema.clone().or_else(|| before.schema.clone());
+                *before
+                    == Resource {
+                        foreign_keys: resource.foreign_keys || before.foreign_keys,
+                        schema,
+                        ..resource.clone()
+                    }
             };
             if !before.is_some_and(is_same) {
-                let text = |Resource { kind, address, foreign_keys }: &Resource| {
-                    format!("{kind} {address}{}", if *foreign_keys { " --foreign-keys" } else { "" })
+                let text = |Resource { kind, address, foreign_keys, schema }: &Resource| {
+                    let schema = schema.as_ref().map(|schema| format!(" --schema {schema}")).unwrap_or_default();
+                    format!("{kind} {address}{schema}{}", if *foreign_keys { " --foreign-keys" } else { "" })
                 };
                 let detail = changed("resource", before.map(text).unwrap_or_default(), text(resource));
                 let request = Request::Resource(name.clone(), resource.clone());

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use handfast_protocol::{
-    EncodedKey, Filter, QueueName, RemoteName, ResourceKind, ResourceName, Rights, SettingsInForce, UserName,
+    EncodedKey, Filter, QueueName, RemoteName, ResourceKind, ResourceName, Rights, SchemaName, SettingsInForce,
+    UserName,
 };
 
 /// The groups that every server has.
@@ -101,6 +102,8 @@ pub(crate) struct Resource {
     pub address: String,
     /// Only SQLite has this setting.
     pub foreign_keys: bool,
+    /// Only PostgreSQL has this setting. A file without it accepts the server's.
+    pub schema: Option<SchemaName>,
 }
 
 impl Definitions {

@@ -10,8 +10,8 @@ use handfast_client::PublicKey;
 use handfast_import::Text;
 use handfast_protocol::settings::{MAX_FAILURES, SETTINGS};
 use handfast_protocol::{
-    EncodedKey, Filter, QueueName, RemoteName, ResourceKind, ResourceName, Rights, RightsOn, ServerList, Settings,
-    UserName,
+    EncodedKey, Filter, QueueName, RemoteName, ResourceKind, ResourceName, Rights, RightsOn, SchemaName, ServerList,
+    Settings, UserName,
 };
 use handfast_tls::canonical_subject;
 use toml::Spanned;
@@ -281,7 +281,7 @@ impl Definitions {
     }
 
     fn read_resource(&mut self, item: Item<'_>) -> Result<(), Invalid> {
-        let (mut kind, mut address, mut foreign_keys) = (None, None, false);
+        let (mut kind, mut address, mut foreign_keys, mut schema) = (None, None, false, None);
         for entry in item.entries()? {
             match entry.key {
                 "kind" => {
@@ -290,13 +290,17 @@ impl Definitions {
                     kind = Some(entry.check(found.map_err(|error| format!("{error}; the kinds are: {kinds}")))?);
                 }
                 "address" => address = Some(without_secret(entry)?),
+                "schema" => schema = Some(entry.check(entry.text()?.parse::<SchemaName>())?),
                 "foreign-keys" => foreign_keys = entry.flag()?,
-                _ => return Err(entry.unknown("kind, address, foreign-keys")),
+                _ => return Err(entry.unknown("kind, address, schema, foreign-keys")),
             }
         }
         let (kind, address) =
             kind.zip(address).ok_or_else(|| item.invalid("a resource needs a kind and an address"))?;
         match kind {
+            _ if schema.is_some() && !SchemaName::applies_to(kind) => {
+                return Err(item.invalid("only a PostgreSQL database has the setting schema"));
+            }
             ResourceKind::SqliteMarker if !address.starts_with('/') => {
                 return Err(item.invalid("the address of a SQLite database is its absolute path on the server's host"));
             }
@@ -304,7 +308,8 @@ impl Definitions {
             _ if foreign_keys => return Err(item.invalid("only a SQLite database has the setting foreign-keys")),
             _ => {}
         }
-        self.resources.insert(item.check(ResourceName::new(item.key))?, Resource { kind, address, foreign_keys });
+        self.resources
+            .insert(item.check(ResourceName::new(item.key))?, Resource { kind, address, foreign_keys, schema });
         Ok(())
     }
 }

@@ -46,6 +46,8 @@ impl Display for Definitions {
             let (kind, address) = (quoted(resource.kind), quoted(&resource.address));
             let mut lines =
                 vec![format!("[resources.{name}]"), format!("kind = {kind}"), format!("address = {address}")];
+            let schema = resource.schema.as_ref().filter(|schema| !schema.is_public());
+            lines.extend(schema.map(|schema| format!("schema = {}", quoted(schema))));
             lines.extend(resource.foreign_keys.then(|| "foreign-keys = true".to_owned()));
             tables.push(lines);
         }

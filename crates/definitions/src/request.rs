@@ -142,8 +142,9 @@ impl Request {
     pub async fn send_alone(&self, client: &Handfast) -> Result<(), RequestError> {
         match self {
             Request::AddUser(name) => client.add_user_without_key(name.as_str()).await,
-            Request::Resource(name, Resource { kind, address, foreign_keys }) => {
+            Request::Resource(name, Resource { kind, address, foreign_keys, schema }) => {
                 let resource = NewResource::new(name.as_str(), *kind, address).foreign_keys(*foreign_keys);
+                let resource = schema.iter().map(ToString::to_string).fold(resource, NewResource::schema);
                 client.add_resource_with(resource).await.map(drop)
             }
             other => client.configure_one(other.combinable().expect("it is no resource")).await,

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use futures_util::future::try_join_all;
 use handfast_client::{Handfast, RefusalCode, RequestError};
 use handfast_protocol::settings::FormValues;
-use handfast_protocol::{Filter, QueueName, RemoteName, ResourceKind, Rights, SettingsInForce, UserName};
+use handfast_protocol::{Filter, QueueName, RemoteName, ResourceKind, Rights, SchemaName, SettingsInForce, UserName};
 
 use crate::difference::Comparison;
 use crate::model::{Access, Definitions, Group, Permissions, Queue, Remote, Resource, Subscription, User, defaults_of};
@@ -153,9 +153,10 @@ impl Definitions {
 
     async fn read_resources(&mut self, client: &Handfast) -> Result<(), RequestError> {
         for view in client.resources().await? {
+            let schema = SchemaName::of(&view.resource);
             let handfast_protocol::Resource { name, kind, address, foreign_keys, .. } = view.resource;
             let foreign_keys = foreign_keys && kind == ResourceKind::SqliteMarker;
-            self.resources.insert(name, Resource { kind, address, foreign_keys });
+            self.resources.insert(name, Resource { kind, address, foreign_keys, schema });
         }
         Ok(())
     }

@@ -15,6 +15,7 @@ pub mod limits;
 pub mod participant;
 mod pool;
 mod registration;
+mod repair;
 mod service;
 mod votes;
 
@@ -24,8 +25,8 @@ use async_trait::async_trait;
 use handfast_protocol::{CallFailed, Resource, ResourceKind, ResourceRequest, ResourceResponse};
 
 pub use handfast_db::{
-    AnchorSql, BranchStatus, Driver, Finding, InstallError, Installed, Registration, Secrets, Target, WithinSql,
-    conformance, service_key,
+    AnchorSql, BranchStatus, Driver, Finding, InstallError, Installed, Registration, Repair, RepairError, Secrets,
+    Target, WithinSql, conformance, service_key,
 };
 pub use pool::Drivers;
 pub use registration::setting;

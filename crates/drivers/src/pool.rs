@@ -23,7 +23,7 @@ use super::{FIRST_MEMBER, driver_of_member};
 /// The server's entry point for calling resources. A driver is created on first use and cached. A panic in a driver
 /// fails only the affected call.
 pub struct Drivers {
-    secrets: Secrets,
+    pub(crate) secrets: Secrets,
     member: u64,
     /// Locked only for a lookup, never across an await.
     ready: Mutex<BTreeMap<ResourceName, Ready>>,
@@ -63,7 +63,16 @@ impl Drivers {
         address: &str,
         identity: Identity,
     ) -> Result<Installed, InstallError> {
-        self.install_with(Registration { kind, name, address, passwords_bound: true, identity, dialect: None }).await
+        self.install_with(Registration {
+            kind,
+            name,
+            address,
+            passwords_bound: true,
+            identity,
+            dialect: None,
+            schema: None,
+        })
+        .await
     }
 
     pub async fn install_with(&self, registration: Registration<'_>) -> Result<Installed, InstallError> {

@@ -175,6 +175,7 @@ fn described_routes() -> OpenApiRouter<Gateway> {
         .routes(routes!(clock::repair))
         .routes(routes!(resources::list))
         .routes(routes!(resources::test))
+        .routes(routes!(resources::repair))
         .routes(routes!(resources::adopt))
         .routes(routes!(resources::confirm_loss))
         .routes(routes!(remotes::list))

@@ -170,6 +170,8 @@ pub struct Move {
     since: Option<String>,
     /// Move only messages that arrived before this time.
     before: Option<String>,
+    /// Move only those messages of a journal whose commits this database has lost.
+    lost_at: Option<String>,
 }
 
 /// Moves messages to the end of another queue. Messages that a transaction holds are not moved.
@@ -190,17 +192,24 @@ pub async fn move_messages(
     body: Body,
 ) -> Result<Response, Problem> {
     const EXAMPLE: &str = r#"{"to": "orders", "count": 100}"#;
-    let Move { to, count, since, before } = gateway.bodies.json(caller.user(), &headers, body, EXAMPLE).await?;
+    let Move { to, count, since, before, lost_at } =
+        gateway.bodies.json(caller.user(), &headers, body, EXAMPLE).await?;
     if to.is_empty() || count == Some(0) {
         return Err(Problem::malformed(format!(
             "specify the destination, and a count above 0 or none, as in {EXAMPLE}"
         )));
     }
+    if lost_at.is_some() && (count.is_some() || since.is_some() || before.is_some()) {
+        return Err(Problem::malformed("lost_at cannot be combined with count, since or before".to_owned()));
+    }
     let options = count.into_iter().fold(MoveOptions::new(), MoveOptions::count);
     let options = parsed("since", since.as_deref())?.into_iter().fold(options, MoveOptions::since);
     let options = parsed("before", before.as_deref())?.into_iter().fold(options, MoveOptions::before);
-    let QueueMoved { moved, held, scheduled, .. } =
-        caller.client().await?.move_queue_with(queue.as_str(), &to, options).await?;
+    let client = caller.client().await?;
+    let QueueMoved { moved, held, scheduled, .. } = match lost_at {
+        Some(resource) => client.move_lost(queue.as_str(), &to, &resource).await?,
+        None => client.move_queue_with(queue.as_str(), &to, options).await?,
+    };
     Ok(Json(QueueMovedRecord { queue: queue.as_str(), to: &to, moved, held, scheduled }).into_response())
 }
 

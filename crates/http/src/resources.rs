@@ -1,13 +1,18 @@
-//! The routes that list, test and adopt resources, and confirm their losses.
+//! The routes that list, test, repair and adopt resources, and confirm their losses.
 
 use axum::Json;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::HeaderMap;
 use axum::response::{IntoResponse, Response};
 use handfast_json::{FindingRecord, ResourceChanged, ResourceRecord};
+use serde::Deserialize;
+use utoipa::ToSchema;
 
-use super::Problem;
 use super::caller::Caller;
 use super::openapi::ErrorResponses;
 use super::parameters::ResourceInPath;
+use super::{Gateway, Problem};
 
 /// Lists the databases and services that can join transactions.
 #[utoipa::path(
@@ -31,6 +36,33 @@ pub async fn list(caller: Caller) -> Result<Json<Vec<ResourceRecord>>, Problem> 
 pub async fn test(caller: Caller, ResourceInPath(name): ResourceInPath) -> Result<Json<Vec<FindingRecord>>, Problem> {
     let findings = caller.client().await?.test_resource(&name).await?;
     Ok(Json(findings.into_iter().map(FindingRecord::from).collect()))
+}
+
+/// Where the tables belong.
+#[derive(Debug, Default, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct Repair {
+    /// Move the tables to this PostgreSQL schema.
+    schema: Option<String>,
+}
+
+/// Recreates Handfast's tables after they were dropped, or moves them to another PostgreSQL schema.
+#[utoipa::path(
+    post, path = "/resources/{resource}/repair", tag = "operation", operation_id = "repairResource",
+    params(ResourceInPath),
+    request_body = Repair,
+    responses((status = OK, description = "The resource was repaired", body = ResourceChanged), ErrorResponses),
+)]
+pub async fn repair(
+    State(gateway): State<Gateway>,
+    caller: Caller,
+    ResourceInPath(name): ResourceInPath,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Response, Problem> {
+    let Repair { schema } = gateway.bodies.json(caller.user(), &headers, body, r#"{"schema": "handfast"}"#).await?;
+    caller.client().await?.repair_resource(&name, schema.as_deref()).await?;
+    Ok(Json(ResourceChanged { resource: &name, action: "repaired" }).into_response())
 }
 
 /// Ends the report that a database has lost commits. It repairs nothing.

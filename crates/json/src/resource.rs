@@ -61,6 +61,6 @@ impl From<Finding> for FindingRecord {
 #[derive(Debug, Serialize, ToSchema)]
 pub struct ResourceChanged<'a> {
     pub resource: &'a str,
-    /// `added`, `removed`, `adopted` or `confirmed`.
+    /// `added`, `removed`, `adopted`, `repaired` or `confirmed`.
     pub action: &'static str,
 }

@@ -201,6 +201,14 @@ mutants! {
     ReportsPreparedAsLost = "reports-prepared-as-lost",
     /// A restored coordinator accepts a watermark beyond its history (P114).
     TrustsLaterWatermark = "trusts-later-watermark",
+    /// An absent marker counts as a rollback although the tables were seen missing (P145).
+    TrustsRecreatedTables = "trusts-recreated-tables",
+    /// A new epoch does not know that the tables were seen missing (P145).
+    ForgetsMissingTables = "forgets-missing-tables",
+    /// Commits from before a repair are looked for in the new tables (P146).
+    VerifiesDroppedMarkers = "verifies-dropped-markers",
+    /// A loss includes the surviving commits between its first and its last (P148).
+    ReplaysKeptCommits = "replays-kept-commits",
 
     // The queues.
     /// A new leadership rolls back all prepared branches.

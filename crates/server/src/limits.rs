@@ -15,6 +15,9 @@ pub const ATTACH_WITHIN: Duration = Duration::from_secs(2);
 /// The polling interval during that wait.
 pub const ATTACH_POLL: Duration = Duration::from_millis(5);
 
+/// After a move of Handfast's tables, their old names work for this long. A chain recalls its transactions sooner (C8).
+pub const OLD_NAMES_KEPT_FOR: Duration = Duration::from_secs(2);
+
 /// How long startup waits for the registered resources. A slower resource must not delay clients that do not need it.
 pub const RESOURCE_STARTUP_TIMEOUT: Duration = Duration::from_secs(1);
 

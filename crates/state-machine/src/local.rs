@@ -35,6 +35,7 @@ pub(crate) fn complete(response: &mut Response, context: StepContext<'_>, manage
         | Response::Closing(_)
         | Response::MarkerOpen(_)
         | Response::Anchors(_)
+        | Response::Lost(_)
         | Response::DatabaseOpen { .. }
         | Response::Outcome(_)
         | Response::Unnotified { .. } => Ok(()),

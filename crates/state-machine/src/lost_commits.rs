@@ -1,8 +1,9 @@
 //! The alert about a database that has lost commits (P111). The coordinator knows the time span, and the queues know
 //! whether a journal can replay it.
 
+use handfast_coordinator::state::History;
 use handfast_coordinator::{Command, ResourceView};
-use handfast_protocol::LostCommits;
+use handfast_protocol::{LostCommits, ResourceName};
 use handfast_queue::{self as queue, QueueId};
 
 use crate::state::State;
@@ -28,7 +29,12 @@ pub(crate) fn describe(view: &mut ResourceView, state: &State) {
     view.lost = view.lost.map(|lost| with_dates(lost, state));
     let name = &view.resource.name;
     let (Some(lost), Some(history)) = (view.lost, state.coordinator.history(name)) else { return };
-    let report = report(lost, &replay(lost, &history.sources, state));
+    let dropped = state.coordinator.dropped(name).zip(history.loss.as_ref());
+    let caution = match dropped.is_some_and(|(dropped, loss)| loss.numbers.start <= dropped.commits) {
+        true => "Handfast's tables were dropped: if only they were restored, your rows exist, so replay nothing. ",
+        false => "",
+    };
+    let report = report(lost, &format!("{caution}{}", replay(lost, name, history, state)));
     let other = view.problem.take().map(|problem| format!("{problem}. In addition, ")).unwrap_or_default();
     view.problem =
         Some(format!("{other}{report}. When the data is repaired, run: handfast resource confirm-loss {name}"));
@@ -45,9 +51,17 @@ fn report(lost: LostCommits, replay: &str) -> String {
     }
 }
 
-fn replay(LostCommits { from, to, .. }: LostCommits, sources: &[u32], state: &State) -> String {
-    let queues = sources.iter().filter_map(|source| state.queue.queue(QueueId(*source)));
+fn replay(
+    LostCommits { from, to, .. }: LostCommits,
+    resource: &ResourceName,
+    history: &History,
+    state: &State,
+) -> String {
+    let queues = history.sources.iter().filter_map(|source| state.queue.queue(QueueId(*source)));
     let each = queues.map(|queue| match (&queue.name, queue.has_journal()) {
+        (name, true) if history.can_list_loss() => {
+            format!("To replay them from {name}, run `handfast queue move {name}+journal {name} --lost-at {resource}`")
+        }
         (name, true) => format!(
             "To replay all that {name} delivered in that time, run `handfast queue move {name}+journal {name} --from \
              {from} --to {to}`"

@@ -479,6 +479,7 @@ fn transaction_of(command: &coordinator::Command) -> Option<GlobalId> {
         | Command::ForgetOutcomes { .. }
         | Command::CommitsLost { .. }
         | Command::ConfirmLoss { .. }
+        | Command::TablesMissing { .. }
         | Command::MarkersCleared { .. } => None,
     }
 }

@@ -93,6 +93,9 @@ fn the_command_line_registers_and_qualifies_with_a_dialect_file() {
     let add = ["resource", "add", "ledger", "--database", "odbc://shop", "--dialect-file", "own.toml"];
     let added = server.run(&add);
     assert!(added.done().contains("added") && added.stderr.contains("qualification has passed"), "{}", added.stderr);
+    shop.rows("drop table handfast_outcome, handfast_resource, handfast_coordinator");
+    assert!(server.run_line("resource test ledger").text().contains("handfast resource repair ledger"));
+    server.run_line("resource repair ledger").done();
     assert!(server.run_line("resource test ledger --qualify").done().contains("step 8 of the qualification"));
 
     // The SQL of a dialect would run with the password of the server.

@@ -48,6 +48,15 @@ fn restore_and_replay(server: &Server, sql: impl Fn(&str) -> String) {
     until("each order has one row", || sql("select id from booking order by id") == "1\n2\n3");
     server.run_line(problem.rsplit_once("handfast ").unwrap().1).done();
     assert_eq!(resource(server)["problem"], "");
+
+    // Recreated tables lack all marker rows, which is no loss (P146).
+    sql("drop table handfast_outcome");
+    assert!(server.run_line("resource test ledger").text().contains("handfast resource repair ledger"));
+    server.run_line("resource repair ledger").done();
+    book(server, 4);
+    let watermarks = "select count(*) from handfast_outcome where outcome = 'rolled_back'";
+    until("the new table is verified", || sql(watermarks) == "1");
+    assert_eq!(resource(server)["problem"], "");
 }
 
 #[test]
@@ -139,4 +148,26 @@ fn a_dump_from_between_the_servers_backup_and_its_restore_hides_no_loss() {
     assert_eq!(resource(&server)["problem"], "");
     sql("begin; delete from handfast_outcome; insert into handfast_outcome select * from dumped; commit");
     reported(&server);
+}
+
+#[test]
+fn p148_a_replay_leaves_out_the_commits_that_have_survived() {
+    let server = with_queues("3");
+    server.run_line("queue set orders --journal 1d").ok();
+    server.run_line("resource add ledger --sqlite ledger.db").done();
+    let database = rusqlite::Connection::open(server.path("ledger.db")).unwrap();
+    database.execute_batch("create table booking (id int)").unwrap();
+    let orders: Vec<String> = (0..6).map(|id| format!("{{\"id\": {id}}}")).collect();
+    server.run_with(&["send", "orders", "--lines"], orders.join("\n").as_bytes()).done();
+    assert_eq!(run(&server, BOOK)["committed"], 6);
+    let lose = "delete from handfast_outcome where outcome = 'rolled_back' or gtrid in (select gtrid from \
+                (select gtrid, row_number() over (order by gtrid) - 1 as id from handfast_outcome \
+                where outcome = 'committed') where id in (1, 3, 4))";
+    database.execute_batch(lose).unwrap();
+    until("the loss is reported", || resource(&server)["lost_commits"]["count"] == 3);
+
+    assert!(server.run_line("queue move shipments orders --lost-at ledger").refused(1).contains("only a journal"));
+    let replay = || request(&server, "POST /v1/queues/orders+journal/move", r#"{"to": "orders", "lost_at": "ledger"}"#);
+    assert_eq!([replay(), replay()].map(|response| response.json()["moved"].take()), [3, 0]);
+    assert_eq!(server.bodies("orders"), [1, 3, 4].map(|id| orders[id].as_str()));
 }

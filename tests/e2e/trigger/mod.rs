@@ -15,6 +15,7 @@ mod lost_commits;
 mod mariadb;
 mod postgres;
 mod protection;
+mod repair;
 mod replies;
 mod snapshot;
 mod sqlite;

@@ -118,7 +118,7 @@ def book(hf, db):
 
 
 def write_history(hq):
-    """Leaves a restore (F6), an expired outcome (C5) and a repaired clock (F4). Returns the database `ledger`."""
+    """Leaves a restore (F6), an expired outcome (C5), a repaired clock (F4) and tables (C9). Returns `ledger`."""
     hq.start(age=AGE + 2)
     until(lambda: "defined" in hq.run("queue list"))
     hq.run(f"queue set defined --max-attempts 4\nbackup {ROOT}/restored")
@@ -128,6 +128,8 @@ def write_history(hq):
     hq.start(age=AGE + 2)
     ledger = add_sqlite(hq, "ledger")
     book(handfast.connect(hq.url), ledger)
+    ledger.execute("drop table handfast_outcome")
+    hq.run("resource repair ledger")
     for age in (AGE - 1, AGE):
         time.sleep(3)
         hq.kill()

@@ -76,11 +76,15 @@ impl World {
             self.restore_database();
         }
         (0..self.random.below(STEPS)).for_each(|_| self.step());
+        if self.random.below(3) == 0 {
+            self.lose_again();
+        }
         self.unchecked_until = self.now;
         self.pass(REPORTED_WITHIN_SECONDS);
         let checked = self.server.node.check_invariants();
         checked.map_err(|broken| Violation { property: "invariant", fact: broken.to_string() })?;
         let lost = self.judge()?;
+        self.check_replay(lost)?;
         self.ask(coordinator::Request::ConfirmLoss { name: ledger() });
         Ok(lost)
     }
@@ -111,6 +115,18 @@ impl World {
         self.pass(70);
         self.server.set_back(self.now, &backup);
         self.pass(5);
+    }
+
+    /// One commit survives, and the database loses the next.
+    fn lose_again(&mut self) {
+        self.unchecked_until = self.now;
+        self.pass(REPORTED_WITHIN_SECONDS);
+        self.commit();
+        self.settle();
+        let dump = self.database.clone();
+        self.commit();
+        self.settle();
+        self.database = dump;
     }
 
     fn restore_database(&mut self) {
@@ -229,6 +245,21 @@ impl World {
 
     fn fail(&mut self, call: CallId) {
         self.server.step(self.now, Event::Called { call, result: Err(CallFailed::TimedOut { resource: ledger() }) });
+    }
+
+    /// A replay has all lost commits, and none whose row exists (P148).
+    fn check_replay(&mut self, lost: u64) -> Result<(), Violation> {
+        let (mut listed, mut first) = (Vec::new(), 0);
+        while let Some(coordinator::Response::Lost(Some(page))) =
+            self.ask(coordinator::Request::ListLost { name: ledger(), first })
+        {
+            first = page.next;
+            listed.extend(page.ids);
+        }
+        if listed.len() as u64 == lost && self.database.orders.iter().all(|row| !listed.contains(&row.id)) {
+            return Ok(());
+        }
+        Err(Violation { property: "A59", fact: format!("a wrong replay: {lost} commits are lost, not {listed:?}") })
     }
 
     /// A branch that was lost before its commit was acknowledged has a heuristic outcome instead (P7).

@@ -121,7 +121,14 @@ impl World {
             37 => {
                 let (name, to) = (orders(), QueueName::new("other").expect("it is a name"));
                 let (count, since, before) = (Some(count as u64), None, None);
-                self.call(Request::Queue(leader::Request::MoveQueue { name, to, count, since, before }));
+                self.call(Request::Queue(leader::Request::MoveQueue {
+                    name,
+                    to,
+                    count,
+                    since,
+                    before,
+                    received_by: None,
+                }));
             }
             _ if count == 1 => {
                 let kept = self.below(20);

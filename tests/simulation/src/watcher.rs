@@ -266,6 +266,7 @@ fn of_coordinator(
             | coordinator::Command::ForgetOutcomes { .. }
             | coordinator::Command::CommitsLost { .. }
             | coordinator::Command::ConfirmLoss { .. }
+            | coordinator::Command::TablesMissing { .. }
             | coordinator::Command::MarkersCleared { .. },
             _,
         ) => None,

@@ -66,7 +66,8 @@ internal sealed record Enlisted(Fields Answer, string Gtrid, long Deadline, bool
         {
             throw new JoinException(
                 $"{Name} is another database than this connection's: its id is {found ?? "missing"}, expected "
-                + $"{expected}; give a connection of the registered one, or run: handfast resource add {Name} ...");
+                + $"{expected}; give a connection of the registered one, or, if Handfast's tables were dropped, run: "
+                + $"handfast resource repair {Name}");
         }
     }
 

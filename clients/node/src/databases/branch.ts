@@ -75,7 +75,8 @@ export class Joining {
     const expected = this.resource.resourceId.toString("hex").replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
     if (found !== expected) {
       const ids = `its ID is ${typeof found === "string" ? found : "missing"}, and ${expected} was expected`;
-      const remedy = `give a connection to the registered one, or run: handfast resource add ${this.name} ...`;
+      const repair = `if Handfast's tables were dropped, run: handfast resource repair ${this.name}`;
+      const remedy = `give a connection to the registered one, or, ${repair}`;
       throw new JoinError(`${this.name} is another database than this connection's: ${ids}; ${remedy}`);
     }
   }

@@ -145,7 +145,8 @@ class Joining:
     def check_id(self, found: object) -> None:
         """Raises `JoinError` if the database is not the registered one (P3)."""
         if found != self.resource_id:
-            remedy = f"give the connection of the registered one, or run: handfast resource add {self.name} ..."
+            repair = f"if Handfast's tables were dropped, run: handfast resource repair {self.name}"
+            remedy = f"give the connection of the registered one, or, {repair}"
             said = f"its id is {found or 'missing'}, expected {self.resource_id}"
             raise JoinError(f"{self.name} is another database than this connection's: {said}; {remedy}")
 

@@ -51,6 +51,7 @@ fn a_confirmation_does_not_cover_a_later_loss() {
     fixture.commit_at_ledger(1);
     let series = fixture.state.history(&name("ledger")).unwrap().series;
     let loss = |from, to| Loss {
+        kept: Vec::new(),
         commits: LostCommits { count: to - from, from: Timestamp(from), to: Timestamp(to) },
         numbers: from..to,
     };

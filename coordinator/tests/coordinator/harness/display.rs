@@ -47,6 +47,7 @@ fn command_text(command: &Command) -> String {
         Command::Forget { id } => format!("forget {}", id_text(*id)),
         Command::ForgetOutcomes { before } => format!("forget outcomes before {}", before.0),
         Command::CommitsLost { loss, .. } => format!("lost {}", loss.commits),
+        Command::TablesMissing { resource, .. } => format!("tables missing at {resource}"),
         Command::ConfirmLoss { resource, .. } => format!("confirm the loss at {resource}"),
         Command::MarkersCleared { resource, through } => {
             format!("markers of {resource} cleared through {}", id_text(*through))
@@ -90,6 +91,7 @@ pub fn answer(answer: &Result<Response, RequestRefused>) -> String {
         Ok(Response::Exported(_)) => "exported".to_owned(),
         Ok(Response::Joined { dependent, remaining, .. }) => format!("dependent {dependent}, {remaining:?} left"),
         Ok(Response::Go { .. }) => "go".to_owned(),
+        Ok(Response::Lost(page)) => format!("lost {page:?}"),
         Ok(Response::Anchors(resources)) => format!("{} anchors", resources.len()),
         Ok(Response::Opening(within)) => format!("opening, number {}", within.number),
         Ok(Response::MarkerOpen(_)) => "open".to_owned(),

@@ -192,13 +192,7 @@ async fn tables(
                 Err(Error::Server(db_error)) if db_error.code == NO_TABLE => {
                     is_whole = false;
                     if registered.is_some() {
-                        findings.push(Finding::bad(
-                            format!("table {table} is missing"),
-                            format!(
-                                "restore it, or remove the resource and add it again: handfast resource add {}",
-                                target.name()
-                            ),
-                        ));
+                        findings.push(Finding::dropped(table, target.name()));
                     }
                     break;
                 }

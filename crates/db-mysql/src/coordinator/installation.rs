@@ -2,7 +2,9 @@
 //! row.
 
 use handfast_db::limits::{CALL_TIMEOUT, LOCK_TIMEOUT};
-use handfast_db::{AttachVerdict, InstallError, Installed, Registration, Secrets, adopt_note, tables_note};
+use handfast_db::{
+    AttachVerdict, InstallError, Installed, Registration, Repair, RepairError, Secrets, adopt_note, tables_note,
+};
 use handfast_protocol::marker::RESOURCE_TABLE;
 use handfast_protocol::{Identity, Resource};
 use mysql_async::Error;
@@ -22,7 +24,7 @@ pub async fn install(registration: Registration<'_>, secrets: &Secrets) -> Resul
         let parsed: MysqlAddress = address.parse().map_err(Failure::Address)?;
         let schema = quoted(&parsed.database);
         let mut session = Session::connect(&parsed, &name, secrets).await?;
-        make(&mut session, &parsed.database, &schema, identity).await.map(|made| (schema, made))
+        make(&mut session, &parsed.database, &schema, identity, Uuid::now_v7()).await.map(|made| (schema, made))
     };
     match timeout(CALL_TIMEOUT, making).await.unwrap_or(Err(Stopped::By(Failure::TimedOut))) {
         Ok((schema, Made { tables, resource_id, verdict })) => {
@@ -40,6 +42,17 @@ pub async fn install(registration: Registration<'_>, secrets: &Secrets) -> Resul
         Err(Stopped::ForeignTable(table)) => Err(InstallError::ForeignTable { name, table }),
         Err(Stopped::By(cause)) => Err(InstallError::failed(name, cause)),
     }
+}
+
+pub async fn repair(repair: Repair<'_>, secrets: &Secrets) -> Result<Installed, RepairError> {
+    let Repair { resource, identity, .. } = repair;
+    let making = async {
+        let parsed: MysqlAddress = resource.address.parse().map_err(Failure::Address)?;
+        let mut session = Session::connect(&parsed, &resource.name, secrets).await?;
+        make(&mut session, &parsed.database, &resource.schema, identity, resource.id).await
+    };
+    let made = timeout(CALL_TIMEOUT, making).await.unwrap_or(Err(Stopped::By(Failure::TimedOut)))?;
+    repair.done(made.resource_id, &made.tables)
 }
 
 struct Made {
@@ -60,9 +73,24 @@ impl<E: Into<Failure>> From<E> for Stopped {
     }
 }
 
+impl From<Stopped> for RepairError {
+    fn from(stopped: Stopped) -> RepairError {
+        match stopped {
+            Stopped::ForeignTable(table) => format!("table {table} is not a Handfast table; rename it").into(),
+            Stopped::By(cause) => cause.into(),
+        }
+    }
+}
+
 /// Each CREATE TABLE commits implicitly, so a lock serializes concurrent installations. The lock is released when the
 /// session ends.
-async fn make(session: &mut Session, database: &str, schema: &str, identity: Identity) -> Result<Made, Stopped> {
+async fn make(
+    session: &mut Session,
+    database: &str,
+    schema: &str,
+    identity: Identity,
+    id: Uuid,
+) -> Result<Made, Stopped> {
     let one_at_a_time = format!("DO GET_LOCK('handfast', {})", LOCK_TIMEOUT.as_secs());
     session.conn.query_drop(one_at_a_time).await?;
     let tables = Tables::in_schema(schema);
@@ -76,8 +104,7 @@ async fn make(session: &mut Session, database: &str, schema: &str, identity: Ide
     let resource_id = match session.resource_id(&tables).await? {
         Some(found) => found,
         None => {
-            let drawn = Uuid::now_v7();
-            session.conn.exec_drop(tables.insert_resource_id(), (drawn.to_string(),)).await?;
+            session.conn.exec_drop(tables.insert_resource_id(), (id.to_string(),)).await?;
             session.resource_id(&tables).await?.ok_or_else(|| {
                 Stopped::By(Failure::RowUnreadable { table: RESOURCE_TABLE, found: "no id".to_owned() })
             })?

@@ -17,4 +17,4 @@ pub use branch_status::branch_status;
 pub use driver::MysqlDriver;
 pub use early::{anchor_sql, within_sql};
 pub use examination::examine;
-pub use installation::install;
+pub use installation::{install, repair};

@@ -61,6 +61,7 @@ async fn a_database_is_added_once_and_a_foreign_table_is_left_alone() {
         address: &server.url(),
         passwords_bound: true,
         identity: IDENTITY,
+        schema: None,
     };
     let refused = Mysql.install(registration, &secrets()).await.unwrap_err().to_string();
     assert!(refused.contains("table handfast_outcome already exists"), "{refused}");

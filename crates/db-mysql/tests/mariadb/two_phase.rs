@@ -65,7 +65,13 @@ impl World {
 
 async fn refusals(address: &str) -> String {
     let name = ResourceName::new("ledger").unwrap();
-    let target = Target::Candidate { name: &name, kind: ResourceKind::MysqlTwoPhase, address, passwords_bound: true };
+    let target = Target::Candidate {
+        name: &name,
+        kind: ResourceKind::MysqlTwoPhase,
+        address,
+        passwords_bound: true,
+        schema: None,
+    };
     let findings = Mysql.examine(target, &secrets()).await;
     findings.iter().filter(|finding| !finding.ok).map(|finding| format!("{finding}\n")).collect()
 }

@@ -29,7 +29,8 @@ pub async fn add(address: &str) -> Resource {
 
 pub async fn add_as(kind: ResourceKind, address: &str) -> Resource {
     let name = ResourceName::new("ledger").unwrap();
-    let registration = Registration { kind, name, address, passwords_bound: true, identity: IDENTITY, dialect: None };
+    let registration =
+        Registration { kind, name, address, passwords_bound: true, identity: IDENTITY, dialect: None, schema: None };
     let Installed { resource, .. } = Mysql.install(registration, &secrets()).await.unwrap();
     resource
 }

@@ -55,7 +55,10 @@ impl OdbcDriver {
         if response.as_ref().is_err_and(CallError::is_loss_of_connection) {
             sessions.close_idle();
         }
-        response.map_err(|failure| failure.at(&self.resource))
+        response.map_err(|failure| match lacks_table(&failure) {
+            true => Failure::WrongResource { expected: self.resource.id, found: None }.at(&self.resource),
+            false => failure.at(&self.resource),
+        })
     }
 
     async fn respond(&self, sessions: &Arc<Sessions>, request: ResourceRequest) -> Result<ResourceResponse, Failure> {
@@ -197,4 +200,10 @@ pub async fn branch_status(resource: &Resource, id: GlobalId, secrets: &Secrets)
         Ok::<_, Failure>(BranchStatus::new(rows.get(&id).map(|row| row.outcome.as_str()), false))
     };
     status_with_timeout(resource, look).await
+}
+
+/// Whether a statement has not found its table. SQLite's driver has no state for that.
+pub(super) fn lacks_table(failure: &Failure) -> bool {
+    let Failure::Database(diagnostic) = failure else { return false };
+    ["42S02", "S0002", "42P01"].contains(&diagnostic.state.as_str()) || diagnostic.message.contains("no such table")
 }

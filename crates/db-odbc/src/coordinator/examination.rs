@@ -7,6 +7,7 @@ use handfast_db::{Finding, Secrets};
 use handfast_protocol::Resource;
 use tokio::time::timeout;
 
+use super::driver::lacks_table;
 use super::qualification;
 use crate::address::Address;
 use crate::codec::{Isolation, Product};
@@ -33,7 +34,13 @@ pub async fn examine(resource: &Resource, secrets: &Secrets) -> Vec<Finding> {
         }));
         Ok(findings)
     };
-    reported(timeout(CALL_TIMEOUT, examined).await.ok())
+    match timeout(CALL_TIMEOUT, examined).await.ok() {
+        Some(Err(failure)) if lacks_table(&failure) => {
+            let remedy = format!("if Handfast's tables were dropped, run: handfast resource repair {}", resource.name);
+            vec![Finding::bad(failure.to_string(), remedy)]
+        }
+        result => reported(result),
+    }
 }
 
 pub async fn qualify_again(resource: &Resource, secrets: &Secrets) -> Vec<Finding> {

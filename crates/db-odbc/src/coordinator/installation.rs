@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use handfast_db::{AttachVerdict, Finding, InstallError, Installed, Registration, Secrets, adopt_note, tables_note};
+use handfast_db::{
+    AttachVerdict, Finding, InstallError, Installed, Registration, Repair, RepairError, Secrets, adopt_note,
+    tables_note,
+};
 use handfast_protocol::Resource;
 use handfast_protocol::marker::{COORDINATOR_TABLE, OUTCOME_TABLE};
 use tokio::time::timeout;
@@ -30,6 +33,21 @@ pub async fn install(registration: Registration<'_>, secrets: &Secrets) -> Resul
     Err(InstallError::Unfit { name, findings })
 }
 
+/// Keeps the registered dialect and schema.
+pub async fn repair(repair: Repair<'_>, secrets: &Secrets) -> Result<Installed, RepairError> {
+    let Repair { resource, identity, .. } = repair;
+    let making = async {
+        let source = Source::new(&resource.name, &resource.address, secrets);
+        let mut session = Session::new(source.connect().await?, Sql::of(resource)?, Isolation::ReadCommitted).await?;
+        let made = create_missing(&mut session).await?;
+        let repaired = repair.done(resource_id(&mut session, resource.id).await?, &made)?;
+        let is_new = attachment::read(&mut session, identity).await?.is_none();
+        attachment::attach(&mut session, identity, is_new).await?;
+        Ok::<_, RepairError>(repaired)
+    };
+    timeout(QUALIFIED_WITHIN, making).await.map_err(|_| "the database did not respond in time")?
+}
+
 /// The inner error has the findings of a database that is unfit.
 async fn set_up(registration: Registration<'_>, secrets: &Secrets) -> Result<Result<Installed, Vec<Finding>>, Failure> {
     let Registration { kind, name, address, identity, dialect, .. } = registration;
@@ -40,7 +58,7 @@ async fn set_up(registration: Registration<'_>, secrets: &Secrets) -> Result<Res
         return Ok(Err(findings));
     }
     let made = create_missing(&mut session).await?;
-    let mut sql = Sql { resource_id: resource_id(&mut session).await?, ..Sql::clone(&session.sql) };
+    let mut sql = Sql { resource_id: resource_id(&mut session, Uuid::now_v7()).await?, ..Sql::clone(&session.sql) };
     sql.setup.sees_open =
         qualification::sees_open(&Arc::new(Sessions::new(source.apart(), Arc::new(sql.clone())))).await?;
     let sessions = Arc::new(Sessions::new(source, Arc::new(sql)));
@@ -116,12 +134,11 @@ async fn create_missing(session: &mut Session) -> Result<Vec<&'static str>, Fail
 }
 
 /// Of two installations at once, the primary key lets only one insert its id.
-async fn resource_id(session: &mut Session) -> Result<Uuid, Failure> {
+async fn resource_id(session: &mut Session, id: Uuid) -> Result<Uuid, Failure> {
     if let Some(found) = session.resource_id().await? {
         return Ok(found);
     }
-    let inserted =
-        session.run(&format!("INSERT INTO {{resource}} (slot, resource_id) VALUES (1, '{}')", Uuid::now_v7())).await;
+    let inserted = session.run(&format!("INSERT INTO {{resource}} (slot, resource_id) VALUES (1, '{id}')")).await;
     let missing = || inserted.err().unwrap_or_else(|| Failure::Unfit("handfast_resource keeps no row".to_owned()));
     session.resource_id().await?.ok_or_else(missing)
 }

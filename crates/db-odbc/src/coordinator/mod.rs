@@ -20,5 +20,5 @@ mod qualification;
 
 pub use driver::{OdbcDriver, branch_status};
 pub use examination::{examine, qualify_again};
-pub use installation::install;
+pub use installation::{install, repair};
 pub use probes::probe;

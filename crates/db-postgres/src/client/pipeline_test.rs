@@ -46,8 +46,15 @@ impl World {
         let server = PostgresServer::start(options(&[])).unwrap();
         server.psql(SCHEMA).unwrap();
         let (kind, name, address) = (ResourceKind::PostgresMarker, ResourceName::new("ledger").unwrap(), &server.url());
-        let registration =
-            Registration { kind, name, address, passwords_bound: true, identity: IDENTITY, dialect: None };
+        let registration = Registration {
+            kind,
+            name,
+            address,
+            passwords_bound: true,
+            identity: IDENTITY,
+            dialect: None,
+            schema: None,
+        };
         let resource = Postgres.install(registration, &Secrets::given([])).await.unwrap().resource;
         World { server, resource: Arc::new(resource), pool: Postgres.new_pool(), sequence: 0 }
     }

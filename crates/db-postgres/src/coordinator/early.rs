@@ -73,6 +73,14 @@ fn lock_key(id: GlobalId) -> i64 {
     (id.to_bytes().into_iter().fold(0xcbf2_9ce4_8422_2325, mix) >> 1).cast_signed()
 }
 
+/// Whether all these markers are open. It reads no table, because `VACUUM FULL` or a migration may wait for the markers,
+/// whose clients wait for this check.
+pub async fn are_all_open(session: &Session, ids: &[GlobalId]) -> Result<bool, Failure> {
+    let keys: Vec<i64> = ids.iter().copied().map(lock_key).collect();
+    let locked = "SELECT NOT EXISTS (SELECT FROM unnest($1) AS key WHERE pg_try_advisory_xact_lock(key))";
+    Ok(session.client.query_typed_one(locked, &[(&keys, Type::INT8_ARRAY)]).await?.try_get(0)?)
+}
+
 pub async fn inspect(session: &Session, resource: &Resource, ids: &[GlobalId]) -> Result<Vec<MarkerState>, Failure> {
     let keys: Vec<i64> = ids.iter().copied().map(lock_key).collect();
     let locked = "SELECT ARRAY (SELECT key FROM unnest($1) AS key WHERE NOT pg_try_advisory_xact_lock(key))";

@@ -2,14 +2,14 @@
 
 use handfast_db::limits::CALL_TIMEOUT;
 use handfast_db::{Finding, Secrets, Target};
-use handfast_protocol::marker::{COORDINATOR_TABLE, OUTCOME_TABLE, RESOURCE_TABLE};
-use handfast_protocol::{Resource, ResourceKind};
+use handfast_protocol::{Resource, ResourceKind, ResourceName, SchemaName};
 use tokio::time::timeout;
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
 use super::address::PostgresAddress;
 use super::failure::{Failure, is_handshake};
+use super::installation::quoted_schema;
 use super::session::{Session, read_resource_id};
 use super::tables::Tables;
 use crate::connect::is_elsewhere;
@@ -87,7 +87,7 @@ async fn look(target: Target<'_>, secrets: &Secrets, findings: &mut Vec<Finding>
     settings(&row, target.kind(), findings)?;
     match target {
         Target::Registered(resource) => registered(&session, resource, findings).await,
-        Target::Candidate { .. } => candidate(&session, &row, &address, findings).await,
+        Target::Candidate { name, schema, .. } => candidate(&session, (name, schema), &address, findings).await,
     }
 }
 
@@ -113,8 +113,7 @@ const SETTINGS: &str = "SELECT current_setting('server_version') AS version, \
      current_setting('synchronous_commit') AS synchronous_commit, \
      current_setting('max_prepared_transactions')::int AS slots, \
      (SELECT string_agg(quote_ident(pubname), ', ' ORDER BY pubname) FROM pg_catalog.pg_publication WHERE puballtables) \
-         AS publications, \
-     quote_ident(current_schema()) AS schema";
+         AS publications";
 
 fn settings(row: &Row, kind: ResourceKind, findings: &mut Vec<Finding>) -> Result<(), Failure> {
     let is_on = |name: &str| row.try_get::<_, &str>(name).map(|value| value == "on");
@@ -180,11 +179,9 @@ fn slots(slots: i32) -> Finding {
 /// Checks the tables of a registered resource: they exist, this user may use them, and the id is the resource's.
 async fn registered(session: &Session, resource: &Resource, findings: &mut Vec<Finding>) -> Result<(), Failure> {
     let tables = Tables::of(resource);
-    let add_again =
-        format!("restore it, or remove the resource and add it again: handfast resource add {}", resource.name);
     let mut whole = true;
-    for (table, qualified, needed) in needs(&tables) {
-        let finding = privilege(session, table, qualified, needed, &add_again).await?;
+    for (table, qualified, needed) in tables.needs() {
+        let finding = privilege(session, table, qualified, needed, &resource.name).await?;
         whole &= finding.ok;
         findings.push(finding);
     }
@@ -206,20 +203,12 @@ async fn registered(session: &Session, resource: &Resource, findings: &mut Vec<F
     Ok(())
 }
 
-fn needs(tables: &Tables) -> [(&'static str, &str, &'static [&'static str]); 3] {
-    [
-        (OUTCOME_TABLE, tables.outcome.as_str(), &["SELECT", "INSERT", "UPDATE", "DELETE"]),
-        (RESOURCE_TABLE, tables.resource.as_str(), &["SELECT"]),
-        (COORDINATOR_TABLE, tables.coordinator.as_str(), &["SELECT", "INSERT", "UPDATE"]),
-    ]
-}
-
 async fn privilege(
     session: &Session,
     table: &str,
     qualified: &str,
     needed: &[&str],
-    missing: &str,
+    name: &ResourceName,
 ) -> Result<Finding, Failure> {
     // With several privileges, `has_table_privilege` tests whether any is held, so each needs its own call.
     const HELD: &str = "SELECT to_regclass($1) IS NOT NULL, \
@@ -229,7 +218,7 @@ async fn privilege(
     let row = session.client.query_typed_one(HELD, &[(&qualified, Type::TEXT), (&all, Type::TEXT)]).await?;
     let (there, held, user): (bool, bool, &str) = (row.try_get(0)?, row.try_get(1)?, row.try_get(2)?);
     if !there {
-        return Ok(Finding::bad(format!("table {qualified} is missing"), missing));
+        return Ok(Finding::dropped(qualified, name));
     }
     let listed = needed.join(", ");
     Ok(Finding::when(
@@ -243,25 +232,49 @@ async fn privilege(
 /// Checks an address that is to be added: the tables exist already, or this user may make them.
 async fn candidate(
     session: &Session,
-    row: &Row,
+    (name, schema): (&ResourceName, Option<&SchemaName>),
     address: &PostgresAddress,
     findings: &mut Vec<Finding>,
 ) -> Result<(), Failure> {
-    let Some(schema): Option<&str> = row.try_get("schema")? else {
-        return Err(Failure::NoSchema);
+    if schema.is_some_and(|schema| schema.as_str() == address.user()) {
+        findings.push(Finding::noted(
+            "the schema has the user's name, which makes it that user's default schema",
+            format!("if migrations run as that user, run ALTER ROLE {} SET search_path = public", address.user()),
+        ));
+    }
+    let (schema, user) = (quoted_schema(session, schema).await?, address.user());
+    let may = "SELECT has_schema_privilege(to_regnamespace($1), 'USAGE'), \
+         has_database_privilege(current_database(), 'CREATE')";
+    let row = session.client.query_typed_one(may, &[(&schema, Type::TEXT)]).await?;
+    let of_schema = match row.try_get::<_, Option<bool>>(0)? {
+        Some(true) => None,
+        Some(false) => Some(Finding::bad(
+            format!("user {user} cannot use schema {schema}"),
+            format!("run GRANT USAGE ON SCHEMA {schema} TO {user}"),
+        )),
+        None => Some(Finding::when(
+            row.try_get(1)?,
+            format!("schema {schema} can be created"),
+            format!("user {user} cannot create schema {schema}"),
+            format!("let a DBA run CREATE SCHEMA {schema} AUTHORIZATION {user}"),
+        )),
     };
+    if let Some(finding) = of_schema {
+        findings.push(finding);
+        return Ok(());
+    }
     const MAY_CREATE: &str = "SELECT to_regclass($1) IS NOT NULL AND to_regclass($2) IS NOT NULL \
-         AND to_regclass($3) IS NOT NULL, has_schema_privilege(current_schema(), 'CREATE')";
-    let tables = Tables::in_schema(schema);
+         AND to_regclass($3) IS NOT NULL, has_schema_privilege(to_regnamespace($4), 'CREATE')";
+    let tables = Tables::in_schema(&schema);
     let names = [
         (&tables.outcome as _, Type::TEXT),
         (&tables.resource as _, Type::TEXT),
         (&tables.coordinator as _, Type::TEXT),
+        (&schema as _, Type::TEXT),
     ];
     let row = session.client.query_typed_one(MAY_CREATE, &names).await?;
     let (there, may_create): (bool, bool) = (row.try_get(0)?, row.try_get(1)?);
     if !there {
-        let user = address.user();
         findings.push(Finding::when(
             may_create,
             format!("the marker tables can be created in schema {schema}"),
@@ -272,8 +285,8 @@ async fn candidate(
         ));
         return Ok(());
     }
-    for (table, qualified, needed) in needs(&tables) {
-        findings.push(privilege(session, table, qualified, needed, "run: handfast resource test again").await?);
+    for (table, qualified, needed) in tables.needs() {
+        findings.push(privilege(session, table, qualified, needed, name).await?);
     }
     Ok(())
 }

@@ -2,9 +2,11 @@
 //! one transaction.
 
 use handfast_db::limits::CALL_TIMEOUT;
-use handfast_db::{AttachVerdict, InstallError, Installed, Registration, Secrets, adopt_note, tables_note};
+use handfast_db::{
+    AttachVerdict, InstallError, Installed, Registration, RepairError, Secrets, adopt_note, tables_note,
+};
 use handfast_protocol::marker::RESOURCE_TABLE;
-use handfast_protocol::{Identity, Resource};
+use handfast_protocol::{Identity, Resource, SchemaName};
 use tokio::time::timeout;
 use tokio_postgres::Transaction;
 use tokio_postgres::error::SqlState;
@@ -17,12 +19,12 @@ use super::shared::{attach, read_attachment};
 use super::tables::Tables;
 
 pub async fn install(registration: Registration<'_>, secrets: &Secrets) -> Result<Installed, InstallError> {
-    let Registration { kind, name, address, passwords_bound, identity, .. } = registration;
+    let Registration { kind, name, address, passwords_bound, identity, schema, .. } = registration;
     let connecting = async {
         let address = address.parse().map_err(Failure::Address)?;
         Session::connect(&address, &name, passwords_bound, secrets).await
     };
-    let done = timeout(CALL_TIMEOUT, async { make(connecting.await?, identity).await }).await;
+    let done = timeout(CALL_TIMEOUT, async { make(connecting.await?, identity, schema).await }).await;
     match done.unwrap_or(Err(Stopped::By(Failure::TimedOut))) {
         Ok(Made { schema, tables, resource_id, verdict }) => {
             let mut notes = Vec::new();
@@ -42,15 +44,16 @@ pub async fn install(registration: Registration<'_>, secrets: &Secrets) -> Resul
     }
 }
 
-struct Made {
-    schema: String,
+pub struct Made {
+    pub schema: String,
     /// The schema-qualified names of the tables that were created.
-    tables: Vec<String>,
-    resource_id: Uuid,
+    pub tables: Vec<String>,
+    pub resource_id: Uuid,
     verdict: AttachVerdict,
 }
 
-enum Stopped {
+#[derive(Debug)]
+pub enum Stopped {
     ForeignTable(&'static str),
     By(Failure),
 }
@@ -61,27 +64,63 @@ impl<E: Into<Failure>> From<E> for Stopped {
     }
 }
 
-async fn make(mut session: Session, identity: Identity) -> Result<Made, Stopped> {
+impl From<Stopped> for RepairError {
+    fn from(stopped: Stopped) -> RepairError {
+        match stopped {
+            Stopped::ForeignTable(table) => format!("table {table} is not a Handfast table; rename it").into(),
+            Stopped::By(cause) => cause.into(),
+        }
+    }
+}
+
+async fn make(mut session: Session, identity: Identity, schema: Option<&SchemaName>) -> Result<Made, Stopped> {
     // Read the user's default schema before changing the search path.
-    let row = session.client.query_typed_one("SELECT quote_ident(current_schema())", &[]).await?;
-    let schema: String = row.try_get::<_, Option<String>>(0)?.ok_or(Failure::NoSchema)?;
+    let schema = quoted_schema(&session, schema).await?;
     session.prepare_for_work().await?;
-    let tables = Tables::in_schema(&schema);
+    let transaction = begin_in_schema(&mut session, &schema).await?;
+    let made = complete(&transaction, schema, identity, Uuid::now_v7()).await?;
+    transaction.commit().await?;
+    Ok(made)
+}
+
+/// The chosen schema, or else the user's default one, as SQL.
+pub async fn quoted_schema(session: &Session, schema: Option<&SchemaName>) -> Result<String, Failure> {
+    let quote = "SELECT quote_ident(coalesce($1, current_schema()::text))";
+    let row = session.client.query_typed_one(quote, &[(&schema.map(SchemaName::as_str), Type::TEXT)]).await?;
+    row.try_get::<_, Option<String>>(0)?.ok_or(Failure::NoSchema)
+}
+
+/// Begins a transaction that changes tables, and creates the schema if it is missing.
+pub async fn begin_in_schema<'s>(session: &'s mut Session, schema: &str) -> Result<Transaction<'s>, Failure> {
     let transaction = session.client.transaction().await?;
     // Two installations at the same time would both find no table, and both try to make it.
     transaction.batch_execute(ONE_AT_A_TIME).await?;
-    let made = create_missing(&transaction, &tables).await?;
+    let is_missing = "SELECT to_regnamespace($1) IS NULL";
+    if transaction.query_typed_one(is_missing, &[(&schema, Type::TEXT)]).await?.try_get::<_, bool>(0)? {
+        transaction.batch_execute(&format!("CREATE SCHEMA {schema}")).await?;
+    }
+    Ok(transaction)
+}
+
+/// Adds the tables and rows that the schema lacks. A database without an id gets `id`.
+pub async fn complete(
+    transaction: &Transaction<'_>,
+    schema: String,
+    identity: Identity,
+    id: Uuid,
+) -> Result<Made, Stopped> {
+    let tables = Tables::in_schema(&schema);
+    let made = create_missing(transaction, &tables).await?;
     for (table, probe) in tables.probes() {
         transaction.batch_execute(&probe).await.map_err(|error| match error.code() {
             Some(&SqlState::UNDEFINED_COLUMN) => Stopped::ForeignTable(table),
             _ => Stopped::By(error.into()),
         })?;
     }
-    let resource_id = resource_id(&transaction, &tables).await?;
+    let resource_id = resource_id(transaction, &tables, id).await?;
     // By adding the resource, the operator allows a coordinator that has no row to use it.
     let is_new = read_attachment(transaction.client(), &tables, identity).await?.is_none();
     let verdict = attach(transaction.client(), &tables, identity, is_new).await?;
-    transaction.commit().await?;
     Ok(Made { schema, tables: made, resource_id, verdict })
 }
 
@@ -103,14 +142,11 @@ async fn create_missing(transaction: &Transaction<'_>, tables: &Tables) -> Resul
     Ok(made)
 }
 
-/// Returns the database's resource id, generating one if it has none (P3).
-async fn resource_id(transaction: &Transaction<'_>, tables: &Tables) -> Result<Uuid, Failure> {
+/// Returns the database's resource id, which becomes `id` if it has none (P3).
+async fn resource_id(transaction: &Transaction<'_>, tables: &Tables, id: Uuid) -> Result<Uuid, Failure> {
     let row = match transaction.query_typed_opt(&tables.select_resource_id(), &[]).await? {
         Some(row) => row,
-        None => {
-            let drawn = Uuid::now_v7().to_string();
-            transaction.query_typed_one(&tables.insert_resource_id(), &[(&drawn, Type::TEXT)]).await?
-        }
+        None => transaction.query_typed_one(&tables.insert_resource_id(), &[(&id.to_string(), Type::TEXT)]).await?,
     };
     let text: &str = row.try_get(0)?;
     read_resource_id(text).ok_or_else(|| Failure::RowUnreadable { table: RESOURCE_TABLE, found: text.to_owned() })

@@ -8,13 +8,15 @@ use std::time::Duration;
 use async_trait::async_trait;
 use handfast_db::{Driver, Secrets, Sessions, fenced_outcomes};
 use handfast_protocol::marker::OUTCOME_TABLE;
-use handfast_protocol::{CallFailed, GlobalId, Identity, Outcome, Resource, ResourceRequest, ResourceResponse};
+use handfast_protocol::{
+    CallFailed, GlobalId, Identity, MarkerState, Outcome, Resource, ResourceRequest, ResourceResponse,
+};
 use tokio_postgres::types::Type;
 
-use super::early::inspect;
+use super::early::{are_all_open, inspect};
 use super::failure::Failure;
 use super::instance_lock::InstanceLock;
-use super::session::{Session, expect_flushed, expect_resource, expect_setting, read_resource_id};
+use super::session::{LockSession, Session, expect_flushed, expect_resource, expect_setting, read_resource_id};
 use super::shared::{check_markers, clear_markers};
 use super::standbys::Standbys;
 use super::tables::Tables;
@@ -23,6 +25,7 @@ use super::tables::Tables;
 pub struct PostgresMarker {
     resource: Resource,
     sessions: Sessions<Session>,
+    lock_sessions: Sessions<LockSession>,
     instance_lock: InstanceLock,
     standbys: Standbys,
     /// Is found out at each attach.
@@ -31,10 +34,10 @@ pub struct PostgresMarker {
 
 impl PostgresMarker {
     pub fn new(resource: &Resource, secrets: &Secrets, member: u64) -> PostgresMarker {
-        let sessions = Sessions::new(resource, secrets);
+        let (sessions, lock_sessions) = (Sessions::new(resource, secrets), Sessions::new(resource, secrets));
         let instance_lock = InstanceLock::new(resource, secrets, member);
         let (standbys, allows_anchors) = (Standbys::default(), AtomicBool::new(true));
-        PostgresMarker { resource: resource.clone(), sessions, instance_lock, standbys, allows_anchors }
+        PostgresMarker { resource: resource.clone(), sessions, lock_sessions, instance_lock, standbys, allows_anchors }
     }
 
     async fn respond(&self, request: ResourceRequest) -> Result<ResourceResponse, Failure> {
@@ -50,7 +53,10 @@ impl PostgresMarker {
             }
             ResourceRequest::Fence { id } => Ok(ResourceResponse::Fenced(self.fence(&[id]).await?[0])),
             ResourceRequest::FenceAll { ids } => Ok(ResourceResponse::FencedAll(self.fence(&ids).await?)),
-            ResourceRequest::Inspect { ids, .. } => {
+            ResourceRequest::Inspect { ids, is_prompt } => {
+                if is_prompt && self.are_all_open(&ids).await? {
+                    return Ok(ResourceResponse::Inspected(vec![MarkerState::Open; ids.len()]));
+                }
                 let lease = self.sessions.take().await?;
                 let states = inspect(&lease.session, &self.resource, &ids).await?;
                 lease.give_back();
@@ -83,6 +89,14 @@ impl PostgresMarker {
             ResourceRequest::Abort { .. } => unsupported("rollback with a cause"),
             ResourceRequest::Forget { .. } => unsupported("forget"),
         }
+    }
+
+    async fn are_all_open(&self, ids: &[GlobalId]) -> Result<bool, Failure> {
+        let lease = self.lock_sessions.take().await?;
+        // No health check finds this session stale, so the full check decides after a failure.
+        let Ok(are_open) = are_all_open(&lease.session.0, ids).await else { return Ok(false) };
+        lease.give_back();
+        Ok(are_open)
     }
 
     /// Returns the outcomes of transactions, and ends those that are undecided (P12). The rows arrive before the

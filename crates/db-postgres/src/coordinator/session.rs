@@ -71,6 +71,14 @@ impl Session {
         }
     }
 
+    /// Connects to a registered resource with the settings for work, but does not check its id.
+    pub async fn for_work(resource: &Resource, secrets: &Secrets) -> Result<Session, Failure> {
+        let address = resource.address.parse()?;
+        let session = Session::connect(&address, &resource.name, resource.passwords_bound, secrets).await?;
+        session.prepare_for_work().await?;
+        Ok(session)
+    }
+
     /// Fails if a commit of this session has not waited for the synchronous standbys (P124).
     pub fn check_replicated(&self) -> Result<(), Failure> {
         if self.notices.was_wait_cancelled() { Err(Failure::NotReplicated) } else { Ok(()) }
@@ -93,9 +101,7 @@ impl handfast_db::Session for Session {
     /// Connects to a registered resource, applies and verifies the session settings (P12), and checks the resource id
     /// (P3).
     async fn open(resource: &Resource, secrets: &Secrets) -> Result<Session, Failure> {
-        let address = resource.address.parse()?;
-        let session = Session::connect(&address, &resource.name, resource.passwords_bound, secrets).await?;
-        session.prepare_for_work().await?;
+        let session = Session::for_work(resource, secrets).await?;
         if resource.kind == ResourceKind::PostgresTwoPhase {
             session.client.batch_execute(NO_STATEMENT_TIMEOUT).await?;
         }
@@ -105,6 +111,23 @@ impl handfast_db::Session for Session {
 
     fn is_open(&self) -> bool {
         !self.client.is_closed() && !self.notices.was_wait_cancelled()
+    }
+}
+
+/// A session that only tests advisory locks. It reads no table, not even the id, so no table lock delays it (P125).
+#[derive(Debug)]
+pub struct LockSession(pub Session);
+
+#[async_trait]
+impl handfast_db::Session for LockSession {
+    type Failure = Failure;
+
+    async fn open(resource: &Resource, secrets: &Secrets) -> Result<LockSession, Failure> {
+        Session::for_work(resource, secrets).await.map(LockSession)
+    }
+
+    fn is_open(&self) -> bool {
+        !self.0.client.is_closed()
     }
 }
 

@@ -6,8 +6,8 @@
 //! handfast_coordinator  (coordinator, incarnation, epoch)     the last coordinator that attached (P3)
 //! ```
 
-use handfast_protocol::Resource;
 use handfast_protocol::marker::{COMMITTED, COORDINATOR_TABLE, OUTCOME_TABLE, RESOURCE_TABLE, ROLLED_BACK};
+use handfast_protocol::{Resource, SchemaName};
 
 /// The three tables in one schema.
 #[derive(Debug, Clone)]
@@ -31,7 +31,7 @@ impl Tables {
         }
     }
 
-    /// Returns each table with its CREATE statement.
+    /// Returns each table with its CREATE statement. Rails 6.1 cannot dump a CHECK that is only a column.
     pub fn create(&self) -> [(&str, String); 3] {
         let Tables { outcome, resource, coordinator } = self;
         [
@@ -49,7 +49,7 @@ impl Tables {
                 resource,
                 format!(
                     "CREATE TABLE {resource} (\
-                       one_row boolean PRIMARY KEY DEFAULT true CHECK (one_row), \
+                       one_row boolean PRIMARY KEY DEFAULT true CHECK (one_row = true), \
                        resource_id uuid NOT NULL)"
                 ),
             ),
@@ -62,6 +62,15 @@ impl Tables {
                        epoch numeric(20) NOT NULL)"
                 ),
             ),
+        ]
+    }
+
+    /// Returns each table's name, its qualified name, and the privileges that the server needs after the registration.
+    pub fn needs(&self) -> [(&'static str, &str, &'static [&'static str]); 3] {
+        [
+            (OUTCOME_TABLE, self.outcome.as_str(), &["SELECT", "INSERT", "UPDATE", "DELETE"]),
+            (RESOURCE_TABLE, self.resource.as_str(), &["SELECT"]),
+            (COORDINATOR_TABLE, self.coordinator.as_str(), &["SELECT", "INSERT", "UPDATE"]),
         ]
     }
 
@@ -152,6 +161,19 @@ impl Tables {
              WHERE gtrid BETWEEN $1 AND $2 AND outcome = '{COMMITTED}' ORDER BY gtrid LIMIT $3))"
         )
     }
+}
+
+/// The statements of `resource sql`. They grant to psql's variable `role`.
+pub fn setup_sql(schema: &SchemaName) -> Vec<String> {
+    const ROLE: &str = ":\"role\"";
+    let schema = format!("\"{schema}\"");
+    let tables = Tables::in_schema(&schema);
+    let mut sql = vec![format!("CREATE SCHEMA IF NOT EXISTS {schema}")];
+    sql.extend(tables.create().map(|(_, create)| create));
+    sql.push(format!("GRANT USAGE ON SCHEMA {schema} TO {ROLE}"));
+    sql.extend(tables.needs().map(|(_, table, needed)| format!("GRANT {} ON {table} TO {ROLE}", needed.join(", "))));
+    sql.push(format!("GRANT INSERT ON {} TO {ROLE}", tables.resource));
+    sql
 }
 
 #[cfg(test)]

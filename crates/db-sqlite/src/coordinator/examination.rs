@@ -106,11 +106,9 @@ fn look_inside(path: &Path, registered: Option<&Resource>, findings: &mut Vec<Fi
         return Ok(());
     };
     findings.extend(locked_out);
-    let add_again =
-        format!("restore it, or remove the resource and add it again: handfast resource add {}", resource.name);
     let mut whole = true;
     for (table, probe) in PROBES {
-        let finding = table_finding(&file.connection, table, probe, &add_again)?;
+        let finding = table_finding(&file.connection, table, probe, resource)?;
         whole &= finding.ok;
         findings.push(finding);
     }
@@ -121,11 +119,14 @@ fn look_inside(path: &Path, registered: Option<&Resource>, findings: &mut Vec<Fi
     Ok(())
 }
 
-fn table_finding(connection: &Connection, table: &str, probe: &str, remedy: &str) -> Result<Finding, Failure> {
+fn table_finding(connection: &Connection, table: &str, probe: &str, resource: &Resource) -> Result<Finding, Failure> {
     let there: bool = connection.query_row(TABLE_EXISTS, [table], |row| row.get(0))?;
     let finding = match (there, connection.prepare(probe)) {
-        (false, _) => Finding::bad(format!("table {table} is missing"), remedy),
-        (true, Err(error)) => Finding::bad(format!("table {table} is not a Handfast table: {error}"), remedy),
+        (false, _) => Finding::dropped(table, &resource.name),
+        (true, Err(error)) => Finding::bad(
+            format!("table {table} is not a Handfast table: {error}"),
+            format!("rename it, and run: handfast resource repair {}", resource.name),
+        ),
         (true, Ok(_)) => Finding::good(format!("table {table} exists")),
     };
     Ok(finding)

@@ -38,6 +38,8 @@ impl CallError for Failure {
         match self {
             Failure::WrongResource { found } => Class::Other { found: *found },
             Failure::TimedOut => Class::TimedOut,
+            // These statements use only Handfast tables.
+            Failure::Sqlite(error) if error.to_string().starts_with("no such table") => Class::Other { found: None },
             Failure::Sqlite(error) => class(error),
             Failure::File { .. } | Failure::FileReplaced { .. } => Class::Unreachable,
             _ => Class::Refused,

@@ -5,7 +5,9 @@ use std::fs::OpenOptions;
 use std::io;
 use std::path::Path;
 
-use handfast_db::{AttachVerdict, InstallError, Installed, Registration, adopt_note, tables_note};
+use handfast_db::{
+    AttachVerdict, InstallError, Installed, Registration, Repair, RepairError, adopt_note, other_tables, tables_note,
+};
 use handfast_protocol::marker::RESOURCE_TABLE;
 use handfast_protocol::{Identity, Resource, ResourceKind, ResourceName};
 use rusqlite::TransactionBehavior;
@@ -27,8 +29,17 @@ pub async fn install(registration: Registration<'_>) -> Result<Installed, Instal
     }
 }
 
+pub async fn repair(repair: Repair<'_>) -> Result<Installed, RepairError> {
+    let (resource, identity) = (repair.resource.clone(), repair.identity);
+    let make = move || -> Result<Installed, RepairError> {
+        let (found, notes) = make_tables(&resource.name, Path::new(&resource.address), identity, resource.id)?;
+        if found == resource.id { Ok(Installed { resource, notes }) } else { Err(other_tables(found)) }
+    };
+    spawn_blocking(make).await?
+}
+
 fn make(name: ResourceName, address: String, identity: Identity) -> Result<Installed, InstallError> {
-    match make_tables(&name, Path::new(&address), identity) {
+    match make_tables(&name, Path::new(&address), identity, Uuid::now_v7()) {
         Ok((resource_id, notes)) => {
             let kind = ResourceKind::SqliteMarker;
             let schema = String::new();
@@ -52,7 +63,16 @@ impl<E: Into<Failure>> From<E> for Stopped {
     }
 }
 
-fn make_tables(name: &ResourceName, path: &Path, identity: Identity) -> Result<(Uuid, Vec<String>), Stopped> {
+impl From<Stopped> for RepairError {
+    fn from(stopped: Stopped) -> RepairError {
+        match stopped {
+            Stopped::ForeignTable(table) => format!("table {table} is not a Handfast table; rename it").into(),
+            Stopped::By(cause) => cause.into(),
+        }
+    }
+}
+
+fn make_tables(name: &ResourceName, path: &Path, identity: Identity, id: Uuid) -> Result<(Uuid, Vec<String>), Stopped> {
     let mut notes = Vec::new();
     if create_file(path).map_err(|cause| Failure::File { path: path.to_owned(), cause })? {
         notes.push(format!("{} did not exist and was created", path.display()));
@@ -70,7 +90,7 @@ fn make_tables(name: &ResourceName, path: &Path, identity: Identity) -> Result<(
     for (table, probe) in PROBES {
         transaction.prepare(probe).map_err(|_| Stopped::ForeignTable(table))?;
     }
-    transaction.execute(INSERT_RESOURCE_ID, [Uuid::now_v7().to_string()])?;
+    transaction.execute(INSERT_RESOURCE_ID, [id.to_string()])?;
     match AttachVerdict::of(read_attachment(&transaction, identity)?, identity, false) {
         // Unknown: by adding the resource the operator allows this coordinator to use it.
         AttachVerdict::Advance | AttachVerdict::Unknown => write_attachment(&transaction, identity)?,

@@ -15,5 +15,5 @@ pub use branch_status::branch_status;
 pub use early::{absence_sql, anchor_sql, within_sql};
 pub use examination::examine;
 pub use foreign_keys::foreign_keys_finding;
-pub use installation::install;
+pub use installation::{install, repair};
 pub use marker::SqliteMarker;

@@ -149,7 +149,13 @@ async fn an_address_with_a_password_is_refused_unread() {
     let address = "postgres://app:s3cret@127.0.0.1:1/shop";
     let error = drivers.install(ResourceKind::PostgresMarker, ledger(), address, IDENTITY).await.unwrap_err();
     let findings = drivers
-        .test(Target::Candidate { name: &ledger(), kind: ResourceKind::PostgresMarker, address, passwords_bound: true })
+        .test(Target::Candidate {
+            name: &ledger(),
+            kind: ResourceKind::PostgresMarker,
+            address,
+            passwords_bound: true,
+            schema: None,
+        })
         .await;
     let shown = format!("{error} {error:?} {findings:?}");
     assert!(shown.contains("the address contains a password") && shown.contains("HANDFAST_PASSWORD_<NAME>"), "{shown}");

@@ -10,7 +10,7 @@ const MARKER: ResourceKind = ResourceKind::PostgresMarker;
 const TWO_PHASE: ResourceKind = ResourceKind::PostgresTwoPhase;
 
 async fn candidate(kind: ResourceKind, address: &str) -> Vec<Finding> {
-    drivers().test(Target::Candidate { name: &ledger(), kind, address, passwords_bound: true }).await
+    drivers().test(Target::Candidate { name: &ledger(), kind, address, passwords_bound: true, schema: None }).await
 }
 
 fn words(findings: &[Finding]) -> Vec<String> {
@@ -156,8 +156,7 @@ async fn a_missing_or_replaced_database_is_reported() {
          add it again";
     assert_eq!(bad(&drivers().test(Target::Registered(&resource)).await), [other]);
     server.psql("DROP TABLE handfast_outcome").unwrap();
-    let missing = "table public.handfast_outcome is missing; restore it, or remove the resource and add it again: handfast \
-                   resource add ledger";
+    let missing = "table public.handfast_outcome is missing; if it was dropped, run: handfast resource repair ledger";
     assert_eq!(bad(&drivers().test(Target::Registered(&resource)).await), [missing]);
 
     server.psql("ALTER DATABASE postgres SET default_transaction_read_only = on").unwrap();

@@ -175,7 +175,8 @@ async fn findings_describe_a_running_and_a_stopped_service() {
     let address = running.address();
     let name = ledger();
     let words = |findings: Vec<Finding>| findings.iter().map(ToString::to_string).collect::<Vec<_>>();
-    let target = Target::Candidate { name: &name, kind: SERVICE, address: &address, passwords_bound: true };
+    let target =
+        Target::Candidate { name: &name, kind: SERVICE, address: &address, passwords_bound: true, schema: None };
     let sound = [format!("connected to {address}"), "the service responds as a resource manager".to_owned()];
     assert_eq!(words(drivers().test(target).await), sound);
     assert_eq!(double.memory().attaches, 0, "a look changes nothing");

@@ -181,7 +181,14 @@ async fn p15_add_wants_an_absolute_path_in_a_directory_that_is_there() {
     ];
     for (address, text) in table {
         assert_eq!(
-            bad(Target::Candidate { name: &name, kind: SQLITE, address: &address, passwords_bound: true }).await,
+            bad(Target::Candidate {
+                name: &name,
+                kind: SQLITE,
+                address: &address,
+                passwords_bound: true,
+                schema: None
+            })
+            .await,
             std::slice::from_ref(&text)
         );
         let error = drivers().install(SQLITE, ledger(), &address, IDENTITY).await.unwrap_err();
@@ -217,7 +224,7 @@ async fn a_missing_or_replaced_database_is_reported() {
     client.run("DROP TABLE handfast_outcome; CREATE TABLE handfast_outcome (id int); DROP TABLE handfast_coordinator");
     let broken = bad(target).await;
     assert!(broken[0].starts_with("table handfast_outcome is not a Handfast table: no such column"), "{broken:?}");
-    assert!(broken[1].starts_with("table handfast_coordinator is missing; restore it"), "{broken:?}");
+    assert!(broken[1].starts_with("table handfast_coordinator is missing; if it was dropped"), "{broken:?}");
     fs::remove_file(&address).unwrap();
     let gone = format!(
         "{address} is missing; restore the file; if it is permanently lost, resolve the in-doubt transactions and \

@@ -54,7 +54,7 @@ pub async fn add(drivers: &Drivers, kind: ResourceKind, address: &str) -> Resour
 
 /// The findings of `resource test` at an address, one a line. Those that are not good begin with `refused`.
 pub async fn examined(kind: ResourceKind, address: &str, variables: &[(&str, &str)]) -> String {
-    let target = Target::Candidate { name: &ledger(), kind, address, passwords_bound: true };
+    let target = Target::Candidate { name: &ledger(), kind, address, passwords_bound: true, schema: None };
     let findings = Drivers::new(secrets(variables)).test(target).await;
     let line = |finding: &Finding| format!("{}{finding}", if finding.ok { "" } else { "refused: " });
     findings.iter().map(line).collect::<Vec<_>>().join("\n")

@@ -36,8 +36,11 @@ pub fn secrets_with(source: &DataSource, more: &[(&str, &str)]) -> Secrets {
 
 pub async fn install_at(address: &str, dialect: Option<&str>, secrets: &Secrets) -> Result<Installed, InstallError> {
     let (kind, name) = (ResourceKind::OdbcMarker, ledger());
-    Odbc.install(Registration { kind, name, address, passwords_bound: true, identity: IDENTITY, dialect }, secrets)
-        .await
+    Odbc.install(
+        Registration { kind, name, address, passwords_bound: true, identity: IDENTITY, dialect, schema: None },
+        secrets,
+    )
+    .await
 }
 
 pub async fn install(source: &DataSource, dialect: Option<&str>) -> Result<Installed, InstallError> {

@@ -1,9 +1,10 @@
 //! Moves messages between queues: a single message that a transaction received, or the contents of a whole queue.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
+use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use handfast_protocol::{Caller, MessageId, Properties, QueueName, QueuePart, Timestamp, Xid};
+use handfast_protocol::{Caller, GlobalId, MessageId, Properties, QueueName, QueuePart, Timestamp, Xid};
 use handfast_store::StoreError;
 
 use super::branch::{send_bytes, staged_bytes};
@@ -110,6 +111,7 @@ impl Manager {
         (name, to): (&QueueName, &QueueName),
         count: Option<u64>,
         (since, before): (Option<Timestamp>, Option<Timestamp>),
+        received_by: Option<&[GlobalId]>,
     ) -> Reply {
         let (record, target) = (named(cx, name)?, named(cx, to)?);
         if record.is_transit() {
@@ -127,7 +129,10 @@ impl Manager {
         if target.settings.require.signed() {
             return Err(Unprotected::Moved { queue: to.clone() }.into());
         }
-        let ranges = arrived_between(cx, record, since, before)?;
+        let mut ranges = arrived_between(cx, record, since, before)?;
+        if let Some(transactions) = received_by {
+            ranges = journaled_by(cx, ranges, transactions)?;
+        }
         let places: u64 = ranges.iter().map(|(from, through)| through.sequence - from.sequence + 1).sum();
         let messages = count.unwrap_or(u64::MAX).min(record.messages).min(places);
         if self.has_limits(target) && messages > 0 {
@@ -164,4 +169,28 @@ fn arrived_between(
         }
     }
     Ok(ranges)
+}
+
+/// The parts of a journal's ranges whose messages these transactions have received.
+fn journaled_by(
+    cx: &StepContext<'_>,
+    ranges: VecDeque<(MessageKey, MessageKey)>,
+    transactions: &[GlobalId],
+) -> Result<VecDeque<(MessageKey, MessageKey)>, StoreError> {
+    let names: BTreeSet<String> = transactions.iter().map(GlobalId::to_string).collect();
+    let mut parts = VecDeque::<(MessageKey, MessageKey)>::new();
+    for (from, through) in ranges {
+        let after = from.sequence.checked_sub(1).map(|sequence| MessageKey { sequence, ..from });
+        cx.state.scan(cx.store, from.queue, after, usize::MAX, usize::MAX, &mut |key, message| {
+            let transaction = message.more.as_ref().and_then(|more| more.transaction.as_ref());
+            if (from..=through).contains(&key) && transaction.is_some_and(|name| names.contains(name)) {
+                match parts.back_mut() {
+                    Some((_, last)) if *last >= from && last.sequence + 1 == key.sequence => *last = key,
+                    _ => parts.push_back((key, key)),
+                }
+            }
+            if key < through { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        })?;
+    }
+    Ok(parts)
 }

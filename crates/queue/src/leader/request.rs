@@ -80,6 +80,8 @@ pub enum Request {
         /// Moves only messages that arrived at or after `since` and before `before`.
         since: Option<Timestamp>,
         before: Option<Timestamp>,
+        /// In a journal, moves only the messages that these transactions have received (P148).
+        received_by: Option<Box<[handfast_protocol::GlobalId]>>,
     },
 
     /// Sends all of `messages` atomically. Without `xid`, the send is its own transaction.

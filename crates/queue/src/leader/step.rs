@@ -101,8 +101,8 @@ impl Manager {
             Request::FindQueues(search) => self.find_queues(cx, &search),
             Request::ShowQueue { name } => self.show_queue(cx, &name),
             Request::ShowRecipient { name } => Manager::show_recipient(cx, &name),
-            Request::MoveQueue { name, to, count, since, before } => {
-                self.move_queue(cx, caller, (&name, &to), count, (since, before))
+            Request::MoveQueue { name, to, count, since, before, received_by } => {
+                self.move_queue(cx, caller, (&name, &to), count, (since, before), received_by.as_deref())
             }
 
             Request::Send { xid, producer, messages } => self.send(cx, caller, xid, producer, messages),

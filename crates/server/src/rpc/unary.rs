@@ -22,6 +22,7 @@ use super::convert::{self, ClusterRequest, Decoded, OLDEST};
 use super::registry::Transport;
 use super::responses::ResponseStream;
 use super::session::{Peer, SessionIdentity, SessionKind, Sessions};
+use super::tables::migration_warning;
 use crate::auth::authenticator::{Principal, principal};
 use crate::auth::keys::{self, KeyOwner, KeyRequest};
 use crate::auth::signatures::{has_signatures, verify_signatures};
@@ -49,7 +50,7 @@ fn adds_user(request: &Request) -> bool {
 #[derive(Debug)]
 pub struct AdminService {
     core: Core,
-    drivers: Arc<Drivers>,
+    pub(super) drivers: Arc<Drivers>,
     pub(super) role: Role,
     pub stats: Arc<ServerStats>,
     pub identity: SessionIdentity,
@@ -97,6 +98,8 @@ impl AdminService {
             | Decoded::ConfirmClock
             | Decoded::RepairClock
             | Decoded::AddResource { .. }
+            | Decoded::RepairResource { .. }
+            | Decoded::MoveLost { .. }
             | Decoded::TestResource { .. }
             | Decoded::TestRemote { .. }
             | Decoded::BackUp { .. }
@@ -115,7 +118,7 @@ impl AdminService {
             Decoded::Connections(request) => return self.answer_connections(request.clone(), principal).await,
             // Its SQL runs with the password of the server, and in the transactions of all applications.
             Decoded::AddResource { dialect: Some(_), .. } => (Rights::NONE, "give a dialect file"),
-            Decoded::AddResource { .. } | Decoded::TestResource { .. } => {
+            Decoded::AddResource { .. } | Decoded::RepairResource { .. } | Decoded::TestResource { .. } => {
                 (Rights::SET_PROPERTIES, "change or test resources")
             }
             Decoded::TestRemote { .. } => (Rights::SET_PROPERTIES, "test remotes"),
@@ -132,6 +135,10 @@ impl AdminService {
             Decoded::Cluster(_) => (Rights::NONE, "change or compare the members"),
             // The login link carries only this user's own permissions.
             Decoded::OpenConsole => return self.open_console(principal),
+            // The leader authorizes each step.
+            Decoded::MoveLost { journal, to, resource } => {
+                return self.move_lost((journal, to), resource, principal).await.unwrap_or_else(|refused| *refused);
+            }
             // The leader authorizes the resulting change.
             Decoded::MakeKey(wanted) => return self.make_key(wanted.clone(), principal).await,
             Decoded::Changes(request)
@@ -157,8 +164,11 @@ impl AdminService {
             return *refused;
         }
         match asked {
-            Decoded::AddResource { name, kind, address, foreign_keys, dialect } => {
-                self.add(name, kind, &address, (foreign_keys, dialect), principal).await
+            Decoded::AddResource { name, kind, address, foreign_keys, dialect, schema } => {
+                self.add(name, kind, &address, (foreign_keys, dialect, schema), principal).await
+            }
+            Decoded::RepairResource { name, schema } => {
+                self.repair(&name, schema.as_deref(), principal).await.unwrap_or_else(|refused| *refused)
             }
             Decoded::TestResource { name, qualify } => self.test(&name, qualify).await,
             Decoded::TestRemote { name, queue } => {
@@ -265,7 +275,7 @@ impl AdminService {
         name: ResourceName,
         kind: ResourceKind,
         address: &str,
-        (foreign_keys, dialect): (bool, Option<String>),
+        (foreign_keys, dialect, schema): (bool, Option<String>, Option<String>),
         principal: &Principal,
     ) -> v1::Reply {
         if let Err(reason) = self.stats.cluster.check_resource(kind).await {
@@ -275,19 +285,25 @@ impl AdminService {
             Ok(identity) => identity,
             Err(reply) => return reply,
         };
-        let registered = match self.view(&name).await {
-            Ok(view) => view.map(|view| view.resource),
+        let view = match self.view(&name).await {
+            Ok(view) => view,
             Err(reply) => return reply,
         };
+        let schema = match self.schema_to_add((kind, address), schema.as_deref(), view.as_ref(), identity).await {
+            Ok(schema) => schema,
+            Err(refused) => return *refused,
+        };
         // An address that is registered already keeps its password policy (S13).
-        let registered = registered.filter(|registered| registered.address == address);
+        let registered = view.map(|view| view.resource).filter(|registered| registered.address == address);
         let passwords_bound = registered.is_none_or(|registered| registered.passwords_bound);
-        let registration = Registration { kind, name, address, passwords_bound, identity, dialect: dialect.as_deref() };
+        let (dialect, schema) = (dialect.as_deref(), schema.as_ref());
+        let registration = Registration { kind, name, address, passwords_bound, identity, dialect, schema };
         let installed = self.drivers.install_with(registration).await;
-        let Installed { resource, notes } = match installed {
+        let Installed { resource, mut notes } = match installed {
             Ok(installed) => installed,
             Err(error) => return convert::refused(Code::Resource, error),
         };
+        notes.extend(migration_warning(&resource).filter(|_| schema.is_none()));
         let (name, resource) = (resource.name.clone(), Resource { foreign_keys, ..resource });
         let mut reply =
             self.send_request(Request::Coordinator(CoordinatorRequest::AddResource { resource }), principal).await;
@@ -346,7 +362,7 @@ impl AdminService {
         }
     }
 
-    async fn coordinator_identity(&self) -> Result<Identity, v1::Reply> {
+    pub(super) async fn coordinator_identity(&self) -> Result<Identity, v1::Reply> {
         match self.core.identity().await {
             Ok(Some(identity)) => Ok(identity),
             Ok(None) => Err(convert::refusal(&Refusal::NotLeader)),
@@ -378,7 +394,7 @@ impl AdminService {
     }
 
     /// Returns the resource's latest view, which is not attached if that takes longer than [`ATTACH_WITHIN`].
-    async fn wait_until_attached(&self, mut view: ResourceView) -> ResourceView {
+    pub(super) async fn wait_until_attached(&self, mut view: ResourceView) -> ResourceView {
         let deadline = Instant::now() + ATTACH_WITHIN;
         while !view.attached && Instant::now() < deadline {
             tokio::time::sleep(ATTACH_POLL).await;
@@ -402,14 +418,24 @@ impl AdminService {
         }
     }
 
-    async fn view(&self, name: &ResourceName) -> Result<Option<ResourceView>, v1::Reply> {
+    pub(super) async fn view(&self, name: &ResourceName) -> Result<Option<ResourceView>, v1::Reply> {
+        Ok(self.views().await?.into_iter().find(|view| view.resource.name == *name))
+    }
+
+    pub(super) async fn views(&self) -> Result<Vec<ResourceView>, v1::Reply> {
         match self.core.send_request(Request::Coordinator(CoordinatorRequest::ListResources)).await {
-            Ok(Ok(Response::Coordinator(CoordinatorResponse::Resources(views)))) => {
-                Ok(views.into_iter().find(|view| view.resource.name == *name))
-            }
-            Ok(Ok(_)) => Ok(None),
+            Ok(Ok(Response::Coordinator(CoordinatorResponse::Resources(views)))) => Ok(views),
+            Ok(Ok(_)) => Ok(Vec::new()),
             Ok(Err(refusal)) => Err(convert::refusal(&refusal)),
             Err(_) => Err(convert::stopping()),
+        }
+    }
+
+    /// Makes one of the requests that a client's request consists of, as that client's user.
+    pub(super) async fn step(&self, request: Request, principal: &Principal) -> Result<Response, Box<v1::Reply>> {
+        match self.core.send_request_from((principal.user, principal.address), request, None).await {
+            Ok(response) => response.map_err(|refusal| Box::new(convert::refusal(&refusal))),
+            Err(_) => Err(Box::new(convert::stopping())),
         }
     }
 

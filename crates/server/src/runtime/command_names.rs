@@ -132,5 +132,6 @@ fn of_coordinator(command: &coordinator::Command) -> &'static str {
         Command::MarkersCleared { .. } => "markers-cleared",
         Command::CommitsLost { .. } => "commits-lost",
         Command::ConfirmLoss { .. } => "confirm-loss",
+        Command::TablesMissing { .. } => "tables-missing",
     }
 }

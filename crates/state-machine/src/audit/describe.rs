@@ -78,7 +78,7 @@ fn of_queues(context: StepContext<'_>, request: &leader::Request) -> Result<Opti
         Request::Purge { name, to_dead_letter } => {
             on(AuditAction::QueuePurge, name, format!("{}; {}", fate(!to_dead_letter), messages(name)))
         }
-        Request::MoveQueue { name, to, count, since, before } => {
+        Request::MoveQueue { name, to, count, since, before, .. } => {
             let parts = [part("to", Some(to)), part("count", *count), part("from", *since), part("before", *before)];
             let detail = format!("{}; {}", joined(parts), messages(name));
             Some(Change::of_queue(AuditAction::QueueMove, name, detail).concerning([to]))
@@ -230,6 +230,10 @@ fn of_coordinator(context: StepContext<'_>, request: &coordinator::Request) -> O
         Request::RemoveResource { name } => {
             Some(Change::new(AuditAction::ResourceRemove, name, changed("resource", &registered(name), "")))
         }
+        Request::EndRepair { registered: old, schema } => {
+            let detail = if old.schema == *schema { text(old) } else { changed("schema", &old.schema, schema) };
+            Some(Change::new(AuditAction::ResourceRepair, &old.name, detail))
+        }
         Request::Adopt { name } => Some(Change::new(AuditAction::ResourceAdopt, name, registered(name))),
         Request::Resolve { id, outcome, force } => Some(resolution(id, Some(*outcome), *force)),
         Request::Forget { id } => Some(resolution(id, None, false)),
@@ -251,6 +255,8 @@ fn of_coordinator(context: StepContext<'_>, request: &coordinator::Request) -> O
         | Request::Finish { .. }
         | Request::CheckMarker { .. }
         | Request::ListAnchors
+        | Request::BeginRepair { .. }
+        | Request::ListLost { .. }
         | Request::ListResources
         | Request::ShowResource { .. }
         | Request::ListTransactions { .. }

@@ -130,6 +130,7 @@ impl Calendar {
         };
         match response {
             coordinator::Response::Begun { deadline, .. } => self.convert([deadline]),
+            coordinator::Response::Lost(Some(page)) => self.convert([&mut page.from, &mut page.to]),
             coordinator::Response::Transactions(views) => views.iter_mut().for_each(transaction),
             coordinator::Response::Transaction(view) => transaction(view),
             _ => {}

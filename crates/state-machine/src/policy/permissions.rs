@@ -352,12 +352,14 @@ fn coordinator_permissions(request: &coordinator::Request) -> Requirements<'_> {
         Request::AddResource { .. }
         | Request::RemoveResource { .. }
         | Request::Adopt { .. }
+        | Request::BeginRepair { .. }
+        | Request::EndRepair { .. }
         | Request::ConfirmLoss { .. } => on_manager(Rights::SET_PROPERTIES, "change resources"),
         // Enlisting the resource tells every user as much.
         Request::ShowResource { .. } => ANY_USER,
         // A client learns the ids and schemas of the resources, but neither their names nor their addresses.
         Request::ListAnchors => ANY_USER,
-        Request::ListResources => on_manager(Rights::GET_PROPERTIES, "see resources"),
+        Request::ListResources | Request::ListLost { .. } => on_manager(Rights::GET_PROPERTIES, "see resources"),
         Request::ListTransactions { .. } | Request::ShowTransaction { .. } => {
             on_manager(Rights::GET_PROPERTIES, "see transactions")
         }

@@ -249,6 +249,8 @@ fn of_coordinator(things: &Things) -> Vec<Row> {
         ("list-anchors", Given::Nothing, C::ListAnchors, ALL),
         ("show-resource", Given::Nothing, C::ShowResource { name: name() }, ALL),
         ("adopt-resource", Given::Manager(Rights::SET_PROPERTIES), C::Adopt { name: name() }, GIVEN),
+        ("repair", Given::Manager(Rights::SET_PROPERTIES), C::BeginRepair { name: name(), recreates: false }, GIVEN),
+        ("list-lost", Given::Manager(Rights::GET_PROPERTIES), C::ListLost { name: name(), first: 0 }, GIVEN),
         ("confirm-loss", Given::Manager(Rights::SET_PROPERTIES), C::ConfirmLoss { name: name() }, GIVEN),
         (
             "list-transactions",

@@ -259,6 +259,18 @@ fn asks() -> Vec<(&'static str, Ask)> {
                 ..Default::default()
             }),
         ),
+        (
+            "repair_resource",
+            Ask::RepairResource(v1::RepairResource { name: "ledger".to_owned(), schema: Some("handfast".to_owned()) }),
+        ),
+        (
+            "move_lost",
+            Ask::MoveLost(v1::MoveLost {
+                journal: "orders+journal".to_owned(),
+                to: "orders".to_owned(),
+                resource: "ledger".to_owned(),
+            }),
+        ),
         ("list", Ask::ListTransactions(v1::ListTransactions { in_doubt: true, after: gtrid.clone(), limit: 10 })),
         ("resolve", Ask::ResolveTransaction(v1::ResolveTransaction { gtrid, commit: true, force: false })),
     ];

@@ -5,6 +5,7 @@
 
 mod application;
 pub(crate) mod database;
+pub mod dropped;
 pub mod joins;
 pub mod other_server;
 

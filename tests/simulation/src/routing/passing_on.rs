@@ -95,7 +95,14 @@ fn locate(name: &str) -> (Server, &str) {
 }
 
 fn move_all(from: &str, to: &str) -> leader::Request {
-    leader::Request::MoveQueue { name: queue(from), to: queue(to), count: None, since: None, before: None }
+    leader::Request::MoveQueue {
+        name: queue(from),
+        to: queue(to),
+        count: None,
+        since: None,
+        before: None,
+        received_by: None,
+    }
 }
 
 fn purge(name: &str) -> leader::Request {

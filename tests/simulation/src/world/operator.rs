@@ -94,7 +94,14 @@ impl World {
         if moves && self.steps.is_multiple_of(MOVES_EVERY) && self.has(&names::shipments()) {
             self.note(|| "      an operator moves the shipments aside".to_owned());
             let (name, to) = (names::shipments(), names::parked());
-            self.operator_request(leader::Request::MoveQueue { name, to, count: None, since: None, before: None });
+            self.operator_request(leader::Request::MoveQueue {
+                name,
+                to,
+                count: None,
+                since: None,
+                before: None,
+                received_by: None,
+            });
         }
     }
 

@@ -22,6 +22,7 @@ fn each_mutant_is_detected() {
         (Mutant::ClearsUnverified, "a false alarm"),
         (Mutant::ReportsPreparedAsLost, "a false alarm"),
         (Mutant::TrustsLaterWatermark, "an unreported loss"),
+        (Mutant::ReplaysKeptCommits, "a wrong replay"),
     ];
     for (mutant, fault) in expected {
         choose(Some(mutant));

@@ -9,6 +9,7 @@ mod cluster;
 mod combined;
 mod delivery;
 mod determinism;
+mod dropped_tables;
 mod exhaustive;
 mod features;
 mod frameworks;

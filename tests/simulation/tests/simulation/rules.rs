@@ -7,7 +7,7 @@ use std::fs;
 use handfast_simulation::plan::Mutant;
 
 /// The rule, the fault that it prevents, and the mutants that cause this fault, or tests as `FILE::FUNCTION`.
-const RULES: [(&str, &str, &[&str]); 180] = [
+const RULES: &[(&str, &str, &[&str])] = &[
     ("P1", "a delayed message about an old transaction ends a new transaction", &["reuses-transaction-ids"]),
     (
         "P2",
@@ -174,6 +174,15 @@ const RULES: [(&str, &str, &[&str]); 180] = [
     ("P112", "a deleted row is reported as a lost commit", &["clears-unverified"]),
     ("P113", "an operator replays an order that the sweep commits too", &["reports-prepared-as-lost"]),
     ("P114", "the first commits of a restored server are never verified", &["trusts-later-watermark"]),
+    ("P148", "a replay repeats the rows of commits that have survived", &["replays-kept-commits"]),
+    ("P145", "the tables come back without a marker row, and its order is booked twice", &["trusts-recreated-tables"]),
+    ("P145", "a restart forgets the drop, and the order is booked twice", &["forgets-missing-tables"]),
+    ("P146", "every earlier commit is reported as lost", &["verifies-dropped-markers"]),
+    (
+        "P147",
+        "a running trigger finds no tables, and stops",
+        &["tests/e2e/trigger/repair.rs::p147_the_tables_move_under_a_running_trigger"],
+    ),
     (
         "P100",
         "an external transaction manager rolls back the queue work of a marker transaction, and the row is written \

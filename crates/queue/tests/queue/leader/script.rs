@@ -322,7 +322,7 @@ fn parse_place_or_group(words: &[&str]) -> Request {
         "move" => {
             let time = |word| number(word).map(Timestamp);
             let (count, since, before) = (number("count"), time("since"), time("before"));
-            Request::MoveQueue { name: name(1), to: name(2), count, since, before }
+            Request::MoveQueue { name: name(1), to: name(2), count, since, before, received_by: None }
         }
         "pass" => {
             // pass MESSAGE QUEUE/BAND.SEQUENCE in XID to QUEUE | rejected ERROR

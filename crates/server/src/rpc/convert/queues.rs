@@ -54,6 +54,7 @@ pub fn move_messages(wire: v1::MoveQueue) -> Result<leader::Request, Malformed> 
         count: wire.count,
         since: wire.since_ms.map(Timestamp),
         before: wire.before_ms.map(Timestamp),
+        received_by: None,
     })
 }
 

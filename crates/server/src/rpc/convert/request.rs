@@ -41,6 +41,17 @@ pub enum Decoded {
         address: String,
         foreign_keys: bool,
         dialect: Option<String>,
+        schema: Option<String>,
+    },
+    RepairResource {
+        name: ResourceName,
+        schema: Option<String>,
+    },
+    /// The server moves the messages in several steps.
+    MoveLost {
+        journal: QueueName,
+        to: QueueName,
+        resource: ResourceName,
     },
     TestResource {
         name: ResourceName,
@@ -196,6 +207,8 @@ pub fn request(wire: v1::Request) -> Result<Decoded, Malformed> {
         Ask::ForgetTransaction(wire) => Request::Coordinator(transactions::forget(&wire)?),
 
         Ask::AddResource(wire) => return resources::add(wire),
+        Ask::RepairResource(wire) => return resources::repair(wire),
+        Ask::MoveLost(wire) => return resources::move_lost(wire),
         Ask::TestResource(wire) => return resources::test(wire),
         Ask::RemoveResource(wire) => Request::Coordinator(resources::remove(wire)?),
         Ask::AdoptResource(wire) => Request::Coordinator(resources::adopt(wire)?),

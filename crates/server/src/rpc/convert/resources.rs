@@ -1,7 +1,7 @@
 //! Registration of the databases and services that take part in transactions.
 
 use handfast_coordinator as coordinator;
-use handfast_protocol::ResourceName;
+use handfast_protocol::{QueueName, ResourceName};
 use handfast_wire::{Malformed, v1};
 
 use super::Decoded;
@@ -14,7 +14,17 @@ pub fn add(wire: v1::AddResource) -> Result<Decoded, Malformed> {
         address: wire.address,
         foreign_keys: wire.foreign_keys,
         dialect: wire.dialect,
+        schema: wire.schema,
     })
+}
+
+pub fn repair(wire: v1::RepairResource) -> Result<Decoded, Malformed> {
+    Ok(Decoded::RepairResource { name: ResourceName::new(wire.name)?, schema: wire.schema })
+}
+
+pub fn move_lost(wire: v1::MoveLost) -> Result<Decoded, Malformed> {
+    let (journal, to) = (QueueName::to_read(wire.journal)?, QueueName::new(wire.to)?);
+    Ok(Decoded::MoveLost { journal, to, resource: ResourceName::new(wire.resource)? })
 }
 
 pub fn test(wire: v1::TestResource) -> Result<Decoded, Malformed> {

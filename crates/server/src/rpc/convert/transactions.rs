@@ -157,6 +157,7 @@ pub fn encode_response(response: coordinator::Response) -> Wire {
             let sql = within_sql(&within);
             Wire::MarkerOpen(v1::MarkerOpen { sql: if sql.needs_closing { sql.closing } else { Vec::new() } })
         }
+        Response::Lost(_) => unreachable!("only the server asks for lost commits"),
         Response::Anchors(all) => Wire::Anchors(v1::Anchors { resources: all.iter().filter_map(anchor_sql).collect() }),
         Response::DatabaseOpen { resource, rolled_back } => Wire::Outcome(encode_open(&resource, rolled_back)),
         Response::Exported(token) => Wire::Exported(v1::Exported { token: token.to_string() }),
@@ -320,6 +321,8 @@ pub fn refusal_code(refused: &coordinator::RequestRefused) -> Code {
         | RequestRefused::NotDelegated { .. }
         | RequestRefused::NeedsForce { .. }
         | RequestRefused::NeedsLevel { .. }
+        | RequestRefused::RepairNeedsLevel
+        | RequestRefused::LossTooOld { .. }
         | RequestRefused::NotInDoubt { .. } => Code::Invalid,
         RequestRefused::TooManyBranches { .. } | RequestRefused::TextTooLong { .. } => Code::TooLarge,
         RequestRefused::TooManyMarkers { .. }

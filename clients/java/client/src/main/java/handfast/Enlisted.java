@@ -57,7 +57,8 @@ record Enlisted(Fields resource, Fields xid, String gtrid, long deadline, long w
         if (!expected.equals(found)) {
             throw new JoinException(name() + " is another database than this connection's: its id is "
                 + Objects.requireNonNullElse(found, "missing") + ", expected " + expected
-                + "; give a connection of the registered one, or run: handfast resource add " + name() + " ...");
+                + "; give a connection of the registered one, or, if Handfast's tables were dropped, run: "
+                + "handfast resource repair " + name());
         }
     }
 

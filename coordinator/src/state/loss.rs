@@ -1,0 +1,105 @@
+//! The commits that a database has lost (P111), and their list for a replay (P148).
+
+use std::ops::Range;
+
+use handfast_mutants::{Mutant, is};
+use handfast_protocol::{GlobalId, LostCommits, Timestamp};
+use handfast_store::{Store, StoreError};
+
+use super::History;
+use crate::limits::{COMMITS_KEPT, KEPT_RANGES_MAX, REPLAYED_AT_ONCE};
+
+/// Lost commits, and the range in which their numbers lie.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Loss {
+    pub commits: LostCommits,
+    pub numbers: Range<u64>,
+    /// The parts of `numbers` that are known to have survived, in order.
+    pub kept: Vec<Range<u64>>,
+}
+
+/// Lost commits that were decided at or after `from`, and before `to`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LostPage {
+    pub ids: Vec<GlobalId>,
+    pub from: Timestamp,
+    pub to: Timestamp,
+    /// The number at which the next page begins.
+    pub next: u64,
+}
+
+impl Loss {
+    /// Combines two reports. Those that overlap may count the same commits, as after a change of leader.
+    pub(crate) fn merged(self, other: Loss) -> Loss {
+        let kept = between(self.lost().chain(other.lost()).collect());
+        let (Loss { commits: one, numbers: first, .. }, Loss { commits: two, numbers: second, .. }) = (self, other);
+        let overlap = first.start < second.end && second.start < first.end;
+        let count = if overlap { one.count.max(two.count) } else { one.count.saturating_add(two.count) };
+        Loss {
+            commits: LostCommits { count, from: one.from.min(two.from), to: one.to.max(two.to) },
+            numbers: first.start.min(second.start)..first.end.max(second.end),
+            kept,
+        }
+    }
+
+    /// The form below feature level 24.
+    pub(crate) fn without_kept(&self) -> Loss {
+        Loss { commits: self.commits, numbers: self.numbers.clone(), kept: Vec::new() }
+    }
+
+    fn lost(&self) -> impl Iterator<Item = Range<u64>> {
+        let starts = [self.numbers.start].into_iter().chain(self.kept.iter().map(|kept| kept.end));
+        let ends = self.kept.iter().map(|kept| kept.start).chain([self.numbers.end]);
+        starts.zip(ends).map(|(start, end)| start..end)
+    }
+}
+
+/// The gaps between the ranges. Beyond the limit, the shortest count as lost.
+fn between(mut lost: Vec<Range<u64>>) -> Vec<Range<u64>> {
+    lost.sort_by_key(|range| range.start);
+    let (mut gaps, mut end) = (Vec::new(), lost.first().map_or(0, |first| first.end));
+    for range in lost {
+        if end < range.start && !is(Mutant::ReplaysKeptCommits) {
+            gaps.push(end..range.start);
+        }
+        end = end.max(range.end);
+    }
+    if gaps.len() > KEPT_RANGES_MAX {
+        gaps.sort_by_key(|gap| std::cmp::Reverse(gap.end - gap.start));
+        gaps.truncate(KEPT_RANGES_MAX);
+        gaps.sort_by_key(|gap| gap.start);
+    }
+    gaps
+}
+
+impl History {
+    /// Whether there is a loss, and the ring still has all of its commits.
+    pub fn can_list_loss(&self) -> bool {
+        self.loss.as_ref().is_some_and(|loss| loss.numbers.start >= self.next.saturating_sub(COMMITS_KEPT))
+    }
+
+    pub(crate) fn lost_page(&self, store: &dyn Store, first: u64) -> Result<Option<LostPage>, StoreError> {
+        let mut ranges = self.loss.iter().flat_map(Loss::lost).map(|lost| lost.start.max(first)..lost.end);
+        let Some(range) = ranges.find(|range| !range.is_empty()) else { return Ok(None) };
+        let commits = self.commits(store, range.start, (range.end - range.start).min(REPLAYED_AT_ONCE))?;
+        Ok(commits.last().map(|last| LostPage {
+            ids: commits.iter().map(|commit| commit.id).collect(),
+            from: commits.iter().map(|commit| commit.from).fold(last.from, Timestamp::min),
+            to: last.to,
+            next: last.number + 1,
+        }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn p148_a_commit_has_survived_unless_a_report_includes_it() {
+        let commits = LostCommits { count: 1, from: Timestamp(0), to: Timestamp(1) };
+        let reports = [9..12, 1..2, 4..5, 2..3, 8..10].map(|numbers| Loss { commits, numbers, kept: Vec::new() });
+        let loss = reports.into_iter().reduce(Loss::merged).unwrap();
+        assert_eq!(loss.lost().collect::<Vec<_>>(), [1..3, 4..5, 8..12]);
+    }
+}
