@@ -26,7 +26,7 @@ public sealed partial class ExclusiveReader : IDisposable
 
     /// <summary>Creates a transaction that can receive from the queue. A reader runs one at a time.</summary>
     public HandfastTransaction Begin(TimeSpan? timeout = null) =>
-        new(new(session.Server, timeout, _ => Task.FromResult(Lend()), TakeBack));
+        new(new(session.Server.OutsideOfScope(), timeout, _ => Task.FromResult(Lend()), TakeBack));
 
     /// <summary>Releases the lease, and rolls back a transaction that is still active.</summary>
     public void Dispose() => Blocking.Run(CloseAsync);

@@ -7,6 +7,8 @@ namespace Handfast;
 /// <remarks>
 /// A cancellation token ends only a wait: for a connection, a message, capacity or a lease. A request that is under way
 /// completes, so that its result is known. Each queue name may also be a path name or a format name of MSMQ.
+/// The client takes no part in a <c>TransactionScope</c>. Its sends, receives and transactions throw
+/// <see cref="InvalidOperationException"/> in one that <c>Handfast.Messaging</c> has joined.
 /// </remarks>
 public sealed partial class HandfastClient : MessageSender, IDisposable
 {
@@ -49,13 +51,13 @@ public sealed partial class HandfastClient : MessageSender, IDisposable
     /// <param name="timeout">
     /// The server rolls back after this time, by default 60 seconds. A first wait does not count.
     /// </param>
-    public HandfastTransaction Begin(TimeSpan? timeout = null) => new(new(Server, timeout));
+    public HandfastTransaction Begin(TimeSpan? timeout = null) => new(new(Server.OutsideOfScope(), timeout));
 
     /// <summary>The same as <see cref="Begin"/>, but it also takes the transaction's connection now.</summary>
     public async Task<HandfastTransaction> BeginAsync(
         TimeSpan? timeout = null, CancellationToken cancellationToken = default)
     {
-        var work = new Work(Server, timeout);
+        var work = new Work(Server.OutsideOfScope(), timeout);
         await work.EnterAsync(cancellationToken).ConfigureAwait(false);
         return new(work);
     }
@@ -80,13 +82,14 @@ public sealed partial class HandfastClient : MessageSender, IDisposable
             try
             {
                 result = await work(transaction).ConfigureAwait(false);
+                transaction.Work.CheckScope();
             }
             catch (Exception error)
             {
                 await transaction.RollbackAsync(error).ConfigureAwait(false);
                 throw;
             }
-            await transaction.CommitAsync(cancellationToken).ConfigureAwait(false);
+            await transaction.Work.CommitAsync(finishes: false, cancellationToken).ConfigureAwait(false);
             return result;
         }
     }
@@ -116,7 +119,8 @@ public sealed partial class HandfastClient : MessageSender, IDisposable
         CancellationToken cancellationToken = default)
     {
         Check.NotNull(body, nameof(body));
-        var transaction = Begin(timeout);
+        // The database's transaction decides, and that may belong to a scope.
+        var transaction = new HandfastTransaction(new(Server, timeout));
         return transaction.Work.OnlyWithinAsync(
             Check.NotNull(resource, nameof(resource)),
             Check.NotNull(execute, nameof(execute)),
@@ -144,7 +148,7 @@ public sealed partial class HandfastClient : MessageSender, IDisposable
     public async Task<HandfastTransaction> JoinTransactionAsync(
         string token, CancellationToken cancellationToken = default)
     {
-        var work = new Work(Server, null);
+        var work = new Work(Server.OutsideOfScope(), null);
         await work.JoinTransactionAsync(Check.NotNull(token, nameof(token)).Trim(), cancellationToken)
             .ConfigureAwait(false);
         return new(work);
@@ -162,8 +166,9 @@ public sealed partial class HandfastClient : MessageSender, IDisposable
         SendOptions? options = null,
         CancellationToken cancellationToken = default)
     {
+        var to = Server.OutsideOfScope();
         var sending = new Sending(QueueNames.Translate(queue), messages, options);
-        return sending.Traced(sending.SendAloneAsync(Server, cancellationToken));
+        return sending.Traced(sending.SendAloneAsync(to, cancellationToken));
     }
 
     /// <summary>Sends a message, and returns its ID once it is in its queue, which may be on another server.</summary>
@@ -172,7 +177,7 @@ public sealed partial class HandfastClient : MessageSender, IDisposable
         string queue, OutgoingMessage message, TimeSpan wait, CancellationToken cancellationToken = default)
     {
         var (name, copy) = (QueueNames.One(queue), Check.NotNull(message, nameof(message)).Copy());
-        return Server.WithAsync(
+        return Server.OutsideOfScope().WithAsync(
             session => Requests.SendAndAwaitAsync(session, name, copy, Clock.WaitMs(wait), cancellationToken),
             cancellationToken);
     }
@@ -190,7 +195,7 @@ public sealed partial class HandfastClient : MessageSender, IDisposable
         var (name, request, waitMs) = (QueueNames.One(queue), AsRequest(message), Clock.WaitMs(wait));
         return waitMs == 0
             ? throw new ArgumentException("a request without a reply queue of its own needs a wait above zero")
-            : Server.WithAsync(
+            : Server.OutsideOfScope().WithAsync(
                 session => Requests.RequestAsync(session, name, request, waitMs, cancellationToken), cancellationToken);
     }
 
@@ -207,7 +212,7 @@ public sealed partial class HandfastClient : MessageSender, IDisposable
         CancellationToken cancellationToken = default)
     {
         var (name, request, replies) = (QueueNames.One(queue), AsRequest(message), QueueNames.One(replyTo));
-        return Server.WithAsync(
+        return Server.OutsideOfScope().WithAsync(
             session =>
                 Requests.RequestAsync(session, name, request, Clock.WaitMs(wait), replies, once, cancellationToken),
             cancellationToken);
@@ -225,7 +230,7 @@ public sealed partial class HandfastClient : MessageSender, IDisposable
     /// </summary>
     public Task<ReceivedMessage?> ReceiveAsync(
         string queue, TimeSpan wait, byte[]? key, CancellationToken cancellationToken = default) =>
-        new Work(Server, null).ConsumeAsync(
+        new Work(Server.OutsideOfScope(), null).ConsumeAsync(
             QueueNames.One(queue), Clock.WaitMs(wait), key is null ? null : Check.Key(key), cancellationToken);
 
     /// <summary>

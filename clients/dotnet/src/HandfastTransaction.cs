@@ -134,7 +134,7 @@ public sealed partial class HandfastTransaction : QueueOperations, IDisposable
     }
 
     /// <summary>
-    /// Commits, and completes once that is durable. The transaction has ended afterwards in any case.
+    /// Commits, and completes once that is durable. The transaction has also ended if the commit fails.
     /// </summary>
     /// <param name="cancellationToken">
     /// If it is cancelled already, the transaction rolls back, unless a framework decides. It is not watched later.
@@ -144,8 +144,14 @@ public sealed partial class HandfastTransaction : QueueOperations, IDisposable
     /// The response was lost and the outcome was not found within 15 seconds, or the framework has not committed yet.
     /// </exception>
     /// <exception cref="HeuristicException">A resource has ended otherwise than decided.</exception>
-    public Task CommitAsync(CancellationToken cancellationToken = default) =>
-        Work.CommitAsync(finishes: false, cancellationToken);
+    /// <exception cref="InvalidOperationException">
+    /// The call is in a <c>TransactionScope</c> that Handfast has joined. The transaction stays open.
+    /// </exception>
+    public Task CommitAsync(CancellationToken cancellationToken = default)
+    {
+        Work.CheckScope();
+        return Work.CommitAsync(finishes: false, cancellationToken);
+    }
 
     /// <summary>
     /// Ends the work of a transaction from <see cref="HandfastClient.JoinTransactionAsync"/>, and prepares its

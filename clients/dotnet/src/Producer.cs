@@ -43,6 +43,7 @@ public sealed class Producer
         SendOptions? options = null,
         CancellationToken cancellationToken = default)
     {
+        server.OutsideOfScope();
         var (destination, given) = (QueueNames.One(queue), Check.NotNull(messages, nameof(messages)).ToList());
         var sending = new Sending([destination], given, SendOptions.Plain(options, "a producer"));
         return await sending.Traced(InTurnAsync(sending, destination, given, cancellationToken)).ConfigureAwait(false);

@@ -1,5 +1,3 @@
-using System.Collections.Concurrent;
-using System.Diagnostics;
 using static Handfast.Messaging.MessageQueueErrorCode;
 
 namespace Handfast.Messaging;
@@ -7,8 +5,6 @@ namespace Handfast.Messaging;
 /// <summary>Runs the client's calls on the calling thread, and gives their failures MSMQ's codes.</summary>
 internal static class Errors
 {
-    private static readonly ConcurrentDictionary<string, bool> Warned = new();
-
     public static T Run<T>(Func<Task<T>> call)
     {
         try
@@ -43,15 +39,6 @@ internal static class Errors
 
     public static MessageQueueException NoHandle() =>
         Unsupported("Handfast has no handles for mqrt.dll; to count messages, call MessageQueue.GetCount()");
-
-    /// <summary>Tells the listeners of <see cref="Trace"/> about a request that has no effect, once.</summary>
-    public static void Warn(string text)
-    {
-        if (Warned.TryAdd(text, true))
-        {
-            Trace.TraceWarning("Handfast: {0}", text);
-        }
-    }
 
     private static MessageQueueErrorCode CodeOf(HandfastException error) => error switch
     {

@@ -73,7 +73,7 @@ public static class HandfastSettings
         {
             lock (Gate)
             {
-                return client ??= new(Server, Key);
+                return client ??= new(Server, Key) { Server = { IsOfMessaging = true } };
             }
         }
     }

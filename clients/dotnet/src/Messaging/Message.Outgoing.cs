@@ -94,7 +94,7 @@ public partial class Message
         {
             return new QueuePath(path).Name;
         }
-        Errors.Warn("UseTracing has no effect without HandfastSettings.ReportQueue");
+        Warning.Once("UseTracing has no effect without HandfastSettings.ReportQueue");
         return null;
     }
 
@@ -147,7 +147,7 @@ public partial class Message
                 return false;
             }
         }
-        Errors.Warn("a message is sent on without its AcknowledgeType, because its AdministrationQueue is unavailable");
+        Warning.Once("a message is sent on without its AcknowledgeType, as its AdministrationQueue is unavailable");
         return true;
     }
 

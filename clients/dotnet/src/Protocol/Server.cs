@@ -46,6 +46,9 @@ internal sealed class Server
         Anchors = new(this);
     }
 
+    /// <summary>Whether <c>Handfast.Messaging</c> owns it, whose calls say if they take part in a scope.</summary>
+    public bool IsOfMessaging { get; set; }
+
     public bool IsClosed => closing.IsCancellationRequested;
 
     /// <summary>Is cancelled when the client is disposed.</summary>

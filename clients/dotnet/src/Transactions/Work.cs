@@ -232,6 +232,15 @@ internal sealed partial class Work(
         }
     }
 
+    /// <summary>Precedes a commit, because a scope may have begun or been joined during the work.</summary>
+    public void CheckScope()
+    {
+        if (enclosure is null)
+        {
+            server.OutsideOfScope();
+        }
+    }
+
     /// <summary>Commits, or finishes a dependent.</summary>
     public async Task CommitAsync(bool finishes, CancellationToken token)
     {
@@ -274,6 +283,7 @@ internal sealed partial class Work(
                 await steps.RollBackAsync(() => Judge(null)).ConfigureAwait(false);
                 throw RolledBack("rolled back");
             }
+            WarnIfUnjoined();
             await (finishes ? steps.FinishAsync(dependent) : steps.CommitAsync(lastSends)).ConfigureAwait(false);
         }
     }
@@ -307,20 +317,20 @@ internal sealed partial class Work(
     public Task DoomAsync(string call, Exception error) => InLastTurnAsync(() => Task.FromResult(Fail(call, error)));
 
     /// <summary>Rolls back at the queue managers, while another thread may use the joined connections.</summary>
-    /// <param name="reason">What has timed out.</param>
+    /// <param name="verdict">Its reason says what has timed out.</param>
     /// <param name="disconnects">Whether to close those connections. Otherwise the end rolls them back.</param>
-    public Task AbortAsync(string reason, bool disconnects) => InLastTurnAsync(async () =>
+    public Task AbortAsync(Verdict verdict, bool disconnects) => InLastTurnAsync(async () =>
     {
         if (!isOver)
         {
-            Fail("the transaction", new TimeoutException(reason));
+            Fail("the transaction", new TimeoutException(verdict.Reason));
             if (disconnects)
             {
                 databases.ForEach(database => database.Release());
             }
             var steps = NewEnding();
             steps.IsAhead = true;
-            await steps.TellAsync(new(Blame.Unknown, reason)).ConfigureAwait(false);
+            await steps.TellAsync(verdict).ConfigureAwait(false);
         }
         return true;
     });
@@ -426,7 +436,7 @@ internal sealed partial class Work(
         var error = (enclosure is null ? given ?? fault?.Error : fault?.Error ?? given) ?? lastFailure;
         return refusedResource is not null && Verdict.Causes(error).Contains(refusedResource)
             ? new(Verdict.Outage, refusedResource.Message)
-            : Verdict.Of(error, databases, receivedBytes, hasCiphertext, enclosure is not null);
+            : Verdict.Of(error, databases, receivedBytes, hasCiphertext, enclosure);
     }
 
     private Ending NewEnding() => new(

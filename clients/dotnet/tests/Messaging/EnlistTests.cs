@@ -45,12 +45,65 @@ internal static class EnlistTests
             orders.Receive(Automatic);
             Enlist(ledger);
             Execute(ledger, "insert into booking values ('never')");
-            var transaction = Transaction.Current!;
-            var timer = new Thread(() => transaction.Rollback(new TimeoutException()));
-            timer.Start();
-            timer.Join();
+            TimeOut();
         }
         Assert.Equal(("a", 1, ""), (orders.Texts(), orders.Stored().Abandoned, Rows(ledger)));
+    }
+
+    [Test]
+    public static void RowsAfterATimeoutAreRefusedOrTheirMessageIsDeadLettered()
+    {
+        // The open connection need not be the one that was enlisted.
+        foreach (var (timeOut, isOther) in ((Action, bool)[])[(TimeOut, false), (TimeOut, true), (TimeOutInner, true)])
+        {
+            foreach (var ledger in Databases())
+            {
+                var (orders, isEnded) = (NewQueue("a"), ledger == TestDatabase.Postgres);
+                using (new TransactionScope())
+                {
+                    orders.Receive(Automatic);
+                    using var enlisted = new EnlistingConnection(ledger);
+                    Ambient.Enlist(ledger.Name, enlisted);
+                    using var open = isOther ? new EnlistingConnection(ledger) : enlisted;
+                    open.Open();
+                    open.Execute("insert into booking values ('early')");
+                    timeOut();
+                    if (isEnded)
+                    {
+                        Assert.Throws<Exception>(() => open.Execute("insert into booking values ('late')"));
+                    }
+                    else
+                    {
+                        open.Execute("insert into booking values ('late')");
+                    }
+                }
+                var client = HandfastSettings.Client;
+                Eventually(() => Wait(client.GetQueueAsync(orders.Name())) is { Locked: 0, InDoubt: 0 });
+                Assert.Equal(isEnded ? ("a", "") : ("", "late"), (orders.Texts(), Rows(ledger)));
+            }
+        }
+    }
+
+    [Test]
+    public static void AFailedInnerScopeReturnsTheMessageAndEndsTheSessionAtPostgres()
+    {
+        foreach (var ledger in Databases())
+        {
+            var orders = NewQueue("a");
+            using (new TransactionScope())
+            {
+                orders.Receive(Automatic);
+                using var connection = new EnlistingConnection(ledger);
+                connection.Open();
+                Ambient.Enlist(ledger.Name, connection);
+                new TransactionScope().Dispose();
+                if (ledger == TestDatabase.Postgres)
+                {
+                    Assert.Throws<Exception>(() => connection.Execute("insert into booking values ('late')"));
+                }
+            }
+            Assert.Equal(("a", ""), (orders.Texts(), Rows(ledger)));
+        }
     }
 
     [Test]
@@ -161,7 +214,8 @@ internal static class EnlistTests
             both.ForEach(each => each.Execute("insert into booking values ('never')"));
             both.ForEach(each => each.Dispose());
             scope.Complete();
-            Assert.Throws<TransactionAbortedException>(scope.Dispose);
+            var warnings = Traced(() => Assert.Throws<TransactionAbortedException>(scope.Dispose));
+            Assert.Equal(enlisted == 0, warnings.Contains("a second connection or another enlistment"));
             Assert.Equal(("a", 1, ""), (orders.Texts(), orders.Stored().Abandoned, Rows(ledger)));
             using var plain = ledger.Open();
             Assert.Equal("0", Blocking.Run(() => new Sql(plain).ValueAsync("select count(*) from pg_prepared_xacts")));
@@ -216,6 +270,22 @@ internal static class EnlistTests
             yield return each;
             Execute(each, "delete from booking");
         }
+    }
+
+    private static void TimeOut()
+    {
+        var transaction = Transaction.Current!;
+        var timer = new Thread(() => transaction.Rollback(new TimeoutException()));
+        timer.Start();
+        timer.Join();
+    }
+
+    private static void TimeOutInner()
+    {
+        var completed = new TaskCompletionSource<bool>();
+        Transaction.Current!.TransactionCompleted += (_, _) => completed.SetResult(true);
+        using var inner = new TransactionScope(TransactionScopeOption.Required, Short);
+        Wait(completed.Task);
     }
 
     private static string Rows(TestDatabase database) => string.Join(' ', database.Bodies());

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using Handfast.Tests;
 
 namespace Handfast.Messaging.Tests;
@@ -55,6 +56,23 @@ internal static class Msmq
         var error = Assert.Throws<MessageQueueException>(call);
         Assert.Equal((code, error.Message), (error.MessageQueueErrorCode, error.Message));
         return error;
+    }
+
+    /// <summary>Returns what a call writes to <see cref="Trace"/>.</summary>
+    public static string Traced(Action call)
+    {
+        using var text = new StringWriter();
+        using var listener = new TextWriterTraceListener(text);
+        Trace.Listeners.Add(listener);
+        try
+        {
+            call();
+        }
+        finally
+        {
+            Trace.Listeners.Remove(listener);
+        }
+        return text.ToString();
     }
 
     public static void Eventually(Func<bool> condition) => Assert.True(SpinWait.SpinUntil(

@@ -10,7 +10,7 @@ namespace Handfast.Tests;
 /// <summary>
 /// Gives a test driver the habits of Npgsql. A connection that is opened in a scope enlists. Its session stays with
 /// the scope when it is closed, for the next one. Two sessions commit in two phases. A command refuses a transaction
-/// that has ended, and a connection with an open reader.
+/// that has ended, and a connection with an open reader. A connection that is open at the rollback stays usable.
 /// </summary>
 internal sealed class EnlistingConnection(TestDatabase database) : DbConnection, ICloneable
 {
@@ -57,7 +57,7 @@ internal sealed class EnlistingConnection(TestDatabase database) : DbConnection,
 
     public override void Close()
     {
-        (branch is null ? session : null)?.Dispose();
+        (branch is null or { IsRolledBack: true } ? session : null)?.Dispose();
         branch?.IsIdle = true;
         (session, branch) = (null, null);
     }
@@ -90,7 +90,7 @@ internal sealed class EnlistingConnection(TestDatabase database) : DbConnection,
     private Branch Take(Transaction scope)
     {
         var branches = Branches.GetOrAdd(scope, _ => []);
-        if (branches.Find(each => each.IsIdle) is { } idle)
+        if (branches.Find(each => each is { IsIdle: true, IsRolledBack: false }) is { } idle)
         {
             if (IsLikeSqlClient)
             {
@@ -98,6 +98,10 @@ internal sealed class EnlistingConnection(TestDatabase database) : DbConnection,
             }
             idle.IsIdle = false;
             return idle;
+        }
+        if (scope.TransactionInformation.Status == TransactionStatus.Aborted)
+        {
+            throw new TransactionAbortedException();
         }
         if (IsLikeMySqlConnector && branches.Count > 0)
         {
@@ -130,6 +134,8 @@ internal sealed class EnlistingConnection(TestDatabase database) : DbConnection,
 
         public bool IsIdle { get; set; }
 
+        public bool IsRolledBack { get; private set; }
+
         /// <summary>The name of the prepared transaction, if there is one.</summary>
         protected string? Prepared { get; set; }
 
@@ -138,8 +144,24 @@ internal sealed class EnlistingConnection(TestDatabase database) : DbConnection,
         public void Commit(Enlistment enlistment) =>
             End(enlistment, Prepared is null ? "commit" : $"commit prepared '{Prepared}'");
 
-        public void Rollback(Enlistment enlistment) =>
-            End(enlistment, Prepared is null ? null : $"rollback prepared '{Prepared}'");
+        public void Rollback(Enlistment enlistment)
+        {
+            IsRolledBack = true;
+            if (IsIdle || isLostAtEnd || Prepared is not null)
+            {
+                End(enlistment, Prepared is null ? null : $"rollback prepared '{Prepared}'");
+                return;
+            }
+            try
+            {
+                session.Execute("rollback");
+            }
+            catch (Exception error) when (error is DbException or InvalidOperationException)
+            {
+                session.Dispose();
+            }
+            enlistment.Done();
+        }
 
         public void InDoubt(Enlistment enlistment) => throw new NotSupportedException();
 

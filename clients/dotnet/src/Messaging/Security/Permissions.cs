@@ -14,7 +14,7 @@ internal static class Permissions
         {
             if (!UsersOf(account).Any(user => TryGrant(queue, user, give, take)))
             {
-                Errors.Warn($"SetPermissions has no effect for {account}: the server has no such user or group");
+                Warning.Once($"SetPermissions has no effect for {account}: the server has no such user or group");
             }
         }
     }

@@ -12,12 +12,40 @@ namespace Handfast.Messaging;
 internal sealed class EnlistedDatabase(string resource, DbConnection connection, Transaction transaction) : IDisposable
 {
     private const string Remedy = "open the connection inside the scope, and let its driver enlist";
+    private const string TooLate = "was not enlisted, because the scope has timed out or was rolled back";
 
     /// <summary>A closed copy of the connection, which the program may dispose of before the prepare.</summary>
     private DbConnection? spare;
     private bool isOdbc;
+    private string? backend;
+    private SessionFence? fence;
+
+    /// <summary>Whether the opening statements have run, so that the program may go on to write.</summary>
+    private volatile bool isOpened;
 
     public string Resource => resource;
+
+    /// <summary>
+    /// Whether a session in use can be ended. At MariaDB and MySQL, MySqlConnector's rollback would then throw on the
+    /// timer's thread, which ends the process.
+    /// </summary>
+    public bool CanEndSession => backend is not null;
+
+    /// <summary>Adds the reason and the remedy to PostgreSQL's refusal of Npgsql's two-phase commit.</summary>
+    public Exception Explain(Exception cause)
+    {
+        if (cause is not DbException failure || !DatabaseError.Of(failure).Is(Dialect.Postgres, ["0A000"])
+            || !failure.Message.Contains("LISTEN"))
+        {
+            return cause;
+        }
+        var text = $"a second connection or another enlistment in the scope has made the driver prepare at {resource}, "
+            + "and nothing would recover that after a crash; have one connection open at a time, and give an in-memory "
+            + "enlistment EnlistmentOptions.EnlistDuringPrepareRequired";
+        // The scope's own exception has only the database's text.
+        Warning.Once(text);
+        return new InvalidOperationException(text, cause);
+    }
 
     /// <summary>Inserts the marker row in the driver's transaction.</summary>
     public async Task OpenAsync(Enlisted enlisted)
@@ -48,7 +76,7 @@ internal sealed class EnlistedDatabase(string resource, DbConnection connection,
         }
         catch (DbException error) when (transaction.TransactionInformation.Status == TransactionStatus.Aborted)
         {
-            throw Refuse("was not enlisted, because the scope has timed out or was rolled back", error);
+            throw Refuse(TooLate, error);
         }
         catch (DbException error) when (!DatabaseError.Of(error).IsOutage)
         {
@@ -61,6 +89,30 @@ internal sealed class EnlistedDatabase(string resource, DbConnection connection,
                 connection.Close();
             }
         }
+        isOpened = true;
+        // An earlier rollback has left the session to the program.
+        if (transaction.TransactionInformation.Status == TransactionStatus.Aborted)
+        {
+            throw Refuse(TooLate);
+        }
+    }
+
+    /// <summary>Precedes the driver's rollback. Returns false if the program can still write after that.</summary>
+    public bool TryFence()
+    {
+        // SqlClient refuses commands by itself until the scope is disposed of.
+        if (!isOpened || connection.GetType().Namespace is "System.Data.SqlClient" or "Microsoft.Data.SqlClient")
+        {
+            return true;
+        }
+        if (Interlocked.Exchange(ref spare, null) is not { } copy)
+        {
+            return false;
+        }
+        var applied = new SessionFence(copy, transaction, backend);
+        var isFenced = applied.TryApply(mayBeIdle: !new Sql(connection).IsOpen);
+        fence = applied;
+        return isFenced;
     }
 
     /// <summary>Takes a closing statement. Only those of the built-in kinds are known to be dispensable.</summary>
@@ -92,7 +144,11 @@ internal sealed class EnlistedDatabase(string resource, DbConnection connection,
         }
     }
 
-    public void Dispose() => Interlocked.Exchange(ref spare, null)?.Dispose();
+    public void Dispose()
+    {
+        Interlocked.Exchange(ref spare, null)?.Dispose();
+        Interlocked.Exchange(ref fence, null)?.Dispose();
+    }
 
     private static async Task ExecuteUnlessBusyAsync(DbConnection open, string statement)
     {
@@ -146,7 +202,9 @@ internal sealed class EnlistedDatabase(string resource, DbConnection connection,
             if (Regex.Match(statement, @"^DECLARE (\w+) CURSOR") is { Success: true } guard)
             {
                 var name = guard.Groups[1];
-                await sql.ExecuteAsync($"CLOSE {name}; LISTEN {name}; UNLISTEN {name}").ConfigureAwait(false);
+                backend = await sql
+                    .ValueAsync($"{SessionFence.FindBackend}; CLOSE {name}; LISTEN {name}; UNLISTEN {name}")
+                    .ConfigureAwait(false);
             }
         }
     }

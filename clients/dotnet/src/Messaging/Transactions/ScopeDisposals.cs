@@ -14,6 +14,16 @@ internal sealed class ScopeDisposals : EventListener
     private static readonly ConcurrentDictionary<string, Action> Watched = new();
     private static readonly Lazy<ScopeDisposals?> Listener = new(Start);
 
+    /// <summary>The transaction whose inner scope has timed out last on this thread.</summary>
+    [ThreadStatic]
+    private static string? timedOut;
+
+    /// <summary>Starts the events that <see cref="HasTimedOut"/> needs.</summary>
+    public static void Listen() => _ = Listener.Value;
+
+    /// <summary>Returns whether this thread runs the timeout of an inner scope, whose rollback has no cause.</summary>
+    public static bool HasTimedOut(string transactionId) => timedOut == transactionId;
+
     /// <summary>Returns false if the runtime does not report disposals.</summary>
     public static bool Watch(string transactionId, Action onDisposal)
     {
@@ -50,6 +60,10 @@ internal sealed class ScopeDisposals : EventListener
 
     protected override void OnEventWritten(EventWrittenEventArgs eventData)
     {
+        if (eventData is { EventName: "TransactionScopeTimeout", Payload.Count: > 0 })
+        {
+            timedOut = eventData.Payload[0] as string;
+        }
         if (eventData is { EventName: "TransactionScopeDisposed", Payload.Count: > 0 }
             && eventData.Payload[0] is string id && Watched.TryGetValue(id, out var onDisposal) && !IsInside(id))
         {

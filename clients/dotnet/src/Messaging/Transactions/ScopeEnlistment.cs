@@ -54,6 +54,9 @@ internal sealed class ScopeEnlistment : ISinglePhaseNotification
 
     private bool isDisposed;
 
+    /// <summary>Set if the scope has timed out, and its program can still write to the enlisted database.</summary>
+    private Verdict? rejection;
+
     /// <summary>What is left of a rollback until that end.</summary>
     private Action? deferred;
 
@@ -136,6 +139,7 @@ internal sealed class ScopeEnlistment : ISinglePhaseNotification
             if (database is null)
             {
                 database = enlisting;
+                ScopeDisposals.Listen();
                 // A driver may commit or roll back after this enlistment has been notified.
                 Transaction.Current!.TransactionCompleted += (_, _) => OnCompletion();
             }
@@ -212,12 +216,39 @@ internal sealed class ScopeEnlistment : ISinglePhaseNotification
         {
             RollBack();
         }
+        else if (earlyWaves > 0 && !isNotified)
+        {
+            Fence(database);
+        }
         Decided(enlistment);
     }
 
     public void Commit(Enlistment enlistment) => Decided(enlistment);
 
     public void InDoubt(Enlistment enlistment) => Decided(enlistment);
+
+    /// <summary>Keeps the rows of a program that goes on after the rollback from repeating (P152).</summary>
+    /// <remarks>.NET notifies this enlistment before the driver's, and on the same thread.</remarks>
+    private void Fence(EnlistedDatabase enlisted)
+    {
+        var cause = CauseOfRollback();
+        var isTimeout = (cause is TimeoutException && !isAbortedInside) || ScopeDisposals.HasTimedOut(id);
+        var isDisposal = cause is null && !isAbortedInside;
+        lock (ending)
+        {
+            if (isTimeout && !enlisted.TryFence())
+            {
+                rejection = new(Blame.Reject, "the TransactionScope has timed out, and its session at "
+                    + $"{enlisted.Resource} could not be ended, so later rows may be stored; check them before you "
+                    + "return this message, and give the scope more time or its receive a shorter wait");
+            }
+            else if (!isTimeout && !isDisposal && enlisted.CanEndSession)
+            {
+                // A rejection would hit every message whose error passes through an inner scope.
+                enlisted.TryFence();
+            }
+        }
+    }
 
     private void Decided(Enlistment enlistment)
     {
@@ -249,14 +280,19 @@ internal sealed class ScopeEnlistment : ISinglePhaseNotification
         }
         else
         {
-            OnCompletion();
+            FollowDatabase();
         }
     }
 
-    /// <summary>Waits until the messages have followed the enlisted database. The scope's outcome is fixed.</summary>
     private void OnCompletion()
     {
         database!.Dispose();
+        FollowDatabase();
+    }
+
+    /// <summary>Waits until the messages have followed the enlisted database. The scope's outcome is fixed.</summary>
+    private void FollowDatabase()
+    {
         if (transaction.TransactionInformation.Status != TransactionStatus.Committed)
         {
             RollBack();
@@ -301,7 +337,7 @@ internal sealed class ScopeEnlistment : ISinglePhaseNotification
             cause = isTimeout ? new TimeoutException("the TransactionScope has timed out") : cause;
             if (isTimeout && !connections.IsEmpty)
             {
-                Work.Abort(cause!.Message, closes);
+                Work.Abort(rejection ?? new(Blame.Unknown, cause!.Message), closes);
             }
             else if (waits)
             {
@@ -320,13 +356,17 @@ internal sealed class ScopeEnlistment : ISinglePhaseNotification
     private void Finish(Exception? cause)
     {
         Forget();
-        if (cause is null)
+        if (rejection is not null)
+        {
+            Work.Rollback(rejection.Blame, rejection.Reason);
+        }
+        else if (cause is null)
         {
             Work.Rollback();
         }
         else
         {
-            Work.Rollback(cause);
+            Work.Rollback(database?.Explain(cause) ?? cause);
         }
     }
 
@@ -367,6 +407,7 @@ internal sealed class ScopeEnlistment : ISinglePhaseNotification
                 {
                     transaction.EnlistVolatile(this, EnlistmentOptions.EnlistDuringPrepareRequired);
                     isEnlisted = true;
+                    ScopeCheck.NoteJoined(transaction);
                 }
             }
             catch (TransactionException error)

@@ -108,14 +108,14 @@ internal sealed class SharedTransaction(HandfastClient client, Action? settle = 
     }
 
     /// <inheritdoc cref="Work.AbortAsync"/>
-    public void Abort(string reason, bool disconnects)
+    public void Abort(Verdict verdict, bool disconnects)
     {
         HandfastTransaction? own;
         lock (gate)
         {
             (own, hasEnded) = (transaction, true);
         }
-        Blocking.Run(() => own?.Work.AbortAsync(reason, disconnects) ?? Task.CompletedTask);
+        Blocking.Run(() => own?.Work.AbortAsync(verdict, disconnects) ?? Task.CompletedTask);
         Interlocked.Exchange(ref session, null)?.End(isSessionFree: false);
     }
 
