@@ -34,6 +34,7 @@ class ProgramError(Exception):
         self.kind, self.status, self.code, self.blame = kind, status, code, blame
         self.is_retryable = False
         self.sql: list[str] = []
+        self.database_code = ""
 
 
 class Server:
@@ -67,6 +68,7 @@ class Transaction:
     id: str
     execute: Callable[[str], None] = lambda _: None
     probe: str = ""
+    outage_errors: list[str] = dataclasses.field(default_factory=list)
 
     def post(self, path: str, body: bytes | None = None) -> Any:
         return self.server.request("POST", f"/transactions/{self.id}/{path}", body)[0]
@@ -102,7 +104,11 @@ def of_database(error: Exception) -> ProgramError:
         blame = "message"
     elif isinstance(error, psycopg.errors.SerializationFailure) or code == "40001":
         blame = "outage"
-    return ProgramError("database", str(error), blame=blame)
+    failure = ProgramError("database", str(error), blame=blame)
+    # Before Python 3.11, sqlite3 hides its codes. That of a missing table is 1.
+    code = 1 if isinstance(error, sqlite3.Error) else code
+    failure.database_code = str(error.sqlstate if isinstance(error, psycopg.Error) else code)
+    return failure
 
 
 class Commands:
@@ -193,7 +199,7 @@ class Commands:
         except ProgramError as error:
             error.is_retryable = error.kind == "rolled-back"
             raise
-        tx.probe = enlisted["probe"]
+        tx.probe, tx.outage_errors = enlisted["probe"], enlisted["outage_errors"]
         for sql in enlisted["sql"]:
             tx.execute(sql)
 
@@ -223,7 +229,9 @@ class Commands:
 
     def abandon(self, tx: Transaction, command: Json) -> None:
         error = self._thrown(command)
-        tx.roll_back(error.blame, str(error))
+        entries = (entry.partition(" ") for entry in tx.outage_errors)
+        is_listed = any(code == error.database_code and text in str(error) for code, _, text in entries)
+        tx.roll_back("outage" if is_listed else error.blame, str(error))
 
     def outcome(self, server: Server, command: Json) -> Json:
         return {"state": server.request("GET", f"/transactions/{command['transaction']}")[0]["outcome"]}

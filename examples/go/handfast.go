@@ -12,6 +12,8 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
+	"strings"
 	"time"
 )
 
@@ -24,6 +26,8 @@ type Server struct {
 type Transaction struct {
 	server Server
 	path   string
+	// The errors that the server lists as outages of the enlisted database, such as a missing table.
+	outageErrors []string
 }
 
 // Problem is an error response of the server.
@@ -57,7 +61,7 @@ func (s Server) Receive(ctx context.Context, queue string) (*Transaction, []byte
 			return nil, nil, err
 		}
 	}
-	return &Transaction{s, "/transactions/" + id}, body, nil
+	return &Transaction{server: s, path: "/transactions/" + id}, body, nil
 }
 
 // Send sends a message if the transaction commits.
@@ -71,7 +75,7 @@ func (tx *Transaction) Run(ctx context.Context, resource string, db *sql.DB, bod
 	if failure == nil {
 		return tx.post(context.WithoutCancel(ctx), "/commit", nil, nil)
 	}
-	cause, err := json.Marshal(map[string]string{"blame": blame(failure), "error": failure.Error()})
+	cause, err := json.Marshal(map[string]string{"blame": tx.blame(failure), "error": failure.Error()})
 	if err == nil {
 		_, err = tx.server.request(context.WithoutCancel(ctx), "DELETE", tx.path, cause, nil)
 	}
@@ -94,6 +98,7 @@ func (tx *Transaction) inDatabase(ctx context.Context, resource string, db *sql.
 	if err := tx.post(ctx, "/enlist?resource="+url.QueryEscape(resource), nil, &opening); err != nil {
 		return err
 	}
+	tx.outageErrors = opening.OutageErrors
 	if err := opening.run(ctx, t); err != nil {
 		return err
 	}
@@ -119,7 +124,7 @@ func (tx *Transaction) inDatabase(ctx context.Context, resource string, db *sql.
 		}
 	}
 	// A conflict says nothing about the marker row, although the probe may work after it.
-	if blame(err) == "outage" {
+	if tx.blame(err) == "outage" {
 		return err
 	}
 	// Without the marker row, the statements violate a constraint. A transaction that has merely failed refuses the probe.
@@ -142,8 +147,9 @@ func (tx *Transaction) post(ctx context.Context, route string, body []byte, resu
 
 // statements is the response to enlist and to prepare.
 type statements struct {
-	SQL   []string
-	Probe string
+	SQL          []string
+	Probe        string
+	OutageErrors []string `json:"outage_errors"`
 }
 
 func (s statements) run(ctx context.Context, t *sql.Tx) error {
@@ -156,8 +162,8 @@ func (s statements) run(ctx context.Context, t *sql.Tx) error {
 }
 
 // blame tells the server how to count a failure against the message. With go-sql-driver/mysql, read the field SQLState
-// of its MySQLError instead of the method.
-func blame(failure error) string {
+// of its MySQLError instead of the method, and compare its Number with the listed codes.
+func (tx *Transaction) blame(failure error) string {
 	var statement interface{ SQLState() string }
 	var problem *Problem
 	var network net.Error
@@ -165,6 +171,12 @@ func blame(failure error) string {
 	case errors.Is(failure, errEnded):
 		return "reject"
 	case errors.As(failure, &statement):
+		if slices.ContainsFunc(tx.outageErrors, func(entry string) bool {
+			code, text, _ := strings.Cut(entry, " ")
+			return code == statement.SQLState() && strings.Contains(failure.Error(), text)
+		}) {
+			return "outage"
+		}
 		switch statement.SQLState()[:2] {
 		case "22", "23": // Invalid data, and constraints.
 			return "message"

@@ -144,6 +144,20 @@ func TestARefusedValueCountsAnAttempt(t *testing.T) {
 	s.wantMessages("orders", message{Body: "bad", Attempts: 1})
 }
 
+func TestAMissingColumnCountsNothing(t *testing.T) {
+	s := newShop(t, "lamp")
+	tx, _, err := s.server.Receive(ctx, "orders")
+	s.must(nil, err)
+	err = tx.Run(ctx, "shop", s.db, func(db *sql.Tx) error {
+		_, err := db.Exec("insert into booking (email) values ('')")
+		return err
+	})
+	if err == nil || !strings.Contains(err.Error(), "email") {
+		t.Errorf("the error is %v", err)
+	}
+	s.wantMessages("orders", message{Body: "lamp"})
+}
+
 func TestAnUnreachableDatabaseCountsNothing(t *testing.T) {
 	s := newShop(t, "lamp")
 	away, err := sql.Open("postgres", "host="+t.TempDir())

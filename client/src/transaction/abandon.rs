@@ -2,12 +2,15 @@
 //! those for an outage.
 
 use std::error::Error;
+use std::panic::Location;
 
 use handfast_db::{code_only, with_causes};
 use handfast_protocol::Blame;
+use handfast_protocol::limits::ERROR_TEXT_BYTES_MAX;
 use handfast_wire::v1;
 
 use super::Transaction;
+use super::within::has_listed_code;
 use crate::branch::Branch;
 use crate::commit::reported;
 use crate::error::RequestError;
@@ -36,13 +39,24 @@ impl Transaction {
     /// Like [`Self::abandon`], with the error itself. If it or one of its sources is an error of a driver that this client
     /// has, that decides the blame: a value that the database has refused counts as a failed attempt, and an outage or a
     /// conflict does not count. Use it after [`Self::within`], where the client does not see your statements.
+    ///
+    /// A missing table, column or privilege is an outage, also with other drivers such as sqlx. The error's text gets the
+    /// file and line of this call.
+    #[track_caller]
     pub fn abandon_for(self, error: &(dyn Error + 'static)) -> impl Future<Output = Result<(), RequestError>> + use<> {
         let mut causes = std::iter::successors(Some(error), |error| (*error).source());
-        let (blame, text) = (causes.find_map(blame_of_driver), with_causes(error));
+        let blame = causes.clone().find_map(blame_of_driver);
+        let blame =
+            blame.or_else(|| causes.any(|cause| has_listed_code(self.outage_errors(), cause)).then_some(Blame::None));
+        let caller = Location::caller();
+        let text = located(&with_causes(error), caller);
         async move {
             match blame {
                 None => self.abandon(&text).await,
                 Some(Blame::None) => self.rollback_for_outage(&text).await,
+                Some(Blame::Message { error }) => {
+                    self.rollback(Blame::Message { error: located(&error, caller) }).await.map(drop)
+                }
                 Some(blame) => self.rollback(blame).await.map(drop),
             }
         }
@@ -92,6 +106,15 @@ impl Transaction {
         }
         (self.pool.dropped.is_again(message) || self.time_left().is_zero()).then(|| v1::Blame::unknown(String::new()))
     }
+}
+
+/// Ends the first line with the location, within the length that the server stores.
+fn located(text: &str, location: &Location<'_>) -> String {
+    let file = location.file().rsplit(['/', '\\']).next().unwrap_or_default();
+    let suffix = format!(" (at {file}:{})", location.line());
+    let text = &text[..text.floor_char_boundary(ERROR_TEXT_BYTES_MAX.saturating_sub(suffix.len()))];
+    let (first, rest) = text.split_at(text.find(['\r', '\n']).unwrap_or(text.len()));
+    format!("{first}{suffix}{rest}")
 }
 
 #[cfg_attr(not(any(feature = "mysql", feature = "postgres", feature = "sqlite")), expect(unused_variables))]

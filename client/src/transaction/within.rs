@@ -5,7 +5,7 @@ use std::error::Error;
 use std::io;
 
 use futures_util::future::BoxFuture;
-use handfast_db::RollbackCause;
+use handfast_db::{RollbackCause, is_listed};
 use handfast_drivers::databases;
 use handfast_protocol::{Blame, GlobalId, Resource, ResourceName};
 use handfast_wire::v1;
@@ -52,6 +52,7 @@ pub(crate) struct Within {
     resource: ResourceName,
     /// The statement that shows whether the program's connection works.
     probe: String,
+    outage_errors: Vec<String>,
     /// The database, if only the closing SQL can find its marker absent.
     needs_closing: Option<Box<Resource>>,
     /// Whether the prepare has failed, and the server could not tell whether the marker is absent.
@@ -229,7 +230,7 @@ impl Transaction {
         }
         self.failure().map_or(Ok(()), |failure| Err(WithinError::RollbackOnly(failure.cause)))?;
         self.own.enter("within").map_err(WithinError::RollbackOnly)?;
-        let enlisted = self.enlist_within(&resource).await;
+        let mut enlisted = self.enlist_within(&resource).await;
         self.own.leave();
         if let Err(error) = &enlisted {
             self.own.fail(not_enlisted(&resource, error));
@@ -242,6 +243,10 @@ impl Transaction {
         self.within = Some(Within {
             resource,
             probe,
+            outage_errors: enlisted
+                .as_mut()
+                .map(|enlisted| std::mem::take(&mut enlisted.outage_errors))
+                .unwrap_or_default(),
             needs_closing,
             may_be_absent: false,
             is_open: false,
@@ -256,6 +261,12 @@ impl Transaction {
     #[doc(hidden)]
     pub fn probe_sql(&self) -> &str {
         self.within.as_ref().map_or("", |within| &within.probe)
+    }
+
+    /// The errors of the database of [`Self::within`] that are outages. Used by the HTTP API.
+    #[doc(hidden)]
+    pub fn outage_errors(&self) -> &[String] {
+        self.within.as_ref().map(|within| within.outage_errors.as_slice()).unwrap_or_default()
     }
 
     /// The statement that precedes the closing SQL of a program which may swallow its error. Used by the HTTP API.
@@ -383,8 +394,9 @@ impl Transaction {
     fn sql_failed(&mut self, cause: SqlError) -> WithinError {
         let resource = self.within.as_ref().expect("SQL follows the enlist").resource.clone();
         self.own.fail(RollbackCause::Database { resource: resource.clone(), error: cause.to_string() });
+        let blame = if has_listed_code(self.outage_errors(), &*cause) { v1::Blame::outage } else { v1::Blame::unknown };
         let error = WithinError::Sql { resource, cause };
-        self.blame_within(v1::Blame::unknown(error.to_string()));
+        self.blame_within(blame(error.to_string()));
         error
     }
 
@@ -414,6 +426,16 @@ fn has_sqlstate(error: &WithinError, state: &str) -> bool {
     format!("{cause:?}").split(|c: char| !c.is_ascii_hexdigit()).any(|code| code.trim_start_matches('E') == state)
 }
 
+/// Looks for the codes of any driver in its error's `Debug` form, such as `code: "42P01"` or `number: 1146` (P151).
+pub(super) fn has_listed_code(entries: &[String], error: &dyn Error) -> bool {
+    let text = format!("{error:?}");
+    let values = ["code: ", "number: ", "State: ", "Native error: ", "SqlState(E"].into_iter();
+    values.flat_map(|label| text.split(label).skip(1)).any(|value| {
+        let mut words = value.split(|c: char| !c.is_ascii_alphanumeric());
+        words.find(|word| !matches!(*word, "" | "Some")).is_some_and(|code| is_listed(entries, code, &text))
+    })
+}
+
 fn is_timeout(error: &(dyn Error + 'static)) -> bool {
     std::iter::successors(Some(error), |error| (*error).source()).any(|error| {
         error.is::<Elapsed>()
@@ -437,6 +459,20 @@ mod tests {
     use futures_util::FutureExt;
 
     use super::*;
+
+    #[test]
+    fn p151_the_codes_of_an_unknown_driver_are_read_from_its_fields() {
+        let entries = ["42P01", "1146", "1 no such table"].map(str::to_owned);
+        for (text, expected) in [
+            (r#"PgDatabaseError { code: "42P01" }"#, true),
+            (r#"MySqlDatabaseError { code: Some("42S02"), number: 1146 }"#, true),
+            (r#"SqliteError { code: 1, message: "no such table: booking" }"#, true),
+            (r#"SqliteError { code: 1, message: "malformed JSON" }"#, false),
+            (r#"MySqlDatabaseError { number: 1062, message: "Duplicate entry '1146'" }"#, false),
+        ] {
+            assert_eq!(has_listed_code(&entries, &*SqlError::from(text)), expected, "{text}");
+        }
+    }
 
     #[test]
     fn a_conflict_of_the_closing_sql_is_no_sign_of_an_absent_marker() {

@@ -58,12 +58,14 @@ void hf_close(hf_client *client);
 
 /* The timeout counts from the first send or the first received message. 0 selects 60 seconds. */
 int hf_begin(hf_client *client, uint32_t timeout_ms);
-/* These four end the transaction, whatever they return. */
+/* These five end the transaction, whatever they return. */
 int hf_commit(hf_client *client);
 /* With an error, it counts as a failed attempt of the received messages. With NULL, nothing counts. */
 int hf_rollback(hf_client *client, const char *error);
 /* Rolls back after a failure that the received messages may or may not have caused. It counts them as abandoned. */
 int hf_abandon(hf_client *client, const char *error);
+/* Rolls back because a database is down, is full or lacks a table. It counts only if other messages succeed. */
+int hf_rollback_for_outage(hf_client *client, const char *error);
 /* Rolls back, and dead-letters the received messages. */
 int hf_reject(hf_client *client, const char *error);
 

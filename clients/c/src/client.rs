@@ -177,6 +177,17 @@ extern "C" fn hf_reject(client: Option<&Client>, text: Text<'_>) -> c_int {
 }
 
 #[unsafe(no_mangle)]
+extern "C" fn hf_rollback_for_outage(client: Option<&Client>, text: Text<'_>) -> c_int {
+    guard(|| {
+        let error = String::from_utf8_lossy(text.bytes().unwrap_or_default());
+        let mut inner = lock(client)?;
+        let Mode::Open(transaction) = inner.end()? else { return Ok(()) };
+        inner.connection.wait(transaction.rollback_for_outage(&error))?;
+        Ok(())
+    })
+}
+
+#[unsafe(no_mangle)]
 extern "C" fn hf_abandon(client: Option<&Client>, text: Text<'_>) -> c_int {
     roll_back(client, text, |_| None)
 }

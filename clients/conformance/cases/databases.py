@@ -64,6 +64,41 @@ def test_a_rollback_undoes_the_rows_and_a_refused_value_counts_an_attempt(
     assert (queue.counts(), database.bodies()) == ([(1, 1)], [])
 
 
+def fail_at(hf: Handle, queue: Queue, db: Connection, *statements: str, text: str) -> None:
+    """Ends a delivery with the error of the last statement."""
+    tx = hf.begin()
+    tx.receive(queue)
+    db.join(tx)
+    for sql in statements[:-1]:
+        db.start_execute(tx, sql).result()
+    with fails("database", text=text) as raised:
+        db.start_execute(tx, statements[-1]).result()
+    tx.abandon(raised.value)
+
+
+@on("postgres", "mariadb", "sqlite")
+def test_a_missing_table_or_column_counts_nothing(hf: Handle, queue: Queue, db: Connection) -> None:
+    queue.put("order")
+    fail_at(hf, queue, db, "insert into invoice values ('')", text="invoice")
+    fail_at(hf, queue, db, "insert into booking (email) values ('')", text="email")
+    assert queue.counts() == [(0, 0)]
+
+
+@on("postgres")
+def test_row_level_security_counts_but_no_missing_partition_or_privilege(
+    hf: Handle, queue: Queue, database: Database, db: Connection
+) -> None:
+    queue.put("order")
+    create = "create table sale (month int) partition by list (month)"
+    fail_at(hf, queue, db, create, "insert into sale values (1)", text="no partition")
+    as_other_role = ("set local role pg_monitor", "insert into booking values ('')")
+    fail_at(hf, queue, db, *as_other_role, text="permission denied")
+    assert queue.counts() == [(0, 0)]
+    database.run("grant insert on booking to public", "alter table booking enable row level security")
+    fail_at(hf, queue, db, *as_other_role, text="row-level security")
+    assert queue.counts() == [(1, 0)]
+
+
 @on("postgres", "two-phase")
 def test_a_deferred_constraint_counts_an_attempt(hf: Handle, queue: Queue, database: Database, db: Connection) -> None:
     database.run("alter table booking add unique (body) deferrable initially deferred")

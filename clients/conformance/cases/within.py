@@ -144,6 +144,18 @@ def test_a_refused_value_counts_an_attempt(hf: Handle, job: Job, db: Framework) 
     assert (job.stored(), job.orders.counts()) == (RETURNED, [(1, 0)])
 
 
+@on("postgres", "mariadb", "sqlite")
+def test_a_missing_column_counts_nothing(hf: Handle, job: Job, db: Framework) -> None:
+    tx = job.enter(hf)
+    with fails("database") as refused:
+        db.run("insert into booking (email) values ('')")
+    with fails("database", text="email") as raised:
+        tx.call("leave", command=refused.value.command, text=refused.value.text)
+    db.run("rollback")
+    tx.abandon(raised.value)
+    assert (job.stored(), job.orders.counts()) == (RETURNED, [(0, 0)])
+
+
 @on("postgres")
 def test_a_swallowed_database_error_is_an_ordinary_failure(hf: Handle, job: Job, db: Framework) -> None:
     tx = job.enter(hf)

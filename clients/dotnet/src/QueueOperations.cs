@@ -28,11 +28,17 @@ public class QueueOperations : MessageSender
     /// <summary>
     /// The same for the messages of one order key or correlation ID, by which the queue must be ordered.
     /// </summary>
-    public async Task<ReceivedMessage?> ReceiveAsync(
-        string queue, TimeSpan wait, byte[]? key, CancellationToken cancellationToken = default) =>
-        await ReceiveManyAsync(queue, 1, wait, key, cancellationToken).ConfigureAwait(false) is { Count: > 0 } batch
-            ? batch[0]
-            : null;
+    public Task<ReceivedMessage?> ReceiveAsync(
+        string queue, TimeSpan wait, byte[]? key, CancellationToken cancellationToken = default)
+    {
+        Work.AsReceiver();
+        return FirstAsync();
+
+        async Task<ReceivedMessage?> FirstAsync() =>
+            await ReceiveManyAsync(queue, 1, wait, key, cancellationToken).ConfigureAwait(false) is { Count: > 0 } batch
+                ? batch[0]
+                : null;
+    }
 
     /// <summary>
     /// Waits for one message, and also receives those behind it, up to <paramref name="max"/> (1 to 1,000). If a batch
@@ -44,7 +50,7 @@ public class QueueOperations : MessageSender
         TimeSpan wait = default,
         byte[]? key = null,
         CancellationToken cancellationToken = default) =>
-        Work.ReceiveAsync(
+        Work.AsReceiver().ReceiveAsync(
             remote,
             QueueNames.One(queue),
             Check.Count(max),
@@ -123,7 +129,7 @@ public class QueueOperations : MessageSender
             Ask.MoveMessage,
             Wire.MoveMessage.Transaction,
             Check.NotNull(message, nameof(message)).Reference(Wire.MoveMessage.Id, Wire.MoveMessage.Key)
-                .ExplicitText(Wire.MoveMessage.Rejected, Verdict.Shortened(Check.NotNull(reason, nameof(reason)))),
+                .ExplicitText(Wire.MoveMessage.Rejected, Location.Shortened(Check.NotNull(reason, nameof(reason)))),
             cancellationToken);
 
     private async Task<string?> SendReplyAsync(

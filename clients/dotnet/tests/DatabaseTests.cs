@@ -57,6 +57,13 @@ internal static class DatabaseTests
     }
 
     [Test]
+    public static void ALongErrorTextKeepsTheApplicationsFileAndLine()
+    {
+        var error = Assert.Throws<FormatException>(() => throw new FormatException(new string('€', 1_000)));
+        Assert.Contains("€ (at DatabaseTests.cs:", Location.Shortened(Verdict.Of(error, [], 0, false).Reason));
+    }
+
+    [Test]
     public static void AStatementTimeoutMayBeALockConflict()
     {
         Assert.Equal(true, Verdict.Of(new MySqlException(1969), [], 0, hidesText: false).IsTimeout);

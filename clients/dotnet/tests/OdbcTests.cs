@@ -212,13 +212,37 @@ internal static class OdbcTests
             (new DriverException("HYT00"), Verdict.Outage),
             (new DriverException(null, isTransient: true), Verdict.Outage),
             (new DriverException(null, cause: new Win32Exception(258)), Verdict.Outage),
+            (new DriverException(null) { Number = 9002 }, Verdict.Outage),
+            (new DriverException(null) { Number = 2628 }, Blame.Message),
             (new DriverException("42000"), Blame.Unknown),
             (new DriverException(null), Blame.Unknown),
         ];
+        var lists = new Proto().Text(Wire.Enlisted.OutageErrors, "9002").Text(Wire.Enlisted.MessageErrors, "2628");
+        var within = new Enclosure("shop", new(new([.. lists.Delimited().Skip(1)]), "", 0, ChecksMarkers: true));
         foreach (var (error, blame) in cases)
         {
-            Assert.Equal(blame, Verdict.Of(error, [], 0, hidesText: false, isEnclosed: true).Blame);
+            Assert.Equal(blame, Verdict.Of(error, [], 0, hidesText: false, within).Blame);
         }
+    }
+
+    [Test]
+    public static void AHandlerThatUsesOnlyTheClientsWithinIsWarned()
+    {
+        var (ledger, orders) = (Visible, Server.NewQueue("a", "b"));
+        using var connection = ledger.Open();
+        Assert.Equal("", Handle(tx => tx.WithinAsync(ledger.Name, Executor(connection), BookAsync)));
+        Assert.Contains("only the client's WithinAsync", Handle(_ => BookAsync()));
+
+        Task BookAsync() =>
+            Server.Client.WithinAsync(ledger.Name, Executor(connection), _ => Executor(connection)(Insert));
+
+        string Handle(Func<HandfastTransaction, Task> work) => Traced(() => Server.Client.RunAsync(async tx =>
+        {
+            await tx.ReceiveAsync(orders, Assert.Patience);
+            connection.Execute("begin");
+            await work(tx);
+            connection.Execute("commit");
+        }).GetAwaiter().GetResult());
     }
 
     private static TestDatabase Emptied(int index)
@@ -244,6 +268,8 @@ internal static class OdbcTests
     private sealed class DriverException(string? state, bool isTransient = false, Exception? cause = null)
         : DbException("the statement has failed", cause)
     {
+        public int Number { get; init; }
+
         public override string? SqlState => state;
 
         public override bool IsTransient => isTransient;

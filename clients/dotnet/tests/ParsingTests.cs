@@ -62,5 +62,5 @@ internal static class ParsingTests
 
     [Test]
     public static void ALongReasonIsCutBetweenCharacters() =>
-        Assert.Equal(new string('€', 682), Verdict.Shortened(new string('€', 1_000)));
+        Assert.Equal(new string('€', 682), Location.Shortened(new string('€', 1_000)));
 }

@@ -55,6 +55,36 @@ async function rows(): Promise<number | null> {
   return (await db.query("select from booking")).rowCount;
 }
 
+test("the server's list classes the error number of an unknown driver", async () => {
+  const full = Object.assign(new Error("the table is full"), { number: 1114 });
+  await assert.rejects(handle(() => Promise.reject(new Error("the ORM has failed", { cause: full }))));
+  assert.deepEqual(await stored(), [0, 0, 0]);
+});
+
+test("a long error text keeps the application's file and line", async () => {
+  servers.run("queue", "set", queue, "--max-attempts", "1");
+  await assert.rejects(handle(async () => { await run(`select '${"€".repeat(1_000)}'::int`); }));
+  const letter = await hf.receive("dead-letter", { wait: 30_000 });
+  assert.match(letter?.deadLetter?.error ?? "", /€ \(at odbc\.test\.[jt]s:\d+\)$/);
+});
+
+test("a handler that uses only the client's within is warned once", async (t) => {
+  const { mock } = t.mock.method(process, "emitWarning", () => undefined);
+  const book = (): Promise<unknown> => hf.within("shop", run, () => run(INSERT));
+  await handle(book);
+  assert.equal(mock.callCount(), 0);
+  for (const order of ["lamp", "desk"]) {
+    await hf.send(queue, order);
+    await hf.transaction(async (tx) => {
+      await tx.receive(queue);
+      await run("begin");
+      await book();
+      await run("commit");
+    });
+  }
+  assert.equal(mock.callCount(), 1);
+});
+
 test("join names within", async () => {
   await assert.rejects(hf.transaction((tx) => tx.join("shop", db)), { name: "JoinError", message: /use within/ });
 });

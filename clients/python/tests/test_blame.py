@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import ipaddress
 import socket
 import sqlite3
 import subprocess
@@ -56,6 +57,19 @@ def raising(error: BaseException) -> Callable[[object], None]:
 def test_a_second_message_that_never_comes_counts_against_the_first(hf: handfast.Handfast, queue: str) -> None:
     assert isinstance(fail(hf, queue, lambda tx: tx.receive(queue, wait=0)), handfast.NoMessage)
     assert counts(hf, queue) == (0, 1)
+
+
+def test_the_text_names_the_applications_innermost_line(
+    server: Handfast, hf: handfast.Handfast, queue: str, dead_letters: str
+) -> None:
+    def parse(_: object) -> None:
+        ipaddress.ip_address("€" * 1000)
+
+    server.run("queue", "set", queue, "--max-abandoned", "1")
+    fail(hf, queue, parse)
+    letter = hf.receive(dead_letters).dead_letter
+    assert letter
+    assert letter.error.endswith(f"€ (at test_blame.py:{parse.__code__.co_firstlineno + 1})")
 
 
 def test_a_statement_with_too_many_parameters_is_no_outage(hf: handfast.Handfast, queue: str) -> None:

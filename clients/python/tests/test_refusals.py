@@ -43,7 +43,7 @@ def test_all_answers_without_an_error_are_a_commit() -> None:
 
 def test_postgres_blames_the_message_for_its_own_faults_only() -> None:
     world = "08006 25P02 25006 26000 28P01 2D000 3D000 40001 40P01 53100 53300 55P03 57P01 57P03 58030 72000 F0001"
-    message = "21000 22P02 23505 42P01 44000 54000 P0001 CR001"
+    message = "21000 22P02 23505 42804 44000 54000 P0001 CR001"
     assert not any(Error("", code).is_the_messages for code in ["", "57014", "0A000", *world.split()])
     assert all(Error("", code).is_the_messages for code in message.split())
     assert not psycopg.OperationalError("the connection is lost").sqlstate
@@ -59,6 +59,6 @@ def test_sqlite_and_mariadb_blame_the_message_for_its_own_faults_only() -> None:
         assert sqlite.blames(error) == is_to_blame, code
     assert sqlite.blames(sqlite3.IntegrityError(""))
     mysql = PymysqlBranch(JOINING, pymysql.connect(defer_connect=True))
-    for number, is_to_blame in ((1062, True), (1264, True), (1146, True), (1205, False), (1213, False), (1969, False)):
+    for number, is_to_blame in ((1062, True), (1264, True), (1064, True), (1205, False), (1213, False), (1969, False)):
         assert mysql.blames(pymysql.err.OperationalError(number, "")) == is_to_blame, number
     assert not mysql.blames(pymysql.err.InterfaceError(0, ""))

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import importlib
 import os
+import re
 import signal
 import sqlite3
 import subprocess
@@ -90,12 +92,52 @@ def test_bad_messages_are_dead_lettered_and_the_others_committed(
     assert database.bodies() == sorted(left(hf, shipments)) == good
     found = errors(hf, dead)
     assert "check constraint" in found.pop("bad")
-    assert found == {
+    assert re.fullmatch(r"KeyError: 'id' \(at test_worker.py:\d+\)", found["raise"])
+    assert {body: error.partition(" (at test_worker.py:")[0] for body, error in found.items()} == {
         "reject": "no id",
         "raise": "KeyError: 'id'",
         "exit": "RuntimeError: the handler raised SystemExit()",
         "cancel": "RuntimeError: the handler raised CancelledError()",
     }
+
+
+@pytest.mark.parametrize("joins", [False, True])
+def test_a_handler_that_uses_only_the_clients_within_is_warned_once(
+    server: Handfast, hf: handfast.Handfast, databases: Databases, caplog: pytest.LogCaptureFixture, joins: bool
+) -> None:
+    shop, orders, worker = databases("postgres"), new_queue(hf), Worker(server.url)
+
+    @worker.handler(orders)
+    def book(tx: Transaction, order: Received) -> None:
+        with shop.connect() as db:
+            own = tx.within(shop.name, db.execute) if joins else contextlib.nullcontext()
+            with own, hf.within(shop.name, db.execute):
+                db.execute(shop.insert, [order.text])
+
+    hf.send_many(orders, ["1", "2"])
+    worker.run(until_empty=True)
+    assert (shop.bodies(), caplog.text.count("only the client's within")) == (["1", "2"], 0 if joins else 1)
+
+
+def test_peewee_resumes_after_a_lost_connection_and_a_late_migration(
+    server: Handfast, hf: handfast.Handfast, databases: Databases
+) -> None:
+    shop, orders, worker = databases("postgres"), new_queue(hf, max_attempts=1, max_abandoned=1), Worker(server.url)
+    db = importlib.import_module("playhouse.db_url").connect(shop.url())
+
+    @worker.handler(orders)
+    def book(tx: Transaction, order: Received) -> None:
+        if order.deliveries == 0:
+            db.execute_sql("select pg_terminate_backend(pg_backend_pid())")
+        if order.deliveries == 2:
+            shop.run("alter table booking add email text")
+        with db.atomic(), tx.within(shop.name, db.execute_sql):
+            db.execute_sql("insert into booking (body, email) values (%s, '')", [order.text])
+        db.close()
+
+    hf.send(orders, "lamp")
+    worker.run(until_empty=True)
+    assert shop.bodies() == ["lamp"]
 
 
 def test_until_empty_follows_messages_from_handler_to_handler(server: Handfast, hf: handfast.Handfast) -> None:

@@ -1,8 +1,8 @@
 //! Classifies MariaDB and MySQL errors (P22) with the lists in `recipe.toml`. An unlisted error counts against the
 //! message.
 
-use handfast_db::Fault;
 use handfast_db::sql::Statement;
+use handfast_db::{Fault, is_listed};
 use handfast_protocol::Blame;
 use mysql_async::{DriverError, Error};
 
@@ -18,9 +18,14 @@ pub enum StatementStage {
 }
 
 /// Returns whether a MariaDB or MySQL error counts against the current message. It does, unless the work was cancelled
-/// or the error is a known environmental one (connection, lock, resources).
+/// or the error is a known environmental one (connection, lock, resources, schema).
 pub fn blame_of_mysql(error: &Error) -> Blame {
-    of_mysql(error, StatementStage::Ran).blame(|| mysql_text(error))
+    if is_of_schema(error) { Blame::None } else { of_mysql(error, StatementStage::Ran).blame(|| mysql_text(error)) }
+}
+
+/// Whether the error is a fault of the schema or of storage (P151).
+pub fn is_of_schema(error: &Error) -> bool {
+    matches!(error, Error::Server(error) if is_listed(&RECIPE.blame.schema, &error.code.to_string(), &error.message))
 }
 
 pub fn of_mysql(error: &Error, stage: StatementStage) -> Fault {

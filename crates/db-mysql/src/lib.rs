@@ -36,8 +36,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use handfast_db::sql::Dialect;
 use handfast_db::{
-    AdminConnection, AdminError, AnchorSql, BranchStatus, Columns, ConnectionPool, Database, Driver, Finding,
-    InstallError, Installed, JoinError, Reader, Registration, Repair, RepairError, Secrets, Target, WithinSql,
+    AdminConnection, AdminError, AnchorSql, BranchStatus, Columns, ConnectionPool, Database, Driver, ErrorCodes,
+    Finding, InstallError, Installed, JoinError, Reader, Registration, Repair, RepairError, Secrets, Target, WithinSql,
 };
 use handfast_protocol::marker::Anchor;
 use handfast_protocol::{CallFailed, GlobalId, Resource, ResourceKind};
@@ -89,6 +89,10 @@ impl Database for Mysql {
 
     fn within_sql(&self, resource: &Resource, id: GlobalId, _number: u32, anchor: Option<Anchor>) -> WithinSql {
         coordinator::within_sql(resource, id, anchor.is_some())
+    }
+
+    fn error_codes(&self, _resource: &Resource) -> ErrorCodes {
+        ErrorCodes { outage: recipe::RECIPE.blame.schema.clone(), message: Vec::new() }
     }
 
     fn anchor_sql(&self, resource: &Resource) -> AnchorSql {

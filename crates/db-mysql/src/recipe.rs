@@ -79,6 +79,7 @@ pub struct ResponseRecipe {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BlameRecipe {
+    pub schema: Vec<String>,
     pub cut: Vec<u16>,
     pub connection: Vec<u16>,
     pub world: Vec<u16>,

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
-use handfast_db::{CallError, Class, Fault, JoinError, SecretFileError};
+use handfast_db::{CallError, Class, ErrorCodes, Fault, JoinError, SecretFileError, is_listed};
 use uuid::Uuid;
 
 use crate::codec::Diagnostic;
@@ -12,6 +12,29 @@ use crate::dialect::{Dialect, DialectInvalid};
 /// A missing table, column or privilege, and wrong syntax. The rest of their class can depend on a value, because numbers
 /// are literals, and SQL Server reports the errors that a procedure raises as 42000.
 const STATEMENT_STATES: [&str; 8] = ["42S02", "42S22", "S0002", "S0022", "42P01", "42703", "42501", "42601"];
+
+/// Faults of the schema or of storage that need no dialect: ODBC's own states, and those of PostgreSQL and MariaDB.
+/// ODBC 2's `S0002` is left out, because SQL Server's JDBC driver gives that state to unrelated errors.
+const SCHEMA_ERRORS: [&str; 10] = [
+    "42S02",
+    "42S22",
+    "42P01",
+    "42703",
+    "53100",
+    "42501 permission denied for",
+    "23514 no partition of relation",
+    "1114 is full",
+    "1142 command denied",
+    "1526 no partition",
+];
+
+pub fn error_codes(dialect: &Dialect) -> ErrorCodes {
+    let numbers = dialect.outage_errors.iter().chain(&dialect.statement_errors).map(i32::to_string);
+    ErrorCodes {
+        outage: numbers.chain(SCHEMA_ERRORS.map(str::to_owned)).collect(),
+        message: dialect.message_errors.iter().map(i32::to_string).collect(),
+    }
+}
 
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
@@ -91,6 +114,21 @@ impl Failure {
             Failure::Database(diagnostic) => diagnostic.fault(dialect),
             _ => Fault::World,
         }
+    }
+
+    /// What a trigger makes of the errors whose SQLSTATE misleads, at PostgreSQL and MariaDB.
+    pub(crate) fn fault_of_schema(&self) -> Option<Fault> {
+        let Failure::Database(Diagnostic { state, native, message, .. }) = self else { return None };
+        let faults = [
+            ("23514 no partition of relation", Fault::Ambiguous),
+            ("1526 no partition", Fault::Ambiguous),
+            ("1114 is full", Fault::World),
+            ("1142 command denied", Fault::Statement),
+            ("42501 row-level security", Fault::Message),
+        ];
+        let codes = [state.clone(), native.to_string()];
+        let fits = |entry: &str| codes.iter().any(|code| is_listed(&[entry.to_owned()], code, message));
+        faults.into_iter().find_map(|(entry, fault)| fits(entry).then_some(fault))
     }
 
     /// Whether the database has refused a statement, and the connection still works.

@@ -49,6 +49,7 @@ pub struct ConditionRecipe {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BlameRecipe {
+    pub schema: Vec<String>,
     pub cut: Vec<String>,
     pub world: Vec<String>,
     pub unlisted: Vec<String>,

@@ -47,6 +47,7 @@ pub struct ResponseRecipe {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BlameRecipe {
+    pub schema: Vec<String>,
     pub cut: Vec<i32>,
     pub world: Vec<i32>,
     pub statement: Vec<i32>,

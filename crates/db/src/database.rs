@@ -13,6 +13,7 @@ use crate::branch::{ConnectionPool, JoinError};
 use crate::branch_status::BranchStatus;
 use crate::driver::Driver;
 use crate::early::{AnchorSql, WithinSql};
+use crate::fault::ErrorCodes;
 use crate::findings::{Finding, Target};
 use crate::reader::Reader;
 use crate::registration::{InstallError, Installed, Registration, Repair, RepairError};
@@ -76,6 +77,9 @@ pub trait Database: Debug + Send + Sync {
 
     /// The SQL of `within` at a last resource. No other unfinished transaction there has this `number`.
     fn within_sql(&self, resource: &Resource, id: GlobalId, number: u32, anchor: Option<Anchor>) -> WithinSql;
+
+    /// What a client needs to classify the errors of a driver that it does not know (P151).
+    fn error_codes(&self, resource: &Resource) -> ErrorCodes;
 
     fn anchor_sql(&self, resource: &Resource) -> AnchorSql;
 

@@ -18,14 +18,32 @@ pub enum Fault {
     Message,
     /// The error code is not classified. It counts against the message if the database is otherwise healthy.
     Unlisted,
+    /// Something is missing that the message's values select, such as a partition. Only later messages can show whose
+    /// fault that is (P122). It occurs only in [`crate::Stopped`].
+    Ambiguous,
 }
 
 impl Fault {
     /// Returns whether this fault counts against the message. `error` supplies the database's error message.
     pub fn blame(self, error: impl FnOnce() -> String) -> Blame {
         match self {
-            Fault::World | Fault::Cut => Blame::None,
+            Fault::World | Fault::Cut | Fault::Ambiguous => Blame::None,
             Fault::Statement | Fault::Message | Fault::Unlisted => Blame::Message { error: error() },
         }
     }
+}
+
+/// The errors of a database that a program reports as an outage, and as its message's fault. See [`is_listed`].
+#[derive(Debug, Clone, Default)]
+pub struct ErrorCodes {
+    pub outage: Vec<String>,
+    pub message: Vec<String>,
+}
+
+/// Whether an entry matches an error. An entry is a code, optionally followed by a space and a part of the error's text.
+pub fn is_listed(entries: &[String], code: &str, text: &str) -> bool {
+    entries.iter().any(|entry| {
+        let (listed, part) = entry.split_once(' ').unwrap_or((entry, ""));
+        listed == code && text.contains(part)
+    })
 }

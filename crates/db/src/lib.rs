@@ -79,7 +79,7 @@ pub use database::{Database, OutboxSyntax};
 pub use driver::{CallError, Class, Driver};
 pub use early::{AnchorSql, WithinSql, fenced_outcomes, insert_marker, marker_states, read_outcome};
 pub use error_code::code_only;
-pub use fault::Fault;
+pub use fault::{ErrorCodes, Fault, is_listed};
 pub use findings::{Finding, Target};
 pub use idle::{Buffers, Idle, IdleConnections};
 pub use lent::Lent;

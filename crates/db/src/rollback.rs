@@ -117,7 +117,8 @@ impl BranchFailure {
     /// Returns the refusal if its blame is still undecided and depends on whether the database is otherwise healthy
     /// (P22).
     pub fn pending_refusal(&self) -> Option<&DatabaseRefusal> {
-        self.refused.as_ref().filter(|refused| matches!(refused.fault, Fault::Cut | Fault::Unlisted))
+        let is_pending = |fault| fault == Fault::Cut || fault == Fault::Unlisted && self.blame != Blame::None;
+        self.refused.as_ref().filter(|refused| is_pending(refused.fault))
     }
 
     /// Reduces the database's error to its code; see [`code_only`].

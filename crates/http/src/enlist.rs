@@ -33,6 +33,10 @@ pub struct Enlisted {
     /// For a database: a statement without an effect, to run if the prepare finds your transaction ended.
     #[serde(skip_serializing_if = "Option::is_none")]
     probe: Option<String>,
+    /// For a database: further errors whose blame is `outage`. Each is an SQLSTATE or an error number, optionally followed
+    /// by a space and a text that the error must contain.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    outage_errors: Option<Vec<String>>,
 }
 
 /// The last step before the database's commit.
@@ -81,13 +85,14 @@ async fn enlist_database(mut in_use: InUse<'_>, name: ResourceName) -> Result<En
         None => in_use.transaction().opening_sql(name.as_str()).await,
     };
     let probe = in_use.transaction().probe_sql().to_owned();
+    let outage_errors = Some(in_use.transaction().outage_errors().to_vec());
     match &opening {
         Ok(sql) => in_use.put_back_enlisted(name, sql.clone()),
         // The program repeats its database's transaction, and would repeat its sends with it.
         Err(WithinError::RollbackOnly(_)) => in_use.end().0.rollback(Blame::None).await.map(drop)?,
         Err(_) => in_use.put_back(),
     }
-    Ok(Enlisted { branch: None, sql: Some(opening?), probe: Some(probe) })
+    Ok(Enlisted { branch: None, sql: Some(opening?), probe: Some(probe), outage_errors })
 }
 
 /// Ends the queue work of a transaction with a database, whose commit then decides. A repetition has the same response.

@@ -14,7 +14,7 @@ async fn p6_p22_a_failed_block_never_commits_and_the_failure_is_blamed() {
         ("insert into orders(id, item) values (1, null)", v1::blame::Kind::Message, "23502"),
         ("insert into orders(id, item) values (1, 'a'), (1, 'b')", v1::blame::Kind::Message, "23505"),
         ("insert into orders(id, item) values (1/0, 'a')", v1::blame::Kind::Message, "22012"),
-        ("select * from nowhere", v1::blame::Kind::Message, "42P01"),
+        ("select * from nowhere", v1::blame::Kind::Outage, "42P01"),
         ("do $$ begin raise 'no credit' using errcode = 'CR001'; end $$", v1::blame::Kind::Message, "CR001"),
         ("do $$ begin raise serialization_failure; end $$", v1::blame::Kind::Outage, ""),
         ("do $$ begin raise disk_full; end $$", v1::blame::Kind::Outage, ""),

@@ -217,7 +217,8 @@ async fn p6_p22_any_error_leaves_rollback_only_and_the_failure_is_blamed() {
         assert!(matches!(after, SqliteStatementError::RollbackOnly(_)), "{sql}: {after}");
         let (blame, end) = tokio::join!(world.peer.expect_rollback(gtrid(7)), tx.commit());
         assert!(matches!(end, CommitOutcome::RolledBack { why: RollbackCause::Statement { .. } }), "{sql}: {end:?}");
-        assert_eq!((blame.kind(), blame.error.contains(text)), (v1::blame::Kind::Message, true), "{sql}: {blame:?}");
+        let kind = if text == "no such table" { v1::blame::Kind::Outage } else { v1::blame::Kind::Message };
+        assert_eq!((blame.kind(), blame.error.contains(text)), (kind, true), "{sql}: {blame:?}");
         assert_eq!((world.rows().as_str(), world.markers().as_str()), ("", ""), "{sql}");
     }
 }

@@ -17,7 +17,7 @@ internal enum Dialect
 /// <summary>A driver's exception with the database's own code, which <see cref="DbException"/> lacks.</summary>
 /// <param name="Cause">The exception.</param>
 /// <param name="Dialect">The kind of database that has reported it.</param>
-/// <param name="Code">PostgreSQL's SQLSTATE, MySQL's error number or SQLite's primary result code, or null.</param>
+/// <param name="Code">PostgreSQL's SQLSTATE, SQLite's primary result code, another's error number, or null.</param>
 /// <param name="IsDisconnect">Whether the driver reports that it has no connection.</param>
 internal sealed record DatabaseError(DbException Cause, Dialect Dialect, string? Code, bool IsDisconnect)
 {
@@ -28,6 +28,15 @@ internal sealed record DatabaseError(DbException Cause, Dialect Dialect, string?
         Dialect.Mysql => MysqlBranch.IsOutage(this),
         Dialect.Sqlite => SqliteBranch.IsOutage(this),
         _ => HasState("40|HYT") || Property(Cause, "IsTransient") is true,
+    };
+
+    /// <summary>Whether a recipe lists it as a fault of the schema or of storage (P151).</summary>
+    public bool IsOfSchema => Dialect switch
+    {
+        Dialect.Postgres => PostgresBranch.IsOfSchema(this),
+        Dialect.Mysql => MysqlBranch.IsOfSchema(this),
+        Dialect.Sqlite => SqliteBranch.IsOfSchema(this),
+        _ => false,
     };
 
     /// <summary>Whether the code is listed as one that a message's values cause.</summary>
@@ -69,10 +78,9 @@ internal sealed record DatabaseError(DbException Cause, Dialect Dialect, string?
         {
             // These two classes are ODBC's own.
             Dialect.Postgres => state is { Length: 5 } && !Regex.IsMatch(state, "^(HY|IM)") ? state : null,
-            Dialect.Mysql => Number(native ?? Property(error, "Number"), mask: -1),
             Dialect.Sqlite =>
                 Number(native ?? Property(error, "SqliteErrorCode") ?? Property(error, "ErrorCode"), mask: 0xFF),
-            _ => null,
+            _ => Number(native ?? Property(error, "Number"), mask: -1),
         };
         // MySQL's drivers report a failure to connect as 1042, often without its cause.
         var isDisconnect = state?.StartsWith("08", StringComparison.Ordinal) == true
@@ -86,6 +94,11 @@ internal sealed record DatabaseError(DbException Cause, Dialect Dialect, string?
     /// <summary>Returns whether the code is one of these. For PostgreSQL they are prefixes.</summary>
     public bool Is(Dialect dialect, string[] codes) => Dialect == dialect && Code is not null && Array.Exists(
         codes, code => dialect == Dialect.Postgres ? Code.StartsWith(code, StringComparison.Ordinal) : Code == code);
+
+    /// <summary>An entry is a code, optionally followed by a space and a part of the error's text.</summary>
+    public bool IsIn(IEnumerable<string> entries) => entries.Select(entry => entry.Split([' '], 2)).Any(entry =>
+        (entry[0] == Code || entry[0] == State)
+        && (entry.Length == 1 || $"{Detail("Routine")} {Cause.Message}".Contains(entry[1])));
 
     /// <summary>Returns a text property of the driver's exception, if it has one of this name.</summary>
     public string? Detail(string name) => Property(Cause, name) as string;

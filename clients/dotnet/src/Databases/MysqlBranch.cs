@@ -31,6 +31,8 @@ internal sealed class MysqlBranch(Enlisted enlisted, DbConnection connection) : 
 
     public static bool IsTimeout(DatabaseError error) => error.Is(Dialect.Mysql, Cut);
 
+    public static bool IsOfSchema(DatabaseError error) => error.IsIn(Recipe.List("blame.schema"));
+
     public static bool IsOfData(DatabaseError error) => error.Is(Dialect.Mysql, Data);
 
     public static bool IsOutage(DatabaseError error) => error.Is(Dialect.Mysql, Outages);

@@ -48,6 +48,8 @@ internal sealed class PostgresBranch(Enlisted enlisted, DbConnection connection)
     /// <summary>What precedes the last statement. The guard would make that fail.</summary>
     private string Closing => Enlisted.IsGuarded ? $"{IsBegun}; {Recipe["join.unguard"]}" : IsBegun;
 
+    public static bool IsOfSchema(DatabaseError error) => error.IsIn(Recipe.List("blame.schema"));
+
     public static bool IsOfData(DatabaseError error) => Is(error, Data);
 
     public static bool IsOutage(DatabaseError error) =>
@@ -192,7 +194,7 @@ internal sealed class PostgresBranch(Enlisted enlisted, DbConnection connection)
         {
             return new(error.Cause, Blame.Unknown);
         }
-        if (isOfWork && Blames(error) && !Is(error, Unlisted))
+        if (isOfWork && Blames(error) && !error.IsOfSchema && !Is(error, Unlisted))
         {
             return new(error.Cause, Blame.Message);
         }

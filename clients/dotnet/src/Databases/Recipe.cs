@@ -27,7 +27,8 @@ internal sealed class Recipe
             }
             else if (groups["list"].Success)
             {
-                lists[key] = [.. Regex.Matches(groups["list"].Value, @"\w+").Cast<Match>().Select(item => item.Value)];
+                var items = Regex.Matches(groups["list"].Value, @"\w+( \w+)*");
+                lists[key] = [.. items.Cast<Match>().Select(item => item.Value)];
             }
             else
             {

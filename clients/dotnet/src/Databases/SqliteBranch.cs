@@ -11,6 +11,8 @@ internal sealed class SqliteBranch(Enlisted enlisted, DbConnection connection) :
     private static readonly string[] Data = Recipe.List("blame.message");
     private static readonly string[] NotTheMessages = Recipe.List("blame.cut", "blame.world");
 
+    public static bool IsOfSchema(DatabaseError error) => error.IsIn(Recipe.List("blame.schema"));
+
     public static bool IsOfData(DatabaseError error) => error.Is(Dialect.Sqlite, Data);
 
     public static bool IsOutage(DatabaseError error) => error.Is(Dialect.Sqlite, World);

@@ -729,6 +729,8 @@ internal static class Wire
         public const TextField Sql = (TextField)3;
         public const TextField Probe = (TextField)4;
         public const FlagField NeedsClosing = (FlagField)5;
+        public const TextField OutageErrors = (TextField)6;
+        public const TextField MessageErrors = (TextField)7;
     }
 
     internal static class Go

@@ -12,37 +12,28 @@ internal sealed record Verdict(Blame Blame, string Reason)
 
     public static readonly Verdict None = new(Blame.None, "");
 
-    private const int ReasonBytesMax = 2 << 10;
-
     /// <summary>Whether it is an outage for a server that counts the outages of a single message (P133).</summary>
     public bool IsTimeout { get; init; }
-
-    public static string Shortened(string reason)
-    {
-        var bytes = Bytes.Of(reason);
-        var length = Math.Min(bytes.Length, ReasonBytesMax);
-        while (length < bytes.Length && (bytes[length] & 0xC0) == 0x80)
-        {
-            length--;
-        }
-        return Bytes.Text(Bytes.Slice(bytes, 0, length));
-    }
 
     /// <summary>Judges the exception that has ended a transaction, after the databases have rolled back.</summary>
     /// <param name="error">The exception, or null if none is known.</param>
     /// <param name="databases">The databases that had joined.</param>
     /// <param name="receivedBytes">The size of the received bodies.</param>
     /// <param name="hidesText">A received message was encrypted, so the text must not reach the server (S24).</param>
-    /// <param name="isEnclosed">A framework has the connection, so only listed error codes blame the messages.</param>
+    /// <param name="within">A framework has the connection, so only listed error codes blame the messages.</param>
     public static Verdict Of(
-        Exception? error, List<DatabaseBranch> databases, long receivedBytes, bool hidesText, bool isEnclosed = false)
+        Exception? error, List<DatabaseBranch> databases, long receivedBytes, bool hidesText, Enclosure? within = null)
     {
         var causes = Causes(error).ToList();
         var failures = causes.OfType<DbException>().Select(DatabaseError.Of).ToList();
         var lost = databases.FindAll(each => each.IsLost);
+        if (failures.Find(each => each.IsOfSchema || each.IsIn(within?.OutageErrors ?? [])) is { Cause: var listed })
+        {
+            return new(Outage, Describe(listed));
+        }
         if (failures.Find(IsOfMessage) is { Cause: var blamed })
         {
-            return new(Blame.Message, hidesText ? WithoutText(blamed) : blamed.Message);
+            return new(Blame.Message, Location.Add(hidesText ? WithoutText(blamed) : blamed.Message, causes));
         }
         var outages = causes.FindAll(IsOutage);
         // MariaDB drops the connection at a statement that is too large. Escaping can double the size of a value.
@@ -52,7 +43,7 @@ internal sealed record Verdict(Blame Blame, string Reason)
             // A cancellation is the program's own wish.
             return outages.FindLast(each => each is not OperationCanceledException) is { } outage
                 ? new(Outage, Describe(outage))
-                : lost.Count > 0 ? new(Outage, $"the connection to {lost[0].Name} was lost")
+                : lost.Count > 0 ? new(Outage, Location.Add($"the connection to {lost[0].Name} was lost", causes))
                 : None;
         }
         if (error is not null)
@@ -60,13 +51,15 @@ internal sealed record Verdict(Blame Blame, string Reason)
             return new(Blame.Unknown, Describe(error)) { IsTimeout = failures.Exists(failure => failure.IsTimeout) };
         }
         // The application may have failed to connect. Without a reason, nothing counts while a database is down.
-        var hasDatabase = isEnclosed || databases.Count > 0;
+        var hasDatabase = within is not null || databases.Count > 0;
         return new(Blame.Unknown, hasDatabase ? "the transaction was disposed without a commit" : "");
 
         bool IsOfMessage(DatabaseError failure) =>
-            (isEnclosed && failure.IsOfData) || databases.Except(lost).Any(each => each.Blames(failure));
+            (within is not null && (failure.IsOfData || failure.IsIn(within.MessageErrors)))
+            || databases.Except(lost).Any(each => each.Blames(failure));
 
-        string Describe(Exception cause) => hidesText ? WithoutText(cause) : $"{cause.GetType()}: {cause.Message}";
+        string Describe(Exception cause) =>
+            Location.Add(hidesText ? WithoutText(cause) : $"{cause.GetType()}: {cause.Message}", causes);
     }
 
     /// <summary>Returns the error and its causes, because a library may wrap the driver's exception.</summary>
@@ -101,7 +94,7 @@ internal sealed record Verdict(Blame Blame, string Reason)
         var blame = IsTimeout && knowsOutages ? Outage : Blame;
         return blame == Blame.None || (blame == Outage && !knowsOutages)
             ? new Proto().Number(Wire.Blame.Kind, Wire.BlameKind.None)
-            : new Proto().Number(Wire.Blame.Kind, (int)blame).Text(Wire.Blame.Error, Shortened(Reason));
+            : new Proto().Number(Wire.Blame.Kind, (int)blame).Text(Wire.Blame.Error, Location.Shortened(Reason));
     }
 
     /// <summary>Returns the error's type and code. The errors of verifying and decrypting quote only headers.</summary>

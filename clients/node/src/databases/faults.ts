@@ -50,6 +50,9 @@ const APPARENT_OUTAGE_TEXTS = [
   "Query read timeout",
   "connection is in closed state",
 ];
+const SCHEMA_ERRORS = { postgres: POSTGRES.blame.schema, mysql: MYSQL.blame.schema, sqlite: SQLITE.blame.schema };
+/** A missing table and a missing column. Without an adapter, Prisma keeps no code of the database. */
+const PRISMA_SCHEMA_ERRORS = ["P2021", "P2022"];
 const SQLSTATE = /^[\dA-Z]{5}$/;
 const NO_PRIVILEGE = ["42501", "1142", "1143"];
 
@@ -81,6 +84,27 @@ export function isFailedRelease(error: unknown): boolean {
 
 export function lacksPrivilege(error: unknown): boolean {
   return NO_PRIVILEGE.includes(faultOf(error)?.code ?? "");
+}
+
+/** Whether the error is a fault of the schema or of storage (P151). */
+export function isOfSchema(error: unknown): boolean {
+  const { database = "odbc" } = faultOf(error) ?? {};
+  return isListed(database === "odbc" ? PRISMA_SCHEMA_ERRORS : SCHEMA_ERRORS[database], error);
+}
+
+/** An entry is a code, optionally followed by a space and a part of the error's text. */
+export function isListed(entries: string[], error: unknown): boolean {
+  const fields = (error ?? {}) as Record<string, unknown>;
+  const code = faultOf(error)?.code ?? "";
+  // The database's own number, as odbc, tedious, oracledb and node:sqlite have it. Many other errors have a `code`.
+  const own = code || typeof fields.code === "string" ? fields.code : undefined;
+  const numbers = [own, fields.number, fields.errorNum, fields.errcode];
+  const codes = [code.startsWith("SQLITE_") ? sqliteNumber(code) : code, ...numbers];
+  const texts = [fields.routine, fields.message, fields.originalMessage].filter((text) => typeof text === "string");
+  return entries.some((entry) => {
+    const [listed, ...words] = entry.split(" ");
+    return codes.some((each) => each === listed || each === Number(listed)) && texts.join().includes(words.join(" "));
+  });
 }
 
 /** Returns undefined unless a database has reported the error. */
@@ -144,8 +168,12 @@ function odbcFault(error: unknown): Fault | undefined {
   return { database: "odbc", code, isOfValues, isOutage, isSessionLimit: false };
 }
 
+function sqliteNumber(code: string): number {
+  return SQLITE_CODES.indexOf(code.split("_")[1] ?? "");
+}
+
 function sqliteFault(code: string): Fault {
-  const [{ cut, world }, number] = [SQLITE.blame, SQLITE_CODES.indexOf(code.split("_")[1] ?? "")];
+  const [{ cut, world }, number] = [SQLITE.blame, sqliteNumber(code)];
   const isOutage = world.includes(number);
   return { database: "sqlite", code, isOfValues: !isOutage && !cut.includes(number), isOutage, isSessionLimit: false };
 }

@@ -19,7 +19,7 @@ import { POSTGRES } from "../generated/recipes.js";
 import { BlameKind } from "../generated/wire.js";
 import { Branch, COMMIT_WITHIN, ENDED, Failure, fill, NoAnswer, OUTCOME_TABLE, overriding } from "./branch.js";
 import { STATEMENTS_WITHIN, type Decision, type Joining } from "./branch.js";
-import { faultOf, hasPrefix, POSTGRES_MISUSE } from "./faults.js";
+import { faultOf, hasPrefix, isOfSchema, POSTGRES_MISUSE } from "./faults.js";
 import { Loan, type Lendable } from "./loan.js";
 import { canCommit, closesAll, commitsWithoutCursors } from "./postgres-text.js";
 
@@ -389,7 +389,7 @@ export class PostgresBranch extends Branch {
       const problem = `the program has made it read-only, so it cannot store the marker row (${text})`;
       return new Failure(`${problem}; do not use READ ONLY`, { cause, kind: BlameKind.UNKNOWN, retryable: false });
     }
-    if (isOfWork && fault?.isOfValues && !hasPrefix(code, BLAME.unlisted)) {
+    if (isOfWork && fault?.isOfValues && !isOfSchema(cause) && !hasPrefix(code, BLAME.unlisted)) {
       return new Failure(text, { cause, kind: BlameKind.MESSAGE });
     }
     if (hasPrefix(code, POSTGRES_MISUSE) && !fault?.isSessionLimit) {

@@ -572,6 +572,8 @@ export interface Enlisted {
   sql: string[];
   probe: string;
   needsClosing: boolean;
+  outageErrors: string[];
+  messageErrors: string[];
 }
 
 export interface Go {
@@ -1324,6 +1326,8 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
     [3, "sql", "string", "repeated"],
     [4, "probe", "string", "plain"],
     [5, "needsClosing", "boolean", "plain"],
+    [6, "outageErrors", "string", "repeated"],
+    [7, "messageErrors", "string", "repeated"],
   ],
   Go: [
     [1, "verifies", "boolean", "plain"],

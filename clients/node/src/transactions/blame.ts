@@ -1,16 +1,17 @@
 // Decides whether a rollback counts against the received messages (P22, P103):
 // - If one of its databases has refused their values, it counts in `attempts`.
 // - An outage or a conflict is reported as such. The server counts it only if other messages succeed meanwhile.
+// - So is a fault of the schema or of storage, such as a missing column (P151).
 // - Any other error has an unknown cause, and counts in `abandoned`.
 import { inspect } from "node:util";
 import { OUTAGE_SINCE, type Session } from "../connection/session.js";
 import type { Branch } from "../databases/branch.js";
-import { faultOf, isApparentOutage, type Database } from "../databases/faults.js";
+import { faultOf, isApparentOutage, isListed, isOfSchema, type Database } from "../databases/faults.js";
 import { BadEncryption, BadSignature, HandfastError, JoinError, Refused, RepeatedJoin } from "../errors.js";
 import { RequestError, RolledBack, textOf, Unknown } from "../errors.js";
-import { BlameKind, type Blame } from "../generated/wire.js";
+import { BlameKind, type Blame, type Enlisted } from "../generated/wire.js";
+import { located, shortened } from "./location.js";
 
-const ERROR_BYTES_MAX = 2 << 10;
 const CAUSES_MAX = 100;
 /** The properties in which JavaScript, Sequelize, TypeORM, Prisma and ODBC keep the error that another one wraps. */
 const WRAPPED = ["cause", "errors", "original", "driverError", "meta", "driverAdapterError", "odbcErrors"];
@@ -18,8 +19,7 @@ export const HIDDEN = "the text is hidden, because it may quote an encrypted mes
 export const NO_BLAME: Blame = { kind: BlameKind.NONE, error: "" };
 
 export function blame(kind: number, text: string): Blame {
-  const { read } = new TextEncoder().encodeInto(text, new Uint8Array(ERROR_BYTES_MAX));
-  return kind === BlameKind.NONE ? NO_BLAME : { kind, error: text.slice(0, read) };
+  return kind === BlameKind.NONE ? NO_BLAME : { kind, error: shortened(text) };
 }
 
 /** Returns the blame in a form that the session's server knows. */
@@ -43,6 +43,8 @@ export interface Circumstances {
   branches: readonly Branch[];
   /** The database of `within`, and the transaction's first failure, which a framework may have replaced. */
   within: { database: Database | undefined; error: unknown } | undefined;
+  /** The server's lists of that database's errors. */
+  listed: Enlisted | undefined;
   /** The reasons of aborted signals, which are the program's own wish. */
   excused: readonly unknown[];
   /** Refusals to enlist, which no message has caused: the resource is not registered, for example. */
@@ -61,17 +63,24 @@ export function blameFor(error: unknown, circumstances: Circumstances): Blame {
   if (causes.some((cause) => excused.includes(cause))) {
     return NO_BLAME;
   }
+  const text = (cause: unknown): string => located(describe(cause, hidesText), causes);
   if (causes.some((cause) => refusedJoins.includes(cause))) {
-    return blame(BlameKind.OUTAGE, describe(error, hidesText));
+    return blame(BlameKind.OUTAGE, text(error));
+  }
+  const { outageErrors = [], messageErrors = [] } = circumstances.listed ?? {};
+  const outage = causes.find((cause) => isOfSchema(cause) || isListed(outageErrors, cause));
+  if (outage) {
+    return blame(BlameKind.OUTAGE, text(outage));
   }
   const healthy = [within, ...branches.filter((branch) => !branch.isLost)].map((each) => each?.database);
   const refusal = causes.find((cause) => {
     const fault = faultOf(cause);
     // The application may reach an ODBC resource with any driver.
-    return fault?.isOfValues && (healthy.includes(fault.database) || healthy.includes("odbc"));
+    const isOwn = healthy.includes(fault?.database) || healthy.includes("odbc");
+    return isListed(messageErrors, cause) || (isOwn && fault?.isOfValues);
   });
   if (refusal) {
-    return blame(BlameKind.MESSAGE, describe(refusal, hidesText));
+    return blame(BlameKind.MESSAGE, text(refusal));
   }
   const lost = branches.filter((branch) => branch.isLost);
   // MariaDB drops the connection at a statement that is too large. Escaping can double the size of a value.
@@ -81,7 +90,7 @@ export function blameFor(error: unknown, circumstances: Circumstances): Blame {
   const isMisuse = branches.some((branch) => causes.includes(branch.misuse));
   const mayRecur = isTooLarge || isMisuse || !limits.every(isApparent);
   const isDown = lost.length > 0 || causes.some(isOutage) || causes.some(isApparent);
-  return blame(isDown && !mayRecur ? BlameKind.OUTAGE : BlameKind.UNKNOWN, describe(error, hidesText));
+  return blame(isDown && !mayRecur ? BlameKind.OUTAGE : BlameKind.UNKNOWN, text(error));
 }
 
 export function isOutage(error: unknown): boolean {
@@ -116,7 +125,7 @@ export function causesOf(...errors: unknown[]): unknown[] {
 function describe(error: unknown, hidesText: boolean): string {
   // These two errors quote only headers.
   if (!hidesText || error instanceof BadSignature || error instanceof BadEncryption) {
-    return error instanceof Error ? `${error.name}: ${textOf(error)}` : inspect(error);
+    return error instanceof Error ? `${error.name}: ${textOf(error)}` : inspect(error, { breakLength: Infinity });
   }
   return `${[error instanceof Error ? error.name : "Error", faultOf(error)?.code].join(" ").trim()}: ${HIDDEN}`;
 }

@@ -12,6 +12,7 @@ import { Span } from "../tracing.js";
 import { blame } from "./blame.js";
 import { watchingForEach } from "./unawaited.js";
 import type { Execute } from "./execute.js";
+import { noteClientWithin, warnIfUnjoined } from "./unjoined.js";
 import { TIMEOUT, Work, type ReceiveOptions } from "./work.js";
 
 export interface TransactionOptions {
@@ -222,6 +223,7 @@ export function transactWithin<T>(
     const work = workOf(server, options);
     asFunction("body", body);
     const anchor = server.anchors.set(asText("name", name), asFunction("execute", execute));
+    noteClientWithin(name);
     let result: T;
     try {
       result = await work.within(name, execute, body, new Transaction(work), true, anchor);
@@ -247,6 +249,6 @@ export function transact<T>(
   return server.call(async () => {
     asFunction("the first argument of transaction", run);
     const work = workOf(server, options, lend);
-    return Span.process(work, () => work.run(() => run(new Transaction(work))));
+    return Span.process(work, () => warnIfUnjoined(work, () => work.run(() => run(new Transaction(work)))));
   });
 }

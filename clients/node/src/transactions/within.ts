@@ -5,7 +5,7 @@ import { STATEMENTS_WITHIN } from "../databases/branch.js";
 import { faultOf, isApparentOutage, isFailedRelease, isReleased, lacksPrivilege } from "../databases/faults.js";
 import type { Database } from "../databases/faults.js";
 import { EndedByProgram, HandfastError, JoinError, RolledBack, textOf } from "../errors.js";
-import { BlameKind, type Blame } from "../generated/wire.js";
+import { BlameKind, type Blame, type Enlisted } from "../generated/wire.js";
 import type { Anchor } from "./anchors.js";
 import { blame, causesOf } from "./blame.js";
 import { runStatement, type Execute } from "./execute.js";
@@ -57,6 +57,8 @@ export class Within {
   /** The blame for a failure of the prepare, which the transaction's end reports. */
   blame: Blame | undefined;
   database: Database | undefined;
+  /** The server's lists of the database's errors. */
+  listed: Enlisted | undefined;
   /** The server's statement that shows whether the connection works. */
   probe = "";
   /** The prepare cannot see the marker row, so only the closing SQL finds it absent. */

@@ -398,6 +398,11 @@ export class Work {
       }));
   }
 
+  /** Whether it has received messages that do not commit with this database. */
+  receivesWithout(name: string): boolean {
+    return this.#batchSizes.size > 0 && this.#within?.name !== name && !this.#branches.has(name);
+  }
+
   /** Whether something that the application has started is still running. */
   get #isBusy(): boolean {
     return this.#tasks > 0 || [this.#calls, ...this.#branches.values()].some((each) => each.isBusy);
@@ -437,6 +442,7 @@ export class Work {
         const { resource, sql, probe, needsClosing } = enlisted;
         await part.anchor?.noteEnlisted(session, resource);
         part.probe = probe;
+        part.listed = enlisted;
         part.needsClosing = needsClosing;
         part.database = databaseOf(resource.kind);
         return sql;
@@ -558,6 +564,7 @@ export class Work {
       id: this.id,
       branches: [...this.#branches.values()],
       within: this.#within && { database: this.#within.database, error: this.#fault?.error },
+      listed: this.#within?.listed,
       excused: reasons,
       refusedJoins: this.#refusedJoins,
       limitsOutages: (this.#session?.welcome.version ?? 0) >= OUTAGE_SINCE,

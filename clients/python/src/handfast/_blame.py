@@ -3,6 +3,7 @@
 - If a database of the transaction rejected their values, it counts in `attempts`.
 - An interrupt is not counted.
 - An outage of a database or the server is reported as such. The server counts it only if other messages succeed.
+- So is a fault of the schema or of storage, such as a missing column (P151).
 - Any other exception has an unknown cause and counts in `abandoned`.
 - A failure of a batch names no message, so it never counts in `attempts`.
 
@@ -20,6 +21,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from . import _wire as wire
+from ._location import located, shortened
 from ._recipe import recipe
 from .errors import (
     BadEncryption,
@@ -35,8 +37,6 @@ from .errors import (
 
 if TYPE_CHECKING:
     from ._branch import Branch
-
-ERROR_BYTES_MAX = 2 << 10
 
 HIDDEN = "the text is hidden, because it may quote an encrypted message"
 
@@ -66,6 +66,7 @@ MYSQL_DEADLOCK, MYSQL_GONE_AWAY, MYSQL_LOST = 1213, 2006, 2013
 # The SQLSTATEs of ODBC for refused values, for lost connections and conflicts, and for timeouts.
 ODBC_MESSAGE, ODBC_OUTAGE, ODBC_TIMEOUT = ("22", "23"), ("08", "40", "HYT"), "HYT"
 
+SQLITE_ERROR = 1
 # Maps SQLite error messages to result codes, which Python exposes only from 3.11 on.
 SQLITE_CODES = {
     "database is locked": 5,
@@ -84,7 +85,7 @@ def blame(error: object, kind: int = wire.Blame.MESSAGE) -> wire.Blame:
     """Creates a blame with `error` as its reason. With `None`, nothing counts against the messages."""
     if error is None or kind == wire.Blame.NONE:
         return wire.Blame()
-    return wire.Blame(kind, str(error).encode(errors="backslashreplace")[:ERROR_BYTES_MAX].decode(errors="ignore"))
+    return wire.Blame(kind, shortened(str(error)))
 
 
 def is_counted(told: wire.Blame) -> bool:
@@ -116,6 +117,8 @@ def blame_for(
     hides_text: bool,
     is_within: bool,
     limits_outages: bool,
+    outage_errors: Sequence[str],
+    message_errors: Sequence[str],
 ) -> wire.Blame:
     """The blame for the exception that ended a transaction, whose `branches` have been rolled back.
 
@@ -123,28 +126,64 @@ def blame_for(
     `hides_text`: a received message was encrypted, so the exception's text must not reach the server (S24).
     `is_within`: one of the transaction's databases has no branch, because the application owns its transaction.
     `limits_outages`: the server counts an outage that only one message meets. An older one would redeliver it for ever.
+    `outage_errors`, `message_errors`: the server's lists for the database of `within`.
     """
     if not isinstance(error, Exception) or isinstance(error, concurrent.futures.CancelledError):
         return wire.Blame()
     found = causes(error, outer)
     for cause in found:
+        if _is_of_schema(cause) or _is_in(outage_errors, cause):
+            return blame(located(_describe(cause, hides_text=hides_text), found), wire.Blame.OUTAGE)
         is_blamed = any(branch.blames(cause) for branch in branches if not branch.is_lost)
-        if is_blamed or (is_within and _is_data_error(cause)):
-            return blame(_without_text(cause) if hides_text else cause)
+        if is_blamed or (is_within and (_is_data_error(cause) or _is_in(message_errors, cause))):
+            return blame(located(_without_text(cause) if hides_text else str(cause), found))
     # SQLAlchemy closes a lost connection before its branch can notice.
     is_invalidated = any(getattr(cause, "connection_invalidated", False) for cause in found)
     lost = [branch for branch in branches if branch.is_lost or is_invalidated]
     is_down = any(map(is_outage, found)) or bool(lost)
     # MariaDB drops the connection at a statement that is too large. Escaping can double the size of a value.
     is_too_large = any(2 * received_bytes > branch.statement_bytes_max for branch in lost)
-    text = _without_text(error) if hides_text else "".join(traceback.format_exception_only(type(error), error))
+    text = located(_describe(error, hides_text=hides_text), found)
     has_timed_out = limits_outages and any(map(is_timeout, found))
     if has_timed_out or (is_down and not is_too_large and not any(map(_is_session_limit, found))):
-        return blame(text.strip(), wire.Blame.OUTAGE)
+        return blame(text, wire.Blame.OUTAGE)
     if not branches and any(map(_is_driver_cut_short, found)):
         # Without a reason, the server does not count the failure while a database is down.
         return blame("", wire.Blame.UNKNOWN)
-    return blame(text.strip(), wire.Blame.UNKNOWN)
+    return blame(text, wire.Blame.UNKNOWN)
+
+
+def _describe(error: BaseException, *, hides_text: bool) -> str:
+    return _without_text(error) if hides_text else "".join(traceback.format_exception_only(type(error), error)).strip()
+
+
+def has_entry(entries: Sequence[str], codes: Sequence[str], text: str) -> bool:
+    """An entry is a code, optionally followed by a space and a part of the error's text."""
+    return any(code in codes and part in text for code, _, part in (entry.partition(" ") for entry in entries))
+
+
+def _is_of_schema(error: BaseException) -> bool:
+    drivers = {"postgres": POSTGRES_DRIVERS, "mysql": MYSQL_DRIVERS, "sqlite": ("sqlite3",)}
+    names = (name for name, packages in drivers.items() if is_of(error, packages))
+    return any(_is_in(recipe(name).codes("blame", "schema"), error) for name in names)
+
+
+def _is_in(entries: Sequence[str], error: BaseException) -> bool:
+    codes = [code for code in (sqlstate(error), _number(error)) if code]
+    return bool(codes) and has_entry(entries, codes, f"{_routine(error)} {error}")
+
+
+def _number(error: BaseException) -> str:
+    """The database's own number of a PEP 249 error, or nothing."""
+    if is_of(error, ("sqlite3",)):
+        return str(sqlite_code(error) or SQLITE_ERROR)
+    if _odbc_state(error):
+        found = re.search(r"\((-?\d+)\) \(SQL\w+\)", str(error.args[1]))
+        return found[1] if found else ""
+    if not error.args or all(kind.__name__ != "DatabaseError" for kind in type(error).__mro__):
+        return ""
+    number = getattr(error.args[0], "code", error.args[0])  # Oracle's driver has an object there.
+    return str(number) if isinstance(number, int) else ""
 
 
 def _is_data_error(error: BaseException) -> bool:
@@ -277,8 +316,11 @@ def _odbc_state(error: BaseException) -> str:
 
 def refuses_all(error: BaseException) -> bool:
     """Whether PostgreSQL raised the error in a routine that fails for every message."""
-    routine = getattr(getattr(error, "diag", None), "source_function", getattr(error, "server_source_function", None))
-    return routine in recipe("postgres").codes("blame", "refuses_all")
+    return _routine(error) in recipe("postgres").codes("blame", "refuses_all")
+
+
+def _routine(error: BaseException) -> object:
+    return getattr(getattr(error, "diag", None), "source_function", getattr(error, "server_source_function", None))
 
 
 def mysql_number(error: BaseException) -> int | None:

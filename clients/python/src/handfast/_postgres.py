@@ -29,6 +29,7 @@ from ._blame import (
     POSTGRES_MISUSE,
     POSTGRES_SESSION_LIMITS,
     POSTGRES_TIMEOUTS,
+    has_entry,
     is_of,
     refuses_all,
     sqlstate,
@@ -101,6 +102,8 @@ class Error(NamedTuple):
 
     def failure(self, *, is_of_work: bool) -> Failure:
         """`is_of_work`: the statement ran the program's deferred constraints and triggers, and nothing of ours."""
+        if has_entry(RECIPE.codes("blame", "schema"), [self.code], self.text):
+            return Failure(self.text)
         if is_of_work and self.is_the_messages:
             return Failure(self.text, Blame.MESSAGE)
         if self.code.startswith(POSTGRES_MISUSE):

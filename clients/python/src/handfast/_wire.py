@@ -764,6 +764,8 @@ class Enlisted(Answer):
     sql: list[str] = protobuf.repeated(3, str)
     probe: str = protobuf.plain(4, str)
     needs_closing: bool = protobuf.plain(5, bool)
+    outage_errors: list[str] = protobuf.repeated(6, str)
+    message_errors: list[str] = protobuf.repeated(7, str)
 
 
 @dataclasses.dataclass

@@ -9,7 +9,7 @@ import os
 import sys
 import threading
 import time
-from collections.abc import Awaitable, Coroutine, Iterator
+from collections.abc import Awaitable, Coroutine, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, Callable, NamedTuple, Union
@@ -23,6 +23,7 @@ from ._bodies import PART_BYTES_MAX, ids, stage, whole_body
 from ._branch import EARLY_KINDS, ODBC, Branch, Joining, OwnConnection, as_level, branch_on, join
 from ._ending import COMMITTED, EARLY_COMMIT_SINCE, Ending, tell_rollback
 from ._io import Owner, clean_up, run
+from ._location import located
 from ._names import as_queue
 from ._orm import MarkedForRollback, Orm, orm_of
 from ._protection import ENCRYPTION
@@ -94,6 +95,8 @@ class Enlisted(NamedTuple):
     sql: list[str]
     probe: str
     needs_closing: bool
+    outage_errors: Sequence[str] = ()
+    message_errors: Sequence[str] = ()
 
 
 class Work:
@@ -152,6 +155,8 @@ class Work:
         self._enlisted = Enlisted(wire.Resource(), wire.Xid(), [], "", needs_closing=False)
         self._within_error: Exception | None = None
         self._following: Following | None = None
+        # The databases at which any transaction has entered `within` while this one's handler ran.
+        self._nested_within: set[str] = set()
         # The server's refusal of a join, which no message has caused: the resource is not registered, for example.
         self._refused_join: Refused | None = None
         self._received_bytes = 0
@@ -478,6 +483,8 @@ class Work:
                 raise RolledBack("a transaction can enter within only once; retry the whole transaction", self.id)
             session, _ = await self._begin()
             self._within = name
+            if handling := handled.get():
+                handling[0]._nested_within.add(name)
             try:
                 session.require(WITHIN_SINCE, "within")
                 values = await anchor.values_for(session) if anchor else None
@@ -600,6 +607,11 @@ class Work:
         return self._session.version if self._session else 0
 
     @property
+    def unjoined(self) -> set[str]:
+        """The databases at which the handler has used only a client's `within`."""
+        return self._nested_within - {self._within, *self._branches}
+
+    @property
     def open_branches(self) -> list[Branch]:
         """The databases at which the transaction may hold locks. Any thread may ask."""
         branches = [] if self.outcome else list(self._branches.values())
@@ -707,7 +719,7 @@ class Work:
             if error is fault.error:
                 return wire.Blame()
         if error is not None and self._refused_join in causes(error, self._outer):
-            return blame(self._refused_join, wire.Blame.OUTAGE)
+            return blame(located(str(self._refused_join), [error]), wire.Blame.OUTAGE)
         return blame_for(
             error,
             list(self._branches.values()),
@@ -717,6 +729,8 @@ class Work:
             # An error of the opening SQL is none of the message's.
             is_within=self._within is not None and not isinstance(error, JoinError),
             limits_outages=self.version >= WITHIN_SINCE,
+            outage_errors=self._enlisted.outage_errors,
+            message_errors=self._enlisted.message_errors,
         )
 
     def adjust_batches(self, outcome: Outcome, *, has_failed: bool) -> None:
@@ -941,7 +955,15 @@ async def _enlist(session: Session, ask: wire.Enlist, until: float) -> Enlisted:
     except Withdrawn:
         raise JoinError(f"{ask.resource} takes no more transactions for now", is_retryable=True) from None
     resource = enlisted.resource or wire.Resource(ask.resource)
-    return Enlisted(resource, enlisted.xid or wire.Xid(), enlisted.sql, enlisted.probe, enlisted.needs_closing)
+    return Enlisted(
+        resource,
+        enlisted.xid or wire.Xid(),
+        enlisted.sql,
+        enlisted.probe,
+        enlisted.needs_closing,
+        enlisted.outage_errors,
+        enlisted.message_errors,
+    )
 
 
 def _ended_early(call: str) -> HandfastError:

@@ -27,7 +27,7 @@ use tokio_postgres::Error;
 use tokio_postgres::error::{Severity, SqlState};
 
 use super::connection::{MARK, PostgresConnection, literal};
-use super::fault::{Refusal, StatementStage, postgres_text};
+use super::fault::{Refusal, StatementStage, is_of_schema, postgres_text};
 use super::pool::PostgresPool;
 use crate::recipe::RECIPE;
 
@@ -248,7 +248,8 @@ async fn examine(connection: &mut PostgresConnection) -> Result<(), BranchFailur
 
 /// The fault behind an error of deferred work.
 fn fault_of(error: &Error) -> Fault {
-    error.as_db_error().map_or(Fault::World, |db_error| Refusal::from(db_error).fault(StatementStage::End))
+    let refusal = error.as_db_error().filter(|db_error| !is_of_schema(db_error));
+    refusal.map_or(Fault::World, |db_error| Refusal::from(db_error).fault(StatementStage::End))
 }
 
 fn not_to_commit(resource: &ResourceName, error: String) -> BranchFailure {

@@ -1,7 +1,7 @@
 //! Classifies PostgreSQL errors (P22) with the lists in `recipe.toml`. The lists cannot be complete, because functions
 //! and foreign servers raise their own codes.
 
-use handfast_db::Fault;
+use handfast_db::{Fault, is_listed};
 use handfast_protocol::Blame;
 use tokio_postgres::error::DbError;
 
@@ -114,10 +114,17 @@ impl Refusal<'_> {
     }
 }
 
+/// Whether the error is a fault of the schema or of storage (P151).
+pub fn is_of_schema(error: &DbError) -> bool {
+    let text = format!("{} {}", error.routine().unwrap_or_default(), error.message());
+    is_listed(&RECIPE.blame.schema, error.code().code(), &text)
+}
+
 /// Returns whether a PostgreSQL error counts against the current message. It does, unless the work was cancelled or the
-/// error is a known environmental one (connection, lock, serialization, resources, shutdown, failover).
+/// error is a known environmental one (connection, lock, serialization, resources, shutdown, failover, schema).
 pub fn blame_of(error: &tokio_postgres::Error) -> Blame {
-    let fault = error.as_db_error().map_or(Fault::World, |db_error| Refusal::from(db_error).listed(true));
+    let refusal = error.as_db_error().filter(|db_error| !is_of_schema(db_error));
+    let fault = refusal.map_or(Fault::World, |db_error| Refusal::from(db_error).listed(true));
     fault.blame(|| postgres_text(error))
 }
 
@@ -154,7 +161,7 @@ mod tests {
         for code in ["CR001", "SH001", "38000", "XX000", "57000", "2F003"] {
             assert_eq!(of_sqlstate(code), Fault::Unlisted, "{code}");
         }
-        assert_eq!([of_sqlstate("57014"), of_sqlstate("0A000")], [Fault::Cut; 2]);
+        assert_eq!([of_sqlstate("57014"), of_sqlstate("25P04"), of_sqlstate("0A000")], [Fault::Cut; 3]);
     }
 
     #[test]

@@ -1,14 +1,24 @@
 //! Classifies SQLite errors (P22) with the lists in `recipe.toml`.
 
-use handfast_db::Fault;
+use handfast_db::{Fault, is_listed};
 use handfast_protocol::Blame;
 
 use crate::recipe::RECIPE;
 
 /// Returns whether a SQLite error counts against the current message. Errors from a busy, locked, full, unreadable or
-/// unreachable file do not.
+/// unreachable file do not, and nor does a missing table or column.
 pub fn blame_of_sqlite(error: &rusqlite::Error) -> Blame {
-    of_sqlite(error, true).blame(|| error.to_string())
+    if is_of_schema(error) { Blame::None } else { of_sqlite(error, true).blame(|| error.to_string()) }
+}
+
+/// Whether the error is a fault of the schema or of storage (P151).
+pub fn is_of_schema(error: &rusqlite::Error) -> bool {
+    match error {
+        rusqlite::Error::SqliteFailure(error, Some(msg)) | rusqlite::Error::SqlInputError { error, msg, .. } => {
+            is_listed(&RECIPE.blame.schema, &(error.extended_code & 0xFF).to_string(), msg)
+        }
+        _ => false,
+    }
 }
 
 /// An error of SQLite or its driver. `is_readable`: SQLite can read the statement as such.

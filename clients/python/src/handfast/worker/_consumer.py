@@ -25,7 +25,7 @@ from .._wire import Resource
 from .._work import Work, handled
 from ..errors import HandfastError, NoMessage
 from ..messages import Received
-from . import _django
+from . import _django, _peewee
 from ._chain import Chain
 from ._handler import Handler, Reject
 from ._work import HandlerWork
@@ -54,6 +54,8 @@ class Shared:
     """Replaced whenever a transaction with messages ends, which may have made other messages available."""
     unchained: set[Handler] = field(default_factory=set)
     """The handlers that have done something which rules out `prefetch`."""
+    warned: set[Handler] = field(default_factory=set)
+    """The handlers that have been reported for using only a client's `within`."""
 
 
 class Consumer(ABC):
@@ -236,6 +238,7 @@ class Consumer(ABC):
             await self._result(self.handler.function(tx, received, *map(self._connections.get, self.handler.join)))
             # The flush runs the application's statements and hooks, so the deadline has to cover it.
             await tx._work.flush()
+            self._warn_if_unjoined(tx._work)
         except (Exception, KeyboardInterrupt, GeneratorExit):
             raise
         except BaseException as error:
@@ -245,6 +248,16 @@ class Consumer(ABC):
             raise RuntimeError(f"the handler raised {error!r}") from error
         finally:
             handled.reset(token)
+
+    def _warn_if_unjoined(self, work: Work) -> None:
+        if work.unjoined and self.handler not in self._shared.warned:
+            self._shared.warned.add(self.handler)
+            log.warning(
+                "the handler of %s uses only the client's within at %s, so a redelivery repeats its rows and sends; "
+                "put that work inside of tx.within",
+                self.handler.queue,
+                ", ".join(sorted(work.unjoined)),
+            )
 
     async def _connect(self) -> None:
         """Opens the connections before the receive, so that an unreachable database locks no message."""
@@ -301,6 +314,9 @@ class ThreadConsumer(Consumer):
         try:
             with Transaction(work) as tx:
                 await self._process(work, tx)
+        except Exception as error:
+            _peewee.close_after_outage(error)
+            raise
         finally:
             _django.close_broken_and_pooled()
 

@@ -144,12 +144,16 @@ pub fn encode_response(response: coordinator::Response) -> Wire {
         }),
         Response::Opening(within) => {
             let sql = within_sql(&within);
+            let errors = databases::of(within.resource.kind).map(|database| database.error_codes(&within.resource));
+            let errors = errors.unwrap_or_default();
             Wire::Enlisted(v1::Enlisted {
                 xid: Some((&within.id.branch(within.resource.name.bqual())).into()),
                 resource: Some((&within.resource).into()),
                 sql: sql.opening,
                 probe: sql.probe,
                 needs_closing: sql.needs_closing,
+                outage_errors: errors.outage,
+                message_errors: errors.message,
             })
         }
         Response::Closing(within) => Wire::Go(v1::Go { verifies: false, sql: within_sql(&within).closing }),

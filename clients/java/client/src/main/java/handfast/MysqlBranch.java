@@ -323,6 +323,10 @@ final class MysqlBranch extends DatabaseBranch {
         return isOwn(error) && !isDisconnect(error) && !is(error, NOT_THE_MESSAGES) && !isLostSavepoint(error);
     }
 
+    static boolean isOfSchema(SQLException error) {
+        return isOwn(error) && ErrorCodes.isListed(RECIPE.blame("schema"), error);
+    }
+
     static boolean isOutage(SQLException error) {
         return isOwn(error) && (is(error, OUTAGES) || LOGIN.contains(error.getErrorCode()) || isLostSavepoint(error));
     }

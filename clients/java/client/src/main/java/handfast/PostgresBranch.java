@@ -159,7 +159,7 @@ final class PostgresBranch extends DatabaseBranch {
 
     /** {@code ofWork}: the statement has run the program's deferred constraints and triggers, and nothing of ours. */
     private Failure failure(SQLException error, boolean ofWork) {
-        if (ofWork && blames(error) && !is(error, UNLISTED)) {
+        if (ofWork && blames(error) && !isOfSchema(error) && !is(error, UNLISTED)) {
             return new Failure(error, Blame.MESSAGE);
         }
         if (is(error, MISUSE)) {
@@ -206,6 +206,10 @@ final class PostgresBranch extends DatabaseBranch {
             && (is(error, UNLISTED) || !is(error, CUT) && !is(error, WORLD));
     }
 
+    static boolean isOfSchema(SQLException error) {
+        return isOwn(error) && ErrorCodes.isListed(RECIPE.blame("schema"), error);
+    }
+
     static boolean isOutage(SQLException error) {
         return isOwn(error) && (refusesAll(error) || is(error, WORLD) && !is(error, MISUSE) && !is(error, UNLISTED));
     }
@@ -224,12 +228,16 @@ final class PostgresBranch extends DatabaseBranch {
 
     /** Returns whether PostgreSQL has raised the error in a routine that fails for every message. */
     private static boolean refusesAll(SQLException error) {
+        return RECIPE.blame("refuses_all").contains(routine(error));
+    }
+
+    static String routine(SQLException error) {
         try {
             Object details = error.getClass().getMethod("getServerErrorMessage").invoke(error);
             Object routine = details == null ? null : details.getClass().getMethod("getRoutine").invoke(details);
-            return routine != null && RECIPE.blame("refuses_all").contains(routine);
+            return routine == null ? "" : routine.toString();
         } catch (ReflectiveOperationException otherClass) {
-            return false;
+            return "";
         }
     }
 

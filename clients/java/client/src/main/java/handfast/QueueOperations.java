@@ -105,7 +105,7 @@ public abstract class QueueOperations {
     /** Dead-letters one message that this transaction has received. The rest of the transaction continues. */
     public final void reject(Received message, String reason) {
         Encoder request = message.reference(Wire.MoveMessage.ID, Wire.MoveMessage.KEY)
-            .explicitText(Wire.MoveMessage.REJECTED, Verdict.shortened(reason));
+            .explicitText(Wire.MoveMessage.REJECTED, Location.shortened(reason));
         work().ask(remote, "a reject", Ask.MOVE_MESSAGE, Wire.MoveMessage.TRANSACTION, session -> request);
     }
 }

@@ -20,7 +20,7 @@ import java.util.regex.Pattern;
 final class Recipe {
     private static final Pattern ENTRY = Pattern.compile(
         "(?ms)^\\[(\\w+)\\]|^(\\w+) = (?:\"\"\"(.*?)\"\"\"|\"([^\n]*)\"|\\[(.*?)\\])");
-    private static final Pattern ITEM = Pattern.compile("\\w+");
+    private static final Pattern ITEM = Pattern.compile("\\w+( \\w+)*");
 
     private final Map<String, String> texts = new HashMap<>();
     private final Map<String, List<String>> lists = new HashMap<>();

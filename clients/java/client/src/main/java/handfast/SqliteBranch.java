@@ -223,6 +223,10 @@ final class SqliteBranch extends DatabaseBranch {
         return isOwn(error) && !RECIPE.blame("cut", "world").contains(Integer.toString(error.getErrorCode()));
     }
 
+    static boolean isOfSchema(SQLException error) {
+        return isOwn(error) && ErrorCodes.isListed(RECIPE.blame("schema"), error);
+    }
+
     static boolean isOutage(SQLException error) {
         return isOwn(error) && RECIPE.blame("world").contains(Integer.toString(error.getErrorCode()));
     }

@@ -1,10 +1,6 @@
 package handfast;
 
-import static java.nio.charset.StandardCharsets.UTF_8;
-
 import java.io.IOException;
-import java.nio.ByteBuffer;
-import java.nio.CharBuffer;
 import java.sql.SQLException;
 import java.sql.SQLTimeoutException;
 import java.util.ArrayList;
@@ -25,11 +21,9 @@ record Verdict(Blame blame, String reason, boolean isTimeout) {
     static final Verdict NONE = new Verdict(Blame.NONE, "");
     static final String HIDDEN = "the text is hidden, because it may quote an encrypted message";
 
-    private static final int REASON_BYTES_MAX = 2 << 10;
-
     Verdict {
         Objects.requireNonNull(blame, "blame");
-        reason = reason == null ? "" : shortened(reason);
+        reason = reason == null ? "" : Location.shortened(reason);
     }
 
     Verdict(Blame blame, String reason) {
@@ -41,24 +35,27 @@ record Verdict(Blame blame, String reason, boolean isTimeout) {
         return new Verdict(Blame.NONE, error);
     }
 
-    static String shortened(String reason) {
-        CharBuffer text = CharBuffer.wrap(new String(reason.getBytes(UTF_8), UTF_8));
-        UTF_8.newEncoder().encode(text, ByteBuffer.allocate(REASON_BYTES_MAX), true);
-        return text.flip().toString();
-    }
-
     /**
-     * Judges the exception that has ended a transaction, or null if none is known. With {@code within}, it may come
-     * from a database that has not joined. With {@code hidesText}, a received message was encrypted, so the exception's
-     * text must not reach the server (S24).
+     * Judges the exception that has ended a transaction, or null if none is known. Unless {@code within} is null, it
+     * may come from a database that has not joined. With {@code hidesText}, a received message was encrypted, so the
+     * exception's text must not reach the server (S24).
      */
-    static Verdict of(Throwable error, boolean within, Collection<DatabaseBranch> databases, long receivedBytes,
+    static Verdict of(Throwable error, ErrorCodes within, Collection<DatabaseBranch> databases, long receivedBytes,
             boolean hidesText) {
         List<Throwable> causes = causes(error);
+        ErrorCodes codes = Objects.requireNonNullElse(within, ErrorCodes.NONE);
+        // The exception of a batch may lack the details of its cause, so all causes are searched first.
         for (Throwable cause : causes) {
-            if (cause instanceof SQLException failure && (within && refusesValues(failure)
+            if (cause instanceof SQLException failure && codes.isOutage(failure)) {
+                return outage(text(cause, hidesText));
+            }
+        }
+        for (Throwable cause : causes) {
+            if (cause instanceof SQLException failure && (within != null && refusesValues(failure)
+                    || ErrorCodes.isListed(codes.message(), failure)
                     || databases.stream().anyMatch(each -> !each.isLost() && each.blames(failure)))) {
-                return new Verdict(Blame.MESSAGE, hidesText ? withoutText(cause) : cause.getMessage());
+                String text = hidesText ? withoutText(cause) : Objects.toString(cause.getMessage(), "");
+                return new Verdict(Blame.MESSAGE, Location.add(text, cause));
             }
         }
         List<DatabaseBranch> lost = databases.stream().filter(DatabaseBranch::isLost).toList();
@@ -80,7 +77,7 @@ record Verdict(Blame blame, String reason, boolean isTimeout) {
     }
 
     static String text(Throwable error, boolean hidesText) {
-        return hidesText ? withoutText(error) : error.toString();
+        return Location.add(hidesText ? withoutText(error) : error.toString(), error);
     }
 
     /** Returns the error's class and SQLSTATE. The errors of verifying and decrypting quote only headers. */

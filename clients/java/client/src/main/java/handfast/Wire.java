@@ -577,6 +577,8 @@ final class Wire {
         Field.Text SQL = new Field.Text(3);
         Field.Text PROBE = new Field.Text(4);
         Field.Flag NEEDS_CLOSING = new Field.Flag(5);
+        Field.Text OUTAGE_ERRORS = new Field.Text(6);
+        Field.Text MESSAGE_ERRORS = new Field.Text(7);
     }
 
     interface Go {

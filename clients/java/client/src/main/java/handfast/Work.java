@@ -53,6 +53,7 @@ final class Work {
     /** The most messages that one receive has returned, by queue. */
     private final Map<String, Integer> batchSizes = new HashMap<>();
     private final List<Encoder> lastSends = new ArrayList<>();
+    private final Unjoined unjoined = new Unjoined();
     private long lastSendsBytes;
     private long receivedBytes;
     private boolean hasCiphertext;
@@ -68,6 +69,8 @@ final class Work {
     private HandfastException refusedResource;
     /** Runs SQL in the database's transaction. It is null unless {@code within} has enlisted. */
     private volatile SqlExecutor executor;
+    private String withinResource;
+    private ErrorCodes errorCodes;
     /** The server's statement that shows whether the connection of {@link #executor} works. */
     private volatile String probe;
     /** Only a failure of the closing SQL shows that the marker row is gone. */
@@ -175,6 +178,7 @@ final class Work {
         for (Fields each : many ? answer.messages(Wire.ReceivedMany.MESSAGES) : List.of(answer)) {
             Received message = Received.read(from, each);
             receivedBytes += message.body().length;
+            unjoined.noteReceive();
             hasCiphertext |= !Received.valuesOf(message.allHeaders(), Encryption.HEADER).isEmpty();
             batch.add(message);
         }
@@ -298,6 +302,10 @@ final class Work {
                 probe = answer.text(Wire.Enlisted.PROBE);
                 needsClosing = answer.flag(Wire.Enlisted.NEEDS_CLOSING);
                 executor = given;
+                withinResource = resource;
+                errorCodes = new ErrorCodes(
+                    answer.texts(Wire.Enlisted.OUTAGE_ERRORS), answer.texts(Wire.Enlisted.MESSAGE_ERRORS));
+                Unjoined.noteWithin(resource);
                 try {
                     for (String sql : answer.texts(Wire.Enlisted.SQL)) {
                         executor.execute(sql);
@@ -463,6 +471,7 @@ final class Work {
                 : "only the owner commits; call finish()");
         }
         checkEnded(end(true, last -> {
+            unjoined.warnUnless(resource -> resource.equals(withinResource) || databases.containsKey(resource));
             if (fault == null && finishes && !lastSends.isEmpty()) {
                 try {
                     flush();
@@ -573,7 +582,7 @@ final class Work {
         if (refusedResource != null && Verdict.causes(error).contains(refusedResource)) {
             return Verdict.outage(Verdict.text(refusedResource, hasCiphertext));
         }
-        return Verdict.of(error, executor != null, databases.values(), receivedBytes, hasCiphertext);
+        return Verdict.of(error, errorCodes, databases.values(), receivedBytes, hasCiphertext);
     }
 
     private Ending steps() {

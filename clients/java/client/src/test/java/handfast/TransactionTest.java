@@ -121,12 +121,12 @@ class TransactionTest {
     @CsvSource({"1305, (conn=5) SAVEPOINT SAVEPOINT_1 does not exist, NONE",
         "1305, SAVEPOINT before booking does not exist, NONE",
         "1305, SAVEPOINT handfast_begun does not exist, MESSAGE",
-        "1305, FUNCTION shop.tax does not exist, MESSAGE",
+        "1305, FUNCTION shop.tax does not exist, NONE",
         "1644, no such item: SAVEPOINT x does not exist, MESSAGE"})
     void aSavepointThatMariadbHasDroppedIsAConflict(int number, String text, Blame blame) {
         SQLException error = new SQLException(text, "42000", number);
         error.setStackTrace(new StackTraceElement[] {new StackTraceElement("org.mariadb.jdbc.Statement", "", "", 1)});
-        assertEquals(blame, Verdict.of(new IllegalStateException(error), true, List.of(), 0, false).blame());
+        assertEquals(blame, Verdict.of(new IllegalStateException(error), ErrorCodes.NONE, List.of(), 0, false).blame());
     }
 
     @Test

@@ -11,8 +11,10 @@ import java.sql.SQLException;
 import java.sql.SQLTimeoutException;
 import java.sql.Statement;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.logging.Logger;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
@@ -69,6 +71,26 @@ class WithinTest {
             tx.commit();
         }
         assertShipped();
+    }
+
+    @Test
+    void aHandlerThatUsesOnlyTheClientsWithinIsWarned() throws Exception {
+        Logger log = Logger.getLogger("handfast");
+        List<String> lines = new ArrayList<>();
+        log.setFilter(line -> !lines.add(line.getMessage()));
+        try (Transaction tx = hf.begin(); Connection db = dataSource.getConnection();
+                Statement sql = db.createStatement()) {
+            messagesFollowTheCommitOfTheConnection();
+            assertEquals(List.of(), lines);
+            tx.receive("shipments", Duration.ofSeconds(5));
+            db.setAutoCommit(false);
+            hf.within("shop", sql::execute, own -> own.send("orders", Message.text("desk")));
+            db.commit();
+            tx.commit();
+        } finally {
+            log.setFilter(null);
+        }
+        assertEquals(1, lines.stream().filter(line -> line.contains("only the client's within at shop")).count());
     }
 
     @Test

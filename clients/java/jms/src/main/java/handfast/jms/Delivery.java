@@ -35,6 +35,11 @@ record Delivery(Received received, Transaction own) {
         end(transaction -> transaction.rollback(Blame.UNKNOWN, reason));
     }
 
+    /** The same, but the exception decides whether the delivery counts. */
+    void abandon(Throwable cause) throws JMSException {
+        end(transaction -> transaction.rollback(cause));
+    }
+
     private void end(Consumer<Transaction> how) throws JMSException {
         if (own != null) {
             Errors.runChecked(() -> how.accept(own));

@@ -149,8 +149,8 @@ final class Dispatcher {
                 && (error instanceof InvalidDestinationException || error instanceof IllegalStateException);
     }
 
-    /** Returns why the message has to come again, or null. */
-    private String deliver(Delivery delivery, JmsMessage message, MessageListener listener) {
+    /** Returns null unless the message has to come again. */
+    private ListenerFailure deliver(Delivery delivery, JmsMessage message, MessageListener listener) {
         recovered = false;
         // The task catches whatever the listener throws, also errors and undeclared checked exceptions.
         FutureTask<Void> call = new FutureTask<>(() -> Tracing.process(
@@ -161,8 +161,8 @@ final class Dispatcher {
             call.get();
         } catch (ExecutionException | InterruptedException error) {
             Errors.LOG.log(System.Logger.Level.WARNING, "the listener has failed on " + message, error.getCause());
-            return String.valueOf(error.getCause());
+            return failed -> failed.abandon(error instanceof ExecutionException ? error.getCause() : error);
         }
-        return recovered ? Work.RECOVERED : null;
+        return recovered ? failed -> failed.abandon(Work.RECOVERED) : null;
     }
 }

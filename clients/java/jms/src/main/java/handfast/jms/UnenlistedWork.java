@@ -230,7 +230,7 @@ final class UnenlistedWork extends Work {
     }
 
     @Override
-    void leaveListener(Delivery delivery, String failure) throws JMSException {
+    void leaveListener(Delivery delivery, ListenerFailure failure) throws JMSException {
         lastListener.isOver = true;
         if (lastListener.held.getAndSet(null) != null) {
             super.leaveListener(delivery, failure);

@@ -65,12 +65,12 @@ class Work {
         // Only in an XA session does a listener's work depend on its message.
     }
 
-    /** Follows that call. {@code failure} is null, or says why the message has to come again. */
-    void leaveListener(Delivery delivery, String failure) throws JMSException {
+    /** Follows that call. {@code failure} is null unless the message has to come again. */
+    void leaveListener(Delivery delivery, ListenerFailure failure) throws JMSException {
         if (failure == null) {
             delivery.acknowledge();
         } else {
-            delivery.abandon(failure);
+            failure.giveBack(delivery);
         }
     }
 

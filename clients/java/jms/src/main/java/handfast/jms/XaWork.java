@@ -82,7 +82,7 @@ final class XaWork extends Work {
     }
 
     @Override
-    void leaveListener(Delivery delivery, String failure) throws JMSException {
+    void leaveListener(Delivery delivery, ListenerFailure failure) throws JMSException {
         session.unbindThread();
         if (delivery.own() != null) {
             outside.leaveListener(delivery, failure);

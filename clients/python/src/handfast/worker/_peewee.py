@@ -1,0 +1,20 @@
+"""Peewee keeps a lost connection until it is closed, so each later message of its thread would fail too."""
+
+from __future__ import annotations
+
+import contextlib
+import traceback
+from typing import Any
+
+from .._blame import causes, is_of, is_outage
+
+
+def close_after_outage(error: Exception) -> None:
+    """Closes this thread's connection at each database that the error has passed, if that reconnects by itself."""
+    found = causes(error, None)
+    for cause in found if any(map(is_outage, found)) else []:
+        for frame, _ in traceback.walk_tb(cause.__traceback__):
+            database: Any = frame.f_locals.get("self")
+            if is_of(database, ["peewee"], "Database") and database.autoconnect:
+                with contextlib.suppress(Exception):  # It forgets the connection also if the driver cannot close it.
+                    database.close()
