@@ -40,8 +40,8 @@ impl Transaction {
     /// has, that decides the blame: a value that the database has refused counts as a failed attempt, and an outage or a
     /// conflict does not count. Use it after [`Self::within`], where the client does not see your statements.
     ///
-    /// A missing table, column or privilege is an outage, also with other drivers such as sqlx. The error's text gets the
-    /// file and line of this call.
+    /// A missing table, column or privilege is an outage, also with other drivers such as sqlx. The error's text gets
+    /// the file and line of this call.
     #[track_caller]
     pub fn abandon_for(self, error: &(dyn Error + 'static)) -> impl Future<Output = Result<(), RequestError>> + use<> {
         let mut causes = std::iter::successors(Some(error), |error| (*error).source());

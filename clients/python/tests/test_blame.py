@@ -503,7 +503,8 @@ def test_an_isolation_level_guards_against_a_commit(
 def test_an_older_server_is_not_told_of_an_outage(
     server: Handfast, queue: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    for version, expected in ((13, None), (14, wire.Blame(wire.Blame.OUTAGE, "psycopg.OperationalError: down"))):
+    text = f"psycopg.OperationalError: down (at test_blame.py:{raising.__code__.co_firstlineno + 2})"
+    for version, expected in ((13, None), (14, wire.Blame(wire.Blame.OUTAGE, text))):
         monkeypatch.setattr("handfast._session.VERSION", version)
         with (
             handfast.Handfast(server.url) as hf,

@@ -33,8 +33,8 @@ pub struct Enlisted {
     /// For a database: a statement without an effect, to run if the prepare finds your transaction ended.
     #[serde(skip_serializing_if = "Option::is_none")]
     probe: Option<String>,
-    /// For a database: further errors whose blame is `outage`. Each is an SQLSTATE or an error number, optionally followed
-    /// by a space and a text that the error must contain.
+    /// For a database: further errors whose blame is `outage`. Each is an SQLSTATE or an error number, optionally
+    /// followed by a space and a text that the error must contain.
     #[serde(skip_serializing_if = "Option::is_none")]
     outage_errors: Option<Vec<String>>,
 }

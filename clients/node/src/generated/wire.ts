@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: ed411692a726a0ebbd6ec332efc339bb301e4165b5b14164a00df3be436bf9fe
+// Digest of its definitions: e6ef9401a3cb59ce12661c0b32c7f08245bc668878a52e1cce68704685ffff4b
 
 export interface Hello {
   version: number;

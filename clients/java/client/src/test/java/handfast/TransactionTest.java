@@ -286,7 +286,7 @@ class TransactionTest {
             tx.rollback(error);
         }
         String told = hf.receive(letters, WAIT).deadLetter().error();
-        assertTrue(told.endsWith(Verdict.HIDDEN) && !told.contains("secret"), told);
+        assertTrue(told.contains(Verdict.HIDDEN) && !told.contains("secret"), told);
     }
 
     @Test
