@@ -240,7 +240,7 @@ func TestTheOrderReturnsFromAWorkerThatDiesBeforeThePrepare(t *testing.T) {
 	response, err := http.DefaultClient.Do(receive)
 	s.must(nil, err)
 	response.Body.Close()
-	tx := &Transaction{s.server, "/transactions/" + id}
+	tx := &Transaction{server: s.server, path: "/transactions/" + id}
 	_ = tx.inDatabase(ctx, "shop", s.db, s.work(tx, fail))
 	s.wantStored(returned)
 }
