@@ -1,8 +1,14 @@
 //! Finds the errors of a large file piece by piece, because the TOML parser takes 40 times the size of its input.
 
+use toml_parser::Source;
+use toml_parser::lexer::TokenKind;
+
 use crate::Invalid;
 
 const PIECE_BYTES: usize = 256 << 10;
+
+/// The memory that the parser may take. Nested tables would need hundreds of times the size of their text.
+const PARSED_BYTES_MAX: usize = 1 << 30;
 
 /// The keys at the top of a file.
 pub const SECTIONS: [&str; 7] = ["groups", "users", "permissions", "remotes", "queues", "subscriptions", "resources"];
@@ -13,6 +19,7 @@ pub fn screen<T>(text: &str, read: impl Fn(&str) -> Result<T, Invalid>) -> Resul
         return Ok(());
     }
     check_first_key(text)?;
+    check_memory(text)?;
     // A line of a multi-line string can look like a header.
     if text.contains("\"\"\"") || text.contains("'''") {
         return Ok(());
@@ -25,6 +32,23 @@ pub fn screen<T>(text: &str, read: impl Fn(&str) -> Result<T, Invalid>) -> Resul
             let in_file = |error: Invalid| Invalid { line: error.line + text[..start].lines().count(), ..error };
             read(&text[start..end]).map_err(in_file)?;
             start = end;
+        }
+    }
+    Ok(())
+}
+
+/// Estimates the parser's memory from the tokens, which takes none.
+fn check_memory(text: &str) -> Result<(), Invalid> {
+    let mut bytes = 0;
+    for token in Source::new(text).lex() {
+        bytes += match token.kind() {
+            TokenKind::LeftCurlyBracket | TokenKind::Dot => 1_100,
+            TokenKind::LeftSquareBracket => 400,
+            _ => 80,
+        };
+        if bytes > PARSED_BYTES_MAX {
+            let line = text[..token.span().start()].split('\n').count();
+            return Err(Invalid { line, reason: "the file has too many tables and values; split it".to_owned() });
         }
     }
     Ok(())
@@ -48,6 +72,12 @@ fn check_first_key(text: &str) -> Result<(), Invalid> {
 mod tests {
     use super::*;
     use crate::Definitions;
+
+    #[test]
+    fn a_file_that_would_exhaust_memory_never_reaches_the_parser() {
+        let file = format!("groups = [{}]", "{a=1},".repeat(1_000_000));
+        assert!(screen::<()>(&file, |_| panic!("it is parsed")).unwrap_err().reason.contains("too many tables"));
+    }
 
     #[test]
     fn a_large_file_is_refused_at_its_line_without_being_parsed_whole() {
