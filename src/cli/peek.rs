@@ -10,6 +10,7 @@ use super::messages::MessagePrinter;
 use super::output::print_note;
 use super::protection::OpenArgs;
 use super::queue::queue_to_read;
+use super::subscriptions::warn_of_mistake;
 use super::{CommandError, Ended, Options};
 
 /// Messages per page: a compromise between the size and the number of responses.
@@ -59,6 +60,7 @@ pub struct Args {
 
 impl Args {
     pub async fn run(self, options: &Options) -> Result<Ended, CommandError> {
+        self.selector.iter().for_each(warn_of_mistake);
         let opener = self.open.opener(false)?;
         let handfast = options.connect().await?;
         let mut left = self.count.unwrap_or(u64::MAX);

@@ -14,6 +14,7 @@ use super::order_key::order_key;
 use super::output::print_note;
 use super::protection::{OpenArgs, Opener, Unreadable, UnreadableCause};
 use super::queue::queue_to_read;
+use super::subscriptions::warn_of_mistake;
 use super::{CommandError, Ended, Options, OutputFormat, parse_duration};
 
 /// Messages per transaction. They share one fsync.
@@ -84,6 +85,7 @@ enum Taken {
 
 impl Args {
     pub async fn run(self, options: &Options) -> Result<Ended, CommandError> {
+        self.selector.iter().for_each(warn_of_mistake);
         let opener = self.open.opener(options.output == OutputFormat::Text)?;
         let handfast = options.connect().await?;
         // Fail for an unknown queue before printing anything. A user may be allowed to receive from a queue but not to

@@ -43,7 +43,19 @@ impl Expression {
 
     /// Returns `None` for unknown.
     pub fn truth(&self, message: &Selectable<'_>) -> Option<bool> {
-        if let Value::Boolean(truth) = self.value(message) { Some(truth) } else { None }
+        if let Value::Boolean(truth) = self.operand(message) { Some(truth) } else { None }
+    }
+
+    /// The value where a number or a boolean is expected.
+    fn operand<'a>(&'a self, message: &'a Selectable<'_>) -> Value<'a> {
+        self.converted(self.value(message), message)
+    }
+
+    fn converted<'a>(&self, value: Value<'a>, message: &Selectable<'_>) -> Value<'a> {
+        match (self, value) {
+            (Expression::Name(name), Value::Text(_)) => message.converted(name).unwrap_or(value),
+            _ => value,
+        }
     }
 
     fn value<'a>(&'a self, message: &'a Selectable<'_>) -> Value<'a> {
@@ -53,12 +65,17 @@ impl Expression {
             Expression::Text(text) => return Value::Text(text),
             Expression::Name(name) => return message.get(name),
             Expression::Arithmetic(first, rest) => {
-                let first = first.value(message);
-                return rest.iter().fold(first, |left, (operator, right)| operator.apply(left, right.value(message)));
+                let first = first.operand(message);
+                return rest.iter().fold(first, |left, (operator, right)| operator.apply(left, right.operand(message)));
             }
-            Expression::Compare(comparison, sides) => {
-                comparison.apply(sides[0].value(message), sides[1].value(message))
-            }
+            Expression::Compare(comparison, sides) => match (sides[0].value(message), sides[1].value(message)) {
+                (left @ Value::Text(_), right @ Value::Text(_)) if comparison.is_equality() => {
+                    comparison.apply(left, right)
+                }
+                (left, right) => {
+                    comparison.apply(sides[0].converted(left, message), sides[1].converted(right, message))
+                }
+            },
             Expression::In(name, texts) => text(name).map(|text| texts.contains(text)),
             Expression::Like(name, pattern) => text(name).map(|text| pattern.matches(text)),
             Expression::IsNull(name) => Some(message.get(name) == Value::Null),
@@ -67,6 +84,33 @@ impl Expression {
             Expression::Or(operands) => combine(operands, message, true),
         };
         truth.map_or(Value::Null, Value::Boolean)
+    }
+
+    /// See [`super::Selector::warning`].
+    pub fn warning(&self) -> Option<String> {
+        match self {
+            Expression::Constant(_) | Expression::Text(_) => None,
+            Expression::Name(name) | Expression::In(name, _) | Expression::Like(name, _) | Expression::IsNull(name) => {
+                let Name::Header(name) = name else { return None };
+                let meant = match &**name {
+                    "label" => "JMSType",
+                    "priority" => "JMSPriority, from 0 to 9",
+                    _ => return None,
+                };
+                Some(format!("the selector tests a header named {name}; the message's own {name} is {meant}"))
+            }
+            Expression::Compare(comparison, sides) => match &**sides {
+                [Expression::Name(_), Expression::Name(Name::Header(name))] if comparison.is_equality() => {
+                    Some(format!("the selector compares with a header named {name}; for the text, write '{name}'"))
+                }
+                sides => sides.iter().find_map(Expression::warning),
+            },
+            Expression::Arithmetic(first, rest) => {
+                first.warning().or_else(|| rest.iter().find_map(|(_, it)| it.warning()))
+            }
+            Expression::Not(operand) => operand.warning(),
+            Expression::And(operands) | Expression::Or(operands) => operands.iter().find_map(Expression::warning),
+        }
     }
 
     /// Returns the two sides of `name = 'text'`, or of `'text' = name`.

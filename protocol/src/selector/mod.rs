@@ -76,6 +76,11 @@ impl Selector {
         self.0.root.truth(message) == Some(true)
     }
 
+    /// Explains a part that is valid, but probably matches nothing, such as `region = emea` or `label = 'big'`.
+    pub fn warning(&self) -> Option<String> {
+        self.0.root.warning()
+    }
+
     /// The key whose messages the selector asks for in a queue with this order, if it asks for nothing else.
     pub fn key(&self, order: Order) -> Option<Bytes> {
         match (self.0.root.as_equality()?, order) {

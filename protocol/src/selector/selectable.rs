@@ -47,7 +47,8 @@ pub struct StoredFacts<'a> {
 pub struct Selectable<'a> {
     properties: &'a Properties,
     facts: Option<StoredFacts<'a>>,
-    headers: OnceLock<BTreeMap<&'a str, Value<'a>>>,
+    /// The value of each header, and its [`Self::converted`] value.
+    headers: OnceLock<BTreeMap<&'a str, (Value<'a>, Option<Value<'static>>)>>,
     fields: OnceLock<BTreeMap<String, String>>,
     correlation_id: OnceLock<Option<String>>,
     id: OnceLock<Option<String>>,
@@ -91,9 +92,9 @@ impl<'a> Selectable<'a> {
         let letter = facts.and_then(|facts| facts.dead_letter);
         let time = |at: Timestamp| Value::Long(at.0.cast_signed());
         let text = match name {
-            Name::Header(name) => return self.header(name),
+            Name::Header(name) => return self.header(name).0,
             Name::GroupId => {
-                return facts.and_then(|it| it.order_key).map_or_else(|| self.header(GROUP_ID), Value::Text);
+                return facts.and_then(|it| it.order_key).map_or_else(|| self.header(GROUP_ID).0, Value::Text);
             }
             Name::Priority => {
                 return Value::Int(jms::priority(properties.priority.get(), self.number("priority")).into());
@@ -124,15 +125,21 @@ impl<'a> Selectable<'a> {
         text.map_or(Value::Null, Value::Text)
     }
 
+    /// The number or the boolean that a string also stands for, if its type says so.
+    pub(super) fn converted(&self, name: &Name) -> Option<Value<'static>> {
+        if let Name::Header(name) = name { self.header(name).1 } else { None }
+    }
+
     /// Of several headers with one name, the last one counts.
-    fn header(&self, name: &str) -> Value<'a> {
+    fn header(&self, name: &str) -> (Value<'a>, Option<Value<'static>>) {
         let headers = self.headers.get_or_init(|| {
             let types = jms::members(self.raw(TYPES_HEADER));
             // A sender must not hide the name that the server has recorded.
             let type_of = |name: &String| types.get(name).filter(|_| name != SENDER_HEADER);
-            self.properties.extension.iter().map(|(name, bytes)| (name.as_str(), typed(bytes, type_of(name)))).collect()
+            let all = self.properties.extension.iter().map(|(name, bytes)| (name.as_str(), bytes, type_of(name)));
+            all.map(|(name, bytes, kind)| (name, (typed(bytes, kind), converted(bytes, kind)))).collect()
         });
-        headers.get(name).copied().unwrap_or(Value::Null)
+        headers.get(name).copied().unwrap_or((Value::Null, None))
     }
 
     fn field(&self, name: &str) -> Option<&str> {
@@ -164,4 +171,13 @@ fn typed<'a>(bytes: &'a [u8], type_name: Option<&String>) -> Value<'a> {
         _ => None,
     });
     value.unwrap_or(Value::Text(text))
+}
+
+/// An outbox writes these types. Older servers and the clients do not know them, and so see strings.
+fn converted(bytes: &[u8], type_name: Option<&String>) -> Option<Value<'static>> {
+    match (type_name?.as_str(), std::str::from_utf8(bytes).ok()?) {
+        ("numeric-string", text) => text.parse().map(Value::Long).or_else(|_| text.parse().map(Value::Double)).ok(),
+        ("boolean-string", text) => text.parse().ok().map(Value::Boolean),
+        _ => None,
+    }
 }

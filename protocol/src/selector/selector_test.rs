@@ -50,6 +50,27 @@ fn logic_has_three_values_and_types_come_from_a_header() {
 }
 
 #[test]
+fn a_header_of_an_outbox_is_a_string_and_also_a_number_or_a_boolean() {
+    let types = r#"{"n":"numeric-string","d":"numeric-string","yes":"boolean-string"}"#;
+    let properties = properties(&[("n", "250"), ("d", "9.50"), ("yes", "true"), ("handfast-types", types)]);
+    let message = Selectable::new(&properties, None);
+    check(&message, Some(true), &["n > 100 AND n > d AND d = 9.5 AND n + d = 259.5 AND yes AND yes = TRUE"]);
+    check(&message, Some(true), &["n = '250' AND n <> '7' AND n IN ('250') AND d LIKE '%.50' AND yes = 'true'"]);
+    check(&message, Some(false), &["n <= 100", "d = '9.5'", "yes = 1"]);
+}
+
+#[test]
+fn likely_mistakes_get_a_warning() {
+    let warning = |text| Selector::new(text).unwrap().warning();
+    for (text, advice) in
+        [("a AND region = emea", "'emea'"), ("label = 'big'", "JMSType"), ("priority >= 3", "JMSPriority")]
+    {
+        assert!(warning(text).unwrap().contains(advice), "{text}");
+    }
+    assert_eq!(warning("region = 'emea' AND paid = true AND amount > credit AND JMSPriority > 4"), None);
+}
+
+#[test]
 fn header_fields_are_those_of_a_jms_consumer() {
     let id: MessageId = "0198c5f2a6b77c10b3f1a2b3c4d5e6f7-9".parse().unwrap();
     let queue = QueueName::new("orders").unwrap();
