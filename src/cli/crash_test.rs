@@ -15,7 +15,7 @@ use super::database::{DatabaseArgs, kind};
 use super::output::print_report;
 use super::progress::Progress;
 use super::serve::election_timeout;
-use super::{CommandError, Ended, Options, crash_test_plan};
+use super::{CommandError, Ended, Options, crash_test_plan, odbc};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -59,7 +59,7 @@ pub struct Args {
     #[arg(long, value_name = "FILE")]
     #[arg(conflicts_with_all = [
         "trigger", "csv", "program", "database_args", "two_phase", "crash_database", "workers", "batch", "keys",
-        "members", "fault", "election_timeout", "reject_one_in", "journal", "acknowledge", "remote",
+        "members", "fault", "election_timeout", "reject_one_in", "journal", "acknowledge", "remote", "dialect_file",
     ])]
     plan: Option<PathBuf>,
     /// Trigger file to test instead of the built-in order workload
@@ -78,6 +78,9 @@ pub struct Args {
     /// Use two-phase commit instead of a marker row
     #[arg(long, requires = "database_args", conflicts_with = "sqlite")]
     two_phase: bool,
+    /// A dialect file of your own, for a database behind ODBC
+    #[arg(long, value_name = "FILE", requires = "database_args", conflicts_with = "sqlite")]
+    dialect_file: Option<PathBuf>,
     /// Shell command that crashes and restarts the database; runs as often as processes are killed
     #[arg(long, value_name = "COMMAND")]
     crash_database: Option<String>,
@@ -161,6 +164,7 @@ impl Args {
             worker: self.program,
             database,
             two_phase: self.two_phase,
+            dialect: self.dialect_file.as_deref().map(odbc::read).transpose()?.map(|(text, _)| text),
             workers: self.workers,
             batch: self.batch,
             keys: self.keys,

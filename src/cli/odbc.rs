@@ -43,7 +43,7 @@ impl OdbcArgs {
     }
 }
 
-fn read(path: &Path) -> Result<(String, Dialect), CommandError> {
+pub fn read(path: &Path) -> Result<(String, Dialect), CommandError> {
     let failed = |cause: &dyn std::fmt::Display| CommandError::Dialect(format!("{}: {cause}", path.display()));
     let mut bytes = Vec::new();
     let file = std::fs::File::open(path).map_err(|cause| failed(&cause))?;

@@ -41,10 +41,12 @@ A trigger file is TOML. Only `queue` is required:
 
 :name refers to a field of the message's JSON object, :customer.city to a nested field, and :\"Order No.\" to a field \
 with any name. SQLite receives a non-integer number as text, which the column converts. With format = \"xml\" in \
-[database], the fields are the children and attributes of an XML body's root element.
+[database], the fields are the children and attributes of an XML body's root element. :@body, :@bytes, :@id, :@label, \
+:@headers and :@headers.NAME are those parts of the message itself.
 
 If the database rejects a message, the attempt fails; after its last attempt the message is dead-lettered. A \
-statement that cannot succeed for any message, such as invalid SQL or a missing table, stops the trigger. `timeout` \
+statement that cannot succeed for any message, such as invalid SQL or a missing table, stops the trigger at its \
+start or with --until-empty. A trigger that has been working waits for the repair. `timeout` \
 limits how long one message's statements may run (default: 60s).
 
 With `batch` (1 to 1000, default: 1), one transaction takes up to that many waiting messages, which is much faster. They \
@@ -65,7 +67,7 @@ take sign = \"ledger.key\" and encrypt_to = \"bank.pub\". Paths are relative to 
 
 In place of [database], a message can get one outside action, which is performed at least once:
 
-  [webhook]  url = \"https://shop.example/orders\", token_env, content_type, headers, headers_env
+  [webhook]  url = \"https://shop.example/orders\", token_env, content_type, headers, headers_env, statuses
   [command]  run = [\"./book.sh\", \"--all\"]; the body is its standard input
   [amqp]     url = \"amqps://USER@HOST\", password_env, address, routing_key
   [mail]     url = \"smtps://USER@HOST\", password_env, from, to, subject, text, hello

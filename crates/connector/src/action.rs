@@ -57,6 +57,9 @@ pub enum Outcome {
     Refused(String),
     /// This message can never succeed, and is dead-lettered at once.
     Rejected(String),
+    /// The other system denies access or knows no such target. That is a `Deferred` if the trigger has been working,
+    /// and otherwise a `Stop` that names the message.
+    Denied(String),
     /// No message can succeed until an operator acts. The trigger stops, and the message stays in its queue.
     Stop(String),
     /// A failure after which the other system wants no message for this long.

@@ -34,7 +34,9 @@ impl SettingError {
 /// Parses a reference to a field, which is written as in a statement.
 pub fn parse_field(text: &str) -> Option<Field> {
     let parsed = Statement::parse(Dialect::Sqlite, &format!("select {text}")).ok();
-    parsed.filter(|parsed| parsed.sql == "select ?1").and_then(|mut parsed| parsed.parameters.pop())
+    parsed
+        .filter(|parsed| parsed.sql == "select ?1")
+        .and_then(|mut parsed| parsed.parameters.pop_if(|it| it.part.is_none()))
 }
 
 /// Parses the value of `every`.

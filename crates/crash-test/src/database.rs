@@ -20,6 +20,8 @@ pub struct Database {
     table: String,
     /// The table for generated orders.
     orders: String,
+    /// See [`crate::Settings::dialect`].
+    pub(crate) dialect: Option<String>,
 }
 
 impl Database {
@@ -30,6 +32,7 @@ impl Database {
             place: place.unwrap_or_else(in_directory),
             table: format!("handfast_crash_test_{name}"),
             orders: format!("handfast_crash_orders_{name}"),
+            dialect: None,
         }
     }
 
@@ -114,6 +117,8 @@ impl Database {
     }
 
     async fn connect_admin(&self) -> Result<Box<dyn AdminConnection>, CrashTestError> {
-        Ok(self.place.connect_admin(DATABASE_WAIT).await?)
+        let mut connection = self.place.connect_admin(DATABASE_WAIT).await?;
+        self.dialect.iter().try_for_each(|text| connection.use_dialect(text))?;
+        Ok(connection)
     }
 }

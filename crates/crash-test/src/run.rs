@@ -75,7 +75,8 @@ impl Run {
         let worker_histories = settings.directory.join("witnesses");
         std::fs::create_dir_all(&worker_histories).map_err(CrashTestError::file(&worker_histories))?;
         let name = format!("{:x}", now());
-        let database = Database::new(settings.database.clone(), &settings.directory, &name);
+        let mut database = Database::new(settings.database.clone(), &settings.directory, &name);
+        database.dialect.clone_from(&settings.dialect);
         let Settings { kills, batch, keys, seed, .. } = settings;
         let orders = Orders { kills, batch, keys, seed };
         let stream = (settings.cluster.is_some() && settings.work == Work::BuiltIn).then_some(orders);
@@ -312,9 +313,14 @@ impl Run {
             handfast.create_queue(by_hand().as_str(), QueueSettings::default()).await?;
         }
         if let Some(resource) = self.resource() {
-            let url = self.database.url();
+            let path = self.settings.directory.join("dialect.toml");
+            let (url, file) = (self.database.url(), path.display().to_string());
             let mut args = vec!["resource", "add", resource.as_str(), "--database", &url];
             args.extend(self.settings.two_phase.then_some("--two-phase"));
+            if let Some(text) = &self.settings.dialect {
+                std::fs::write(&path, text).map_err(CrashTestError::file(&path))?;
+                args.extend(["--dialect-file", file.as_str()]);
+            }
             program.done("setup", &args).await?;
         }
         Ok(())

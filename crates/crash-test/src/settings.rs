@@ -16,6 +16,8 @@ pub struct Settings {
     pub database: Option<DatabaseLocation>,
     /// The database commits in two phases in place of the marker row.
     pub two_phase: bool,
+    /// The text of a dialect file, for a database behind ODBC.
+    pub dialect: Option<String>,
     /// The number of concurrent transactions. With one worker, ordering is strict and is checked.
     pub workers: u16,
     /// The most messages in one transaction of the built-in trigger.

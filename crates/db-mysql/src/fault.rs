@@ -30,7 +30,11 @@ pub fn is_of_schema(error: &Error) -> bool {
 
 pub fn of_mysql(error: &Error, stage: StatementStage) -> Fault {
     match error {
-        Error::Server(db_error) => of_number(db_error.code, stage),
+        Error::Server(db_error) => match of_number(db_error.code, stage) {
+            // The statement was prepared before its table changed, or the name is in a procedure.
+            Fault::Unlisted if db_error.code != NO_PARTITION && is_of_schema(error) => Fault::Statement,
+            fault => fault,
+        },
         Error::Driver(DriverError::StmtParamsNumberExceedsLimit { .. } | DriverError::PacketTooLarge) => Fault::Message,
         // The driver reports a packet that is too large as an I/O error, and does not export its type.
         Error::Io(cause) if cause.to_string().contains("max_allowed_packet") => Fault::Message,
@@ -52,6 +56,9 @@ fn of_number(number: u16, stage: StatementStage) -> Fault {
         StatementStage::Ran => Fault::Unlisted,
     }
 }
+
+/// The table has no partition for the row.
+pub const NO_PARTITION: u16 = 1526;
 
 /// An option of the server forbids the statement. Mostly that is `--read-only`, during a failover.
 const OPTION_PREVENTS: u16 = 1290;

@@ -71,6 +71,11 @@ impl OdbcAdmin {
 
 #[async_trait]
 impl AdminConnection for OdbcAdmin {
+    fn use_dialect(&mut self, text: &str) -> Result<(), AdminError> {
+        self.dialect = Dialect::parse(text).map_err(Failure::from)?;
+        Ok(())
+    }
+
     async fn run(&mut self, sql: &str) -> Result<(), AdminError> {
         for statement in sql.split(';').map(str::trim).filter(|statement| !statement.is_empty()) {
             self.run_one(statement).await?;

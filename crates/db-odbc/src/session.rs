@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use handfast_db::Secrets;
 use handfast_db::limits::SESSION_IDLE;
+use handfast_protocol::marker::ROLLED_BACK;
 use handfast_protocol::{GlobalId, Resource};
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -119,6 +120,15 @@ impl Session {
         self.check_resource().await?;
         self.connection.run(&self.sql.update(Scratch::Qualification.row(0), "asked = asked")).await?;
         self.guard(&Arc::clone(&self.sql).dialect.guard).await
+    }
+
+    /// Like [`Self::check_primary`], but also inserts a row and rolls back. With a full log, only that fails.
+    pub async fn check_writes(&mut self) -> Result<(), Failure> {
+        self.check_primary().await?;
+        self.connection.set_autocommit(false).await?;
+        self.connection.run(&self.sql.insert(Scratch::Qualification.new_row(), ROLLED_BACK)).await?;
+        self.connection.roll_back().await?;
+        self.connection.set_autocommit(true).await
     }
 
     /// Fails with the texts that a guard of the dialect returns (P49).

@@ -9,6 +9,11 @@ use async_trait::async_trait;
 /// A plain connection, like that of `psql` or `sqlite3`.
 #[async_trait]
 pub trait AdminConnection: Send {
+    /// Takes the types for [`Columns`] from the text of a dialect file.
+    fn use_dialect(&mut self, _text: &str) -> Result<(), AdminError> {
+        Err(AdminError("only a database behind ODBC has a dialect".into()))
+    }
+
     /// Runs statements, with semicolons between them.
     async fn run(&mut self, sql: &str) -> Result<(), AdminError>;
 

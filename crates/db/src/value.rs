@@ -80,6 +80,16 @@ impl<'a> Value<'a> {
         }
     }
 
+    /// Creates a string that a JSON column parses, instead of storing it as a JSON string.
+    pub fn verbatim(text: Cow<'a, str>) -> Value<'a> {
+        Value { kind: ValueKind::String, source: text, ..Value::NULL }
+    }
+
+    /// Creates a value like the result of [`Self::decode_base64`].
+    pub fn binary(bytes: &[u8]) -> Value<'static> {
+        Value { bytes: Some(bytes.into()), ..Value::verbatim(STANDARD.encode(bytes).into()) }
+    }
+
     #[must_use]
     pub fn untyped(self, is_untyped: bool) -> Value<'a> {
         Value { is_untyped, ..self }

@@ -7,6 +7,7 @@
 //! condition   the conditions of its rules
 //! parameters  the values in a message's JSON body, to which `xml` converts an XML body
 //! field_types what a file says about the types of those values
+//! message_parts  the values of a message's other parts, such as `:@label`
 //! runner      runs a trigger that reads a queue
 //! outside     its actions at other systems
 //! source      runs a trigger that reads another system
@@ -19,6 +20,7 @@ mod encoding;
 mod field_types;
 mod file;
 mod limits;
+mod message_parts;
 mod outside;
 mod parameters;
 pub mod runner;

@@ -35,7 +35,10 @@ pub enum ParameterError {
     NotXml(#[from] XmlError),
     #[error("the body is {found}; statements take their parameters from a JSON object")]
     NotObject { found: &'static str },
-    #[error("the body has no {}, which a statement requires; if the field is optional, add {} to the trigger file", .0, optional(.0))]
+    #[error(
+        "the body has no {}, which a statement requires; if the field is optional, add {} to the trigger file{}",
+        .0, optional(.0), own_part(.0)
+    )]
     Missing(Parameter),
     #[error(
         "{field} cannot be read, because {outer} is {found} and not an object; take {outer} apart with the \
@@ -48,11 +51,23 @@ pub enum ParameterError {
     Key { field: Parameter, why: String },
     #[error("the body has no value for {0}, which the trigger's action requires")]
     NoValue(Parameter),
+    #[error("the body is not UTF-8, which :@body requires; :@bytes takes any body")]
+    BinaryBody,
+    #[error("the header {0:?} is not UTF-8, which a statement requires")]
+    BinaryHeader(String),
 }
 
 /// The setting that allows the parameter to be missing.
 fn optional(parameter: &Parameter) -> String {
     format!("optional = [{:?}]", name(parameter))
+}
+
+/// Points to the part of the message that may have been meant.
+fn own_part(parameter: &Parameter) -> String {
+    match name(parameter).as_str() {
+        name @ ("body" | "label" | "headers") => format!("; for the message's own {name}, write :@{name}"),
+        _ => String::new(),
+    }
 }
 
 /// The parameter's name without the colon.
@@ -128,15 +143,18 @@ impl<'a> Parameters<'a> {
 
     /// The values of `wanted`, in that order.
     pub fn values(&self, wanted: &[Parameter]) -> Result<Vec<Value<'a>>, ParameterError> {
-        let value = |parameter: &Parameter| match self.find(parameter)? {
+        wanted.iter().map(|parameter| self.for_statement(parameter)).collect()
+    }
+
+    pub(crate) fn for_statement(&self, parameter: &Parameter) -> Result<Value<'a>, ParameterError> {
+        match self.find(parameter)? {
             Some(found) => self.typed(parameter, found),
             None => {
                 self.check_reachable(parameter)?;
                 let is_optional = self.may_be_missing(&name(parameter));
                 if is_optional { Ok(Value::NULL) } else { Err(ParameterError::Missing(parameter.clone())) }
             }
-        };
-        wanted.iter().map(value).collect()
+        }
     }
 
     fn typed(&self, field: &Parameter, found: &'a RawValue) -> Result<Value<'a>, ParameterError> {
@@ -151,7 +169,7 @@ impl<'a> Parameters<'a> {
     /// Fails if the field only seems to be missing: it is inside a string that holds JSON, or a repeated element.
     pub(crate) fn check_reachable(&self, field: &Parameter) -> Result<(), ParameterError> {
         for (outer, rest) in (1..field.path.len()).map(|length| field.path.split_at(length)) {
-            let outer = Parameter { path: outer.to_vec() };
+            let outer = Parameter::field(outer.to_vec());
             let Some(Ok(value)) = self.find(&outer).ok().flatten().map(Value::new) else { continue };
             let found = match value.kind() {
                 ValueKind::String if has_member(value.text(), rest) => "a string that holds JSON",

@@ -180,6 +180,25 @@ fn a_refused_address_or_token_stops_the_trigger_and_the_message_stays() {
 }
 
 #[test]
+fn one_message_that_is_not_found_blocks_no_queue() {
+    let (server, shop) = (orders("1", &["404", "200"]), Shop::start(status_of_body));
+    assert!(Run::of(&mut webhook(&server, &shop.url(), "")).refused(1).contains("handfast trigger reject orders"));
+    server.run_line("trigger reject orders").done();
+    assert_eq!(server.bodies("dead-letter"), ["404"]);
+
+    let mut running = Trigger::start(&mut webhook(&server, &shop.url(), ""));
+    send_all(&server, "orders", ["403", "409"].map(Message::text));
+    running.until_logged("orders is stalled");
+    running.terminate();
+
+    for (wrong, error) in [("statuses.4xx = 'wait'", "is not a status"), ("statuses.404 = 'skip'", "a status means")] {
+        assert!(Run::of(&mut webhook(&server, &shop.url(), wrong)).stderr.contains(error), "{wrong}");
+    }
+    assert_eq!(drain(webhook(&server, &shop.url(), "statuses = { 403 = 'reject', 409 = 'commit' }"))["committed"], 1);
+    assert_eq!(server.bodies("dead-letter"), ["404", "403"]);
+}
+
+#[test]
 fn the_trigger_waits_for_a_destination_that_is_away_and_stops_while_it_waits() {
     let (server, port) = (orders("1", &["tea"]), free_port());
     let mut command = webhook(&server, &format!("http://127.0.0.1:{port}"), "");

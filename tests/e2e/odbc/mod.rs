@@ -98,6 +98,11 @@ fn the_command_line_registers_and_qualifies_with_a_dialect_file() {
     server.run_line("resource repair ledger").done();
     assert!(server.run_line("resource test ledger --qualify").done().contains("step 8 of the qualification"));
 
+    // As with a full log, only a statement that writes a row fails.
+    shop.rows("ALTER TABLE handfast_outcome ADD CONSTRAINT log_full CHECK (false) NOT VALID");
+    let tested = server.run_line("resource test ledger");
+    assert!(tested.code != Some(0) && String::from_utf8_lossy(&tested.stdout).contains("log_full"), "{tested:?}");
+
     // The SQL of a dialect would run with the password of the server.
     let key = server.add_user(&["operator"]);
     server.run_line("user grant operator SetProperties GetProperties").done();
@@ -178,7 +183,11 @@ fn within_over_http_follows_the_database_with_and_without_a_query_for_open_marke
 fn a_trigger_at_virtuoso_survives_a_crash_test() {
     let Some(_) = odbc_program() else { return };
     let (source, kills) = (DataSource::virtuoso(), sized(12, 500).to_string());
-    let mut command = handfast(&["crash-test", "--database", source.address(), "--kills", &kills, "--dir"]);
-    let run = Run::of(command.arg(source.path("report")).envs(source.variables()));
+    let mut command =
+        handfast(&["crash-test", "--database", "odbc://dba@shop?no-nvarchar", "--kills", &kills, "--dir"]);
+    // Only the file says that commits are durable.
+    std::fs::write(source.path("own.toml"), "durable = true\ntext = 'VARCHAR(300)'").unwrap();
+    command.arg(source.path("report")).arg("--dialect-file").arg(source.path("own.toml"));
+    let run = Run::of(command.envs(source.variables()));
     assert!(run.done().contains("Everything holds."), "{}", run.stderr);
 }

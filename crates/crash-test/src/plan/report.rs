@@ -140,7 +140,7 @@ impl fmt::Display for Difference {
         if !self.columns.is_empty() {
             indented(
                 f,
-                &format!("The values differ in: {}. Ignore them if they are generated.", self.columns.join(", ")),
+                &format!("The values differ in: {}. The runs without faults agree on them.", self.columns.join(", ")),
             )?;
         }
         if let Some(OutOfOrder { position, expected, found }) = &self.out_of_order {

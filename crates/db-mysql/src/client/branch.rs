@@ -139,8 +139,10 @@ impl MysqlBranch {
         self.waits.begin_statement();
         let (is_due, until) = (std::mem::take(&mut self.is_due), self.until);
         let connection = self.connection_mut();
-        if nature == Nature::Session {
-            connection.mark_used_otherwise();
+        match nature {
+            Nature::Rows => {}
+            Nature::Session => connection.mark_used_otherwise(),
+            Nature::Call => connection.has_called = true,
         }
         let mut stage = StatementStage::Read;
         let done = async {

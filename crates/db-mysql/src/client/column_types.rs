@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
-use handfast_db::Fault;
 use handfast_db::sql::{ColumnSource, Statement};
+use handfast_db::{Bound, Fault};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error, Row};
 use tokio::time::Instant;
 
 use crate::fault::{StatementStage, of_mysql};
 use crate::limits::COLUMN_TYPES_TTL;
-use crate::values::ColumnType;
+use crate::values::{ColumnType, is_timestamp};
 
 const ARGUMENTS: &str = "\
     SELECT parameter_name, dtd_identifier FROM information_schema.parameters \
@@ -78,6 +78,32 @@ impl ColumnTypes {
             }
         }
         was_incomplete
+    }
+
+    /// Whether a part of a time was dropped for a column that has another type now (P149). The statements have run, so
+    /// their locks keep the tables as they are.
+    pub async fn has_cut_wrongly(&mut self, conn: &mut Conn, statements: &[Bound<'_>]) -> Result<bool, Error> {
+        let mut cut = BTreeMap::new();
+        for Bound { statement, values } in statements {
+            for place in statement.places.iter().filter(|place| is_timestamp(&values[place.parameter])) {
+                if let Some((_, source)) = &place.context.column
+                    && let kind @ Some(ColumnType::Date | ColumnType::Time) = self.get(source)
+                {
+                    cut.insert(source, (kind, *statement));
+                }
+            }
+        }
+        if !cut.is_empty() {
+            self.forget();
+        }
+        for (source, (kind, statement)) in cut {
+            self.look_up(conn, statement).await?;
+            // The statements may have dropped a temporary table.
+            if self.get(source).is_some_and(|now| Some(now) != kind) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     pub fn get(&self, source: &ColumnSource) -> Option<ColumnType> {

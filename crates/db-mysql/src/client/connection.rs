@@ -29,6 +29,8 @@ pub struct MysqlConnection {
     lent: Option<Lent>,
     /// The session has only read and written rows, so it can be reused as if it were new.
     is_clean: bool,
+    /// A procedure has run, so the next transaction needs [`Self::reset`].
+    pub has_called: bool,
     pub buffers: Buffers,
     opened: Instant,
     idle_since: Instant,
@@ -64,6 +66,19 @@ impl MysqlConnection {
         Ok(connection)
     }
 
+    /// Removes what a procedure may have left in the session, such as a temporary table or a variable. Returns `None`
+    /// if the server has an `init_connect`, whose settings only a new connection gets.
+    pub async fn reset(mut self) -> Option<MysqlConnection> {
+        // A reset replaces the collation of the login with that of the server.
+        let sql = "SELECT CONCAT('SET SESSION collation_connection = ', QUOTE(@@SESSION.collation_connection)) \
+                   FROM DUAL WHERE COALESCE(@@GLOBAL.init_connect, '') = ''";
+        let collation: String = self.conn.query_first(sql).await.ok()??;
+        self.conn.reset().await.ok().filter(|is_reset| *is_reset)?;
+        self.run(&format!("{collation}; {}; {}", RECIPE.session.own, RECIPE.session.set)).await.result.ok()?;
+        self.column_types.forget();
+        Some(MysqlConnection { has_called: false, named: NamedStatements::default(), ..self })
+    }
+
     /// Takes the application's own connection.
     pub async fn lend(
         resource: &Arc<Resource>,
@@ -95,6 +110,7 @@ impl MysqlConnection {
             conn,
             lent,
             is_clean: true,
+            has_called: false,
             buffers: Buffers::default(),
             opened,
             idle_since,
@@ -214,6 +230,8 @@ impl MysqlConnection {
     /// Rolls back and releases the connection. Changes to non-transactional tables remain, which is reported in the
     /// log.
     pub async fn roll_back(mut self) -> Option<MysqlConnection> {
+        // A value may have been refused because its column has another type now.
+        self.column_types.forget();
         match timeout(DATABASE_COMMIT_WITHIN, self.send_rollback()).await {
             Ok(Ok(())) => {
                 if self.conn.get_warnings() > 0 {

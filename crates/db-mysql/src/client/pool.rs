@@ -3,10 +3,12 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use handfast_db::limits::DATABASE_CONNECT_WITHIN;
 use handfast_db::{ConnectionPool, DatabaseBranch, IdleConnections, JoinError, Joining};
 use handfast_protocol::Resource;
 use mysql_async::Conn;
 use tokio::sync::oneshot;
+use tokio::time::timeout;
 
 use super::branch::MysqlBranch;
 use super::connection::MysqlConnection;
@@ -29,7 +31,7 @@ impl ConnectionPool for MysqlPool {
                 let LentConn(conn, back) = *lent.downcast().map_err(|_| JoinError::Broken)?;
                 MysqlConnection::lend(resource, conn, back).await?
             }
-            None => match self.idle.take(resource) {
+            None => match self.take_idle(resource).await {
                 Some(idle) => idle,
                 None => MysqlConnection::connect(resource).await?,
             },
@@ -41,5 +43,12 @@ impl ConnectionPool for MysqlPool {
     async fn is_healthy(&self, resource: &Arc<Resource>) -> bool {
         // Close the connection immediately, because every failed message may cause this check.
         MysqlConnection::connect(resource).await.is_ok()
+    }
+}
+
+impl MysqlPool {
+    async fn take_idle(&self, resource: &Resource) -> Option<MysqlConnection> {
+        let idle = self.idle.take(resource)?;
+        if idle.has_called { timeout(DATABASE_CONNECT_WITHIN, Box::pin(idle.reset())).await.ok()? } else { Some(idle) }
     }
 }

@@ -93,6 +93,11 @@ pub fn query(
     }
 }
 
+/// Whether the value has both a date and a time of day.
+pub fn is_timestamp(value: &Value<'_>) -> bool {
+    time::Timestamp::parse(value.text()).is_some()
+}
+
 /// The SQL with a plain parameter at each place.
 pub fn neutral(statement: &Statement) -> String {
     statement.with(|place| match place.role {

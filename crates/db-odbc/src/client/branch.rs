@@ -70,7 +70,8 @@ impl OdbcBranch {
         if failure.is_loss_of_connection() {
             self.sessions.close_idle();
         }
-        self.fail(index, failure.fault(&self.sessions.sql.dialect), failure.to_string())
+        let stopped = self.fail(index, failure.fault(&self.sessions.sql.dialect), failure.to_string());
+        Stopped { fault: failure.fault_of_schema().unwrap_or(stopped.fault), ..stopped }
     }
 
     /// After any failure the transaction can only roll back (P6).

@@ -66,7 +66,7 @@ impl ConnectionPool for OdbcPool {
     }
 
     async fn is_healthy(&self, resource: &Arc<Resource>) -> bool {
-        let checked = async { self.connect(resource).await?.check_primary().await };
+        let checked = async { self.connect(resource).await?.check_writes().await };
         matches!(timeout_at(Instant::now() + handfast_db::limits::CALL_TIMEOUT, checked).await, Ok(Ok(())))
     }
 }

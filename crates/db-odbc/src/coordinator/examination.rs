@@ -22,7 +22,7 @@ pub async fn examine(resource: &Resource, secrets: &Secrets) -> Vec<Finding> {
     let examined = async {
         let mut session = Sessions::of(resource, secrets)?.open(Isolation::ReadCommitted).await?;
         let mut findings = check_settings(&mut session, &resource.address.parse()?).await?;
-        session.check_primary().await?;
+        session.check_writes().await?;
         findings.push(Finding::good("the database is the registered one, and takes writes"));
         let range = between(Scratch::Begun.row(0), Scratch::Begun.row(u128::MAX));
         let begun = session.rows(&Arc::clone(&session.sql).dialect.stored, &range).await?.len();

@@ -10,7 +10,8 @@ use handfast_protocol::marker::ROLLED_BACK;
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
-use crate::codec::Isolation;
+use crate::codec::{Diagnostic, Isolation};
+use crate::dialect::Dialect;
 use crate::failure::Failure;
 use crate::limits::{PROBE_ABANDONED_AFTER, PROBE_TIMEOUT, PROBED_AFTER, PROBES_MAX};
 use crate::session::Sessions;
@@ -96,12 +97,15 @@ impl Probes {
 pub async fn probe(sessions: &Sessions, id: GlobalId) -> Result<bool, Failure> {
     let mut session = sessions.take(Isolation::ReadCommitted, false).await?;
     // A database logs the insert of a stored key as an error.
-    let is_absent = session.stored(&[id]).await?.is_empty()
+    let is_stored = !session.stored(&[id]).await?.is_empty();
+    // After a read in the same transaction, some databases refuse the insert instead of letting it wait.
+    session.connection.roll_back().await?;
+    let is_absent = !is_stored
         && match session.connection.run_within(&sessions.sql.insert(id, ROLLED_BACK), PROBE_TIMEOUT).await {
             Ok(_) => session.read(&[id]).await?.get(&id).is_some_and(|row| row.outcome == ROLLED_BACK),
             Err(failure) if failure.class() == Class::TimedOut => return Ok(false),
             // A duplicate key or a deadlock is the marker's doing. Any other refusal would hide its absence for ever.
-            Err(Failure::Database(error)) if matches!(error.state.get(..2), Some("23" | "40")) => {
+            Err(Failure::Database(error)) if is_conflict(&error, &sessions.sql.dialect) => {
                 session.connection.roll_back().await?;
                 session.check_resource().await?;
                 false
@@ -111,4 +115,11 @@ pub async fn probe(sessions: &Sessions, id: GlobalId) -> Result<bool, Failure> {
     session.connection.roll_back().await?;
     sessions.give_back(session);
     Ok(is_absent)
+}
+
+/// The dialect lists a duplicate key among the errors of a message, and a lock among the outages, which all pass.
+fn is_conflict(error: &Diagnostic, dialect: &Dialect) -> bool {
+    matches!(error.state.get(..2), Some("23" | "40"))
+        || dialect.message_errors.contains(&error.native)
+        || dialect.outage_errors.contains(&error.native)
 }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use handfast_db::{Finding, WithinSql};
+use handfast_db::{Fault, Finding, WithinSql};
 use handfast_protocol::marker::Anchor;
 use handfast_protocol::{GlobalId, MarkerState, Outcome};
 use tokio::time::{Instant, sleep, timeout};
@@ -21,8 +21,8 @@ use crate::limits::{MUST_WAIT_FOR, PROMPT_WITHIN, RACES, RACES_WITHIN};
 use crate::session::{Session, Sessions};
 use crate::sql::{BEGUN, Scratch, Sql};
 
-const REMEDY: &str =
-    "Handfast needs one writable database, and transactional tables with the primary keys of: handfast resource sql";
+const REMEDY: &str = "if the error is about a lock or a duplicate key, list its number in a dialect file; Handfast \
+    needs one writable database, and transactional tables with the primary keys of: handfast resource sql";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Step {
@@ -193,7 +193,12 @@ impl<'a> Trial<'a> {
     async fn at_each_level(&mut self, step: Step) -> Result<(), String> {
         let count = if matches!(step, Step::Crash | Step::Races | Step::Traps) { 1 } else { usize::MAX };
         for level in self.levels().into_iter().take(count) {
-            self.take(step, level).await.map_err(|failure| format!("at the isolation level {level}: {failure}"))?;
+            let mut taken = self.take(step, level).await;
+            // Oracle can refuse a SERIALIZABLE insert without any conflict, when a block of the index splits.
+            if taken.as_ref().is_err_and(|it| it.is_refusal() && it.fault(&self.sessions.sql.dialect) == Fault::World) {
+                taken = self.take(step, level).await;
+            }
+            taken.map_err(|failure| format!("at the isolation level {level}: {failure}"))?;
         }
         Ok(())
     }

@@ -193,8 +193,10 @@ impl PostgresBranch {
         self.waits.begin_statement();
         self.stage = StatementStage::Read;
         let is_from_before = self.connection().prepared(sql).is_some();
-        if nature == Nature::Session {
-            self.connection_mut().mark_used_otherwise();
+        match nature {
+            Nature::Rows => {}
+            Nature::Session => self.connection_mut().mark_used_otherwise(),
+            Nature::Call => self.connection_mut().has_called = true,
         }
         let prepared = self.connection_mut().statement(sql).await;
         let resource = self.name();
@@ -204,9 +206,9 @@ impl PostgresBranch {
             return Err(self.fail(PostgresStatementError::Parameters { expected, given: params.len() }));
         }
         self.stage = match nature {
-            Nature::Session if params.is_empty() => StatementStage::RanWithoutValues,
+            Nature::Session | Nature::Call if params.is_empty() => StatementStage::RanWithoutValues,
             Nature::Rows if is_from_before => StatementStage::RanFromBefore,
-            Nature::Rows | Nature::Session => StatementStage::Ran,
+            Nature::Rows | Nature::Session | Nature::Call => StatementStage::Ran,
         };
         Ok(statement)
     }

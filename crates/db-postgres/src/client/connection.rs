@@ -6,9 +6,9 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use futures_util::TryStreamExt;
-use futures_util::future::join;
+use futures_util::future::{join, join_all, join3};
 use handfast_db::limits::{DATABASE_COMMIT_WITHIN, DATABASE_CONNECT_WITHIN, STATEMENTS_KEPT_MAX};
-use handfast_db::{Buffers, Idle, JoinError, Secrets};
+use handfast_db::{Bound, Buffers, Idle, JoinError, Secrets};
 use handfast_protocol::{Gtrid, Resource, ResourceKind, ResourceName, marker};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
@@ -18,6 +18,7 @@ use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, Error, SimpleQueryMessage, SimpleQueryRow, Statement};
 
 use super::execution::OwnStatements;
+use super::type_checks::TypeChecks;
 use crate::connect::{Canceller, ConnectError, Connected, Notices, Target, config_of, connect};
 use crate::limits::IDLE_CONNECTION_AGE_MAX;
 use crate::recipe::RECIPE;
@@ -28,6 +29,19 @@ use crate::recipe::RECIPE;
 const CHECK_CONNECTION: &str = "\
     SELECT pg_catalog.set_config('client_connection_check_interval', '1s', false) \
     WHERE pg_catalog.current_setting('client_connection_check_interval', true) = '0'";
+
+/// Makes PostgreSQL notice within two minutes that this host is gone. Its timeouts do not end a pipeline that was sent
+/// in part, which would keep its locks for the two hours of the system's default.
+const KEEPALIVES: &str = "\
+    SELECT pg_catalog.set_config('tcp_keepalives_idle', '60', false), \
+    pg_catalog.set_config('tcp_keepalives_interval', '10', false), \
+    pg_catalog.set_config('tcp_keepalives_count', '6', false) \
+    WHERE pg_catalog.current_setting('tcp_keepalives_idle') = '7200'";
+
+/// `DISCARD ALL` would also remove the statements that the driver and Handfast have prepared.
+const RESET: &str = "\
+    CLOSE ALL; RESET SESSION AUTHORIZATION; RESET ROLE; RESET ALL; UNLISTEN *; \
+    SELECT pg_catalog.pg_advisory_unlock_all(); DISCARD TEMP; DISCARD SEQUENCES";
 
 /// The name of the prepared marker statement in sessions that Handfast opens.
 pub const MARK: &str = "handfast_mark";
@@ -47,6 +61,11 @@ pub struct PostgresConnection {
     lent: Option<oneshot::Sender<Client>>,
     statements: BTreeMap<String, Statement>,
     own_statements: Option<OwnStatements>,
+    pub(super) type_checks: TypeChecks,
+    /// The type checks that follow the BEGIN of the current transaction.
+    pub(super) due_checks: Vec<Statement>,
+    /// A procedure has run, so the next transaction needs [`Self::reset`].
+    pub(super) has_called: bool,
     /// SQL that restores the user with which the session was verified, undoing any `SET ROLE`.
     own_user: String,
     /// The session only read and wrote rows, so the next transaction finds it like a new one.
@@ -75,11 +94,27 @@ impl PostgresConnection {
         connection.shares_sync = shares_sync;
         connection.check().await?;
         let set = format!("{}; {}", RECIPE.session.set, RECIPE.prepare_mark(&resource.table(marker::OUTCOME_TABLE)));
-        let set = connection.client.batch_execute(&set).await;
-        set.map_err(database)?;
-        // A server on Windows refuses the setting, and a broken connection fails its next statement.
-        connection.client.batch_execute(CHECK_CONNECTION).await.ok();
+        connection.configure(&set).await.map_err(database)?;
         Ok(connection)
+    }
+
+    async fn configure(&self, sql: &str) -> Result<(), Error> {
+        let run = |sql| self.client.batch_execute(sql);
+        // A server on Windows refuses the last two, and a broken connection fails its next statement.
+        join3(run(sql), run(CHECK_CONNECTION), run(KEEPALIVES)).await.0
+    }
+
+    /// Removes what a procedure may have left in the session, such as a temporary table or a setting.
+    pub(super) async fn reset(mut self) -> Option<PostgresConnection> {
+        if std::mem::take(&mut self.has_called) {
+            self.forget_statements();
+            let sql = format!("{RESET}; {}", RECIPE.session.set);
+            if !matches!(timeout(DATABASE_CONNECT_WITHIN, Box::pin(self.configure(&sql))).await, Ok(Ok(()))) {
+                self.abort();
+                return None;
+            }
+        }
+        Some(self)
     }
 
     /// Takes the application's own connection.
@@ -110,6 +145,9 @@ impl PostgresConnection {
             lent,
             statements: BTreeMap::new(),
             own_statements: None,
+            type_checks: TypeChecks::default(),
+            due_checks: Vec::new(),
+            has_called: false,
             own_user: RECIPE.transaction.own_user.clone(),
             is_clean: true,
             buffers: Buffers::default(),
@@ -212,8 +250,29 @@ impl PostgresConnection {
         if !is_due {
             return work.await;
         }
-        let (begun, done) = join(self.begin(), work).await;
-        begun.and(done)
+        let checks = join_all(self.due_checks.iter().map(|check| self.client.execute(check, &[])));
+        let ((begun, checked), done) = join(join(self.begin(), checks), work).await;
+        begun?;
+        checked.into_iter().find_map(Result::err).map_or(done, Err)
+    }
+
+    /// Prepares the type checks that are missing. `forms` has the SQL with which each statement will run.
+    pub(super) async fn add_type_checks(&mut self, statements: &[Bound<'_>], forms: Vec<&str>) {
+        let older = std::mem::take(&mut self.statements);
+        for (bound, sql) in statements.iter().zip(forms) {
+            if !self.type_checks.has_failed
+                && self.type_checks.lacks(bound)
+                && let Some(statement) = self.type_checks.add(&self.client, bound, sql).await
+                // The error of a statement from the cache is retried, so one that has just failed stays out of it.
+                && older.contains_key(sql)
+            {
+                self.statements.insert(sql.to_owned(), statement);
+            }
+        }
+    }
+
+    pub(super) fn forget_statements(&mut self) {
+        self.statements.clear();
     }
 
     /// The statement that inserts the marker row. It works only in the transaction that was begun. A plain session has it
@@ -311,12 +370,14 @@ impl PostgresConnection {
             return None;
         }
         self.idle_since = Instant::now();
+        self.due_checks.clear();
         self.is_clean.then_some(self)
     }
 
     /// Rolls back, and ends it.
     pub async fn roll_back(mut self) -> Option<PostgresConnection> {
         // A statement may have failed because its plan is stale.
+        self.type_checks = TypeChecks::default();
         self.statements.clear();
         match timeout(DATABASE_COMMIT_WITHIN, self.client.batch_execute(&RECIPE.transaction.roll_back)).await {
             Ok(Ok(())) => self.end(),

@@ -48,8 +48,8 @@ impl OwnStatements {
 pub(super) enum Plan<'a> {
     /// Only the executions.
     Work { shares_sync: bool },
-    /// BEGIN goes ahead of them. If there is an id, its marker row and COMMIT follow them.
-    Transaction { own: &'a OwnStatements, commits: Option<GlobalId> },
+    /// BEGIN and the type checks go ahead of them. If there is an id, its marker row and COMMIT follow them.
+    Transaction { own: &'a OwnStatements, checks: &'a [Statement], commits: Option<GlobalId> },
 }
 
 /// How far [`execute_all`] got with Handfast's own statements.
@@ -69,8 +69,10 @@ pub(super) async fn execute_all(
     (finished, progress): (&mut usize, &mut OwnProgress),
 ) -> Result<(), Error> {
     let (shares_sync, mut begin, end, gtrid) = match plan {
-        Plan::Work { shares_sync } => (shares_sync, &[][..], &[][..], None),
-        Plan::Transaction { own, commits } => (true, &own.begin[..], &own.end[..], commits.map(GlobalId::to_bytes)),
+        Plan::Work { shares_sync } => (shares_sync, Vec::new(), &[][..], None),
+        Plan::Transaction { own, checks, commits } => {
+            (true, own.begin.iter().chain(checks).collect(), &own.end[..], commits.map(GlobalId::to_bytes))
+        }
     };
     let most = if shares_sync { PIPELINE_STATEMENTS_MAX } else { SYNCED_STATEMENTS_MAX };
     let (mut unsent, all) = (executions.iter(), *finished + executions.len());

@@ -12,6 +12,7 @@ mod pipeline_test;
 mod pipelined_commits;
 mod pool;
 mod statement_errors;
+mod type_checks;
 
 pub use branch::{PostgresBranch, PostgresStatementError};
 pub use connection::PostgresConnection;

@@ -231,14 +231,14 @@ async fn a_transaction_takes_one_round_trip_with_one_sync() {
     let taken = || std::mem::take(&mut *tags.lock().unwrap()).trim_end_matches('|').to_owned();
     world.commit(&[INSERT], &ids([1])).await;
     taken();
-    // Two statements begin the transaction, and five end it.
+    // Two statements begin the transaction, one checks the types, and five end it.
     for batch in [2..3, 3..103] {
         world.commit(&[INSERT], &ids(batch.clone())).await;
-        assert_eq!(taken(), format!("{}S", "BE".repeat(2 + batch.len() + 5)));
+        assert_eq!(taken(), format!("{}S", "BE".repeat(3 + batch.len() + 5)));
     }
     let mut branch = world.join().await;
     world.run(branch.as_mut(), &[INSERT], &ids(103..203), false).await.unwrap();
-    assert_eq!(taken(), format!("{}S", "BE".repeat(2 + 100)));
+    assert_eq!(taken(), format!("{}S", "BE".repeat(3 + 100)));
     assert!(matches!(world.decide(branch).await, Decision::Committed));
     assert_eq!(world.stored(), "202|4");
 

@@ -26,6 +26,7 @@ pub(super) struct Commits<'a>(Vec<Commit<'a>>);
 #[derive(Debug)]
 struct Commit<'a> {
     id: GlobalId,
+    checks: Vec<Statement>,
     work: Vec<(Statement, Arc<Query>, Bound<'a>)>,
 }
 
@@ -36,7 +37,9 @@ impl<'a> Commits<'a> {
         queries: &Queries,
         transactions: Vec<(GlobalId, Vec<Bound<'a>>)>,
     ) -> Commits<'a> {
-        let Some(own) = connection.own_statements() else { return Commits(Vec::new()) };
+        let Some(own) = connection.own_statements().filter(|_| !connection.has_called) else {
+            return Commits(Vec::new());
+        };
         let prepared = |bound: Bound<'a>| {
             let query = queries.cached(&bound)?;
             let statement =
@@ -45,12 +48,13 @@ impl<'a> Commits<'a> {
         };
         let (mut statements, mut bytes) = (0, 0);
         let fitting = |(id, work): (GlobalId, Vec<Bound<'a>>)| {
-            statements += own.begin.len() + work.len() + own.end.len();
+            let checks = connection.type_checks.of(&work)?;
+            statements += own.begin.len() + checks.len() + work.len() + own.end.len();
             bytes += work.iter().map(Bound::bytes).sum::<usize>();
             if statements > PIPELINE_STATEMENTS_MAX || bytes > PIPELINE_BYTES_MAX {
                 return None;
             }
-            Some(Commit { id, work: work.into_iter().map(prepared).collect::<Option<_>>()? })
+            Some(Commit { id, checks, work: work.into_iter().map(prepared).collect::<Option<_>>()? })
         };
         Commits(transactions.into_iter().map_while(fitting).collect())
     }
@@ -60,7 +64,7 @@ impl<'a> Commits<'a> {
     }
 
     pub async fn run(self, pool: Arc<PostgresPool>, connection: PostgresConnection, until: Instant) -> Vec<Decision> {
-        // PostgreSQL holds its responses back until the `Sync`, so only a cancellation tells how far it has got.
+        // PostgreSQL may hold its responses back until the `Sync`, so only a cancellation tells how far it has got.
         let cancelling = async {
             sleep_until(until).await;
             loop {
@@ -84,7 +88,7 @@ impl<'a> Commits<'a> {
             return self.0.iter().map(|_| Decision::Uncertain { error: None }).collect();
         }
         let begin = connection.own_statements().map_or(0, |own| own.begin.len());
-        let before_end = self.0.iter().map(|commit| begin + commit.work.len());
+        let before_end = self.0.iter().map(|commit| begin + commit.checks.len() + commit.work.len());
         let decisions = judge(&connection.resource().name, before_end, &rows, refusal.as_deref());
         match result {
             // A cancellation that is on its way would hit the connection's next transaction.
@@ -101,8 +105,8 @@ impl<'a> Commits<'a> {
         let (client, own) = (connection.client(), connection.own_statements().expect("`fitting` has found them"));
         let gtrids: Vec<_> = self.0.iter().map(|commit| commit.id.to_bytes()).collect();
         let mut pipeline = Pipeline::new(client, true);
-        for (Commit { work, .. }, gtrid) in self.0.iter().zip(&gtrids) {
-            for statement in &own.begin {
+        for (Commit { checks, work, .. }, gtrid) in self.0.iter().zip(&gtrids) {
+            for statement in own.begin.iter().chain(checks) {
                 pipeline.queue(client.execute(statement, &[]));
             }
             for (statement, query, bound) in work {

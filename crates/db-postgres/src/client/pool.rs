@@ -39,7 +39,7 @@ impl ConnectionPool for PostgresPool {
                 connection.begin().await.map_err(|cause| JoinError::Database(cause.into()))?;
                 (connection, false)
             }
-            None => match self.idle.take(resource) {
+            None => match self.take_idle(resource).await {
                 Some(idle) => (idle, true),
                 None => (PostgresConnection::connect(resource).await?, true),
             },
@@ -69,6 +69,10 @@ impl ConnectionPool for PostgresPool {
 }
 
 impl PostgresPool {
+    async fn take_idle(&self, resource: &Resource) -> Option<PostgresConnection> {
+        self.idle.take(resource)?.reset().await
+    }
+
     /// For a connection whose transaction has just ended for certain.
     pub(super) fn put_ended(&self, connection: PostgresConnection) {
         self.idle.put_if(connection.end());

@@ -9,7 +9,7 @@ use tokio_postgres::error::{DbError, ErrorPosition, SqlState};
 use tokio_postgres::types::Type;
 
 use super::connection::PostgresConnection;
-use super::fault::Refusal;
+use super::fault::{Refusal, is_of_schema};
 use crate::values::Query;
 
 /// Selects the table and position of a column that only the statement can fill, because it has no default and no BEFORE
@@ -30,7 +30,7 @@ pub(super) async fn is_statement_error(
     query: &Query,
     db_error: &DbError,
 ) -> bool {
-    if is_wrong_command(statement, db_error) {
+    if is_wrong_command(statement, db_error) || is_wrong_function(db_error) {
         true
     } else if *db_error.code() == SqlState::NOT_NULL_VIOLATION && db_error.where_().is_none() {
         leaves_column_out(resource, statement, db_error).await.unwrap_or(false)
@@ -39,9 +39,17 @@ pub(super) async fn is_statement_error(
     }
 }
 
+/// Whether the text of a function or a procedure names something that is missing. EXECUTE may make its text of a
+/// message's values.
+fn is_wrong_function(db_error: &DbError) -> bool {
+    is_of_schema(db_error)
+        && matches!(db_error.position(), Some(ErrorPosition::Internal { .. }))
+        && db_error.where_().is_some_and(|context| !context.contains("EXECUTE"))
+}
+
 /// PostgreSQL looks up the names in commands such as COPY, REFRESH and DO only when it runs them.
 fn is_wrong_command(statement: &Statement, db_error: &DbError) -> bool {
-    if !statement.parameters.is_empty() || check(Dialect::Postgres, &statement.sql) != Ok(Nature::Session) {
+    if !statement.parameters.is_empty() || check(Dialect::Postgres, &statement.sql) == Ok(Nature::Rows) {
         return false;
     }
     match (statement.words.first(), db_error.where_()) {

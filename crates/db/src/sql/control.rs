@@ -21,6 +21,8 @@ pub enum Nature {
     Rows,
     /// May change session state, like SET or LISTEN. The connection is not reused by another transaction.
     Session,
+    /// Calls a procedure, which may change session state. The session is reset before another transaction uses it.
+    Call,
 }
 
 /// A statement that would end or divide the transaction. Only Handfast may do that.
@@ -81,6 +83,12 @@ const ROWS: [&str; 9] = ["SELECT", "INSERT", "UPDATE", "DELETE", "MERGE", "WITH"
 pub fn check(dialect: Dialect, sql: &str) -> Result<Nature, TransactionControl> {
     let mut words = WordReader { rest: sql, dialect };
     let first = words.next_word();
+    if is_block(dialect, sql) {
+        return Ok(Nature::Session);
+    }
+    if first == "CALL" {
+        return Ok(Nature::Call);
+    }
     let is_control = CONTROL.contains(&first.as_str())
         || match dialect {
             Dialect::Postgres => false,
@@ -109,6 +117,19 @@ pub fn check(dialect: Dialect, sql: &str) -> Result<Nature, TransactionControl> 
     let leaves_traces =
         dialect == Dialect::Mysql && (sql.contains('@') || sql.to_ascii_lowercase().contains("get_lock"));
     Ok(if ROWS.contains(&first.as_str()) && !leaves_traces { Nature::Rows } else { Nature::Session })
+}
+
+/// Whether the text is a block of PL/SQL or T-SQL, which may have several statements. The branch notices if one of them
+/// ends the transaction (P139).
+pub(super) fn is_block(dialect: Dialect, sql: &str) -> bool {
+    const AFTER_BEGIN: [&str; 10] =
+        ["", "DEFERRED", "DISTRIBUTED", "EXCLUSIVE", "IMMEDIATE", "ISOLATION", "READ", "TRAN", "TRANSACTION", "WORK"];
+    let mut words = WordReader { rest: sql, dialect };
+    dialect == Dialect::Odbc
+        && match words.next_word().as_str() {
+            "BEGIN" => !words.rest.trim_start().starts_with(';') && !AFTER_BEGIN.contains(&words.next_word().as_str()),
+            word => word == "DECLARE",
+        }
 }
 
 struct WordReader<'a> {
@@ -199,7 +220,7 @@ mod tests {
             (Mysql, "create temporary table a (b int)", Ok(Nature::Session)),
             (Mysql, "create or replace temporary table a (b int)", Ok(Nature::Session)),
             (Mysql, "create or replace table a (b int)", Err("CREATE")),
-            (Mysql, "call commit_all()", Ok(Nature::Session)),
+            (Mysql, "call commit_all()", Ok(Nature::Call)),
             (Mysql, "xa end 'a'", Err("XA")),
             (Mysql, "select id into @c from a", Ok(Nature::Session)),
             (Mysql, "select GET_LOCK('a', 1)", Ok(Nature::Session)),

@@ -17,5 +17,5 @@ pub use control::{Dialect, Nature, TransactionControl, check};
 pub use expected::Expected;
 pub use obstacle::{Obstacle, obstacles};
 pub use places::{ParameterRole, StatementParameter};
-pub use statement::{Parameter, Statement, StatementError};
+pub use statement::{MessagePart, Parameter, Statement, StatementError};
 pub use words::Words;

@@ -2,6 +2,7 @@
 //!
 //! - `:name` refers to the field `name` of the message's JSON object, `:customer.city` to a nested field, and `:"Order
 //!   No."` to a field with any name. No space may follow the colon, so an array slice is written `a[1 : n]`.
+//! - `:@body` and the like refer to a [`MessagePart`]. A field of such a name is written `:"@body"`.
 //! - String literals, quoted identifiers, comments, `::type` and `:=` are left unchanged.
 //!
 //! This is not a full SQL parser. It only finds parameters, and rejects text that cannot be a single statement in a
@@ -10,7 +11,7 @@
 use std::fmt;
 
 use super::comment::{Comment, comment};
-use super::control::{Dialect, TransactionControl, check};
+use super::control::{Dialect, TransactionControl, check, is_block};
 use super::places::{self, StatementParameter, Token, TokenKind};
 use super::words::Words;
 use crate::limits::PARAMETERS_MAX;
@@ -19,13 +20,46 @@ use crate::limits::PARAMETERS_MAX;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Parameter {
     pub path: Vec<String>,
+    /// Set if the parameter is no field. `path` then has the names after its `@`.
+    pub part: Option<MessagePart>,
+}
+
+/// What a statement can use of a message, apart from the fields of its body.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum MessagePart {
+    Body,
+    Bytes,
+    Id,
+    Label,
+    Headers,
+    Header(String),
+}
+
+impl Parameter {
+    pub fn field(path: Vec<String>) -> Parameter {
+        Parameter { path, part: None }
+    }
+
+    fn of_message(path: Vec<String>) -> Result<Parameter, StatementError> {
+        let part = match (path[0].to_ascii_lowercase().as_str(), &path[1..]) {
+            ("body", []) => MessagePart::Body,
+            ("bytes", []) => MessagePart::Bytes,
+            ("id", []) => MessagePart::Id,
+            ("label", []) => MessagePart::Label,
+            ("headers", []) => MessagePart::Headers,
+            ("headers", name) => MessagePart::Header(name.join(".")),
+            _ => return Err(StatementError::UnknownPart { name: path.join(".") }),
+        };
+        Ok(Parameter { path, part: Some(part) })
+    }
 }
 
 /// As it is written in the statement.
 impl fmt::Display for Parameter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let sign = if self.part.is_some() { ":@" } else { ":" };
         for (index, name) in self.path.iter().enumerate() {
-            f.write_str(if index == 0 { ":" } else { "." })?;
+            f.write_str(if index == 0 { sign } else { "." })?;
             if name.starts_with(is_name_start) && name.chars().all(is_name) {
                 f.write_str(name)?;
             } else {
@@ -58,6 +92,10 @@ pub enum StatementError {
     Unclosed { what: &'static str, begin: String },
     #[error("parameter {text} has no name; write :name to use that field of the message's JSON body")]
     Nameless { text: String },
+    #[error(
+        "there is no parameter :@{name}; a message has :@body, :@bytes, :@id, :@label, :@headers and :@headers.NAME"
+    )]
+    UnknownPart { name: String },
     #[error("the statement has more than {PARAMETERS_MAX} parameters")]
     TooManyParameters,
 }
@@ -71,6 +109,7 @@ impl Statement {
             dialect,
             statement: Statement { sql: String::with_capacity(text.len()), ..Statement::default() },
             position: ScanPosition::Before,
+            is_block: is_block(dialect, text),
             tokens: Vec::new(),
         };
         while scanner.step()? {}
@@ -78,6 +117,9 @@ impl Statement {
             ScanPosition::Before => Err(StatementError::Empty),
             ScanPosition::Inside | ScanPosition::Behind => {
                 let words = Words::new(&scanner.statement.sql, &scanner.tokens);
+                if scanner.is_block && words.has("COMMIT") {
+                    return Err(TransactionControl { words: "COMMIT".to_owned() }.into());
+                }
                 let places = places::find(&scanner.statement.sql, &scanner.tokens);
                 Ok(Statement { places, words, ..scanner.statement })
             }
@@ -114,6 +156,7 @@ struct Scanner<'a> {
     dialect: Dialect,
     statement: Statement,
     position: ScanPosition,
+    is_block: bool,
     tokens: Vec<Token>,
 }
 
@@ -139,7 +182,7 @@ impl<'a> Scanner<'a> {
             self.copy(1);
             return Ok(true);
         }
-        if self.position == ScanPosition::Behind {
+        if self.position == ScanPosition::Behind && !self.is_block {
             return Err(StatementError::Several);
         }
         self.position = ScanPosition::Inside;
@@ -251,7 +294,11 @@ impl<'a> Scanner<'a> {
         } else if behind.starts_with(is_path_start) {
             self.skip(1);
             let path = self.path()?;
-            self.place(Parameter { path })?;
+            self.place(Parameter::field(path))?;
+        } else if behind.strip_prefix('@').is_some_and(|name| name.starts_with(is_name_start)) {
+            self.skip(2);
+            let path = self.path()?;
+            self.place(Parameter::of_message(path)?)?;
         } else if self.dialect == Dialect::Sqlite && behind.starts_with(is_sqlite_name) {
             return Err(nameless(self.rest()));
         } else {

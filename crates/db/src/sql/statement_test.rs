@@ -108,6 +108,27 @@ fn what_is_no_statement_of_a_transaction_is_refused() {
     assert_eq!(Statement::parse(Sqlite, "select [a"), Err(unclosed("quoted name", "[a")));
 }
 
+#[test]
+fn a_part_of_the_message_is_no_field() {
+    let names = [":@body", ":body", ":\"@body\"", ":@headers.\"content-type\""];
+    for dialect in [Postgres, Sqlite, Mysql, Dialect::Odbc] {
+        check(dialect, &format!("select {}", names.join(", ")), "select @1, @2, @3, @4", &names);
+        let unknown = StatementError::UnknownPart { name: "body.id".to_owned() };
+        assert_eq!(Statement::parse(dialect, "select :@body.id"), Err(unknown));
+    }
+}
+
+#[test]
+fn odbc_takes_a_block_that_leaves_the_transaction_open() {
+    for text in ["BEGIN book(:id); END;", "declare @n int = :id; exec book @n"] {
+        assert_eq!(Statement::parse(Dialect::Odbc, text).unwrap().sql, text.replace(":id", "?1"));
+        assert!(Statement::parse(Postgres, text).is_err(), "{text}");
+    }
+    for text in ["begin", "begin tran", "begin; select 1; end", "begin book(1); commit; end;", "select 1; select 2"] {
+        assert!(Statement::parse(Dialect::Odbc, text).is_err(), "{text}");
+    }
+}
+
 /// Pieces that mean something to the tokenizer, in any order.
 fn sql() -> impl Strategy<Value = String> {
     let pieces = vec![
@@ -130,7 +151,7 @@ proptest! {
     /// The name of a parameter in an error message reads back as the same parameter.
     #[test]
     fn a_parameter_is_written_as_it_is_read(path in prop::collection::vec(".{0,6}", 1..4)) {
-        let parameter = Parameter { path };
+        let parameter = Parameter::field(path);
         for result in both(&format!("select {parameter}")) {
             prop_assert_eq!(result.unwrap().parameters, vec![parameter.clone()]);
         }

@@ -107,7 +107,7 @@ impl Database {
         let statements: Vec<_> = self.statements.iter().map(statement).collect::<Result<_, _>>()?;
         match self.declared.iter().find(|(path, _)| !self.is_used(path, &statements)) {
             Some((path, line)) => {
-                let what = format!("no statement has the parameter {}", Parameter { path: path.clone() });
+                let what = format!("no statement has the parameter {}", Parameter::field(path.clone()));
                 Err(TriggerFileError::Content { path: self.path.clone(), line: *line, what })
             }
             None => Ok(statements),
@@ -118,7 +118,8 @@ impl Database {
     fn is_used(&self, path: &[String], statements: &[Statement]) -> bool {
         let shortest = if self.types.scalar_at(path) == Some(Scalar::Base64) { path.len() } else { 1 };
         statements.iter().flat_map(|statement| &statement.parameters).any(|parameter| {
-            (shortest..=path.len()).contains(&parameter.path.len())
+            parameter.part.is_none()
+                && (shortest..=path.len()).contains(&parameter.path.len())
                 && parameter.path.iter().zip(path).all(|(one, other)| one.to_lowercase() == other.to_lowercase())
         })
     }

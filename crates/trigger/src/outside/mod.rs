@@ -4,6 +4,7 @@ pub mod command;
 mod headers;
 mod own_headers;
 mod retry_after;
+mod statuses;
 pub mod webhook;
 
 use std::path::Path;

@@ -1,5 +1,6 @@
 //! The action `[webhook]`, which posts each message to a URL over HTTP/1.1.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -24,6 +25,7 @@ use toml::Spanned;
 use super::headers::message_headers;
 use super::own_headers::{OwnHeaders, Table};
 use super::retry_after::retry_after;
+use super::statuses::{self, Meaning};
 use crate::limits::{CONNECTION_IDLE_MAX, EXPLANATION_WITHIN, URL_SECRET_BYTES_MIN};
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -38,6 +40,8 @@ pub struct Section {
     headers: Table,
     #[serde(default)]
     headers_env: Table,
+    #[serde(default)]
+    statuses: Table,
 }
 
 type Connection = SendRequest<Full<Bytes>>;
@@ -49,6 +53,7 @@ pub struct Webhook {
     /// The headers that every request has.
     headers: HeaderMap,
     own: OwnHeaders,
+    statuses: BTreeMap<u16, Meaning>,
     /// Each with the time of its last use. A worker takes one out while it uses it.
     idle: Mutex<Vec<(Connection, Instant)>>,
 }
@@ -81,7 +86,8 @@ impl Section {
         ]);
         let own = OwnHeaders::new(&self.headers, &self.headers_env, &endpoint, token_env.or(token_file).is_some())?;
         headers.extend(own.headers.clone());
-        Ok(Webhook { target: target.parse().map_err(|_| invalid())?, endpoint, headers, own, idle: Mutex::default() })
+        let (target, statuses) = (target.parse().map_err(|_| invalid())?, statuses::parse(&self.statuses)?);
+        Ok(Webhook { target, endpoint, headers, own, statuses, idle: Mutex::default() })
     }
 }
 
@@ -112,7 +118,10 @@ impl Action for Webhook {
         if timeout(EXPLANATION_WITHIN, read_start(body, &mut answer)).await == Ok(true) {
             self.idle().push((connection, Instant::now()));
         }
-        outcome(head.status, retry_after(&head.headers, SystemTime::now()), delivery.is_repeat, || {
+        let (status, wait) = (head.status.as_u16(), retry_after(&head.headers, SystemTime::now()));
+        let meaning = self.statuses.get(&status).copied().or_else(|| meaning_of(status, wait, delivery.is_repeat));
+        let Some(meaning) = meaning else { return Outcome::Done };
+        outcome(head.status, wait, meaning, || {
             let answer = String::from_utf8_lossy(&answer);
             let answer = token.map_or_else(|| answer.to_string(), |token| token.redact(&answer));
             excerpt(without_target(self.own.redact(answer), &self.target).as_bytes())
@@ -186,23 +195,28 @@ fn without_target(answer: String, target: &Uri) -> String {
     secrets.fold(answer, |answer, secret| answer.replace(secret, "[secret]"))
 }
 
-fn outcome(status: StatusCode, wait: Option<Duration>, is_repeat: bool, answer: impl FnOnce() -> String) -> Outcome {
-    let outcome = match status.as_u16() {
-        200..300 => return Outcome::Done,
+/// Returns `None` for a success.
+fn meaning_of(status: u16, wait: Option<Duration>, is_repeat: bool) -> Option<Meaning> {
+    Some(match status {
+        200..300 => return None,
         429 => Outcome::Wait,
         // Some services report their rate limit with 403.
         403 | 503 if wait.is_some() => Outcome::Wait,
         408 | 425 | 502..=504 => Outcome::Deferred,
         // A request with this `Idempotency-Key` is still in progress.
         409 if is_repeat => Outcome::Deferred,
-        300..400 | 401 | 403..=405 | 407 | 415 | 421 | 426 => Outcome::Stop,
+        403 | 404 => Outcome::Denied,
+        300..400 | 401 | 405 | 407 | 415 | 421 | 426 => Outcome::Stop,
         400 | 422 => Outcome::Rejected,
         400..500 if wait.is_some() => Outcome::Deferred,
         400..500 => Outcome::Refused,
         _ => Outcome::Failed,
-    };
+    })
+}
+
+fn outcome(status: StatusCode, wait: Option<Duration>, meaning: Meaning, answer: impl FnOnce() -> String) -> Outcome {
     let advice = if status.is_redirection() { " (redirects are not followed)" } else { "" };
-    let outcome = outcome(super::explained(format!("status {status}{advice}"), &answer()));
+    let outcome = meaning(super::explained(format!("status {status}{advice}"), &answer()));
     match wait {
         Some(wait) => Outcome::RetryAfter(wait, Box::new(outcome)),
         None => outcome,

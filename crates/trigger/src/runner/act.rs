@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 use handfast_client::{Received, Transaction};
 use handfast_connector::{Action, Delivery, Outcome};
 
-use crate::runner::breaker::{Kind, Setback, Try, Verdict};
+use crate::runner::breaker::{Kind, Setback, Try, Verdict, cause_of};
 use crate::runner::counters::count;
 use crate::runner::error::TriggerError;
 use crate::runner::failure::FailureKind;
-use crate::runner::limits::{CAUSE_BYTES_MAX, RETRY_AFTER_MAX};
+use crate::runner::limits::RETRY_AFTER_MAX;
 use crate::runner::observer::{Reporter, WorkerStep};
 use crate::runner::work::Plan;
 use crate::runner::workers::Runner;
@@ -34,7 +34,7 @@ impl Acted {
                 Outcome::Failed(_) => return Some("failed"),
                 Outcome::Refused(_) | Outcome::Rejected(_) => return Some("rejected"),
                 Outcome::Wait(_) | Outcome::Deferred(_) => return Some("unavailable"),
-                Outcome::Stop(_) => return Some("stopped"),
+                Outcome::Denied(_) | Outcome::Stop(_) => return Some("stopped"),
                 Outcome::RetryAfter(_, inner) => outcome = inner,
             }
         }
@@ -88,6 +88,11 @@ impl Runner {
                     self.breaker().blame_unless_outage();
                     FailureKind::Unusable { error: self.error_for_server(message, &destination, &why) }
                 }
+                // An earlier run has deferred an abandoned message while others succeeded.
+                Outcome::Denied(why) if self.awaits_repair() || message.abandoned > 0 && !self.settings.until_empty => {
+                    break (Kind::Deferred, why);
+                }
+                Outcome::Denied(why) => self.stop_at(message, tried, destination, &why),
                 Outcome::Stop(what) => FailureKind::Fatal(TriggerError::Stopped { system: destination, what }),
             };
             return Err(self.give_back(transaction, message, failure, reporter).await);
@@ -97,7 +102,7 @@ impl Runner {
             Err(failure) => return Err(self.give_back(transaction, message, failure, reporter).await),
         };
         let error = self.error_for_server(message, &destination, &why);
-        let cause = why[..why.floor_char_boundary(CAUSE_BYTES_MAX)].split(':').next().unwrap_or_default().to_owned();
+        let cause = cause_of(&why);
         let verdict =
             self.breaker().failed(Setback { tried, kind, cause, error: error.clone(), retry_after, redelivery });
         let failure = match (verdict, kind) {
@@ -113,8 +118,19 @@ impl Runner {
         Err(self.give_back(transaction, message, failure, reporter).await)
     }
 
+    fn stop_at(&self, message: &Received, tried: Try, system: String, why: &str) -> FailureKind {
+        let (cause, error) = (cause_of(why), self.error_for_server(message, &system, why));
+        let (kind, retry_after) = (Kind::Refused, Duration::ZERO);
+        self.breaker().stop_at(Setback { tried, kind, cause, error, retry_after, redelivery: None });
+        // Other workers must not try the message, and the log must not announce a retry.
+        self.stop.send_replace(true);
+        let (id, queue) = (message.id, &self.routes.queue);
+        let what = format!("{why}; if only message {id} is at fault, run: handfast trigger reject {queue}");
+        FailureKind::Fatal(TriggerError::Stopped { system, what })
+    }
+
     /// See [`Setback::redelivery`]. The queue's settings may have changed since the start.
-    async fn redelivery(&self, message: &Received, kind: Kind) -> Result<Option<Duration>, FailureKind> {
+    pub(super) async fn redelivery(&self, message: &Received, kind: Kind) -> Result<Option<Duration>, FailureKind> {
         if matches!(kind, Kind::Wait | Kind::Refused) {
             return Ok(None);
         }

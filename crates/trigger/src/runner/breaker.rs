@@ -17,7 +17,8 @@ use handfast_protocol::limits::STALLED_MESSAGES_MAX;
 use serde::{Deserialize, Serialize};
 
 use crate::runner::limits::{
-    ALIKE, EVIDENCE_LASTS, HISTORIES_MAX, PROBES_PER_ROUND, RETRY_AFTER_MAX, ROUND_PAUSE_MIN, STREAK_MAX,
+    ALIKE, CAUSE_BYTES_MAX, EVIDENCE_LASTS, HISTORIES_MAX, PROBES_PER_ROUND, RETRY_AFTER_MAX, ROUND_PAUSE_MIN,
+    STREAK_MAX,
 };
 
 /// One run of an action.
@@ -51,6 +52,11 @@ pub struct Setback {
     pub retry_after: Duration,
     /// The queue's retry delay if this failure is counted. `None` if that would dead-letter the message.
     pub redelivery: Option<Duration>,
+}
+
+/// Returns the [`Setback::cause`] of an error: its text up to the first colon.
+pub fn cause_of(error: &str) -> String {
+    error[..error.floor_char_boundary(CAUSE_BYTES_MAX)].split(':').next().unwrap_or_default().to_owned()
 }
 
 /// What follows from a failure.
@@ -114,6 +120,8 @@ pub struct Breaker {
     blamed: Vec<Setback>,
     /// The last message with [`Verdict::Wait`].
     waiting: Option<Setback>,
+    /// The message at which the trigger stops.
+    stopped_at: Option<Setback>,
     /// The rest of this round, and the number of rounds before it.
     retries: Vec<MessageId>,
     probes: usize,
@@ -155,6 +163,16 @@ impl Breaker {
     /// Whether the workers may take messages as the queue delivers them.
     pub fn is_closed(&self, now: Instant) -> bool {
         self.held.is_empty() && self.blamed.is_empty() && self.asked_pause(now).is_zero()
+    }
+
+    /// Whether it knows of no failure on which a success would have a bearing.
+    pub fn is_at_rest(&self) -> bool {
+        self.failures == 0 && self.streak.is_empty()
+    }
+
+    /// Makes this message the stalled one, so that an operator can reject it after the trigger has stopped.
+    pub fn stop_at(&mut self, setback: Setback) {
+        self.stopped_at.get_or_insert(setback);
     }
 
     pub fn succeeded(&mut self, Try { id, rule, began, .. }: Try) {
@@ -327,6 +345,7 @@ impl Breaker {
             *retry_after >= WAIT_MAX || (tried.ended - first_failed) + (tried.ended - tried.began) >= WAIT_MAX
         };
         match self.held.len() {
+            _ if self.stopped_at.is_some() => self.stopped_at.as_slice(),
             0 if self.failures >= ALIKE || self.waiting.as_ref().is_some_and(lasts) => self.waiting.as_slice(),
             held if self.suspects_outage() || self.failures >= ALIKE && self.streak.len() > 1 => {
                 &self.held[..held.min(STALLED_MESSAGES_MAX)]

@@ -11,6 +11,9 @@ use handfast_protocol::{QueueName, ResourceName};
 pub enum TriggerError {
     #[error(transparent)]
     File(#[from] TriggerFileError),
+    /// The database refuses a statement for every message, which a migration or a grant may repair.
+    #[error(transparent)]
+    Schema(TriggerFileError),
     #[error(transparent)]
     Request(#[from] RequestError),
     #[error(transparent)]

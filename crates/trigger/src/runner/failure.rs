@@ -20,6 +20,8 @@ pub struct Failure {
 pub enum FailureKind {
     /// The message's own fault. It counts as an attempt (P22).
     Message { error: String },
+    /// The fault of the message or of the schema, as with a missing partition. The circuit breaker decides (P122).
+    Ambiguous { error: String },
     /// The message can never succeed, and is dead-lettered immediately.
     Unusable { error: String },
     /// The work was interrupted. The first interruption may be transient, and does not count as an attempt (P22).
@@ -43,7 +45,7 @@ impl FailureKind {
     /// The `error.type` of the transaction's span.
     pub fn error_type(&self) -> &'static str {
         match self {
-            FailureKind::Message { .. } => "failed",
+            FailureKind::Message { .. } | FailureKind::Ambiguous { .. } => "failed",
             FailureKind::Unusable { .. } => "rejected",
             FailureKind::Cut { .. } | FailureKind::Shortcut => "interrupted",
             FailureKind::Unavailable { .. } | FailureKind::Waiting { .. } => "unavailable",
@@ -64,6 +66,8 @@ impl From<ParameterError> for FailureKind {
         match error {
             ParameterError::NotJson(_)
             | ParameterError::Utf16
+            | ParameterError::BinaryBody
+            | ParameterError::BinaryHeader(_)
             | ParameterError::LooksLikeXml
             | ParameterError::NotXml(_) => FailureKind::Unusable { error: text },
             ParameterError::NotObject { .. }
@@ -116,6 +120,12 @@ impl From<EnlistError> for FailureKind {
             error => FailureKind::Fatal(error.into()),
         }
     }
+}
+
+/// Whether Handfast's tables or the privileges on them may be missing. MariaDB's refusal is a `Withheld`.
+pub(crate) fn lacks_tables(error: &EnlistError) -> bool {
+    lacks_permission(error)
+        || matches!(error, EnlistError::WrongDatabase { found: None, .. } | EnlistError::Withheld { .. })
 }
 
 fn lacks_permission(error: &EnlistError) -> bool {

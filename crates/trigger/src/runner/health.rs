@@ -7,6 +7,8 @@ use std::sync::{Mutex, PoisonError};
 pub enum Dependency {
     Server,
     Database,
+    /// The tables and privileges that the statements need.
+    Schema,
 }
 
 /// Shared by the workers.
@@ -17,14 +19,16 @@ pub struct HealthLog {
 
 impl HealthLog {
     pub fn failed(&self, at: Dependency, what: &str) {
-        if self.change(Some(at)) != Some(at) {
+        let mut failing = self.failing.lock().unwrap_or_else(PoisonError::into_inner);
+        // Each refusal of a cached statement looks like an outage of the database, so the two can alternate.
+        if (*failing, at) != (Some(Dependency::Schema), Dependency::Database) && failing.replace(at) != Some(at) {
             tracing::warn!("{what}; retrying");
         }
     }
 
     /// To be called when work has succeeded that needs both the server and the database.
     pub fn recovered(&self) {
-        if self.change(None).is_some() {
+        if self.failing.lock().unwrap_or_else(PoisonError::into_inner).take().is_some() {
             tracing::warn!("working again");
         }
     }
@@ -34,10 +38,5 @@ impl HealthLog {
         if *self.failing.lock().unwrap_or_else(PoisonError::into_inner) == Some(Dependency::Server) {
             self.recovered();
         }
-    }
-
-    /// Changes the state, and returns the one before.
-    fn change(&self, to: Option<Dependency>) -> Option<Dependency> {
-        std::mem::replace(&mut *self.failing.lock().unwrap_or_else(PoisonError::into_inner), to)
     }
 }

@@ -13,11 +13,13 @@
 //! work                      what that rule does: `statements`, `reply`, `forward`, then `act`
 //! pace, suspects, memory    how many messages a transaction takes
 //! breaker, probing, stall   whether an action's failure is the fault of its message, and the alert if it is not
+//! ambiguous                 the same for a statement's failure, if its error does not tell
 //! observer, spans           what a worker reports of its steps
 //! ```
 
 mod act;
 mod advice;
+mod ambiguous;
 mod breaker;
 #[cfg(test)]
 mod breaker_test;
@@ -52,7 +54,7 @@ mod workers;
 pub use counters::Summary;
 pub(crate) use counters::show_progress;
 pub use error::TriggerError;
-pub(crate) use failure::FailureKind;
+pub(crate) use failure::{FailureKind, lacks_tables};
 pub(crate) use in_doubt::InDoubtCheck;
 pub(crate) use limits::PAUSE_MAX;
 pub use limits::WORKERS_MAX;

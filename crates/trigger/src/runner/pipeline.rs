@@ -38,7 +38,7 @@ impl Input<'_> {
             let json = self.converted.as_ref().map_or(&self.message.body[..], String::as_bytes);
             body = Some(Parameters::parse(json).ok()?);
         }
-        self.statements.bind(body, self.mark.as_ref(), &mut bound).ok()?;
+        self.statements.bind((self.message, body), self.mark.as_ref(), &mut bound).ok()?;
         Some(bound)
     }
 
@@ -94,7 +94,7 @@ impl Runner {
     /// doubles with each pipeline, so little is bound in vain if the database takes none.
     fn count_ready(&self, worker: &Worker, chain: &mut Prefetch) -> usize {
         let is_usual = worker.returned.is_empty() && worker.connection == self.handfast.connection_number();
-        if !is_usual || !self.pace().is_quick() {
+        if !is_usual || !self.pace().is_quick() || !self.breaker().is_at_rest() {
             return 0;
         }
         let is_ready = |Follower { transaction, messages, .. }: &mut Follower| {

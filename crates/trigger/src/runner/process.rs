@@ -2,6 +2,7 @@
 //! blamed (P22).
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use handfast_client::limits::DATABASE_COMMIT_WITHIN;
@@ -12,7 +13,7 @@ use tokio::time::timeout;
 use crate::runner::act::Acted;
 use crate::runner::counters::count;
 use crate::runner::error::TriggerError;
-use crate::runner::failure::{Failure, FailureKind};
+use crate::runner::failure::{Failure, FailureKind, lacks_tables};
 use crate::runner::health::Dependency;
 use crate::runner::interruptions::Last;
 use crate::runner::limits::ROLLBACK_WITHIN;
@@ -48,11 +49,14 @@ impl Runner {
         let is_expected_to_succeed = batch[0].attempts == 0 && !self.suspects().has_any(&ids);
         let overlaps = is_expected_to_succeed && self.pace().is_quick();
         let plan = Plan { timeout: self.timeout, is_careful: false, overlaps, is_repeat: false };
+        let began = Instant::now();
         match batch {
             [message] => self.process_alone(worker, transaction, message, plan).await,
             _ => self.process_together(worker, transaction, (batch, &ids), plan).await,
         }?;
         self.suspects().clear(&ids);
+        self.has_worked.store(true, Ordering::Relaxed);
+        self.note_committed(batch, began).await;
         Ok(())
     }
 
@@ -112,7 +116,7 @@ impl Runner {
         }
         let is_repeat = message.attempts.max(message.abandoned) > 0 || self.breaker().may_be_in_progress(message.id);
         let plan = Plan { is_careful: last.is_some(), overlaps: plan.overlaps && last.is_none(), is_repeat, ..plan };
-        let batch = std::slice::from_ref(message);
+        let (batch, began) = (std::slice::from_ref(message), Instant::now());
         match self.work(&mut transaction, batch, plan, &worker.reporter).await {
             Ok(None) => {}
             Ok(Some(acted)) => {
@@ -125,6 +129,7 @@ impl Runner {
                     return self.commit(worker, transaction, batch).await.map_err(|_| kind);
                 }
                 let failure = self.classify_interruption(message, last, kind);
+                let failure = Box::pin(self.judge_statements(&mut transaction, (message, began), failure)).await;
                 return Err(self.give_back(transaction, message, failure, &worker.reporter).await);
             }
         }
@@ -191,13 +196,19 @@ impl Runner {
     }
 
     /// Treats a missing database file as a temporary outage if this run has already committed to it. A file that was
-    /// never found is a configuration error, which stops the trigger.
+    /// never found is a configuration error, which stops the trigger. The same goes for a fault of the schema (P150).
     fn unless_known(&self, failure: FailureKind) -> FailureKind {
         match failure {
             FailureKind::Fatal(TriggerError::Enlist(error @ EnlistError::NoFile { .. }))
                 if self.counters.has_committed() =>
             {
                 FailureKind::Unavailable { at: Dependency::Database, what: error.to_string() }
+            }
+            FailureKind::Fatal(TriggerError::Enlist(error)) if lacks_tables(&error) && self.awaits_repair() => {
+                FailureKind::Unavailable { at: Dependency::Database, what: error.to_string() }
+            }
+            FailureKind::Fatal(TriggerError::Schema(error)) if self.awaits_repair() => {
+                FailureKind::Unavailable { at: Dependency::Schema, what: error.to_string() }
             }
             failure => failure,
         }
@@ -218,7 +229,7 @@ impl Runner {
         failure: FailureKind,
         reporter: &Reporter,
     ) -> FailureKind {
-        if let FailureKind::Unavailable { at: Dependency::Database, what } = &failure {
+        if let FailureKind::Unavailable { at: Dependency::Database | Dependency::Schema, what } = &failure {
             let id = transaction.id();
             reporter.report(id, WorkerStep::RollsBack);
             let is_certain = transaction.rollback_for_outage(what).await.is_ok();
@@ -230,6 +241,7 @@ impl Runner {
             FailureKind::Unusable { error } => Blame::Reject { error: error.clone() },
             FailureKind::Cut { .. }
             | FailureKind::Shortcut
+            | FailureKind::Ambiguous { .. }
             | FailureKind::Unavailable { .. }
             | FailureKind::Waiting { .. }
             | FailureKind::Fatal(_) => Blame::None,

@@ -57,7 +57,9 @@ impl Runner {
             (saved, messages, breaker.stalled().first().map(|first| first.error.clone()).unwrap_or_default())
         };
         let queue = self.routes.queue.as_str();
-        reported.log(queue, messages.len(), &error, self.is_strict);
+        if !self.is_stopping() {
+            reported.log(queue, messages.len(), &error, self.is_strict);
+        }
         let is_well = saved == Saved::default() && messages.is_empty();
         if is_well && !reported.is_at_server {
             return;

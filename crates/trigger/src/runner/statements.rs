@@ -4,17 +4,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use handfast_client::{Protection, Received, Transaction};
-use handfast_db::sql::{Dialect, Obstacle, Parameter, Statement, obstacles};
+use handfast_db::sql::{Dialect, MessagePart, Obstacle, Parameter, Statement, obstacles};
 use handfast_db::{Bound, Fault, JsonRows, Stopped, Time, Value, Wanted, code_only};
 use handfast_protocol::limits::BODY_BYTES_MAX;
 use handfast_protocol::{GlobalId, ResourceKind, ResourceName};
 use tokio::time::{Instant, timeout_at};
 
 use crate::field_types::FieldTypes;
+use crate::message_parts::value_of;
+use crate::runner::error::TriggerError;
 use crate::runner::failure::{Failure, FailureKind};
 use crate::runner::health::Dependency;
 use crate::runner::limits::{BATCH_WITHIN, DELEGATED_WITHIN};
 use crate::runner::observer::Reporter;
+use crate::runner::opening::require_plaintext;
 use crate::runner::reply::reply;
 use crate::runner::work::{Plan, Progress};
 use crate::{Database, Parameters, TriggerFileError};
@@ -72,8 +75,9 @@ impl Statements {
             for (place, inner) in
                 statement.places.iter().filter_map(|place| Some((place, place.context.list.as_ref()?)))
             {
-                database.types.entry(statement.parameters[place.parameter].path.iter().chain(inner)).is_read_as_list =
-                    true;
+                if let Parameter { path, part: None } = &statement.parameters[place.parameter] {
+                    database.types.entry(path.iter().chain(inner)).is_read_as_list = true;
+                }
             }
         }
         Ok(Statements {
@@ -98,8 +102,9 @@ impl Statements {
         self.statements.is_empty()
     }
 
+    /// The parameters that are fields of the body.
     pub fn parameters(&self) -> impl Iterator<Item = &Parameter> {
-        self.statements.iter().flat_map(|statement| &statement.parameters)
+        self.statements.iter().flat_map(|statement| &statement.parameters).filter(|parameter| parameter.part.is_none())
     }
 
     /// The number of statements and values that each message is bound to.
@@ -127,18 +132,24 @@ impl Statements {
     /// Appends the statements of one message to `bound`. `body` is present if there are [`Self::parameters`].
     pub fn bind<'b>(
         &'b self,
-        body: Option<Parameters<'b>>,
+        (message, body): (&'b Received, Option<Parameters<'b>>),
         mark: Option<&'b Mark>,
         bound: &mut Vec<Bound<'b>>,
     ) -> Result<(), FailureKind> {
-        let body = body.map(|body| {
-            body.with_optional(&self.database.optional).with_format(self.database.format).with_types(self.types())
-        });
+        let body = body.unwrap_or_else(Parameters::none);
+        let body =
+            body.with_optional(&self.database.optional).with_format(self.database.format).with_types(self.types());
+        let value = |parameter: &Parameter| -> Result<Value<'b>, FailureKind> {
+            let Some(part) = &parameter.part else { return Ok(body.for_statement(parameter)?) };
+            if matches!(part, MessagePart::Body | MessagePart::Bytes) {
+                require_plaintext(message)?;
+            }
+            Ok(value_of(part, message)?)
+        };
         // The mark is the first statement, so that its locks show every worker that has begun.
         bound.extend(mark.map(|mark| Bound { statement: &mark.statement, values: mark.values.clone() }));
         for statement in &self.statements {
-            let values = body.as_ref().map(|body| body.values(&statement.parameters)).transpose()?;
-            bound.push(Bound { statement, values: values.unwrap_or_default() });
+            bound.push(Bound { statement, values: statement.parameters.iter().map(value).collect::<Result<_, _>>()? });
         }
         Ok(())
     }
@@ -245,7 +256,13 @@ impl Statements {
             error += &ids.join(", ");
         }
         let kind = match (fault, statement.flatten()) {
-            (Fault::Statement, Some(index)) => FailureKind::Fatal(self.database.refused(index, error).into()),
+            (Fault::Statement, Some(index)) if has_ended => {
+                FailureKind::Fatal(self.database.refused(index, error).into())
+            }
+            (Fault::Statement, Some(index)) => {
+                FailureKind::Fatal(TriggerError::Schema(self.database.refused(index, error)))
+            }
+            (Fault::Ambiguous, _) => FailureKind::Ambiguous { error },
             (Fault::Cut, _) => FailureKind::Cut { error },
             (Fault::Statement | Fault::Message | Fault::Unlisted, _) => FailureKind::Message { error },
             (_, _) => FailureKind::Unavailable { at: Dependency::Database, what: error },

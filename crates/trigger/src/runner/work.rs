@@ -92,7 +92,7 @@ impl Work {
                     values.push(body.value(field)?.text().to_owned());
                 }
                 match self.database.as_ref().zip(marks.as_ref()) {
-                    Some((database, marks)) => database.bind(body, marks[index].as_ref(), &mut bound),
+                    Some((database, marks)) => database.bind((message, body), marks[index].as_ref(), &mut bound),
                     None => Ok(()),
                 }
             };

@@ -67,11 +67,13 @@ pub struct Runner {
     /// Locked by the worker that takes a step of the open breaker.
     pub(super) probing: tokio::sync::Mutex<()>,
     pub(super) reported: tokio::sync::Mutex<Reported>,
-    /// An outside action has run. Until then, the report of the previous run stands.
+    /// The breaker has seen a try. Until then, the report of the previous run stands.
     pub(super) has_acted: AtomicBool,
+    /// This run has processed a message.
+    pub(super) has_worked: AtomicBool,
     pace: Mutex<Pace>,
     suspects: Mutex<Suspects>,
-    stop: watch::Sender<bool>,
+    pub(super) stop: watch::Sender<bool>,
     /// With [`Settings::until_empty`], a worker has found the queue empty.
     is_drained: AtomicBool,
     observer: Option<Arc<dyn Observer>>,
@@ -162,13 +164,14 @@ impl Runner {
             probing: tokio::sync::Mutex::default(),
             reported: tokio::sync::Mutex::default(),
             has_acted: AtomicBool::new(false),
+            has_worked: AtomicBool::new(false),
             pace: Mutex::new(Pace::new(batch, timeout, Instant::now())),
             suspects: Mutex::default(),
             stop: watch::Sender::new(false),
             is_drained: AtomicBool::new(false),
             observer,
         };
-        if runner.routes.works().any(|work| work.outside.is_some()) {
+        if runner.routes.works().any(|work| work.outside.is_some() || work.database.is_some()) {
             runner.restore_breaker().await?;
         }
         Ok(runner)
@@ -254,7 +257,7 @@ impl Runner {
             match iteration {
                 Ok(true) => self.is_drained.store(true, Ordering::Relaxed),
                 Ok(false) => pause = PAUSE_MIN,
-                Err(FailureKind::Shortcut) => {}
+                Err(FailureKind::Shortcut | FailureKind::Ambiguous { .. }) => {}
                 // The queue has counted the attempt, and delays the next one itself.
                 Err(FailureKind::Message { .. } | FailureKind::Unusable { .. }) => pause = PAUSE_MIN,
                 Err(FailureKind::Cut { error }) => {
@@ -297,6 +300,7 @@ impl Runner {
     /// Runs one transaction, from the receive to the outcome.
     async fn iteration(self: &Arc<Self>, worker: &mut Worker, chain: &mut Prefetch) -> Result<Iteration, FailureKind> {
         if !self.breaker().is_closed(Instant::now()) {
+            self.end_chain(chain, 0, &worker.reporter).await;
             return Box::pin(self.step_of_breaker(worker)).await;
         }
         self.advance_chain(worker, chain).await;
@@ -329,6 +333,12 @@ impl Runner {
 
     pub(super) fn suspects(&self) -> MutexGuard<'_, Suspects> {
         self.suspects.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether a fault that needs an operator is an outage. At the start it is more likely a mistake in the file
+    /// (P150).
+    pub(super) fn awaits_repair(&self) -> bool {
+        !self.settings.until_empty && self.has_worked.load(Ordering::Relaxed)
     }
 
     /// Whether the workers are to receive no more.

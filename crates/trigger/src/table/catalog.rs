@@ -12,7 +12,7 @@ use super::section::{Located, Outbox, TableName};
 pub struct Column {
     pub name: String,
     pub kind: ColumnKind,
-    /// A unique index on this column alone.
+    /// A unique index on this column alone, or also on the columns that partition the table.
     pub index: Option<String>,
 }
 
@@ -27,6 +27,9 @@ pub enum ColumnKind {
     Text,
     /// MariaDB's `uuid`, which sorts version 1 by its time.
     Uuid,
+    /// PostgreSQL's numbers and its boolean, which the queries cast to text.
+    Number,
+    Boolean,
     Other,
 }
 
@@ -36,6 +39,14 @@ const VISIBLE_ROWS: &str = "CASE WHEN pg_catalog.row_security_active(c.oid) THEN
      WHEN (bool_and(polpermissive) AND bool_or(pg_catalog.pg_get_expr(polqual, polrelid) = 'true')) IS NOT TRUE \
      THEN 'some' END FROM pg_catalog.pg_policy WHERE polrelid = c.oid AND polcmd IN ('r', '*') AND EXISTS \
      (SELECT FROM unnest(polroles) r WHERE r = 0 OR pg_catalog.pg_has_role(r, 'USAGE'))) END";
+
+/// Whether the index `i` has the column `a`, and otherwise only columns that partition the table `c`. PostgreSQL
+/// demands those in each unique index.
+const WITH_PARTITION_KEY: &str = "c.relkind = 'p' AND i.indexprs IS NULL AND ARRAY[a.attname] = ARRAY(\
+     SELECT attname FROM pg_catalog.pg_attribute WHERE attrelid = c.oid \
+     AND attnum = ANY (i.indkey[0:i.indnkeyatts - 1]) \
+     EXCEPT SELECT attname FROM pg_catalog.pg_partitioned_table JOIN pg_catalog.pg_attribute \
+     ON attrelid = partrelid AND attnum = ANY (partattrs) WHERE pg_catalog.pg_partition_root(partrelid) = c.oid)";
 
 /// The columns of an outbox.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,7 +71,8 @@ pub fn query(database: &dyn Database, table: &TableName) -> Option<String> {
         Dialect::Postgres => format!(
             "SELECT a.attname::text, t.typsend::text, \
              (SELECT min(i.indexrelid::text) FROM pg_catalog.pg_index i WHERE i.indrelid = c.oid AND i.indisunique \
-              AND i.indisvalid AND i.indnkeyatts = 1 AND i.indkey[0] = a.attnum AND i.indpred IS NULL), \
+              AND i.indisvalid AND i.indpred IS NULL \
+              AND (i.indnkeyatts = 1 AND i.indkey[0] = a.attnum OR {WITH_PARTITION_KEY})), \
              CASE WHEN c.relkind NOT IN ('r', 'p') THEN 'a view or a foreign table' END, {VISIBLE_ROWS} \
              FROM pg_catalog.pg_class c JOIN pg_catalog.pg_attribute a ON a.attrelid = c.oid \
              JOIN pg_catalog.pg_type t ON t.oid = a.atttypid \
@@ -74,9 +86,14 @@ pub fn query(database: &dyn Database, table: &TableName) -> Option<String> {
                 "SELECT c.column_name, c.data_type, i.name, (SELECT CASE WHEN engine IS NULL THEN 'a view' \
                   WHEN engine <> 'InnoDB' THEN CONCAT('stored by ', engine, ', and not by InnoDB') END \
                   FROM information_schema.tables WHERE {of_table} LIMIT 1) \
-                 FROM information_schema.columns c LEFT JOIN (SELECT index_name AS name, MIN(column_name) AS first \
-                  FROM information_schema.statistics WHERE {of_table} AND non_unique = 0 \
-                  GROUP BY index_name HAVING COUNT(*) = 1) i ON i.first = c.column_name \
+                 FROM information_schema.columns c LEFT JOIN (SELECT index_name AS name, \
+                  MIN(IF(seq_in_index = 1, column_name, NULL)) AS first \
+                  FROM information_schema.statistics, \
+                  (SELECT CAST(MIN(partition_expression) AS BINARY) AS partitioning_by \
+                   FROM information_schema.partitions WHERE {of_table}) p WHERE {of_table} AND non_unique = 0 \
+                  GROUP BY index_name HAVING COUNT(*) = 1 + SUM(seq_in_index > 1 \
+                   AND COALESCE(LOCATE(CONCAT('`', column_name, '`'), partitioning_by), 0) > 0)) i \
+                 ON i.first = c.column_name \
                  WHERE {of_table} ORDER BY c.ordinal_position, i.name <> 'PRIMARY'"
             )
         }
@@ -121,6 +138,10 @@ impl Layout {
                 Some("byteasend") => ColumnKind::Bytea,
                 Some("oidsend") => ColumnKind::Oid,
                 Some("textsend" | "varcharsend") => ColumnKind::Text,
+                Some("int2send" | "int4send" | "int8send" | "numeric_send" | "float4send" | "float8send") => {
+                    ColumnKind::Number
+                }
+                Some("boolsend") => ColumnKind::Boolean,
                 Some("uuid") => ColumnKind::Uuid,
                 _ => ColumnKind::Other,
             },
@@ -132,7 +153,8 @@ impl Layout {
         if found.index.is_none() {
             return Err(format!(
                 "{}: {} may have the same value in several rows of {table}; make it the primary key, or give it a \
-                 unique index of its own; a column that only orders the rows belongs in order",
+                 unique index that has no other columns, apart from those that partition the table; a column that \
+                 only orders the rows belongs in order",
                 key.place, found.name
             ));
         }

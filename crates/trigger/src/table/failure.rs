@@ -9,7 +9,7 @@ use handfast_db::{Fault, Stopped};
 
 use super::rows::{Unsendable, shown};
 use super::section::Outbox;
-use crate::runner::FailureKind;
+use crate::runner::{FailureKind, lacks_tables};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Failure {
@@ -19,6 +19,8 @@ pub enum Failure {
     Wait(String),
     /// A queue has no room.
     Full(String),
+    /// A table, a column or a privilege is missing. A trigger that has been running waits for it (P150).
+    Schema(String),
     /// The trigger cannot continue until an operator acts.
     Stop(String),
 }
@@ -55,6 +57,7 @@ impl Outbox {
     pub fn refused(&self, stopped: &Stopped) -> Failure {
         match stopped.fault {
             Fault::World | Fault::Cut => Failure::Wait(format!("{}: {}", self.resource.value, stopped.error)),
+            Fault::Statement => Failure::Schema(format!("{}: {}", self.table.place, stopped.error)),
             _ => self.stop(&stopped.error),
         }
     }
@@ -63,8 +66,9 @@ impl Outbox {
     pub fn not_joined(&self, run: &Run, error: EnlistError) -> Failure {
         let is_away = matches!(error, EnlistError::NoFile { .. }) && run.tally.committed.load(Ordering::Relaxed) > 0;
         let text = error.to_string();
+        let failure = if lacks_tables(&error) { Failure::Schema } else { Failure::Stop };
         match FailureKind::from(error) {
-            FailureKind::Fatal(_) if !is_away => Failure::Stop(format!("{}: {text}", self.resource.place)),
+            FailureKind::Fatal(_) if !is_away => failure(format!("{}: {text}", self.resource.place)),
             _ => Failure::Wait(text),
         }
     }

@@ -6,10 +6,13 @@ use handfast_db::{Field, JsonRows, NamedFields, Wanted};
 use handfast_protocol::check_order_key;
 use handfast_protocol::limits::BODY_BYTES_MAX;
 
-use super::catalog::ColumnKind;
+use super::catalog::{Column, ColumnKind};
 use super::limits::BATCH_BYTES;
 use super::queries::hex;
 use super::section::{Outbox, Property};
+
+/// Tells selectors the types of the other headers.
+const TYPES_HEADER: &str = "handfast-types";
 
 /// A row that cannot become a message, and stops the trigger when it is the first.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -107,20 +110,47 @@ pub fn are_unrelated(one: &Field, other: &Field) -> bool {
         && !(ends_in_counter(one) && ends_in_counter(other))
 }
 
+/// Turns the properties that were read from PostgreSQL as texts back into numbers and booleans.
+pub fn restore_types(row: &mut NamedFields, properties: &[Column]) {
+    for ((_, field), column) in row.iter_mut().zip(properties) {
+        match (&*field, column.kind) {
+            (Field::Text(text), ColumnKind::Number) => *field = Field::Number(text.clone()),
+            (Field::Text(text), ColumnKind::Boolean) => *field = Field::Bool(text == "true"),
+            _ => {}
+        }
+    }
+}
+
+/// These types leave the header a string, so selectors and consumers that expect one keep working.
+fn header_type(field: &Field) -> Option<&'static str> {
+    match field {
+        Field::Number(_) => Some("numeric-string"),
+        Field::Bool(_) => Some("boolean-string"),
+        _ => None,
+    }
+}
+
 /// Takes a locked row without its key, and returns its message and the order key from its column.
 pub fn message(outbox: &Outbox, mut row: NamedFields) -> Result<(Message, Option<String>), String> {
     let content = row.split_off(outbox.properties.len());
     let mut message = Message::bytes(if outbox.body.is_some() { bytes(split(content).0) } else { json_body(content) });
     let text = |field| String::from_utf8(bytes(field)).unwrap_or_else(|error| hex(error.as_bytes()));
-    let mut order_key = None;
+    let (mut order_key, mut types) = (None, serde_json::Map::new());
     for ((property, column), (_, field)) in outbox.properties.iter().zip(row) {
         match (property, field) {
             (Property::OrderKey, Field::Null) => return Err(format!("its order key {} is NULL", column.value)),
             (_, Field::Null) => {}
             (Property::OrderKey, field) => order_key = Some(text(field)),
             (Property::Label, field) => message = message.label(text(field)),
-            (Property::Header(name), field) => message = message.header(name, bytes(field)),
+            (Property::Header(name), field) => {
+                types.extend(header_type(&field).map(|kind| (name.clone(), kind.into())));
+                message = message.header(name, bytes(field));
+            }
         }
+    }
+    // The application may have a column with its own types.
+    if !types.is_empty() && message.properties.extension.iter().all(|(name, _)| name != TYPES_HEADER) {
+        message = message.header(TYPES_HEADER, serde_json::Value::Object(types).to_string().into_bytes());
     }
     order_key.iter().try_for_each(check_order_key).map_err(|error| error.to_string())?;
     Ok((message, order_key))

@@ -62,11 +62,12 @@ impl TransactionalSource for TableSource {
     }
 
     async fn run(&mut self, run: &Run) -> Result<(), Stopped> {
-        let (mut table, mut backoff) = (None, Backoff::up_to(PAUSE_MAX));
+        let (mut table, mut backoff, mut awaits_repair) = (None, Backoff::up_to(PAUSE_MAX), false);
         while !run.is_stopping() {
             match self.step(run, &mut table).await {
                 Ok(is_empty) => {
                     backoff.succeeded();
+                    awaits_repair = !run.until_empty;
                     if is_empty && run.until_empty {
                         break;
                     } else if is_empty {
@@ -75,7 +76,8 @@ impl TransactionalSource for TableSource {
                 }
                 Err(Failure::Retry) => {}
                 Err(Failure::Wait(reason) | Failure::Full(reason)) => run.wait(&mut backoff, &reason).await,
-                Err(Failure::Stop(reason)) => return Err(Stopped(reason)),
+                Err(Failure::Schema(reason)) if awaits_repair => run.wait(&mut backoff, &reason).await,
+                Err(Failure::Stop(reason) | Failure::Schema(reason)) => return Err(Stopped(reason)),
             }
         }
         Ok(())
@@ -113,7 +115,7 @@ impl TableSource {
             [] => Ok(()),
             keys => self.transfer(run, &mut table, keys).await,
         };
-        *kept = Some(table).filter(|_| !matches!(done, Err(Failure::Wait(_))));
+        *kept = Some(table).filter(|_| !matches!(done, Err(Failure::Wait(_) | Failure::Schema(_))));
         done.map(|()| keys.is_empty())
     }
 
@@ -194,6 +196,7 @@ impl TableSource {
             }
             branch.select(&sql).await.map_err(|error| match self.outbox.refused(&error) {
                 Failure::Stop(_) => stop(&error.error),
+                Failure::Schema(_) => Failure::Schema(format!("{place}: {}", error.error)),
                 failure => failure,
             })?;
         }
@@ -209,7 +212,7 @@ impl TableSource {
             None => branch.describe(table.schema.as_deref(), &table.name).await,
         };
         let columns = columns.map_err(|error| self.outbox.refused(&error))?;
-        Layout::new(&self.outbox, database.dialect(), &columns).map_err(Failure::Stop)
+        Layout::new(&self.outbox, database.dialect(), &columns).map_err(Failure::Schema)
     }
 
     /// Checks that locked rows were read with the right types. Only PostgreSQL's queries depend on them, and its locks
@@ -291,7 +294,14 @@ impl TableSource {
             return Err(Failure::Wait(format!("{} was registered again", table.resource.name)));
         }
         let locked = branch.select(&table.queries.lock(listed)).await.map_err(|error| self.outbox.refused(&error))?;
-        let (keys, rows): (Vec<_>, Vec<_>) = locked.into_iter().map(rows::split).unzip();
+        let (keys, mut rows): (Vec<_>, Vec<_>) = locked.into_iter().map(rows::split).unzip();
+        // No index makes the key of a partitioned table unique, and a row that was not listed would overtake others.
+        if keys.len() > listed.len() {
+            return Err(self
+                .outbox
+                .stop(&format!("several rows have the same {}, which must be unique", self.outbox.key.value)));
+        }
+        rows.iter_mut().for_each(|row| rows::restore_types(row, &table.layout.properties));
         self.note_miss(listed.first().filter(|first| !keys.contains(first)))?;
         let Some(first) = keys.first() else { return Ok((keys, Vec::new())) };
         self.check_types(branch, &table.layout, &rows).await?;

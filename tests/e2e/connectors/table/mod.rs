@@ -3,6 +3,8 @@
 mod columns;
 mod failures;
 mod kills;
+mod migrations;
+mod statements;
 mod values;
 
 use std::process::Command;

@@ -14,7 +14,7 @@ use super::{MysqlBranch, MysqlStatementError};
 use crate::client::auto_increment::exhausted;
 use crate::client::blocked::{WAITS_BEGUN, watch_for_locks};
 use crate::client::connection::MysqlConnection;
-use crate::fault::{StatementStage, is_statement_error, of_mysql};
+use crate::fault::{NO_PARTITION, StatementStage, is_statement_error, of_mysql};
 use crate::run::read;
 use crate::values::{self, Unfit};
 
@@ -63,7 +63,18 @@ impl MysqlBranch {
                 self.look_up_columns(&statements[self.finished..]).await?;
             }
         }
-        Ok(rows)
+        self.check_types(statements).await.map(|()| rows)
+    }
+
+    async fn check_types(&mut self, statements: &[Bound<'_>]) -> Result<(), Stopped> {
+        self.is_running = true;
+        let MysqlConnection { conn, column_types, .. } = self.connection_mut();
+        let is_wrong = column_types.has_cut_wrongly(conn, statements).await;
+        self.is_running = false;
+        match is_wrong.map_err(|cause| self.stopped_by(cause))? {
+            true => Err(Stopped::new(None, Fault::World, "the type of a column has changed".to_owned())),
+            false => Ok(()),
+        }
     }
 
     /// Sends consecutive statements that have names in one query ([`crate::client::pipeline`]). The others get their
@@ -94,6 +105,7 @@ impl MysqlBranch {
             }
         }
         self.send(&mut unsent).await?;
+        self.check_types(statements).await?;
         self.is_running = true;
         let MysqlConnection { conn, named, .. } = self.connection_mut();
         let prepared = named.prepare(conn, unnamed).await;
@@ -144,6 +156,7 @@ impl MysqlBranch {
         let fault = match fault {
             Fault::Statement if self.takes(&sql, &values::neutral(bound.statement)).await => Fault::Message,
             _ if is_statement_error(bound.statement, cause) => Fault::Statement,
+            _ if matches!(cause, Error::Server(error) if error.code == NO_PARTITION) => Fault::Ambiguous,
             fault => fault,
         };
         let MysqlConnection { conn, column_types, .. } = self.connection_mut();

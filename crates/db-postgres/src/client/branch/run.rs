@@ -13,7 +13,7 @@ use super::{PostgresBranch, PostgresStatementError};
 use crate::client::blocked::watch_for_locks;
 use crate::client::end::{EndFailure, is_of_statement, judge};
 use crate::client::execution::{Execution, OwnProgress, Plan, execute_all};
-use crate::client::fault::StatementStage;
+use crate::client::fault::{StatementStage, is_of_schema};
 use crate::client::statement_errors::is_statement_error;
 use crate::values::Query;
 
@@ -24,13 +24,14 @@ const WAIT_LESS_FOR_LOCKS: &str = "\
         select greatest(1, ceil(min(span)))::int8 as longest from ( \
             select 0.5 * $1::int8 as span union all \
             select case name when 'lock_timeout' then 1 else 0.5 end * setting::numeric from pg_catalog.pg_settings \
-            where name in ('lock_timeout', 'statement_timeout') and setting <> '0') as spans) as limits";
+            where name in ('lock_timeout', 'statement_timeout', 'transaction_timeout') \
+        and setting <> '0') as spans) as limits";
 
 /// Runs now, within the time of the statements, the checks that they deferred to the commit.
 const DO_WHAT_IS_DEFERRED: &str = "set constraints all immediate";
 
 /// The statements that earlier messages of a batch have run, by their SQL. The connection forgets its own at each
-/// command such as CALL or SET.
+/// command such as SET.
 pub(super) type Repeated = BTreeMap<String, Statement>;
 
 impl PostgresBranch {
@@ -68,7 +69,7 @@ impl PostgresBranch {
         repeated: Option<Repeated>,
         rows: Option<&mut JsonRows>,
     ) -> Result<(), Stopped> {
-        let queries = self.start_run(statements).await;
+        let queries = self.start_run(statements, time).await?;
         self.run_queries(statements, &queries, time, repeated, rows).await
     }
 
@@ -81,7 +82,7 @@ impl PostgresBranch {
         is_batch: bool,
         time: Time,
     ) -> Result<(), Stopped> {
-        let queries = self.start_run(statements).await;
+        let queries = self.start_run(statements, time).await?;
         let executions = statements.iter().zip(&queries).map(|(bound, (query, _))| self.execution(query, bound, None));
         let executions: Option<Vec<_>> = executions.collect();
         let can_commit = self.connection().resource().kind.is_last_resource();
@@ -93,7 +94,7 @@ impl PostgresBranch {
     }
 
     /// Returns the SQL of each statement, and whether that was chosen for an earlier message.
-    async fn start_run(&mut self, statements: &[Bound<'_>]) -> Vec<(Arc<Query>, bool)> {
+    async fn start_run(&mut self, statements: &[Bound<'_>], time: Time) -> Result<Vec<(Arc<Query>, bool)>, Stopped> {
         self.finished = 0;
         if !self.connection_mut().buffers.may_grow_for(statements) {
             self.connection_mut().mark_used_otherwise();
@@ -103,7 +104,45 @@ impl PostgresBranch {
         for bound in statements {
             queries.push(pool.queries.find(self, bound).await);
         }
-        queries
+        if self.is_due && self.first_failure().is_none() {
+            self.is_running = true;
+            let ensured = self.ensure_types(statements, &queries, time).await;
+            self.is_running = false;
+            if let Err(cause) = ensured {
+                let error = self.fail(PostgresStatementError::Database { resource: self.name(), cause });
+                return Err(self.stopped(None, &error));
+            }
+        }
+        Ok(queries)
+    }
+
+    /// Keeps the statements from running with the types of columns that have been altered since (P149). Without type
+    /// checks, they are prepared anew inside the transaction. A command needs that, because it may have to precede
+    /// the first query or lock, and so does a careful run, which limits its waits first.
+    async fn ensure_types(
+        &mut self,
+        statements: &[Bound<'_>],
+        queries: &[(Arc<Query>, bool)],
+        time: Time,
+    ) -> Result<(), tokio_postgres::Error> {
+        let connection = self.connection_mut();
+        let is_plain =
+            statements.iter().all(|bound| check(Dialect::Postgres, &bound.statement.sql) == Ok(Nature::Rows));
+        if is_plain && !time.is_careful {
+            let mut checks = connection.type_checks.of(statements);
+            if checks.is_none() {
+                let forms = queries.iter().map(|(query, _)| query.sql.as_str()).collect();
+                Box::pin(connection.add_type_checks(statements, forms)).await;
+                checks = connection.type_checks.of(statements);
+            }
+            if let Some(checks) = checks {
+                connection.due_checks = checks;
+                return Ok(());
+            }
+        }
+        connection.forget_statements();
+        self.is_due = false;
+        self.connection().begin().await
     }
 
     async fn run_queries(
@@ -175,7 +214,7 @@ impl PostgresBranch {
             Some(own) => {
                 // This remains if the caller stops waiting.
                 self.ended = commits.map(|_| Err(EndFailure::Odd));
-                (Plan::Transaction { own, commits }, false)
+                (Plan::Transaction { own, checks: &connection.due_checks, commits }, false)
             }
             None => (Plan::Work { shares_sync }, is_due),
         };
@@ -218,6 +257,19 @@ impl PostgresBranch {
         let mut stopped = self.stopped(Some(self.finished), error);
         if self.is_statement_error(bound, query, error).await {
             stopped.fault = Fault::Statement;
+        }
+        if let PostgresStatementError::Database { cause, .. } = error
+            && cause.as_db_error().is_some_and(is_of_schema)
+        {
+            match stopped.fault {
+                Fault::Message | Fault::Unlisted => stopped.fault = Fault::Ambiguous,
+                // A table was altered, so each idle connection would fail a transaction too.
+                Fault::World | Fault::Cut => {
+                    self.pool.queries.forget();
+                    self.pool.idle.close_idle();
+                }
+                _ => {}
+            }
         }
         // The tables may have changed since its SQL was chosen.
         if *was_known && stopped.fault == Fault::Statement {

@@ -1,0 +1,110 @@
+//! Triggers and outboxes that run while their tables change, or lack a partition.
+
+use super::{Kind, Shop, payload_of};
+use crate::connectors::support::{Trigger, dead_letters, length};
+
+impl Shop {
+    fn until_booked(&self, trigger: &mut Trigger) {
+        trigger.until("the queue is empty", || length(&self.server, "orders") == 0);
+    }
+}
+
+/// The column `day` of `booking` is a date, and `retype` makes it a time.
+fn assert_statements_outlast_migrations(shop: &Shop, retype: &str) {
+    let order = |id: u32| format!(r#"{{"id": {id}, "day": "2026-03-05T14:30:00"}}"#);
+    shop.server.run_line("queue set orders --max-attempts 1").done();
+    let mut trigger = Trigger::start(&mut shop.booking("insert into booking values (:id, :day)"));
+    shop.send((0..5).map(order));
+    shop.until_booked(&mut trigger);
+    shop.sql(retype);
+    shop.send((5..10).map(order));
+    shop.until_booked(&mut trigger);
+    shop.sql("alter table booking rename to away");
+    shop.send((10..15).map(order));
+    trigger.until_logged("refuses this statement for every message");
+    shop.sql("alter table away rename to booking");
+    shop.until_booked(&mut trigger);
+    trigger.terminate();
+    assert_eq!(shop.column("select day from booking where id >= 5"), ["2026-03-05 14:30:00"; 10]);
+    assert_eq!(dead_letters(&shop.server), []);
+}
+
+/// `parts` has no partition for an id of 100 or more, and `add` creates one for those below 200.
+fn assert_backlog_waits_for_partition(shop: &Shop, (workers, dead): (&str, usize), add: &str) {
+    let order = |id: u32| format!(r#"{{"id": {id}}}"#);
+    shop.send((100..110).map(order));
+    let mut trigger = Trigger::start(shop.booking("insert into parts values (:id)").args(["--workers", workers]));
+    trigger.until_logged("orders is stalled");
+    shop.sql(add);
+    shop.until_booked(&mut trigger);
+    assert_eq!((shop.rows_in("parts"), length(&shop.server, "dead-letter")), (10 - dead, dead));
+    shop.send([110].map(order));
+    shop.until_booked(&mut trigger);
+    shop.send([999, 111].map(order));
+    shop.until_booked(&mut trigger);
+    trigger.terminate();
+    assert_eq!(shop.server.bodies("dead-letter")[dead..], [order(999)]);
+}
+
+const OUTBOX: &str = "create table outbox (id int, day int, amount decimal(9, 2), payload text, primary key (id, day))
+    partition by range (day)";
+
+fn assert_partitioned_outbox_outlasts_migrations(shop: &Shop) {
+    shop.stops("table = 'outbox'\nkey = 'day'", "day may have the same value in several rows");
+    let keys = payload_of("outbox") + "\nheaders = ['amount']";
+    shop.sql("insert into outbox values (1, 1, 250, 'large')");
+    let mut trigger = Trigger::start(&mut shop.trigger(&keys, ""));
+    trigger.until("the row arrives", || length(&shop.server, "orders") == 1);
+    shop.sql("alter table outbox rename to away; insert into away values (2, 1, 20, 'small')");
+    trigger.until_logged("has no table outbox");
+    shop.sql("alter table away rename to outbox");
+    trigger.until("the next row arrives", || length(&shop.server, "orders") == 2);
+    trigger.terminate();
+    for (selector, body) in [("amount > 100", "large"), ("amount = '20.00'", "small")] {
+        assert_eq!(shop.server.run(&["receive", "orders", "--selector", selector]).done().trim(), body);
+    }
+    assert!(shop.server.run(&["peek", "orders", "--selector", "label = 'a'"]).stderr.contains("JMSType"));
+}
+
+#[test]
+fn p149_p150_triggers_outlast_migrations_of_postgres() {
+    let shop = Shop::start(Kind::Postgres, &[]);
+    shop.sql(&format!(
+        "{OUTBOX}; create table rest partition of outbox default; create table parts (id int) partition by range (id);
+         create table booking (id int, day date)"
+    ));
+    let retype = "alter table booking alter day type timestamp";
+    assert_statements_outlast_migrations(&shop, retype);
+    let add = "create table more partition of parts for values from (100) to (200)";
+    assert_backlog_waits_for_partition(&shop, ("2", 0), add);
+    assert_partitioned_outbox_outlasts_migrations(&shop);
+
+    shop.sql(
+        "create table calls (who int); create procedure book(id int) language plpgsql as $$ begin
+         create temp table scratch (a int); insert into calls values (pg_backend_pid()); set search_path = ''; end $$",
+    );
+    shop.assert_calls_share_a_clean_session();
+    shop.assert_parts_are_stored("jsonb", "bytea", "doc ->> 'a'", "encode(raw, 'hex')");
+}
+
+#[test]
+fn p149_p150_triggers_outlast_migrations_of_mariadb() {
+    let shop = Shop::start(Kind::Mariadb, &[]);
+    let first = "(partition p1 values less than (100))";
+    shop.sql(&format!(
+        "{OUTBOX} {first}; create table parts (id int) partition by range (id) {first};
+         create table booking (id int, day date)"
+    ));
+    let retype = "alter table booking modify day datetime";
+    assert_statements_outlast_migrations(&shop, retype);
+    let add = "alter table parts add partition (partition p2 values less than (200))";
+    assert_backlog_waits_for_partition(&shop, ("1", 4), add);
+    assert_partitioned_outbox_outlasts_migrations(&shop);
+
+    shop.sql(
+        "create table calls (who int); create procedure book(id int) begin
+         create temporary table scratch (a int); insert into calls values (connection_id()); end",
+    );
+    shop.assert_calls_share_a_clean_session();
+    shop.assert_parts_are_stored("json", "blob", "json_value(doc, '$.a')", "lower(hex(raw))");
+}
