@@ -71,7 +71,7 @@ fn summary(overview: &Overview) -> Vec<(&'static str, String)> {
 fn problem(Stall { queue, error, messages, .. }: &Stall) -> (&'static str, String) {
     let Some((first, _)) = messages.first() else {
         let remedy = format!("to stop that, run: handfast queue pause {queue}");
-        return ("problem", format!("the messages of queue {queue} keep failing: {error:?}; {remedy}"));
+        return ("problem", format!("messages of queue {queue} keep failing: {error:?}; {remedy}"));
     };
     let remedy = format!("if the message is at fault, run: handfast trigger reject {queue}");
     ("problem", format!("queue {queue} is stalled at message {first}: {error:?}; {remedy}"))

@@ -197,9 +197,11 @@ fn stalled(Stall { queue, error, messages, .. }: &Stall) -> Alert {
     let cause = if error.is_empty() { String::new() } else { format!(" ({})", visible(error)) };
     let kept = "Delivery resumes by itself when the cause is fixed. If the messages are at fault, dead-letter them.";
     let (messages, advice, command) = match &messages[..] {
-        [] => {
-            ("every message".to_owned(), "Pause the queue to keep the others from being dead-lettered.", "queue pause")
-        }
+        [] => (
+            "its messages".to_owned(),
+            "If the consumer is at fault, pause the queue until it is fixed.",
+            "queue pause",
+        ),
         [(id, _)] => (format!("message {id}"), kept, "trigger reject"),
         all => (counted(all.len() as u64, "message", "messages"), kept, "trigger reject"),
     };

@@ -31,7 +31,10 @@ pub(crate) fn describe(view: &mut ResourceView, state: &State) {
     let (Some(lost), Some(history)) = (view.lost, state.coordinator.history(name)) else { return };
     let dropped = state.coordinator.dropped(name).zip(history.loss.as_ref());
     let caution = match dropped.is_some_and(|(dropped, loss)| loss.numbers.start <= dropped.commits) {
-        true => "Handfast's tables were dropped: if only they were restored, your rows exist, so replay nothing. ",
+        true => {
+            "Handfast's tables were dropped: if only they were restored, or another server has repaired them, your \
+             rows exist, so replay nothing. "
+        }
         false => "",
     };
     let report = report(lost, &format!("{caution}{}", replay(lost, name, history, state)));

@@ -80,6 +80,9 @@ fn p147_the_tables_move_under_a_running_trigger() {
     add_other().ok();
     assert!(server.run_line("resource repair ledger --schema user").refused(1).contains("another resource"));
 
+    let renamed = format!("resource add other --postgres {url}?application_name=standby --schema fresh");
+    assert!(server.run_line(&renamed).refused(1).contains("omit the schema"));
+
     let orders: Vec<String> = (0..200).map(|id| format!("{{\"id\": {id}}}")).collect();
     server.run_with(&["send", "orders", "--lines"], orders.join("\n").as_bytes()).done();
     write(&server, &["insert into booking select :id from pg_sleep(0.01)"]);
@@ -91,6 +94,10 @@ fn p147_the_tables_move_under_a_running_trigger() {
     assert_eq!((dead_letters(&server).len(), problem(&server)), (0, String::new()));
     add("ledger").ok();
     assert_eq!(sql("select to_regclass('public.handfast_outcome'), has_schema_privilege('web', 'own', 'usage')"), "|t");
+
+    sql("alter schema own rename to elsewhere");
+    assert!(server.run_line("resource repair ledger").refused(1).contains("--schema elsewhere"));
+    sql("alter schema elsewhere rename to own");
 
     let exported = server.run_line("definitions export").done().to_owned();
     assert!(exported.contains("schema = \"own\""), "{exported}");

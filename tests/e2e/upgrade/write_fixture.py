@@ -224,6 +224,9 @@ def write_part(hq, hf, part):
         send {part}-orders once --once {part} --ttbr 7d --label first --header region=emea --correlation-id 17
         send {part}-orders scheduled --after 7d
         queue create {part}-keyed --order key --max-blocked 30d
+        queue create {part}-strict --order strict
+        send {part}-strict first
+        send {part}-strict second
         send {part}-keyed first --key a
         send {part}-keyed second --key a
         queue create {part}-prices --topic
@@ -244,7 +247,7 @@ def write_part(hq, hf, part):
         with hf.transaction() as tx:
             tx.receive(f"{part}-orders")
             if body == "rejected":
-                tx.reject("no amount")
+                tx.reject("no amount (at tasks.py:7)")
             elif body == "failed":
                 tx.rollback("no stock")
 
@@ -293,7 +296,7 @@ def show(hq):
     lines = [line.strip() for line in SHOWN.split(",")]
     for part in ("stored", "logged"):
         lines += [f"queue rights {part}-orders", f"queue keys {part}-keyed", f"queue subscriptions {part}-prices"]
-        lines += [f"peek {part}-orders+later", f"peek {part}-orders+journal"]
+        lines += [f"peek {part}-orders+later", f"peek {part}-orders+journal", f"queue keys {part}-strict"]
     lines += [f"peek {queue['name']} --held" for queue in hq.json("queue list") if queue["messages"]]
     return {line: stable(hq.json(line), line) for line in lines}
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use handfast_coordinator::{self as coordinator, CallFailed, Report, Resource, ResourceRequest, ResourceResponse};
 use handfast_protocol::{ConnectionId, GlobalId, QueueName, ResourceKind, ResourceName, Settings, Timestamp};
-use handfast_queue::leader::limits::{OUTAGE_DELAY, OVERDUE_RETRY};
+use handfast_queue::leader::limits::OUTAGE_DELAY;
 use handfast_queue::leader::{self, NewBody, NewMessage};
 use handfast_queue::{Blame, SettingsInForce};
 use handfast_state_machine::{Action, Event, Request, Response};
@@ -132,11 +132,9 @@ impl World {
         let request = self.server.send_request(self.now, CONSUMER, request);
         self.settle();
         let answer = self.server.answer(request).or_else(|| {
-            // The longest backoff (Q35), and the time until a receive that has outlasted it ends.
-            for time in [OUTAGE_DELAY, OVERDUE_RETRY] {
-                self.tick(time);
-                self.settle();
-            }
+            // The longest backoff (Q35).
+            self.tick(OUTAGE_DELAY);
+            self.settle();
             self.server.answer(request)
         });
         answer.expect("nothing is left to wait for").ok()

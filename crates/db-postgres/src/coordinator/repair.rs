@@ -49,6 +49,12 @@ async fn attempt(repair: Repair<'_>, order: [&str; 3], secrets: &Secrets) -> Res
             match relation(client, &old).await? {
                 Some(Relation::Table) => {
                     move_table(client, &old, &schema, &new).await?;
+                    if let Some(role) = locked_out(client, &new).await? {
+                        return Err(format!(
+                            "the schema's owner must first run: GRANT USAGE ON SCHEMA {schema} TO {role}"
+                        )
+                        .into());
+                    }
                     moved.push(new);
                 }
                 // New tables would lack marker rows that nobody has seen missing.
@@ -58,6 +64,11 @@ async fn attempt(repair: Repair<'_>, order: [&str; 3], secrets: &Secrets) -> Res
                 Some(Relation::View) | None => {}
             }
         }
+    }
+    if id_in(client, &schema).await?.is_none()
+        && let Some(other) = schema_with(client, resource.id).await?
+    {
+        return Err(format!("its tables were moved to schema {other}; repeat the command with --schema {other}").into());
     }
     let made = complete(&transaction, schema, identity, resource.id).await?;
     let mut repaired = repair.done(made.resource_id, &made.tables)?;
@@ -88,6 +99,19 @@ async fn id_in(client: &Client, schema: &str) -> Result<Option<uuid::Uuid>, Fail
     Ok(read_resource_id(row.try_get(0)?))
 }
 
+/// Finds the tables with this id, in any schema that the user may read.
+async fn schema_with(client: &Client, id: uuid::Uuid) -> Result<Option<String>, Failure> {
+    let schemas = "SELECT relnamespace::regnamespace::text FROM pg_class WHERE relname = $1 AND relkind = 'r' \
+        AND has_schema_privilege(relnamespace, 'USAGE') AND has_table_privilege(oid, 'SELECT')";
+    for row in client.query_typed(schemas, &[(&RESOURCE_TABLE, Type::TEXT)]).await? {
+        let schema: String = row.try_get(0)?;
+        if id_in(client, &schema).await? == Some(id) {
+            return Ok(Some(schema));
+        }
+    }
+    Ok(None)
+}
+
 /// The table keeps its privileges. Their roles get the same on the view, and may use the new schema.
 async fn move_table(client: &Client, old: &str, schema: &str, new: &str) -> Result<(), Failure> {
     let mut sql = format!("ALTER TABLE {old} SET SCHEMA {schema}; CREATE VIEW {old} AS TABLE {new}");
@@ -96,6 +120,15 @@ async fn move_table(client: &Client, old: &str, schema: &str, new: &str) -> Resu
         sql += &format!("; GRANT {privilege} ON {old} TO {role}; GRANT USAGE ON SCHEMA {schema} TO {role}");
     }
     Ok(client.batch_execute(&sql).await?)
+}
+
+/// Finds a role that has privileges on the table, but none on its schema. A `GRANT` that the user may not make only warns.
+async fn locked_out(client: &Client, table: &str) -> Result<Option<String>, Failure> {
+    let query = format!(
+        "{GRANTS} AND NOT has_schema_privilege(CASE grantee WHEN 0 THEN 'public' ELSE pg_get_userbyid(grantee) END, \
+         relnamespace, 'USAGE') LIMIT 1"
+    );
+    Ok(client.query_typed_opt(&query, &[(&table, Type::TEXT)]).await?.map(|row| row.try_get(1)).transpose()?)
 }
 
 /// Each drop commits by itself, so that it cannot deadlock.

@@ -56,7 +56,7 @@ pub(super) type Found = (MessageKey, Box<Reading>);
 impl Manager {
     /// Dispatches messages to the queue's waiting receives until none can be served.
     pub(super) fn serve(&mut self, cx: &mut StepContext<'_>, queue: QueueId) -> Result<(), StoreError> {
-        if let Some(until) = self.failing.expire_backoff(queue, cx.now) {
+        if let Some(until) = self.failing.expire_backoff(queue, cx.now).filter(|_| self.waiting.count(queue) > 0) {
             // The window has the queue's timer.
             self.ready.edit(queue, |_| ());
             self.set_wake(cx.now, queue, Some(until));

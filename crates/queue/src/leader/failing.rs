@@ -7,13 +7,14 @@ use std::sync::Arc;
 use handfast_protocol::Timestamp;
 use handfast_protocol::settings::RetryDelays;
 
-use super::limits::{FAILING_QUEUES_MAX, OUTAGE_DELAY, STALLED_AFTER};
+use super::limits::{FAILING_QUEUES_MAX, FAILURES_REPORTED_FOR, OUTAGE_DELAY, STALLED_AFTER};
 use crate::QueueId;
 
-/// Failed transactions with no commit between them.
+/// Failures with no commit and no long gap between them.
 #[derive(Debug, Clone)]
 pub(super) struct Streak {
-    pub failures: u32,
+    /// The messages that have failed for the first time.
+    pub messages: u32,
     pub since: Timestamp,
     pub last_at: Timestamp,
     pub error: Arc<str>,
@@ -60,10 +61,12 @@ impl Failing {
         (failing.total, failing.returned_at) = (failing.total + u64::from(is_failure), now);
     }
 
-    pub fn extend_streak(&mut self, queue: QueueId, now: Timestamp, error: &Arc<str>) {
+    pub fn extend_streak(&mut self, queue: QueueId, now: Timestamp, error: &Arc<str>, is_first: bool) {
         let Some(FailingQueue { streak, .. }) = self.0.get_mut(&queue) else { return };
-        let (before, since) = streak.as_ref().map_or((0, now), |streak| (streak.failures, streak.since));
-        *streak = Some(Streak { failures: before.saturating_add(1), since, last_at: now, error: Arc::clone(error) });
+        streak.take_if(|streak| now.since(streak.last_at) >= FAILURES_REPORTED_FOR);
+        let (before, since) = streak.as_ref().map_or((0, now), |streak| (streak.messages, streak.since));
+        let messages = before.saturating_add(is_first.into());
+        *streak = Some(Streak { messages, since, last_at: now, error: Arc::clone(error) });
     }
 
     /// Also ends the backoff.

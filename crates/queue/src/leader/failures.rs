@@ -148,27 +148,25 @@ impl Manager {
         let spread = self.spread(cx, &failure);
         let mut records: Vec<(Fate, Vec<MessageKey>)> = Vec::new();
         let error: Option<Arc<str>> = failure.blame.as_ref().map(|blame| error_of(blame).into());
-        let mut backs_off: BTreeMap<QueueId, bool> = BTreeMap::new();
+        let mut backs_off = BTreeSet::new();
         for &key in &failure.keys {
             let (history, mut fate) = self.judge(cx, &key, &failure);
             fate.delay = if cx.state.level() >= FAILURE_POLICY_LEVEL { fate.delay + spread } else { Duration::ZERO };
             self.remember(cx, (key, history), failure.consumer, &fate, error.as_ref());
-            *backs_off.entry(key.queue).or_default() |=
-                fate == Fate::default() && (history.is_suspect() || failure.consumer.is_excused());
+            // A deployment ends many consumers at once, and they do not spin.
+            if let Some(error) = error.as_ref().filter(|_| failure.blame != Some(Blame::Vanished)) {
+                self.failing.extend_streak(key.queue, cx.now, error, history.failures == 0);
+                let is_outage = history.is_suspect() || failure.consumer.is_excused();
+                backs_off.extend((is_outage && fate == Fate::default()).then_some(key.queue));
+            }
             match records.last_mut() {
                 _ if fate == Fate::default() => self.requeue(cx, key),
                 Some((last, keys)) if *last == fate => keys.push(key),
                 _ => records.push((fate, vec![key])),
             }
         }
-        // A deployment ends many consumers at once, and they do not spin.
-        if let Some(error) = error.filter(|_| failure.blame != Some(Blame::Vanished)) {
-            for (queue, backs_off) in backs_off {
-                self.failing.extend_streak(queue, cx.now, &error);
-                if let Some(record) = cx.state.queue(queue).filter(|_| backs_off) {
-                    self.failing.back_off(queue, cx.now, &record.settings.retry);
-                }
-            }
+        for queue in backs_off.into_iter().filter_map(|queue| cx.state.queue(queue)) {
+            self.failing.back_off(queue.id, cx.now, &queue.settings.retry);
         }
         match (records.pop(), to) {
             (Some((fate, keys)), _) => {

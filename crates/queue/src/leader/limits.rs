@@ -205,7 +205,7 @@ pub const FAILING_QUEUES_MAX: usize = 4_096;
 /// The remembered messages that one look at a queue reads, to find one that is still there.
 pub const RETRIES_EXAMINED_MAX: usize = 256;
 
-/// The failures from which a message, or a queue without a commit, is reported after [`STALLED_AFTER`] (Q36).
+/// The failures of a message, or the failed messages since a commit, from which a queue is reported (Q36).
 pub const FAILURES_REPORTED: u32 = 3;
 
 /// How long a queue stays reported after its last failure, if no failed message is left in it.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use handfast_protocol::{Caller, ConnectionId, Order, QueueName, RequestId, Selector, Xid};
+use handfast_store::StoreError;
 
 use super::batches::Batch;
 use super::context::{Reply, StepContext};
@@ -201,18 +202,24 @@ impl Manager {
         }
     }
 
-    pub(super) fn time_out_receive(&mut self, cx: &mut StepContext<'_>, id: WaitId) {
-        let Some(waiter) = self.waiting.get(id) else { return };
+    pub(super) fn time_out_receive(&mut self, cx: &mut StepContext<'_>, id: WaitId) -> Result<(), StoreError> {
+        let queue = self.waiting.get(id).map(|waiter| waiter.queue);
+        // The receive gets one search after the backoff, and ends before the next one can begin.
+        if let Some(queue) = queue.filter(|queue| self.failing.backoff(*queue).is_some()) {
+            self.serve(cx, queue)?;
+        }
+        let Some(waiter) = self.waiting.get(id) else { return Ok(()) };
         if self.is_searching_for(waiter) {
             let queue = waiter.queue;
-            let again = cx.now.max(self.failing.backoff(queue).unwrap_or_default()).after(OVERDUE_RETRY);
+            let again = self.failing.backoff(queue).unwrap_or_else(|| cx.now.after(OVERDUE_RETRY));
             let mut waiter = self.waiting.remove(id).expect("it was found above");
             waiter.deadline = again;
             self.enqueue_waiter(waiter);
             self.timers.set(again, Timer::Receive(id));
             self.dirty_queues.insert(queue);
-            return;
+        } else {
+            self.end_wait(cx, id, Ok(Response::NoMessage));
         }
-        self.end_wait(cx, id, Ok(Response::NoMessage));
+        Ok(())
     }
 }

@@ -79,14 +79,15 @@ impl Manager {
                 || history.failing_since.is_some_and(has_lasted)
                     && (history.failures >= FAILURES_REPORTED || is_awaited)
         };
-        let streak = self.failing.streak(queue).filter(|it| it.failures >= FAILURES_REPORTED && has_lasted(it.since));
+        let streak = self.failing.streak(queue).filter(|it| it.messages >= FAILURES_REPORTED && has_lasted(it.since));
         let streak = streak.cloned();
         let message = self.first_returned(cx, queue, |it| is_stalled(it) || streak.is_some() && it.failures > 0)?;
         let Some((id, key)) = message else {
-            return Ok(streak.filter(|it| cx.now.since(it.last_at) < FAILURES_REPORTED_FOR).map(|streak| {
-                let error = format!("{} ({} failures since the last commit)", streak.error, streak.failures);
-                Finding { message: None, error, since: streak.since }
-            }));
+            let Some(streak) = streak.filter(|it| cx.now.since(it.last_at) < FAILURES_REPORTED_FOR) else {
+                return self.find_set_aside(cx, queue, is_stalled);
+            };
+            let error = format!("{} ({} messages since the last commit)", streak.error, streak.messages);
+            return Ok(Some(Finding { message: None, error, since: streak.since }));
         };
         let (history, retry) =
             (self.returned.of(&key), self.retry_of(cx.now, (id, key), &cx.state.status(cx.store, &key)?));
@@ -94,6 +95,24 @@ impl Manager {
         let error = format!("{cause} (returned {} times)", history.deliveries);
         let since = history.failing_since.unwrap_or(history.first_returned_at);
         Ok(Some(Finding { message, error, since: streak.map_or(since, |streak| streak.since.min(since)) }))
+    }
+
+    /// Examines the message that has waited longest for its retry in `+later` (Q11).
+    fn find_set_aside(
+        &self,
+        cx: &StepContext<'_>,
+        queue: QueueId,
+        is_stalled: impl Fn(&History) -> bool,
+    ) -> Result<Option<Finding>, StoreError> {
+        if queue.part().is_none()
+            && let Some(key) = cx.state.first_failed(cx.store, queue.with(QueuePart::Later))?
+            && let Some(message) = cx.state.message(cx.store, &key)?
+            && let Some(history) = Some(self.returned.of_message(&key, message.id)).filter(is_stalled)
+        {
+            let error = format!("{} (returned {} times)", cx.state.status(cx.store, &key)?.error, history.deliveries);
+            return Ok(Some(Finding { message: None, error, since: history.first_returned_at }));
+        }
+        Ok(None)
     }
 
     /// Returns the first remembered message that is wanted, and forgets those before it that were purged or moved.

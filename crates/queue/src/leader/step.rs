@@ -190,7 +190,7 @@ impl Manager {
             let Some(timer) = self.timers.pop_due(cx.now) else { break };
             match timer {
                 Timer::Branch(branch) => self.time_out_branch(cx, branch),
-                Timer::Receive(wait) => self.time_out_receive(cx, wait),
+                Timer::Receive(wait) => self.time_out_receive(cx, wait)?,
                 Timer::Peek(wait) => self.end_peek(cx, wait, Ok(None)),
                 Timer::PeekRetry(wait) => self.dirty_queues.extend(self.peeks.get(wait).map(|peek| peek.queue)),
                 Timer::Reach(id) => self.end_reach_wait(cx, id),

@@ -31,17 +31,22 @@ impl AdminService {
         let (name, current) = (&resource.name, SchemaName::of(resource));
         let own = current.clone().filter(|schema| !schema.is_public() && SchemaName::applies_to(kind));
         if resource.address != address {
-            if chosen.is_some() || own.is_none() {
+            if chosen == current || chosen.is_none() && own.is_none() {
                 return Ok(chosen);
             }
             let moved = Resource { address: address.to_owned(), passwords_bound: true, ..resource.clone() };
             let is_there = matches!(self.drivers.lacks_tables(&moved, identity.coordinator).await, Ok(false));
-            return Ok(own.filter(|_| is_there));
+            // In the same database, tables in another schema would have a new id, and none of the marker rows.
+            if !is_there || chosen.is_none() {
+                return Ok(chosen.or(own.filter(|_| is_there)));
+            }
         }
         let repair = format!("run: handfast resource repair {name}");
         if let Some(schema) = chosen.as_ref().filter(|_| chosen != current) {
-            let text =
-                format!("{name} uses schema {}; to move its tables, {repair} --schema {schema}", resource.schema);
+            let text = format!(
+                "{name} uses schema {}; omit the schema, or to move its tables, {repair} --schema {schema}",
+                resource.schema
+            );
             return Err(refused(Code::Invalid, text));
         }
         // The registration would be refused, and leave tables with a new id, which no repair accepts.

@@ -136,7 +136,7 @@ fn a_send_that_is_refused_refuses_the_commit() {
     world.send(None, "orders", "one");
     let (id, _) = begun(world.get(begin_receive(0)));
     assert!(matches!(world.get(send_commit(id, "none")), Err(Refusal::Queue(_))));
-    world.step(Event::Space(Space::Low));
+    world.step(Event::Space(Space::Exhausted));
     let refused = world.get(send_commit(id, "shipments"));
     assert!(matches!(refused, Err(Refusal::Queue(RequestRefused::NoSpace { .. }))), "{refused:?}");
     world.step(Event::Space(Space::Ample));

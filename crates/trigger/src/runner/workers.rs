@@ -135,7 +135,7 @@ impl Runner {
     pub async fn new(
         handfast: Handfast,
         file: TriggerFile,
-        settings: Settings,
+        mut settings: Settings,
         observer: Option<Arc<dyn Observer>>,
     ) -> Result<Runner, TriggerError> {
         let source = handfast.queue(file.queue.as_str()).await?;
@@ -144,7 +144,10 @@ impl Runner {
         let routes = setup::routes(&handfast, file, &source).await?;
         let memory = Memory::new(routes.works().flat_map(|work| &work.database).map(Statements::size).sum());
         let batch = usize::from(batch.unwrap_or(1)).min(memory.batch_max());
-        let is_strict = settings.workers == 1 && !source.settings.order.is_keyed();
+        if source.settings.order == Order::Strict && std::mem::replace(&mut settings.workers, 1) > 1 {
+            tracing::warn!("{} has strict order, so only one worker runs", source.name);
+        }
+        let is_strict = settings.workers == 1 && matches!(source.settings.order, Order::Queue | Order::Strict);
         let runner = Runner {
             handfast,
             routes,

@@ -461,7 +461,7 @@ impl World {
         let (branches, found) = (state.queue.branches().count() as u64, process.in_doubt());
         checked.map_err(|broken| RunError::Invariant(id, broken.to_string()))?;
         if self.low_on_space.contains(&id) {
-            self.step_server(id, Event::Space(Space::Low))?;
+            self.step_server(id, Event::Space(Space::Exhausted))?;
         }
         self.probes[Probe::EntriesReplayed] += replayed;
         self.probes[Probe::InDoubtRecovered] += in_doubt;

@@ -220,7 +220,7 @@ impl World {
             self.has_space(id, Space::Ample);
         } else {
             self.low_on_space.insert(id);
-            self.has_space(id, Space::Low);
+            self.has_space(id, Space::Exhausted);
         }
     }
 

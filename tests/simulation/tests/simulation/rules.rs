@@ -237,7 +237,6 @@ const RULES: &[(&str, &str, &[&str])] = &[
     ("P133", "a host loses its route to the database, and dead-letters the queue", &["counts-unseen-outages"]),
     ("P134", "an ordered queue stands still, and nobody learns why", &["blocks-silently"]),
     ("P135", "a message that blocks an event loop takes its neighbours to the dead letters", &["redelivers-together"]),
-    ("Q34", "a database restarts, and a lone consumer books the fourth order before the third", &["passes-in-restart"]),
     (
         "P122",
         "a daily limit dead-letters the whole queue",
@@ -248,6 +247,7 @@ const RULES: &[(&str, &str, &[&str])] = &[
         "a destination that recovers gets the sixth message before the first",
         &["crates/trigger/src/runner/breaker_test.rs::p123_no_answers_reorder_a_queue_or_stall_it_for_good"],
     ),
+    ("Q34", "a database restarts, and a lone consumer books the fourth order before the third", &["passes-in-restart"]),
     (
         "P23",
         "the reader takes the second message while the first is undecided, the first rolls back, and their rows are \
@@ -646,7 +646,7 @@ fn told() -> Vec<(String, String)> {
 
 #[test]
 fn every_else_of_the_rules_has_a_mutant_or_a_test() {
-    let known = RULES.map(|(rule, words, _)| (rule.to_owned(), words.to_owned()));
+    let known = Vec::from_iter(RULES.iter().map(|&(rule, words, _)| (rule.to_owned(), words.to_owned())));
     assert_eq!(told(), known);
 }
 

@@ -199,7 +199,7 @@ impl World {
         self.servers.insert(id, leader);
         self.note(|| format!("      member {elected} of {id:?} is elected"));
         self.probes[Probe::Elections] += u64::from(!is_first);
-        self.has_space(id, if self.low_on_space.contains(&id) { Space::Low } else { Space::Ample });
+        self.has_space(id, if self.low_on_space.contains(&id) { Space::Exhausted } else { Space::Ample });
         self.lead(id)
     }
 
