@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: e6ef9401a3cb59ce12661c0b32c7f08245bc668878a52e1cce68704685ffff4b
+// Digest of its definitions: 3182d3acd2216b2b4a8177e317fa082ba9985ff3fecfa9e6d1ede5372d66dbd3
 namespace Handfast;
 
 /// <summary>The fields of the protocol's messages, and the values of its enums.</summary>
@@ -514,6 +514,7 @@ internal static class Wire
         public const TextField Queue = (TextField)5;
         public const TextField After = (TextField)6;
         public const NumberField Limit = (NumberField)7;
+        public const BytesField Body = (BytesField)8;
     }
 
     internal static class CheckMarker
@@ -611,6 +612,13 @@ internal static class Wire
         public const TextField Name = (TextField)8;
     }
 
+    internal static class Retry
+    {
+        public const TextField Error = (TextField)1;
+        public const NumberField Failures = (NumberField)2;
+        public const NumberField NextTryAtMs = (NumberField)3;
+    }
+
     internal static class Queue
     {
         public const TextField Name = (TextField)1;
@@ -631,6 +639,10 @@ internal static class Wire
         public const NumberField Scheduled = (NumberField)16;
         public const NumberField Journaled = (NumberField)17;
         public const FlagField Temporary = (FlagField)20;
+        public const NumberField Failures = (NumberField)21;
+        public const NumberField Unmatched = (NumberField)22;
+        public const TextField RetryingId = (TextField)23;
+        public const MessageField Retrying = (MessageField)24;
     }
 
     internal static class Queues
@@ -709,6 +721,7 @@ internal static class Wire
         public const TextField Topic = (TextField)22;
         public const NumberField Deliveries = (NumberField)23;
         public const FlagField MaybeRedelivered = (FlagField)24;
+        public const MessageField Retry = (MessageField)25;
     }
 
     internal static class Peeked

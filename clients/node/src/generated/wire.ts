@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: e6ef9401a3cb59ce12661c0b32c7f08245bc668878a52e1cce68704685ffff4b
+// Digest of its definitions: 3182d3acd2216b2b4a8177e317fa082ba9985ff3fecfa9e6d1ede5372d66dbd3
 
 export interface Hello {
   version: number;
@@ -464,6 +464,12 @@ export interface Welcome {
   name: string;
 }
 
+export interface Retry {
+  error: string;
+  failures: number;
+  nextTryAtMs?: number;
+}
+
 export interface Queue {
   name: string;
   messages: number;
@@ -483,6 +489,10 @@ export interface Queue {
   scheduled: number;
   journaled: number;
   temporary: boolean;
+  failures: number;
+  unmatched: number;
+  retryingId: string;
+  retrying?: Retry;
 }
 
 export interface Queues {
@@ -552,6 +562,7 @@ export interface Received {
   topic: string;
   deliveries: number;
   maybeRedelivered: boolean;
+  retry?: Retry;
 }
 
 export interface NoMessage {
@@ -1231,6 +1242,11 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
     [7, "heartbeatMs", "number", "plain"],
     [8, "name", "string", "plain"],
   ],
+  Retry: [
+    [1, "error", "string", "plain"],
+    [2, "failures", "number", "plain"],
+    [3, "nextTryAtMs", "number", "optional"],
+  ],
   Queue: [
     [1, "name", "string", "plain"],
     [2, "messages", "number", "plain"],
@@ -1250,6 +1266,10 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
     [16, "scheduled", "number", "plain"],
     [17, "journaled", "number", "plain"],
     [20, "temporary", "boolean", "plain"],
+    [21, "failures", "number", "plain"],
+    [22, "unmatched", "number", "plain"],
+    [23, "retryingId", "string", "plain"],
+    [24, "retrying", "Retry", "optional"],
   ],
   Queues: [
     [1, "queues", "Queue", "repeated"],
@@ -1310,6 +1330,7 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
     [22, "topic", "string", "plain"],
     [23, "deliveries", "number", "plain"],
     [24, "maybeRedelivered", "boolean", "plain"],
+    [25, "retry", "Retry", "optional"],
   ],
   NoMessage: [
   ],

@@ -1,5 +1,5 @@
 # Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-# Digest of its definitions: e6ef9401a3cb59ce12661c0b32c7f08245bc668878a52e1cce68704685ffff4b
+# Digest of its definitions: 3182d3acd2216b2b4a8177e317fa082ba9985ff3fecfa9e6d1ede5372d66dbd3
 """The protocol messages that this client uses."""
 
 from __future__ import annotations
@@ -620,6 +620,13 @@ class Welcome(Answer):
 
 
 @dataclasses.dataclass
+class Retry(protobuf.Message):
+    error: str = protobuf.plain(1, str)
+    failures: int = protobuf.plain(2, int)
+    next_try_at_ms: int | None = protobuf.optional(3, int)
+
+
+@dataclasses.dataclass
 class Queue(protobuf.Message):
     name: str = protobuf.plain(1, str)
     messages: int = protobuf.plain(2, int)
@@ -639,6 +646,10 @@ class Queue(protobuf.Message):
     scheduled: int = protobuf.plain(16, int)
     journaled: int = protobuf.plain(17, int)
     temporary: bool = protobuf.plain(20, bool)
+    failures: int = protobuf.plain(21, int)
+    unmatched: int = protobuf.plain(22, int)
+    retrying_id: str = protobuf.plain(23, str)
+    retrying: Retry | None = protobuf.optional(24, Retry)
 
 
 @dataclasses.dataclass
@@ -724,6 +735,7 @@ class Received(Answer):
     topic: str = protobuf.plain(22, str)
     deliveries: int = protobuf.plain(23, int)
     maybe_redelivered: bool = protobuf.plain(24, bool)
+    retry: Retry | None = protobuf.optional(25, Retry)
 
 
 @dataclasses.dataclass

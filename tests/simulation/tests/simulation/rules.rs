@@ -119,6 +119,11 @@ const RULES: &[(&str, &str, &[&str])] = &[
     ),
     ("P129", "the program swallows the error and commits, and its rows repeat", &["ignores-absence-row"]),
     (
+        "P152",
+        "an open connection commits each later statement, the marker is absent, and those rows repeat",
+        &["clients/dotnet/tests/Messaging/EnlistTests.cs::RowsAfterATimeoutAreRefusedOrTheirMessageIsDeadLettered"],
+    ),
+    (
         "P136",
         "the program commits and dies, and the message returns at the other server",
         &["returns-without-coordinator", "returns-despite-scans"],
@@ -246,6 +251,16 @@ const RULES: &[(&str, &str, &[&str])] = &[
         "P123",
         "a destination that recovers gets the sixth message before the first",
         &["crates/trigger/src/runner/breaker_test.rs::p123_no_answers_reorder_a_queue_or_stall_it_for_good"],
+    ),
+    (
+        "P149",
+        "after `real` becomes `numeric`, 123456.78 is stored as 123457",
+        &["tests/e2e/connectors/table/migrations.rs::p149_p150_triggers_outlast_migrations_of_postgres"],
+    ),
+    (
+        "P150",
+        "a migration ends the trigger, or a misspelled table keeps a script waiting forever",
+        &["tests/e2e/connectors/table/migrations.rs::p149_p150_triggers_outlast_migrations_of_postgres"],
     ),
     ("Q34", "a database restarts, and a lone consumer books the fourth order before the third", &["passes-in-restart"]),
     (
@@ -653,6 +668,7 @@ fn every_else_of_the_rules_has_a_mutant_or_a_test() {
 fn exists(name: &str) -> bool {
     let Some((file, test)) = name.split_once("::") else { return Mutant::of_name(name).is_some() };
     let declaration = match file.rsplit('.').next() {
+        Some("cs") => format!(" {test}("),
         Some("py") => format!("def {test}("),
         Some("ts") => format!("test(\"{test}"),
         _ => format!("fn {test}("),

@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: e6ef9401a3cb59ce12661c0b32c7f08245bc668878a52e1cce68704685ffff4b
+// Digest of its definitions: 3182d3acd2216b2b4a8177e317fa082ba9985ff3fecfa9e6d1ede5372d66dbd3
 package handfast;
 
 /** The fields of the protocol's messages, and the values of its enums. */
@@ -464,6 +464,12 @@ final class Wire {
         Field.Text NAME = new Field.Text(8);
     }
 
+    interface Retry {
+        Field.Text ERROR = new Field.Text(1);
+        Field.Number FAILURES = new Field.Number(2);
+        Field.Number NEXT_TRY_AT_MS = new Field.Number(3);
+    }
+
     interface Queue {
         Field.Text NAME = new Field.Text(1);
         Field.Number MESSAGES = new Field.Number(2);
@@ -483,6 +489,10 @@ final class Wire {
         Field.Number SCHEDULED = new Field.Number(16);
         Field.Number JOURNALED = new Field.Number(17);
         Field.Flag TEMPORARY = new Field.Flag(20);
+        Field.Number FAILURES = new Field.Number(21);
+        Field.Number UNMATCHED = new Field.Number(22);
+        Field.Text RETRYING_ID = new Field.Text(23);
+        Field.Message RETRYING = new Field.Message(24);
     }
 
     interface Queues {
@@ -552,6 +562,7 @@ final class Wire {
         Field.Text TOPIC = new Field.Text(22);
         Field.Number DELIVERIES = new Field.Number(23);
         Field.Flag MAYBE_REDELIVERED = new Field.Flag(24);
+        Field.Message RETRY = new Field.Message(25);
     }
 
     interface Peeked {
