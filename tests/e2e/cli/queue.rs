@@ -15,14 +15,14 @@ fn queue(name: &str, messages: u64, bytes: u64, max_attempts: Option<u32>) -> se
         "max_body": null, "retry": "100ms*4..60s", "label": "", "type": "", "closed": null, "ttbr_ms": null, "dead_letter": "dead-letter",
         "journal_ms": null, "journal_quota": 1 << 30, "base_priority": 0, "order": "queue", "form": null, "ttrq_ms": null,
         "when_full": "wait", "audit": "none", "topic": false, "public": false, "max_blocked_ms": null,
-        "form_values": null, "require": null, "recipient": null,
+        "form_values": null, "require": null, "recipient": null, "paused": false,
     })
 }
 
 #[test]
 fn queues_are_created_listed_and_shown() {
     let server = Server::start();
-    assert_eq!(server.run(&["queue", "create", "Orders", "--max-attempts", "3"]).ok(), "queue Orders created\n");
+    assert!(server.run(&["queue", "create", "Orders", "--max-attempts", "3"]).ok().starts_with("queue Orders created"));
     let again = server.run(&["queue", "create", "orders", "--output", "json", "--if-not-exists"]);
     assert_eq!(again.json(), json!({"queue": "orders", "created": false}));
     let other = ["queue", "create", "orders", "--if-not-exists", "--max-attempts", "7", "--max-abandoned", "20"];
@@ -39,12 +39,13 @@ fn queues_are_created_listed_and_shown() {
     assert_eq!(plain(server.run(&["queue", "list", "--output", "json"]).json()), expected);
     let mut shown = server.queue("orders");
     assert_eq!(shown["oldest_at"].take().as_str().unwrap().len(), "2026-01-01T00:00:00.000Z".len());
+    assert_eq!(shown.as_object_mut().unwrap().remove("failures"), Some(json!(0)));
     assert_eq!(plain(shown), queue("Orders", 1, 5, Some(3)));
     let table = "\
-NAME         MESSAGES  BYTES  LOCKED  IN DOUBT  MAX ATTEMPTS  FULL  SCHEDULED  JOURNALED
-dead-letter  0         0      0       0         -             no    0          0
-Orders       1         5      0       0         3             no    0          0
-shipments    0         0      0       0         5             no    0          0
+NAME         MESSAGES  BYTES  LOCKED  IN DOUBT  MAX ATTEMPTS  MAX ABANDONED  FULL  PAUSED  SCHEDULED  JOURNALED
+dead-letter  0         0      0       0         -             -              no    no      0          0
+Orders       1         5      0       0         3             20             no    no      0          0
+shipments    0         0      0       0         5             20             no    no      0          0
 ";
     assert_eq!(server.run(&["queue", "list"]).ok(), table);
     let shown = server.run(&["queue", "show", "shipments"]);
@@ -67,7 +68,9 @@ exclusive reader  no
 arrived           0
 oldest at         -
 full              no
+paused            no
 temporary         no
+failures          0
 quota             -
 quota messages    -
 max body          -

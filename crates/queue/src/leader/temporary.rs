@@ -25,10 +25,10 @@ impl Manager {
         changes: &Settings,
     ) -> Reply {
         cx.require_level(ACKNOWLEDGMENTS_LEVEL)?;
-        super::queues::require_level_of(cx, changes, false)?;
         let mut default = SettingsInForce::default();
         default.quota = Some(TEMPORARY_QUOTA_MAX);
         let settings = Arc::new(temporary_settings(&default, changes)?);
+        super::queues::require_level_of(cx, changes, false)?;
         let count = self.connections.get(caller.connection).map_or(0, |open| open.temporary_queues.len());
         if count >= TEMPORARY_QUEUES_MAX {
             return Err(RequestRefused::TooManyTemporary.into());
