@@ -166,7 +166,7 @@ fn bad_input_is_refused_in_plain_words() {
         ("GET /v1/queues/orders/messages?after=x", "", 400, "Link"),
         ("PUT /v1/queues/orders", "", 409, "exists"),
         ("PUT /v1/queues/others", r#"{"size": 1}"#, 400, "max_attempts"),
-        ("PUT /v1/queues/others", "max_attempts=1", 400, r#"{"max_attempts": 3"#),
+        ("PUT /v1/queues/others", "max_attempts=1", 400, r#"{"max_failures": 3"#),
         ("GET /v1/queues/%FF", "", 400, "UTF-8"),
         ("POST /v1/queues/others/messages", "1", 404, "others does not exist"),
         ("POST /v1/transactions/7/commit", "", 400, "COORDINATOR-INCARNATION-EPOCH-SEQUENCE"),
