@@ -1,7 +1,8 @@
-//! Each "Else:" sentence in docs/internals/protocol.md names the failure that a rule prevents. These tests check that
+//! Each "Else:" sentence in docs/internals/protocol names the failure that a rule prevents. These tests check that
 //! every such sentence has a mutant that causes the failure; `mutants.rs` proves that the mutant is detected. A rule
 //! that lies outside the simulation names the test that provokes its failure instead.
 
+use std::collections::BTreeSet;
 use std::fs;
 
 use handfast_simulation::plan::Mutant;
@@ -644,25 +645,28 @@ const RULES: &[(&str, &str, &[&str])] = &[
     ),
 ];
 
-/// The text after each `*Else:*`, with its rule.
-fn told() -> Vec<(String, String)> {
-    let text = fs::read_to_string("../../docs/internals/protocol.md").unwrap();
-    let rules = text.split_once("## Rules").unwrap().1;
+/// The sentence after each `*Else:*` of a page, with its rule. A rule is a list item with all of its indented lines.
+fn failures(page: &str) -> Vec<(String, String)> {
     let first = |text: &str| text.split(". ").next().unwrap().trim_end_matches('.').to_owned();
     let words = |text: &str| first(&text.split_whitespace().collect::<Vec<_>>().join(" "));
-    let mut told = Vec::new();
-    for rule in rules.split("\n- **").skip(1) {
-        let name = rule.split([' ', '*']).next().unwrap();
-        let rule = rule.split("\n\n").next().unwrap();
-        told.extend(rule.split("*Else:*").skip(1).map(|text| (name.to_owned(), words(text))));
+    let mut failures = Vec::new();
+    for item in page.split("\n- **").skip(1) {
+        let name = item.split([' ', '*']).next().unwrap();
+        let end = item.match_indices("\n\n").find(|&(at, _)| !item[at + 2..].starts_with(' '));
+        let rule = end.map_or(item, |(at, _)| &item[..at]);
+        failures.extend(rule.split("*Else:*").skip(1).map(|text| (name.to_owned(), words(text))));
     }
-    told
+    failures
 }
 
 #[test]
 fn every_else_of_the_rules_has_a_mutant_or_a_test() {
-    let known = Vec::from_iter(RULES.iter().map(|&(rule, words, _)| (rule.to_owned(), words.to_owned())));
-    assert_eq!(told(), known);
+    let files = fs::read_dir("../../docs/internals/protocol").unwrap();
+    let pages = files.map(|file| fs::read_to_string(file.unwrap().path()).unwrap());
+    let documented: BTreeSet<_> = pages.flat_map(|page| failures(&page)).collect();
+    let known: BTreeSet<_> = RULES.iter().map(|&(rule, words, _)| (rule.to_owned(), words.to_owned())).collect();
+    let unmatched: Vec<_> = documented.symmetric_difference(&known).collect();
+    assert!(unmatched.is_empty(), "only in the pages, or only in RULES: {unmatched:#?}");
 }
 
 fn exists(name: &str) -> bool {
