@@ -57,4 +57,5 @@ def test_the_packed_recipes_are_those_of_the_repository() -> None:
 
     packed = Path(handfast.__file__).parent / "recipes"
     for name in ("postgres", "sqlite", "mysql"):
-        assert (packed / f"{name}.toml").read_bytes() == (CRATES / f"db-{name}" / "recipe.toml").read_bytes()
+        remedy = f"cp crates/db-{name}/recipe.toml clients/python/src/handfast/recipes/{name}.toml"
+        assert (packed / f"{name}.toml").read_bytes() == (CRATES / f"db-{name}" / "recipe.toml").read_bytes(), remedy

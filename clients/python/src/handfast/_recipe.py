@@ -1,4 +1,8 @@
-"""Loads the SQL statements that start and end a database branch. All clients share `crates/db-*/recipe.toml`."""
+"""Loads the SQL statements that start and end a database branch.
+
+The files in `recipes` are copies of `crates/db-*/recipe.toml`, because a clone on Windows has no symbolic links. A test
+compares them.
+"""
 
 from __future__ import annotations
 
