@@ -162,7 +162,7 @@ pub use handfast_protocol::{
     Acknowledge, AcknowledgmentClass, BadSignature, Blame, Bqual, Closed, CoordinatorId, DeadLetter, DeadLetterReason,
     DeliveryOptions, EncodedKey, FullQueue, GlobalId, Gtrid, Heuristic, Incarnation, KeyId, KeyIdError, LostCommits,
     MessageId, MessageInvalid, Nonce, Order, Outcome, PrepareVote, Priority, ProducerName, ProducerNameError,
-    ProducerSequence, Properties, QueueName, QueueNameError, Require, Resource, ResourceKind, ResourceName,
+    ProducerSequence, Properties, QueueName, QueueNameError, Rate, Require, Resource, ResourceKind, ResourceName,
     ResourceNameError, RetryDelays, Rights, RightsOn, Selector, SelectorInvalid, ServerListError, SettingInvalid,
     Settings, SettingsInForce, Timestamp, TransactionBoundary, UnknownRight, Xid, settings,
 };

@@ -54,6 +54,7 @@ pub(crate) fn translate_request(ask: &mut Ask) -> Result<(), NameError> {
         Ask::CreateQueue(v1::CreateQueue { name, .. })
         | Ask::DeleteQueue(v1::DeleteQueue { name, .. })
         | Ask::PurgeQueue(v1::PurgeQueue { name, .. })
+        | Ask::RetryNow(v1::RetryNow { queue: name })
         | Ask::ShowQueue(v1::ShowQueue { name, .. }) => translate(name),
         Ask::Receive(v1::Receive { queue, .. })
         | Ask::ReceiveMany(v1::ReceiveMany { queue, .. })

@@ -1,5 +1,7 @@
 //! Attribution of a rollback to the messages that the transaction received.
 
+use std::time::Duration;
+
 use crate::limits::ERROR_TEXT_BYTES_MAX;
 
 /// The cause of a rollback, which determines what happens to the messages that the transaction received.
@@ -30,6 +32,8 @@ pub enum CountedBlame {
     /// The consumer infers an outage or a conflict. Counts in `abandoned` only if the message fails again and again
     /// while others succeed.
     Outage { error: String },
+    /// The consumer has not failed, but wants the message again after this time. Nothing counts.
+    Postponed { delay: Duration },
 }
 
 impl CountedBlame {
@@ -47,7 +51,7 @@ impl CountedBlame {
         match self {
             CountedBlame::Message { error } => CountedBlame::Message { error: cut(error) },
             CountedBlame::Reject { error } => CountedBlame::Reject { error: cut(error) },
-            CountedBlame::Vanished => CountedBlame::Vanished,
+            blame @ (CountedBlame::Vanished | CountedBlame::Postponed { .. }) => blame,
             CountedBlame::Unknown { error } => CountedBlame::Unknown { error: cut(error) },
             CountedBlame::Outage { error } => CountedBlame::Outage { error: cut(error) },
         }

@@ -90,7 +90,7 @@ pub use rights::{Rights, RightsOn, UnknownRight};
 pub use schema_name::{SchemaName, SchemaNameError};
 pub use selector::{Selectable, Selector, SelectorInvalid, StoredFacts};
 pub use server_list::{ServerList, ServerListError};
-pub use settings::{Closed, FullQueue, Order, Require, RetryDelays, SettingInvalid, Settings, SettingsInForce};
+pub use settings::{Closed, FullQueue, Order, Rate, Require, RetryDelays, SettingInvalid, Settings, SettingsInForce};
 pub use timestamp::{MomentError, Timestamp, TimestampError, parse_moment};
 pub use trace::TRACE_HEADERS;
 pub use watermark::{LostCommits, MarkerCheck, MarkersFound, Watermark};

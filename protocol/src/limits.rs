@@ -117,3 +117,6 @@ pub const CONFIGURE_CHANGES_MAX: usize = 5_000;
 
 /// The size of their log entry, with the audit records. The log takes 8 MiB.
 pub const CONFIGURE_BYTES_MAX: usize = 7 << 20;
+
+/// The longest delay that a consumer can ask for. A longer one is most likely given in the wrong unit.
+pub const RETRY_AFTER_MAX: Duration = Duration::from_hours(365 * 24);

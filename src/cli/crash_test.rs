@@ -68,7 +68,7 @@ pub struct Args {
     /// CSV file whose rows are sent to the trigger's queue
     #[arg(long, value_name = "FILE", requires = "trigger")]
     csv: Option<PathBuf>,
-    /// Worker that records its history, to run instead of the trigger; see docs/guides/crash-testing.md for its
+    /// Worker that records its history, to run instead of the trigger; see docs/internals/crash-testing.md for its
     /// requirements
     #[arg(long, value_name = "COMMAND", conflicts_with = "trigger")]
     program: Option<String>,

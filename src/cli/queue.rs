@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use handfast_client::{Fate, Handfast, MoveOptions, QueueDetails, QueuePurge, QueueView, RefusalCode, RequestError};
 pub use handfast_client::{queue_name, queue_to_read};
-use handfast_json::{QueueCreated, QueueDeleted, QueueMovedRecord, QueuePaused, QueuePurged, QueueRecord, QueueSet};
+use handfast_json::{
+    QueueCreated, QueueDeleted, QueueMovedRecord, QueuePaused, QueuePurged, QueueRecord, QueueRetried, QueueSet,
+};
 use handfast_protocol::settings::{SettingRow, WebForm};
 use handfast_protocol::{QueueName, Settings, SettingsInForce, Timestamp};
 
@@ -81,6 +83,12 @@ enum Action {
     },
     /// Deliver the messages of a paused queue again
     Resume {
+        /// Name of the queue
+        #[arg(value_parser = queue_name)]
+        queue: QueueName,
+    },
+    /// Deliver the messages that wait for a retry now
+    Retry {
         /// Name of the queue
         #[arg(value_parser = queue_name)]
         queue: QueueName,
@@ -197,6 +205,7 @@ impl Args {
             Action::Set { queue, settings } => set(&handfast, output, &queue, settings.0).await?,
             Action::Pause { queue } => set_paused(&handfast, output, queue.as_str(), true).await?,
             Action::Resume { queue } => set_paused(&handfast, output, queue.as_str(), false).await?,
+            Action::Retry { queue } => retry(&handfast, output, queue.as_str()).await?,
             Action::List { r#type, after, count } => {
                 let views = handfast.queues().await?;
                 let is_behind = |name: &str| {
@@ -362,6 +371,12 @@ async fn set_paused(handfast: &Handfast, output: OutputFormat, queue: &str, paus
     handfast.set_paused(queue, paused).await?;
     let sentence = format!("queue {queue} {}", if paused { "paused" } else { "resumed" });
     Ok(print_done(output, &QueuePaused { queue, paused }, &sentence)?)
+}
+
+async fn retry(handfast: &Handfast, output: OutputFormat, queue: &str) -> Result<(), CommandError> {
+    let retried = handfast.retry_now(queue).await?;
+    let sentence = format!("ended the retry delay of {} in {queue}", counted(retried, "message"));
+    Ok(print_done(output, &QueueRetried { queue, retried }, &sentence)?)
 }
 
 async fn set(

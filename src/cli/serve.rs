@@ -60,6 +60,9 @@ pub struct Args {
     /// Apply this file of definitions, once after each change; see `handfast definitions`
     #[arg(long, env = "HANDFAST_DEFINITIONS", value_name = "FILE")]
     definitions: Option<PathBuf>,
+    /// Let test fixtures delete all queues and resources, and skip delays
+    #[arg(long, env = "HANDFAST_FOR_TESTS")]
+    for_tests: bool,
     #[command(flatten)]
     common: Common,
 }
@@ -209,7 +212,7 @@ impl Args {
         let max_body = usize::try_from(self.max_body).unwrap_or(BODY_BYTES_MAX);
         let builder = self.max_stored.map_or_else(Server::builder, |bytes| Server::builder().max_stored(bytes));
         let builder = self.name.into_iter().fold(builder, ServerBuilder::name);
-        let builder = self.definitions.into_iter().fold(builder, ServerBuilder::definitions);
+        let builder = self.definitions.into_iter().fold(builder, ServerBuilder::definitions).for_tests(self.for_tests);
         serve(builder, ServeOptions { role, data, listen: self.listen, max_body, reserve }, self.common)
     }
 }

@@ -23,6 +23,7 @@ pub struct ServerBuilder {
     pub(super) name: Option<RemoteName>,
     pub(super) cluster: ClusterSettings,
     pub(super) definitions: Option<PathBuf>,
+    pub(super) is_for_tests: bool,
 }
 
 /// The administrator that the server creates if it has no users (S3). This is needed in a container, where no client
@@ -46,6 +47,13 @@ impl ServerBuilder {
     #[must_use]
     pub fn max_stored(mut self, bytes: u64) -> ServerBuilder {
         self.max_stored = Some(bytes);
+        self
+    }
+
+    /// Lets the clients' test fixtures empty the server and skip its delays.
+    #[must_use]
+    pub fn for_tests(mut self, is_for_tests: bool) -> ServerBuilder {
+        self.is_for_tests = is_for_tests;
         self
     }
 

@@ -36,6 +36,7 @@ pub fn pages(
     state: MiddlewareState,
     authority: Option<Arc<str>>,
     body_bytes_max: usize,
+    is_for_tests: bool,
 ) -> Routers {
     let sessions = service.sessions.clone();
     let stats = Arc::clone(&service.sessions.resources.stats);
@@ -56,7 +57,7 @@ pub fn pages(
     let authority = Router::new().route("/ca.pem", get(show_authority)).with_state(authority);
     // A nested router does not match its root path with a trailing slash.
     let queues = Router::new()
-        .nest(handfast_http::ROOT, handfast_http::routes(sessions.clone(), body_bytes_max))
+        .nest(handfast_http::ROOT, handfast_http::routes(sessions.clone(), body_bytes_max, is_for_tests))
         .route(&format!("{}/", handfast_http::ROOT), any(handfast_http::no_such_path));
     let console = handfast_console::routes(sessions.clone(), role);
     let session = Router::new().route(SESSION_PATH, get(upgrade)).with_state(sessions);

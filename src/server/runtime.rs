@@ -132,7 +132,8 @@ impl Runtime {
         let resources = Arc::new(AdminService::new(stats, drivers, identity, options.role));
         let sessions = Sessions::new(core.clone(), resources, stop.clone());
         let authority = tls.as_ref().and_then(|tls| tls.authority.clone());
-        let pages = pages(options.role, Service { sessions: sessions.clone() }, state, authority, options.max_body);
+        let service = Service { sessions: sessions.clone() };
+        let pages = pages(options.role, service, state, authority, options.max_body, settings.is_for_tests);
         let listening = Box::pin(listen(listeners, pages, tls.map(|tls| tls.handshakes), members, machines, stop));
         let mut runtime =
             Runtime { sessions: Arc::new(sessions), core, thread, core_ended, tasks, stopping, raft_thread };

@@ -1,6 +1,7 @@
 //! End-to-end tests: real server processes, driven by the CLI, by HTTP and by the Rust client.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![recursion_limit = "256"]
 
 mod audit;
 mod bench;

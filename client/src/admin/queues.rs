@@ -79,6 +79,14 @@ impl Handfast {
         self.set_queue(name, Settings::new().closed(closed.with_receives_paused(is_paused))).await
     }
 
+    /// Ends the retry delays of a queue's messages, and returns how many had one. Scheduled sends keep their time.
+    pub async fn retry_now(&self, name: &str) -> Result<u64, RequestError> {
+        let older = |error| or_older(error, "this server is too old to end retry delays; upgrade the server");
+        let answer =
+            self.session.send_request(Ask::RetryNow(v1::RetryNow { queue: name.to_owned() })).await.map_err(older)?;
+        expect_response!(self.session, answer, Retried, "retry now").map(|retried| retried.messages)
+    }
+
     async fn change_queue(&self, name: &str, settings: &Settings, create: bool) -> Result<(), RequestError> {
         let ask = v1::SetQueue { name: name.to_owned(), settings: v1::Setting::all(settings), create };
         let older = "this server is too old for these settings; upgrade the server, or omit them";

@@ -3,6 +3,7 @@
 
 use std::error::Error;
 use std::panic::Location;
+use std::time::Duration;
 
 use handfast_db::{code_only, with_causes};
 use handfast_protocol::Blame;
@@ -70,6 +71,13 @@ impl Transaction {
     pub async fn rollback_for_outage(self, error: &str) -> Result<(), RequestError> {
         let error = if self.hides_errors { code_only(error) } else { error.to_owned() };
         self.end_with(v1::Blame::outage(error)).await
+    }
+
+    /// Rolls back, and has the received messages delivered again after `delay`, or after 365 days if that is longer.
+    ///
+    /// No failure is counted or reported. In a queue with order keys or strict order, the messages keep their position.
+    pub async fn retry_after(self, delay: Duration) -> Result<(), RequestError> {
+        self.end_with(v1::Blame::postponed(delay)).await
     }
 
     async fn end_with(self, blame: v1::Blame) -> Result<(), RequestError> {

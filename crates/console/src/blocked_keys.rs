@@ -38,7 +38,9 @@ fn row(view: &KeyView) -> KeyRow {
         KeyState::Ready => String::new(),
         KeyState::Held { transaction } => format!("Held by transaction {transaction}"),
         KeyState::InDoubt { transaction } => format!("Held by in-doubt transaction {transaction}"),
-        KeyState::Retry { at } => format!("Its first message failed; next attempt {}", RelativeTime(*at).text()),
+        KeyState::Retry { at } => {
+            format!("Its first message waits for a retry; next attempt {}", RelativeTime(*at).text())
+        }
     };
     KeyRow {
         key: visible(&String::from_utf8_lossy(&view.key)),

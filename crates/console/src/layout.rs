@@ -167,6 +167,7 @@ fn notice(fields: &Fields) -> String {
         "sent" => "Message sent.".to_owned(),
         "copied" => "Copy sent. The original message is unchanged.".to_owned(),
         "queue-paused" => "Queue paused.".to_owned(),
+        "queue-retried" => format!("Ended the retry delay of {}.", counted(number, "message", "messages")),
         "queue-resumed" => "Queue resumed.".to_owned(),
         "purged" => format!("{} deleted.", counted(number, "message", "messages")),
         "returned" => format!("{} returned.{held}", counted(number, "dead letter", "dead letters")),

@@ -17,6 +17,7 @@ pub async fn act(user: ConsoleUser, fields: Fields) -> Result<Response, PageErro
         "set" => ("set", Some(settings::change(client, name, &fields).await?)),
         "pause" => ("queue-paused", client.set_paused(name, true).await.map(|()| None)?),
         "resume" => ("queue-resumed", client.set_paused(name, false).await.map(|()| None)?),
+        "retry" => ("queue-retried", Some(client.retry_now(name).await?)),
         "grant" | "revoke" => ("permitted", permissions::change(client, Some(name), &fields).await.map(|()| None)?),
         "owner" => ("permitted", client.set_queue_owner(name, fields.text("user").trim()).await.map(|()| None)?),
         "subscribe" => ("subscribed", subscriptions::subscribe(client, &fields).await.map(|()| None)?),

@@ -43,18 +43,26 @@ pub(crate) struct Step {
 impl Plan {
     /// Checks the file, and compares it with the server. This changes nothing.
     pub async fn new(client: &Handfast, file: &[u8]) -> Result<Plan, DefinitionsError> {
+        Plan::of(client, Plan::parse(file).await?).await
+    }
+
+    /// Like [`Plan::new`], for the part of the file that [`Definitions::for_test`] keeps. Remotes get no address.
+    pub async fn for_test(client: &Handfast, file: &[u8]) -> Result<Plan, DefinitionsError> {
+        Plan::of(client, Plan::parse(file).await?.for_test(|_| String::new())).await
+    }
+
+    async fn parse(file: &[u8]) -> Result<Definitions, Invalid> {
         // This is what a failed export leaves behind.
         if file.trim_ascii().is_empty() {
-            return Err(Invalid { line: 1, reason: "the file is empty".to_owned() }.into());
+            return Err(Invalid { line: 1, reason: "the file is empty".to_owned() });
         }
         let (turn, bytes) = (PARSING.acquire().await, file.to_vec());
         // The work goes on if the caller is cancelled, so it keeps the turn.
-        let file = off_thread(move || {
+        off_thread(move || {
             let _turn = turn;
             Definitions::parse(&bytes)
         })
-        .await?;
-        Plan::of(client, file).await
+        .await
     }
 
     /// Compares a file that is parsed already with the server.

@@ -17,6 +17,7 @@ mod dependents;
 mod directory;
 mod enlist;
 mod events;
+mod fixtures;
 mod forms;
 mod limits;
 mod machines;
@@ -101,8 +102,14 @@ pub struct Gateway {
 }
 
 /// The routes below [`ROOT`], to be made inside a tokio runtime. `body_bytes_max`: the largest body of a message.
-pub fn routes(sessions: Sessions, body_bytes_max: usize) -> Router {
-    let (routes, description) = described_routes().split_for_parts();
+/// A server that `is_for_tests` also has the routes of test fixtures.
+pub fn routes(sessions: Sessions, body_bytes_max: usize, is_for_tests: bool) -> Router {
+    let mut routes = described_routes();
+    if is_for_tests {
+        routes =
+            routes.routes(routes!(fixtures::reset)).routes(routes!(fixtures::define)).routes(routes!(fixtures::settle));
+    }
+    let (routes, description) = routes.split_for_parts();
     let description = openapi::to_json(&description);
     let (accepted, description) = (Arc::new(AcceptedByRoute::of(&description)), description.to_string().into());
     let bodies = Arc::new(BodyReader::new(body_bytes_max));
@@ -131,6 +138,7 @@ fn described_routes() -> OpenApiRouter<Gateway> {
         .routes(routes!(queues::show, queues::create, queues::set, queues::delete))
         .routes(routes!(queues::pause))
         .routes(routes!(queues::resume))
+        .routes(routes!(queues::retry))
         .routes(routes!(queues::purge))
         .routes(routes!(queues::move_messages))
         .routes(routes!(connections::held))

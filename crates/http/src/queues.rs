@@ -7,7 +7,8 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use handfast_client::{Fate, MoveOptions, QueueMoved, QueuePurge};
 use handfast_json::{
-    QueueCreated, QueueDeleted, QueueMovedRecord, QueuePaused, QueuePurged, QueueRecord, QueueSet, SettingFields,
+    QueueCreated, QueueDeleted, QueueMovedRecord, QueuePaused, QueuePurged, QueueRecord, QueueRetried, QueueSet,
+    SettingFields,
 };
 use handfast_protocol::QueueName;
 use serde::Deserialize;
@@ -128,6 +129,17 @@ pub async fn pause(caller: Caller, QueueInPath(queue): QueueInPath) -> Result<Re
 pub async fn resume(caller: Caller, QueueInPath(queue): QueueInPath) -> Result<Response, Problem> {
     caller.client().await?.set_paused(queue.as_str(), false).await?;
     Ok(Json(QueuePaused { queue: queue.as_str(), paused: false }).into_response())
+}
+
+/// Delivers the messages that wait for a retry now.
+#[utoipa::path(
+    post, path = "/queues/{queue}/retry", tag = "queues", operation_id = "retryQueue",
+    params(QueueInPath),
+    responses((status = OK, description = "The retry delays have ended", body = QueueRetried), ErrorResponses),
+)]
+pub async fn retry(caller: Caller, QueueInPath(queue): QueueInPath) -> Result<Response, Problem> {
+    let retried = caller.client().await?.retry_now(queue.as_str()).await?;
+    Ok(Json(QueueRetried { queue: queue.as_str(), retried }).into_response())
 }
 
 #[derive(Debug, Deserialize, IntoParams)]

@@ -9,6 +9,7 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use handfast_client::{Blame, CommitOutcome, KnownOutcome, RefusalCode, SendOptions, Transaction};
 use handfast_json::{MessageCancelled, MessageSent, TransactionOutcome};
+use handfast_protocol::limits::RETRY_AFTER_MAX;
 use handfast_protocol::{QueueName, UserId};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
@@ -292,6 +293,8 @@ fn not_committed(id: Party, known: &KnownOutcome) -> Problem {
 pub struct Failure {
     blame: BlameWord,
     error: String,
+    /// Delivers the messages again after this time, such as `30s`, and counts no failure.
+    retry_after: Option<String>,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -324,12 +327,19 @@ pub async fn roll_back(
 ) -> Result<Response, Problem> {
     gateway.transactions.named(&headers, Some(id), caller.user())?;
     let example = r#"{"blame": "message", "error": "no such customer"}"#;
-    let Failure { blame, error } = gateway.bodies.json(caller.user(), &headers, body, example).await?;
+    let Failure { blame, error, retry_after } = gateway.bodies.json(caller.user(), &headers, body, example).await?;
+    let delay = duration("retry_after", retry_after.as_deref(), RETRY_AFTER_MAX)?;
+    if delay.is_some() && !matches!(blame, BlameWord::None) {
+        return Err(Problem::malformed("retry_after counts no failure, so it takes no blame".to_owned()));
+    }
     let known = match take_when_free(&gateway.transactions, id, caller.user()).await {
         Ok(in_use) => {
             let (transaction, _) = in_use.end();
             match blame {
-                BlameWord::None => drop(transaction.rollback(Blame::None).await?),
+                BlameWord::None => match delay {
+                    Some(delay) => transaction.retry_after(delay).await?,
+                    None => drop(transaction.rollback(Blame::None).await?),
+                },
                 BlameWord::Message => drop(transaction.rollback(Blame::Message { error }).await?),
                 BlameWord::Reject => drop(transaction.rollback(Blame::Reject { error }).await?),
                 BlameWord::Unknown => transaction.abandon(&error).await?,

@@ -57,7 +57,8 @@ pub use message::{
 };
 pub use order_key::OrderKeyRecord;
 pub use queue::{
-    QueueCreated, QueueDeleted, QueueMovedRecord, QueuePaused, QueuePurged, QueueRecord, QueueSet, SettingFields,
+    QueueCreated, QueueDeleted, QueueMovedRecord, QueuePaused, QueuePurged, QueueRecord, QueueRetried, QueueSet,
+    SettingFields,
 };
 pub use remote::{RemoteChanged, RemoteRecord};
 pub use resource::{FindingRecord, ResourceChanged, ResourceRecord};

@@ -168,6 +168,12 @@ pub struct QueuePaused<'a> {
 }
 
 #[derive(Debug, Serialize, ToSchema)]
+pub struct QueueRetried<'a> {
+    pub queue: &'a str,
+    pub retried: u64,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
 pub struct QueueDeleted<'a> {
     pub queue: &'a str,
     pub deleted: bool,

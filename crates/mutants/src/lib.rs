@@ -285,6 +285,8 @@ mutants! {
     PassesInStrictOrder = "passes-in-strict-order",
     /// A message lets others pass although its database may be restarting (Q34).
     PassesInRestart = "passes-in-restart",
+    /// A postponed message leaves its position although its queue promises an order (Q38).
+    PassesPostponed = "passes-postponed",
     /// The messages of a queue in strict order have no common key (Q33).
     IgnoresStrictOrder = "ignores-strict-order",
     /// A reported outage counts although no other message has succeeded (P133).

@@ -91,6 +91,11 @@ pub enum Command {
     Due { messages: Vec<MessageKey> },
     /// Moves failed messages with a long retry delay to the `+later` part of their queue (Q11). -> [`Done::Removed`]
     SetAside { messages: Vec<MessageKey> },
+    /// Ends the retry delays of unlocked messages, and moves those in `+later` to the end of their queue (Q38). ->
+    /// [`Done::Committed`] with the keys that these messages have now
+    EndDelays { messages: Vec<MessageKey> },
+    /// Removes all producers and idempotency keys, in the reset of a test server. -> [`Done::Set`]
+    ForgetSenders,
     /// An idempotent send (Q20). -> [`Done::Sent`], or [`Done::Repeated`] if the same messages were already sent with
     /// this idempotency key
     SendOnce { once: Once, sends: Vec<OutgoingMessage> },

@@ -184,3 +184,7 @@ pub const REMOTE_FILTERS_BYTES_MAX: usize = 24 << 10;
 
 /// The first feature level with queues in strict order.
 pub const STRICT_ORDER_LEVEL: u16 = 24;
+
+/// The first feature level with the settings `max-rate` and `max-active`, and with the commands `EndDelays` and
+/// `ForgetSenders`.
+pub const CONSUMER_LIMITS_LEVEL: u16 = 25;

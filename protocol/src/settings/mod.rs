@@ -12,6 +12,7 @@ mod full_queue;
 mod kind;
 mod order;
 mod protection;
+mod rate;
 mod retry;
 
 use std::collections::BTreeMap;
@@ -26,6 +27,7 @@ pub use kind::{Closed, Figure};
 pub use order::Order;
 use protection::Recipient;
 pub use protection::Require;
+pub use rate::Rate;
 pub use retry::{RetryDelays, RetryDelaysError};
 
 use crate::QueueName;
@@ -192,6 +194,12 @@ settings! {
     /// happens at most once in that time, and never in an outage that the server sees.
     40 max_blocked "max-blocked": Span = None,
         "Dead-letter a message that has blocked an ordered queue for this long with an apparent outage, or off";
+    /// The most messages that the queue delivers in any second, minute or hour, to all consumers together.
+    41 max_rate "max-rate": Rate = None,
+        "Maximum rate of deliveries to all consumers together, such as 10/s, 100/m or 500/h";
+    /// The most transactions that hold messages of the queue at one time.
+    42 max_active "max-active": Count = u32::MAX,
+        "Maximum number of transactions that process messages of the queue at one time";
 }
 
 impl Settings {
@@ -297,6 +305,11 @@ impl SettingsInForce {
         self.dead_letter.as_ref().and_then(|name| QueueName::new(name.as_str()).ok())
     }
 
+    /// Whether `max_rate` or `max_active` is set.
+    pub fn limits_consumers(&self) -> bool {
+        self.max_rate.is_some() || self.max_active != u32::MAX
+    }
+
     /// Returns whether any of these settings could cause a send to be refused.
     pub fn may_refuse_sends(&self) -> bool {
         self.quota.is_some()
@@ -373,6 +386,8 @@ mod tests {
             "refused",
             "true",
             "10m",
+            "10/s",
+            "4",
         ];
         assert_eq!(others.len(), SETTINGS.len(), "a value for each row");
         let mut all = Settings::new();
@@ -410,6 +425,8 @@ mod tests {
             "refused",
             "true",
             "10m",
+            "10/s",
+            "4",
         ];
         assert_eq!(shown, expected);
     }
@@ -465,6 +482,9 @@ mod tests {
             ("dead-letter", "Home", "dead-letter: the name home is reserved and cannot name a dead-letter queue"),
             ("base-priority", "40000", "base-priority: not a number from -32768 to 32767"),
             ("ttbr", "5", "ttbr: \"5\" is not a duration such as 200ms, 5s, 2m or 1h"),
+            ("max-rate", "10", "max-rate: not a rate such as 10/s, 100/m or 500/h, or none"),
+            ("max-rate", "0/s", "max-rate: not a rate such as 10/s, 100/m or 500/h, or none"),
+            ("max-active", "0", "max-active: not a number from 1 on, or none"),
             ("colour", "red", "no setting of a queue is called \"colour\""),
         ];
         for (name, text, expected) in table {

@@ -1,8 +1,10 @@
 //! The gRPC headers with which a coordinator and a `ResourceManager` explain a rollback. They are not fields, because
 //! services write the messages of these calls as struct literals.
 
-use handfast_protocol::limits::ERROR_TEXT_BYTES_MAX;
-use handfast_protocol::{AbortCause, CountedBlame};
+use std::time::Duration;
+
+use handfast_protocol::limits::{ERROR_TEXT_BYTES_MAX, RETRY_AFTER_MAX};
+use handfast_protocol::{AbortCause, Blame, CountedBlame};
 use prost::Message;
 use tonic::metadata::{MetadataMap, MetadataValue};
 
@@ -23,15 +25,15 @@ pub fn is_blameless(headers: &MetadataMap) -> bool {
 
 /// Adds the cause. Its texts are truncated, so that the headers stay below gRPC's usual limit of 8 KiB.
 pub fn set_cause(headers: &mut MetadataMap, AbortCause { reason, blame }: AbortCause) {
-    let (kind, error) = match blame {
-        None => (Kind::None, String::new()),
-        Some(CountedBlame::Message { error }) => (Kind::Message, error),
-        Some(CountedBlame::Reject { error }) => (Kind::Reject, error),
-        Some(CountedBlame::Unknown { error }) => (Kind::Unknown, error),
-        Some(CountedBlame::Outage { error }) => (Kind::Outage, error),
-        Some(CountedBlame::Vanished) => (Kind::Unknown, reason.clone()),
-    };
-    let blame = Some(v1::Blame { kind: kind.into(), error: truncated(error) });
+    let blame = Some(match blame {
+        None => Blame::None.into(),
+        Some(CountedBlame::Message { error }) => Blame::Message { error }.into(),
+        Some(CountedBlame::Reject { error }) => Blame::Reject { error }.into(),
+        Some(CountedBlame::Unknown { error }) => v1::Blame::unknown(error),
+        Some(CountedBlame::Outage { error }) => v1::Blame::outage(error),
+        Some(CountedBlame::Vanished) => v1::Blame::unknown(reason.clone()),
+        Some(CountedBlame::Postponed { delay }) => v1::Blame::postponed(delay),
+    });
     let cause = v1::AbortCause { reason: truncated(reason), blame };
     headers.insert_bin(CAUSE, MetadataValue::from_bytes(&cause.encode_to_vec()));
 }
@@ -49,7 +51,10 @@ impl v1::Blame {
             Kind::None => None,
             Kind::Message => Some(CountedBlame::Message { error: self.error }),
             Kind::Reject => Some(CountedBlame::Reject { error: self.error }),
-            Kind::Unknown => Some(CountedBlame::Unknown { error: self.error }),
+            Kind::Unknown => Some(match self.retry_after_ms {
+                Some(delay) => CountedBlame::Postponed { delay: Duration::from_millis(delay).min(RETRY_AFTER_MAX) },
+                None => CountedBlame::Unknown { error: self.error },
+            }),
             Kind::Outage => Some(CountedBlame::Outage { error: self.error }),
         }
     }

@@ -15,6 +15,7 @@ fn queue(name: &str, messages: u64, bytes: u64, max_attempts: Option<u32>) -> se
         "max_body": null, "retry": "100ms*4..60s", "label": "", "type": "", "closed": null, "ttbr_ms": null, "dead_letter": "dead-letter",
         "journal_ms": null, "journal_quota": 1 << 30, "base_priority": 0, "order": "queue", "form": null, "ttrq_ms": null,
         "when_full": "wait", "audit": "none", "topic": false, "public": false, "max_blocked_ms": null,
+        "max_rate": null, "max_active": null,
         "form_values": null, "require": null, "recipient": null, "paused": false,
     })
 }

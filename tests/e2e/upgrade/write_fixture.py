@@ -223,7 +223,7 @@ def write_part(hq, hf, part):
         queue grant {part}-failed {part} WriteMessage
         send {part}-orders once --once {part} --ttbr 7d --label first --header region=emea --correlation-id 17
         send {part}-orders scheduled --after 7d
-        queue create {part}-keyed --order key --max-blocked 30d
+        queue create {part}-keyed --order key --max-blocked 30d --max-rate 1000000/s --max-active 64
         queue create {part}-strict --order strict
         send {part}-strict first
         send {part}-strict second

@@ -253,6 +253,29 @@ pub fn bad_deployment(order: Order, seed: u64) -> Result<(), Violation> {
     world.judge(&[])
 }
 
+/// The consumer postpones the first message 120 times, where one failure would be the last. An operator ends the last
+/// delay (Q38).
+pub fn postponements(order: Order, seed: u64) -> Result<(), Violation> {
+    let mut world = World::new(order, &[("max-failures", "1"), ("max-blocked", "1s")], MESSAGES);
+    let delay = Duration::from_secs([3, 20, 90][seed as usize % 3]);
+    for round in 0..120 {
+        world.tick(delay);
+        world.settle();
+        let mut deliveries = 0;
+        while deliveries < 2
+            && let Some(received) = world.receive()
+        {
+            deliveries += u32::from(received.1 == 0);
+            world.finish(received, (received.1 == 0).then_some(Blame::Postponed { delay }), seed % 2 == 1);
+        }
+        require(deliveries == 1, "A61", || format!("{deliveries} deliveries in round {round}"))?;
+    }
+    require(world.stalls().is_empty(), "A61", || "the queue is reported".to_owned())?;
+    world.call(Request::Queue(leader::Request::RetryNow { queue: orders() }));
+    world.consume(Duration::from_millis(1), seed, |_| None);
+    world.judge(&[])
+}
+
 /// The consumer alone cannot reach the database, for 50 minutes.
 pub fn unseen_outage(order: Order, seed: u64) -> Result<(), Violation> {
     let mut world = World::new(order, &[("max-abandoned", "1")], MESSAGES);

@@ -218,6 +218,8 @@ fn of_queue(command: &queue::Command) -> Option<(String, Stage)> {
         | queue::Command::ReturnDelayed { .. }
         | queue::Command::ReturnDeadLetters { .. }
         | queue::Command::Due { .. }
+        | queue::Command::ForgetSenders
+        | queue::Command::EndDelays { .. }
         | queue::Command::SetAside { .. }
         | queue::Command::SendOnce { .. }
         | queue::Command::By { .. }

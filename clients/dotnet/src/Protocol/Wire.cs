@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: 3182d3acd2216b2b4a8177e317fa082ba9985ff3fecfa9e6d1ede5372d66dbd3
+// Digest of its definitions: bfffadc4e10390331839948214d5dc8cf21b25b865e91ada94234acf23fef7d2
 namespace Handfast;
 
 /// <summary>The fields of the protocol's messages, and the values of its enums.</summary>
@@ -181,6 +181,7 @@ internal static class Wire
     {
         public const NumberField Kind = (NumberField)1;
         public const TextField Error = (TextField)2;
+        public const NumberField RetryAfterMs = (NumberField)3;
     }
 
     internal static class BranchRollback

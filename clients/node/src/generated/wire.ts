@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: 3182d3acd2216b2b4a8177e317fa082ba9985ff3fecfa9e6d1ede5372d66dbd3
+// Digest of its definitions: bfffadc4e10390331839948214d5dc8cf21b25b865e91ada94234acf23fef7d2
 
 export interface Hello {
   version: number;
@@ -159,6 +159,7 @@ export interface BranchStart {
 export interface Blame {
   kind: number;
   error: string;
+  retryAfterMs?: number;
 }
 
 export interface BranchRollback {
@@ -981,6 +982,7 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
   Blame: [
     [1, "kind", "number", "plain"],
     [2, "error", "string", "plain"],
+    [3, "retryAfterMs", "number", "optional"],
   ],
   BranchRollback: [
     [1, "xid", "Xid", "optional"],

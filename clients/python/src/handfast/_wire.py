@@ -1,5 +1,5 @@
 # Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-# Digest of its definitions: 3182d3acd2216b2b4a8177e317fa082ba9985ff3fecfa9e6d1ede5372d66dbd3
+# Digest of its definitions: bfffadc4e10390331839948214d5dc8cf21b25b865e91ada94234acf23fef7d2
 """The protocol messages that this client uses."""
 
 from __future__ import annotations
@@ -245,6 +245,7 @@ class Blame(protobuf.Message):
     OUTAGE = 4
     kind: int = protobuf.plain(1, int)
     error: str = protobuf.plain(2, str)
+    retry_after_ms: int | None = protobuf.optional(3, int)
 
 
 @dataclasses.dataclass

@@ -157,6 +157,8 @@ fn commands() -> Vec<(&'static str, Command)> {
                 delay: Duration::from_secs(1),
             },
         ),
+        ("end delays", Command::EndDelays { messages: vec![key(1)] }),
+        ("forget senders", Command::ForgetSenders),
         ("set aside", Command::SetAside { messages: vec![key(1)] }),
         (
             "send once",
@@ -354,6 +356,8 @@ const FIXTURES: &[(&str, &str)] = &[
     ),
     ("due", "011102030401030402"),
     ("return, delayed", "0119010304010102fbe803"),
+    ("end delays", "011a01030401"),
+    ("forget senders", "011b"),
     ("set aside", "011201030401"),
     ("send once", "01130161fb581b00"),
     ("create temporary queue", "0115064f726465727302010133030a313037333734313832340137"),

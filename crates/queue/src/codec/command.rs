@@ -137,6 +137,10 @@ pub(super) enum CommandRecord<'a> {
         blame: Option<BlameRecord<'a>>,
         delay_ms: u64,
     },
+    EndDelays {
+        messages: Vec<KeyRecord>,
+    },
+    ForgetSenders,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -176,6 +180,7 @@ impl<'a> From<&'a Blame> for BlameRecord<'a> {
             Blame::Reject { error } => BlameRecord::Reject { error },
             Blame::Vanished => BlameRecord::Vanished,
             Blame::Unknown { error } | Blame::Outage { error } => BlameRecord::Unknown { error },
+            Blame::Postponed { .. } => unreachable!("the leader logs only its delay"),
         }
     }
 }
@@ -239,6 +244,8 @@ impl<'a> From<&'a Command> for CommandRecord<'a> {
                 R::ReturnDeadLetters { messages: key_records(messages), to: to.map(|queue| queue.0) }
             }
             Command::Due { messages } => R::Due { messages: key_records(messages) },
+            Command::EndDelays { messages } => R::EndDelays { messages: key_records(messages) },
+            Command::ForgetSenders => R::ForgetSenders,
             Command::SetAside { messages } => R::SetAside { messages: key_records(messages) },
             Command::SendOnce { once: Once { id, digest }, sends } => {
                 R::SendOnce { id: id.as_str(), digest: *digest, sends: outgoing_records(sends) }
@@ -314,6 +321,8 @@ impl CommandRecord<'_> {
                 Command::ReturnDeadLetters { messages: message_keys(messages), to: to.map(QueueId) }
             }
             R::Due { messages } => Command::Due { messages: message_keys(messages) },
+            R::EndDelays { messages } => Command::EndDelays { messages: message_keys(messages) },
+            R::ForgetSenders => Command::ForgetSenders,
             R::SetAside { messages } => Command::SetAside { messages: message_keys(messages) },
             R::SendOnce { id, digest, sends } => {
                 let id = ProducerName::stored(id).map_err(Unreadable::malformed)?;

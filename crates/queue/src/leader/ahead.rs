@@ -50,9 +50,10 @@ impl Manager {
             let passed = self.committing_on(&cx, queue) + chain.iter().map(held).sum::<u64>();
             state.in_doubt_on(queue) + self.locks.count(queue) as u64 > passed && !is(Mutant::ReadsPastOtherChain)
         };
-        let is_closed = state.queue(queue).is_some_and(|record| record.settings.closed.to_receives());
+        let is_limited =
+            state.queue(queue).is_some_and(|it| it.settings.closed.to_receives() || it.settings.limits_consumers());
         let backs_off = self.failing.backoff(queue).is_some_and(|until| until > now);
-        let must_wait = is_closed || backs_off || self.waiting.has_unselecting(queue) || is_strict && others_hold();
+        let must_wait = is_limited || backs_off || self.waiting.has_unselecting(queue) || is_strict && others_hold();
         Ok(if must_wait { Ahead::NotNow } else { Ahead::From(queue) })
     }
 

@@ -63,7 +63,11 @@ impl Manager {
             Continuation::PrepareBranch { branch, request } => self.branch_prepared(cx, branch, request, result),
             Continuation::PhaseTwo(phase_two) => self.phase_two_applied(cx, phase_two, result),
             Continuation::Forget { request } => cx.respond(request, Ok(Response::Done)),
-            Continuation::Return { messages, reply } => self.attempt_counted(cx, &messages, reply, result),
+            Continuation::Return { messages, reply, is_postponed } => {
+                let staying = if is_postponed { self.set_postponed_aside(cx, messages)? } else { messages };
+                self.attempt_counted(cx, &staying, reply, result);
+            }
+            Continuation::EndDelays { messages, progress } => self.delays_ended(cx, &messages, progress, result)?,
             Continuation::DeleteQueue { queue } => self.delete_applied(cx, queue, result),
             Continuation::Sweep { queue, through, locked } => {
                 self.sweep_applied(cx, queue, through, &locked, result)?;

@@ -69,7 +69,8 @@ impl Manager {
             batch.push(with_small_body(cx, received)?);
             let branch = self.branches.get_mut(id).expect("only a live branch receives");
             branch.consumer.has_batch |= batch.len() > 1;
-            if is_alone || batch.len() >= limits.messages as usize || !branch.can_receive() {
+            let is_full = batch.len() >= limits.messages as usize || !branch.can_receive();
+            if is_alone || is_full || self.pacing.waits_until(cx, search.queue).is_some() {
                 break;
             }
             let found = match search.selector.clone() {

@@ -62,19 +62,23 @@ impl Manager {
             self.set_wake(cx.now, queue, Some(until));
             return Ok(());
         }
-        let (mut unfinished, mut wake_at_once, mut for_selectors) = (false, false, None);
+        let (mut unfinished, mut wake_at_once, mut wake) = (false, false, None);
         if self.waiting.count(queue) > 0 {
             // Receives with a selector go first, because they have less choice.
-            for_selectors = self.serve_selecting(cx, queue)?;
+            wake = self.serve_selecting(cx, queue)?;
             let mut search = Search::new(queue, cx.state.order_of(queue));
             self.serve_waiters(cx, &mut search)?;
             unfinished = search.unfinished;
             // If messages are being removed, the result of that command resumes the search, so no timer is needed.
             wake_at_once = unfinished && search.expired.is_empty() && search.deferred.is_empty();
             self.end_search(cx, search);
+            if let Some(until) = self.pacing.waits_until(cx, queue) {
+                self.ready.edit(queue, |_| ());
+                wake = earlier(wake, Some(until));
+            }
         }
         self.ready.touch(queue, |window| window.unfinished = unfinished);
-        self.set_wake(cx.now, queue, wake_at_once.then_some(cx.now).or(for_selectors));
+        self.set_wake(cx.now, queue, wake_at_once.then_some(cx.now).or(wake));
         Ok(())
     }
 
@@ -114,7 +118,10 @@ impl Manager {
         queue: QueueId,
         waiters: impl Iterator<Item = &'w Waiter>,
     ) -> Option<(WaitId, bool)> {
-        let mut wait_list = waiters.peekable();
+        let mut waiters = waiters.peekable();
+        waiters.peek()?;
+        let admitted = self.admitted(cx, queue);
+        let mut wait_list = waiters.filter(|waiter| self.admits(admitted, waiter)).peekable();
         let first = wait_list.peek()?;
         if self.exclusive.reader(queue).is_none() {
             return Some((first.id, first.in_order));
@@ -306,6 +313,9 @@ impl Manager {
         let Some(id) = waiter.branch else {
             let queue = cx.state.queue(key.queue).expect("a queue with a receivable message exists");
             let received = self.returned.mark(received(&queue.name, key, *reading));
+            if let Some(rate) = queue.settings.max_rate {
+                self.pacing.note_delivery(cx, key.queue, rate);
+            }
             self.receive_autocommit(cx, waiter, Box::new(received));
             self.give_turn(key.queue);
             return Ok(());
@@ -353,6 +363,9 @@ impl Manager {
         }
         if queue.order().is_keyed() {
             self.hold_key(id, key, reading.message.key_hash(queue.order()));
+        }
+        if let Some(rate) = queue.settings.max_rate {
+            self.pacing.note_delivery(cx, key.queue, rate);
         }
         self.passed.remove(&key);
         self.failures.in_doubt.remove(&key);

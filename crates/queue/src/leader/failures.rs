@@ -1,5 +1,5 @@
-//! The failure policy (P130 to P135, Q34, Q35): what becomes of the messages of a rollback. A message returns at once, or stays
-//! locked until one record has counted its failure or delayed it.
+//! The failure policy (P130 to P135, Q34, Q35, Q38): what becomes of the messages of a rollback. A message returns at
+//! once, or stays locked until one record has counted its failure or delayed it.
 
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
@@ -83,6 +83,8 @@ pub(super) struct Fate {
     pub blame: Option<Blame>,
     /// In addition to the retry delay of `blame`.
     pub delay: Duration,
+    /// Whether the consumer has asked for the delay (Q38).
+    pub is_postponed: bool,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -147,7 +149,7 @@ impl Manager {
         }
         let spread = self.spread(cx, &failure);
         let mut records: Vec<(Fate, Vec<MessageKey>)> = Vec::new();
-        let error: Option<Arc<str>> = failure.blame.as_ref().map(|blame| error_of(blame).into());
+        let error: Option<Arc<str>> = failure.blame.as_ref().and_then(error_of).map(Arc::from);
         let mut backs_off = BTreeSet::new();
         for &key in &failure.keys {
             let (history, mut fate) = self.judge(cx, &key, &failure);
@@ -189,12 +191,13 @@ impl Manager {
                 RespondTo::Caller(_) | RespondTo::Nobody => None,
             };
             let command = match fate.clone() {
-                Fate { blame: Some(blame), delay: Duration::ZERO } => {
+                Fate { blame: Some(blame), delay: Duration::ZERO, .. } => {
                     Command::Return { messages: batch.to_vec(), blame }
                 }
-                Fate { blame, delay } => Command::ReturnDelayed { messages: batch.to_vec(), blame, delay },
+                Fate { blame, delay, .. } => Command::ReturnDelayed { messages: batch.to_vec(), blame, delay },
             };
-            let continuation = Continuation::Return { messages: batch.to_vec(), reply };
+            let continuation =
+                Continuation::Return { messages: batch.to_vec(), reply, is_postponed: fate.is_postponed };
             self.in_flight.propose(cx.out, command, continuation);
         }
     }
@@ -244,7 +247,10 @@ impl Manager {
             && history.failing_since.is_none_or(|since| cx.now.since(since) < RESTART_TIME)
             && !self.failing.is_passing(key.queue, cx.now);
         match &failure.blame {
-            None => (history, Fate::default()),
+            &Some(Blame::Postponed { delay }) if !delay.is_zero() && cx.state.level() >= FAILURE_POLICY_LEVEL => {
+                (history.postponed(), Fate { blame: None, delay, is_postponed: true })
+            }
+            None | Some(Blame::Postponed { .. }) => (history, Fate::default()),
             Some(Blame::Vanished | Blame::Outage { .. }) if consumer.is_excused() => (in_place, Fate::default()),
             Some(Blame::Unknown { .. }) if may_restart => (in_place, Fate::default()),
             // The consumer does not know of the outage, and relies on the retry delay.
@@ -253,7 +259,7 @@ impl Manager {
                 let next = attempts.max(abandoned).saturating_add(1);
                 let retry = cx.state.queue(key.queue).map(|queue| queue.settings.retry.after(next));
                 let delay = retry.unwrap_or_default().max(OUTAGE_DELAY);
-                (History { outages, blocks_since: None, ..history }, Fate { blame: None, delay })
+                (History { outages, blocks_since: None, ..history }, Fate { delay, ..Fate::default() })
             }
             Some(Blame::Outage { error }) => {
                 let blocks = !consumer.has_batch && self.holds_up_others(cx, key.queue, consumer);
@@ -265,7 +271,7 @@ impl Manager {
                     if is_judged { self.judge_suspect(cx, key, history, consumer, error) } else { Fate::default() },
                 )
             }
-            blame => (history, Fate { blame: blame.clone(), delay: Duration::ZERO }),
+            blame => (history, Fate { blame: blame.clone(), ..Fate::default() }),
         }
     }
 
@@ -285,12 +291,12 @@ impl Manager {
         };
         if let Some(limit) = cx.state.queue(key.queue).and_then(|queue| queue.settings.max_blocked).filter(is_over) {
             let error = format!("blocked its queue for {}: {error}", duration_text(limit));
-            return Fate { blame: Some(Blame::Reject { error }.shortened()), delay: Duration::ZERO };
+            return Fate { blame: Some(Blame::Reject { error }.shortened()), ..Fate::default() };
         }
         let counts = self.returned.has_committed_since(key, consumer.origin) || is(Mutant::CountsUnseenOutages);
         // An operator can dead-letter the message only while no consumer holds it.
         let delay = if is_stalled(history, cx.now) { OUTAGE_DELAY } else { Duration::ZERO };
-        Fate { blame: counts.then(|| Blame::Unknown { error: error.to_owned() }), delay }
+        Fate { blame: counts.then(|| Blame::Unknown { error: error.to_owned() }), delay, is_postponed: false }
     }
 
     /// Updates the leader's memory for a message that returns with this fate.
@@ -351,12 +357,13 @@ impl Manager {
     }
 }
 
-fn error_of(blame: &Blame) -> &str {
+fn error_of(blame: &Blame) -> Option<&str> {
     match blame {
         Blame::Message { error } | Blame::Reject { error } | Blame::Unknown { error } | Blame::Outage { error } => {
-            error
+            Some(error)
         }
-        Blame::Vanished => "the consumer disconnected",
+        Blame::Vanished => Some("the consumer disconnected"),
+        Blame::Postponed { .. } => None,
     }
 }
 

@@ -75,6 +75,7 @@ pub(super) enum Continuation {
     Return {
         messages: Vec<MessageKey>,
         reply: Option<RequestId>,
+        is_postponed: bool,
     },
     DeleteQueue {
         queue: QueueId,
@@ -103,6 +104,10 @@ pub(super) enum Continuation {
     /// Messages in `+later` are due.
     Due {
         messages: Vec<MessageKey>,
+    },
+    EndDelays {
+        messages: Vec<MessageKey>,
+        progress: super::delays::Progress,
     },
     ReturnDeadLetters {
         request: RequestId,
@@ -159,6 +164,7 @@ impl Continuation {
             | Continuation::RemoveMessage { request, .. }
             | Continuation::ReturnDeadLetters { request, .. } => Some(*request),
             Continuation::Receive { waiter, .. } => Some(waiter.request),
+            Continuation::EndDelays { progress, .. } => Some(progress.request),
             Continuation::Return { reply, .. } => *reply,
             Continuation::StageBody { reply } => reply.map(|(request, _)| request),
             // `Removals` tracks the requests of purges and deletes.

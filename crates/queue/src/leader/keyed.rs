@@ -15,6 +15,7 @@ use super::branch::BranchId;
 use super::context::StepContext;
 use super::dispatch::{Found, Search};
 use super::queues::scan;
+use super::throttle::Admitted;
 use super::waiting::WaitId;
 use super::window::{Window, WindowEntry};
 use super::{Manager, RequestRefused};
@@ -48,17 +49,23 @@ impl Manager {
         if !is_open {
             return Ok(());
         }
-        while let Some(wait) = self.waiting.take_due(queue) {
+        while self.admitted(cx, queue) == Admitted::All
+            && let Some(wait) = self.waiting.take_due(queue)
+        {
             self.serve_one(cx, search, wait)?;
         }
         loop {
-            let first = self.waiting.wait_list(queue).next().map(|waiter| waiter.id);
+            let admitted = self.admitted(cx, queue);
+            let first =
+                self.waiting.wait_list(queue).find(|waiter| self.admits(admitted, waiter)).map(|waiter| waiter.id);
             if !first.map_or(Ok(false), |wait| self.serve_one(cx, search, wait))? {
                 break;
             }
         }
         for wait in self.waiting.holders(queue) {
-            self.serve_one(cx, search, wait)?;
+            if self.pacing.waits_until(cx, queue).is_none() {
+                self.serve_one(cx, search, wait)?;
+            }
         }
         Ok(())
     }

@@ -94,6 +94,9 @@ pub const READY_KEYS_MAX: usize = 256;
 /// many failures in the last minute, the next message would fail too.
 pub const DELAYED_KEYS_MAX: usize = 1_024;
 
+/// How far a queue with `max-rate` catches up after a late delivery. Without it, every late timer would lower the rate.
+pub const RATE_TOLERANCE: Duration = Duration::from_millis(20);
+
 /// The longest retry delay for which a failed message keeps its position. After a longer delay, it returns at the end
 /// of its queue (Q11).
 pub const RETRY_IN_PLACE_MAX: Duration = Duration::from_secs(60);

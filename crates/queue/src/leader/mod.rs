@@ -35,6 +35,7 @@ mod coordination;
 mod cursors;
 mod dead_letters;
 mod deferred;
+mod delays;
 mod dispatch;
 mod distribution;
 mod envelopes;
@@ -94,6 +95,7 @@ mod stalls;
 mod step;
 mod subscriptions;
 mod temporary;
+mod throttle;
 mod timers;
 mod trial;
 mod waiting;
@@ -153,6 +155,7 @@ use reach_waits::ReachWaits;
 use ready::Ready;
 use removals::Removals;
 use returned::Returned;
+use throttle::Pacing;
 use timers::Timers;
 use waiting::Waiting;
 
@@ -172,6 +175,7 @@ pub struct Manager {
     exclusive: ExclusiveReaders,
     stalls: BTreeMap<QueueId, Stall>,
     failing: Failing,
+    pacing: Pacing,
     returned: Returned,
     passed: Passed,
     failures: Failures,
@@ -232,6 +236,7 @@ impl Manager {
             exclusive: ExclusiveReaders::default(),
             stalls: BTreeMap::new(),
             failing: Failing::default(),
+            pacing: Pacing::default(),
             returned: Returned::default(),
             passed: Passed::default(),
             failures: Failures::default(),

@@ -50,6 +50,9 @@ impl Manager {
         if settings.topic {
             cx.require_level(crate::limits::TOPICS_LEVEL)?;
         }
+        if settings.topic && settings.limits_consumers() {
+            return Err(RequestRefused::NoConsumers { name }.into());
+        }
         validate_dead_letter_queue(cx, &name, settings.dead_letter_queue())?;
         require_level_of(cx, &settings.differences(), false)?;
         let principal = if caller.user == UserId::ADMINISTRATOR { String::new() } else { caller.user.0.to_string() };
@@ -95,6 +98,10 @@ impl Manager {
         if sets_keys && (queue.is_outgoing() || queue == QueueId::DEAD_LETTER) {
             return Err(RequestRefused::NeverKeyed { name: name.clone() }.into());
         }
+        let sets_limits = SettingsInForce::default().changed(&changes).is_ok_and(|after| after.limits_consumers());
+        if sets_limits && (queue.is_outgoing() || cx.state.topics().contains(&queue)) {
+            return Err(RequestRefused::NoConsumers { name: name.clone() }.into());
+        }
         validate_dead_letter_queue(cx, name, changes.dead_letter_queue())?;
         let changes = match cx.state.queue(queue) {
             Some(record) => changes.completed(&record.settings),
@@ -103,6 +110,12 @@ impl Manager {
         let continuation = Continuation::SetQueue { request: Some(caller.request), queue };
         let command = Command::SetQueue { queue, changes }.by(caller.user, cx.state.level());
         self.in_flight.propose(cx.out, command, continuation);
+        Ok(None)
+    }
+
+    pub(super) fn forget_senders(&mut self, cx: &mut StepContext<'_>, caller: &Caller) -> Reply {
+        cx.require_level(crate::limits::CONSUMER_LIMITS_LEVEL)?;
+        self.in_flight.propose(cx.out, Command::ForgetSenders, Continuation::Forget { request: caller.request });
         Ok(None)
     }
 
@@ -328,6 +341,9 @@ pub(super) fn require_level_of(
     }
     if changes.changes().any(|(row, _)| row.name == "max-blocked") {
         cx.require_level(crate::limits::FAILURE_POLICY_LEVEL)?;
+    }
+    if changes.changes().any(|(row, _)| matches!(row.name, "max-rate" | "max-active")) {
+        cx.require_level(crate::limits::CONSUMER_LIMITS_LEVEL)?;
     }
     if changes.changes().any(|(row, _)| row.name == "public") {
         cx.require_level(MACHINES_LEVEL)?;

@@ -219,6 +219,8 @@ pub enum RequestRefused {
         "{name} cannot be ordered by key or strictly; set the order on the queue from which the messages are consumed"
     )]
     NeverKeyed { name: QueueName },
+    #[error("{name} has no consumers to limit; set max-rate and max-active on the queue that gets its messages")]
+    NoConsumers { name: QueueName },
     #[error("{name} cannot be public; publish an ordinary queue, at the machine that has it")]
     NeverPublic { name: QueueName },
     #[error("{name} holds envelopes that only their destination can read; they can be listed and discarded")]

@@ -175,6 +175,10 @@ pub enum Request {
     ListStalls {
         queue: Option<QueueName>,
     },
+    /// Ends the retry delays of a queue's messages. -> [`Response::Retried`]
+    RetryNow {
+        queue: QueueName,
+    },
     /// Dead-letters all of these stalled messages, or none.
     RejectStalled {
         queue: QueueName,
@@ -310,6 +314,8 @@ pub enum Request {
         to: Option<QueueName>,
     },
     ListGroups,
+    /// Removes all producers and idempotency keys. It has no form on the wire: only the reset of a test server makes it.
+    ForgetSenders,
     /// Returns all dead letters of the group to their source queues, or to `to`.
     ReturnGroup {
         group: GroupId,
@@ -404,6 +410,9 @@ pub enum Response {
         is_topic: bool,
         has_subscribers: bool,
         order: Option<Order>,
+    },
+    Retried {
+        messages: u64,
     },
     /// `on_their_way` counts messages that were in flight to a remote and may still arrive.
     Purged {

@@ -83,6 +83,7 @@ impl Request {
             | Request::ReportStall(_)
             | Request::ListStalls { .. }
             | Request::RejectStalled { .. }
+            | Request::RetryNow { .. }
             | Request::ReceiveAt { .. }
             | Request::Cancel { .. }
             | Request::MoveReceived { .. }
@@ -106,6 +107,7 @@ impl Request {
             | Request::ShowDeadLetter { .. }
             | Request::ReturnDeadLetters { .. }
             | Request::ListGroups
+            | Request::ForgetSenders
             | Request::ReturnGroup { .. }
             | Request::DiscardGroup { .. } => Messages::None,
         }
@@ -129,6 +131,7 @@ impl Request {
             | Request::ReceiveAt { queue, .. }
             | Request::ListKeys { queue, .. }
             | Request::RejectStalled { queue, .. }
+            | Request::RetryNow { queue }
             | Request::Cancel { queue, .. }
             | Request::Peek { queue, .. }
             | Request::PeekBack { queue, .. }
@@ -171,6 +174,7 @@ impl Request {
             | Request::Resolve { .. }
             | Request::ShowDeadLetter { .. }
             | Request::ListGroups
+            | Request::ForgetSenders
             | Request::DiscardGroup { .. }
             | Request::TakeIn { .. } => None,
         }

@@ -31,7 +31,7 @@ pub(super) struct Finding {
 }
 
 impl Manager {
-    /// Returns `None` unless the message has failed. The store has only the errors of counted failures.
+    /// Returns `None` unless the message has failed or is postponed. The store has only the errors of counted failures.
     pub(super) fn retry_of(
         &self,
         now: Timestamp,
@@ -40,9 +40,11 @@ impl Manager {
     ) -> Option<Retry> {
         let history = self.returned.of_message(&key, id);
         let failures = history.failures.max(status.attempts.saturating_add(status.abandoned));
-        (failures > 0).then(|| {
+        let is_postponed = history.postponements > 0 && history.failing_since.is_none() && status.not_before > now;
+        (failures > 0 || is_postponed).then(|| {
             let next = status.not_before.max(self.failing.backoff(key.queue).unwrap_or_default());
-            let error = self.returned.error(history).unwrap_or(&status.error).to_owned();
+            let error = self.returned.error(history).unwrap_or(&status.error);
+            let error = if is_postponed { "the consumer has asked for this delay" } else { error }.to_owned();
             Retry { error, failures, next_try_at: (next > now).then_some(next) }
         })
     }
@@ -55,7 +57,7 @@ impl Manager {
     ) -> Result<Option<(MessageId, Retry)>, StoreError> {
         let mut keys = Vec::from_iter(self.first_returned(cx, queue, |it| it.failures > 0)?.map(|(_, key)| key));
         for queue in [queue].into_iter().chain(queue.part().is_none().then(|| queue.with(QueuePart::Later))) {
-            keys.extend(cx.state.first_failed(cx.store, queue)?);
+            keys.extend(cx.state.next_failed(cx.store, queue, None, 1)?);
         }
         for key in keys {
             if let Some(message) = cx.state.message(cx.store, &key)?
@@ -75,13 +77,14 @@ impl Manager {
         let has_lasted = |since: Timestamp| cx.now.since(since) >= STALLED_AFTER;
         let is_stalled = |history: &History| {
             let is_awaited = history.awaited_until.is_some_and(|until| until > cx.now || history.failures > 1);
-            history.deliveries > DELIVERIES_UNREPORTED
+            history.deliveries - history.postponements > DELIVERIES_UNREPORTED
                 || history.failing_since.is_some_and(has_lasted)
                     && (history.failures >= FAILURES_REPORTED || is_awaited)
         };
         let streak = self.failing.streak(queue).filter(|it| it.messages >= FAILURES_REPORTED && has_lasted(it.since));
         let streak = streak.cloned();
-        let message = self.first_returned(cx, queue, |it| is_stalled(it) || streak.is_some() && it.failures > 0)?;
+        let message =
+            self.first_returned(cx, queue, |it| is_stalled(it) || streak.is_some() && it.failing_since.is_some())?;
         let Some((id, key)) = message else {
             let Some(streak) = streak.filter(|it| cx.now.since(it.last_at) < FAILURES_REPORTED_FOR) else {
                 return self.find_set_aside(cx, queue, is_stalled);
@@ -97,17 +100,18 @@ impl Manager {
         Ok(Some(Finding { message, error, since: streak.map_or(since, |streak| streak.since.min(since)) }))
     }
 
-    /// Examines the message that has waited longest for its retry in `+later` (Q11).
+    /// Examines the latest stalled message that waits for its retry in `+later` (Q11).
     fn find_set_aside(
         &self,
         cx: &StepContext<'_>,
         queue: QueueId,
         is_stalled: impl Fn(&History) -> bool,
     ) -> Result<Option<Finding>, StoreError> {
-        if queue.part().is_none()
-            && let Some(key) = cx.state.first_failed(cx.store, queue.with(QueuePart::Later))?
-            && let Some(message) = cx.state.message(cx.store, &key)?
-            && let Some(history) = Some(self.returned.of_message(&key, message.id)).filter(is_stalled)
+        let stalled = self.returned.set_aside_from(queue).filter(|(_, history)| is_stalled(history));
+        let later = queue.whole().with(QueuePart::Later);
+        if cx.state.queue(later).is_some_and(|later| later.messages > 0)
+            && let Some((id, history)) = stalled.max_by_key(|(_, history)| history.number)
+            && let Some(key) = cx.state.places_of(cx.store, id)?.into_iter().find(|key| key.queue == later)
         {
             let error = format!("{} (returned {} times)", cx.state.status(cx.store, &key)?.error, history.deliveries);
             return Ok(Some(Finding { message: None, error, since: history.first_returned_at }));

@@ -18,6 +18,8 @@ pub(super) type Origin = (UserId, Option<IpAddr>);
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct History {
     pub deliveries: u32,
+    /// The returns with a delay that the consumer has asked for (Q38).
+    pub postponements: u32,
     pub first_returned_at: Timestamp,
     /// The returns with a blame, the time of the first, and the number of the last.
     pub failures: u32,
@@ -35,6 +37,12 @@ pub(super) struct History {
 }
 
 impl History {
+    /// The history after a postponement, which ends a run of failures.
+    pub fn postponed(self) -> History {
+        let postponements = self.postponements.saturating_add(1);
+        History { postponements, failing_since: None, awaited_until: None, outages: 0, blocks_since: None, ..self }
+    }
+
     /// Whether the message has failed in so many outages that it may be their cause.
     pub fn is_suspect(self) -> bool {
         self.outages >= OUTAGES_IN_PLACE
@@ -45,7 +53,7 @@ impl History {
 pub(super) struct Returned {
     by_key: BTreeMap<MessageKey, History>,
     /// The messages that wait in `+later` (Q11), and come back with another key.
-    set_aside: BTreeMap<MessageId, History>,
+    set_aside: BTreeMap<MessageId, (QueueId, History)>,
     /// For the consumers that have reported an outage, the number of returns at their last commit in that queue.
     commits: BTreeMap<(QueueId, Origin), u64>,
     /// The latest errors, by [`History::failure_number`].
@@ -63,12 +71,17 @@ impl Returned {
 
     /// Like [`Returned::of`], but also finds a message that was set aside.
     pub fn of_message(&self, key: &MessageKey, id: MessageId) -> History {
-        self.by_key.get(key).or_else(|| self.set_aside.get(&id)).copied().unwrap_or_default()
+        self.by_key.get(key).or_else(|| Some(&self.set_aside.get(&id)?.1)).copied().unwrap_or_default()
     }
 
     pub fn in_queue(&self, queue: QueueId) -> impl Iterator<Item = (&MessageKey, &History)> {
         let (from, through) = full_range(queue);
         self.by_key.range(from..=through)
+    }
+
+    /// The messages that were set aside from this queue. Some may have left `+later` since.
+    pub fn set_aside_from(&self, queue: QueueId) -> impl Iterator<Item = (MessageId, &History)> {
+        self.set_aside.iter().filter(move |(_, (from, _))| *from == queue).map(|(id, (_, history))| (*id, history))
     }
 
     pub fn error(&self, history: History) -> Option<&str> {
@@ -104,7 +117,7 @@ impl Returned {
         if is_full {
             let oldest = self.count.saturating_sub(RETURNED_MAX as u64 / 2);
             self.by_key.retain(|_, history| history.number > oldest);
-            self.set_aside.retain(|_, history| history.number > oldest);
+            self.set_aside.retain(|_, (_, history)| history.number > oldest);
             self.commits.clear();
             self.incomplete_until = Some(now);
         }
@@ -116,12 +129,12 @@ impl Returned {
     }
 
     pub fn set_aside(&mut self, key: &MessageKey, id: MessageId) {
-        self.set_aside.extend(self.by_key.remove(key).map(|history| (id, history)));
+        self.set_aside.extend(self.by_key.remove(key).map(|history| (id, (key.queue, history))));
     }
 
     /// Gives a message that was set aside its history again.
     pub fn take_back(&mut self, key: MessageKey, id: MessageId) {
-        if let Some(history) = self.set_aside.remove(&id) {
+        if let Some((_, history)) = self.set_aside.remove(&id) {
             self.by_key.insert(key, history);
         }
     }

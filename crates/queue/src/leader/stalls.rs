@@ -3,7 +3,6 @@
 //! itself finds that its messages keep failing (Q36).
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use bytes::Bytes;
 use handfast_protocol::{Caller, MessageId, QueueName, Timestamp};
@@ -93,7 +92,7 @@ impl Manager {
         }
         self.failing.end_streak(queue);
         let blame = Blame::Reject { error: format!("rejected by an operator while the queue was stalled: {error}") };
-        let fate = Fate { blame: Some(blame.shortened()), delay: Duration::ZERO };
+        let fate = Fate { blame: Some(blame.shortened()), ..Fate::default() };
         self.record_return(cx, &keys, &fate, RespondTo::Caller(caller.request));
         Ok(keys.is_empty().then_some(Response::Done))
     }

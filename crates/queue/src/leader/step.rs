@@ -115,6 +115,7 @@ impl Manager {
             Request::AwaitReached { id, wait } => self.await_reached(cx, caller, id, wait),
             Request::StageBody { body, bytes, rejected } => self.stage_body(cx, caller, body, bytes, rejected),
             Request::ReadStagedBody { body, part } => self.read_staged_body(cx, caller.connection, body, part),
+            Request::ForgetSenders => self.forget_senders(cx, caller),
             Request::ShowProducer { producer } => Ok(Some(Manager::show_producer(cx, caller, producer))),
 
             Request::Receive { xid, queue, wait, in_order } => {
@@ -127,6 +128,7 @@ impl Manager {
             Request::ListKeys { queue, blocked, after, limit } => self.list_keys(cx, &queue, blocked, after, limit),
             Request::ReportStall(report) => self.report_stall(cx, *report),
             Request::ListStalls { queue } => self.list_stalls(cx, queue.as_ref()),
+            Request::RetryNow { queue } => self.retry_now(cx, caller, &queue),
             Request::RejectStalled { queue, ids } => self.reject_stalled(cx, caller, &queue, &ids),
             Request::ReceiveAt { xid, queue, place } => self.receive_at(cx, caller, &xid, &queue, place),
             Request::Cancel { xid, queue, id } => self.cancel(cx, caller, &xid, &queue, id),

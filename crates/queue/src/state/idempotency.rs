@@ -8,7 +8,7 @@ use handfast_protocol::{Aside, MessageId, ProducerName, Timestamp};
 use handfast_store::{Family, Overlay, Store, StoreError};
 
 use super::keys::{Key, KeyKind};
-use super::producers::{id_runs, ids_of};
+use super::producers::{Producers, id_runs, ids_of};
 use super::staging::parts_of;
 use super::{State, records};
 use crate::codec::{self, FirstSend};
@@ -92,6 +92,14 @@ impl IdempotencyKeys {
 }
 
 impl State {
+    pub(super) fn apply_forget_senders(&mut self, overlay: &mut Overlay<'_>) -> Result<Done, StoreError> {
+        for kind in [KeyKind::Idempotency, KeyKind::IdempotencyTime, KeyKind::Producer, KeyKind::ProducerResult] {
+            records::all(overlay, kind)?.iter().for_each(|(key, _)| records::delete(overlay, key));
+        }
+        (self.once.count, self.producers) = (0, Producers::default());
+        Ok(Done::Set)
+    }
+
     /// Whether the idempotency key is in use. A retry is not a new send, so no queue limit applies to it.
     pub fn was_sent(&self, store: &dyn Store, id: &ProducerName, now: Timestamp) -> Result<bool, StoreError> {
         Ok(first_send(&Overlay::new(store), id, now)?.is_some())

@@ -254,6 +254,8 @@ impl State {
                 self.apply_return_dead_letters(overlay, now, &messages, to, user)
             }
             Command::Due { messages } => self.apply_due(overlay, now, &messages).map(Ok),
+            Command::EndDelays { messages } => self.apply_end_delays(overlay, now, &messages).map(Ok),
+            Command::ForgetSenders => self.apply_forget_senders(overlay).map(Ok),
             Command::SetAside { messages } => self.apply_defer_retries(overlay, now, &messages).map(Ok),
             Command::SendOnce { once, sends } => self.apply_idempotent_send(overlay, now, &once, sends),
             Command::Remote(command) => self.apply_remote(overlay, now, command),
@@ -329,6 +331,8 @@ impl State {
             | Command::ReturnDelayed { .. }
             | Command::Due { .. }
             | Command::SetAside { .. }
+            | Command::EndDelays { .. }
+            | Command::ForgetSenders
             | Command::Topic(_)
             | Command::Remote(_) => Ok(()),
         })

@@ -73,17 +73,25 @@ impl State {
         }
     }
 
-    /// Returns the first message of the queue that has a status.
-    pub fn first_failed(&self, store: &dyn Store, queue: QueueId) -> Result<Option<MessageKey>, StoreError> {
-        let Some(entry) = self.queues.get(queue) else { return Ok(None) };
-        for priority_level in 0..PRIORITY_LEVELS {
-            if let Some((sequence, _)) = entry.occupied(priority_level, 0, u64::MAX).into_iter().next()
-                && let Some(key) = self.scan_failed(store, MessageKey { queue, priority_level, sequence }, 1)?.pop()
-            {
-                return Ok(Some(key));
+    /// Returns up to `limit` of the queue's next messages that have a status, all of one priority.
+    pub fn next_failed(
+        &self,
+        store: &dyn Store,
+        queue: QueueId,
+        after: Option<MessageKey>,
+        limit: usize,
+    ) -> Result<Vec<MessageKey>, StoreError> {
+        let Some(entry) = self.queues.get(queue) else { return Ok(Vec::new()) };
+        for priority_level in after.map_or(0, |key| key.priority_level)..PRIORITY_LEVELS {
+            let from = after.filter(|key| key.priority_level == priority_level).map_or(0, |key| key.sequence + 1);
+            if let Some((sequence, _)) = entry.occupied(priority_level, from, u64::MAX).into_iter().next() {
+                let found = self.scan_failed(store, MessageKey { queue, priority_level, sequence }, limit)?;
+                if !found.is_empty() {
+                    return Ok(found);
+                }
             }
         }
-        Ok(None)
+        Ok(Vec::new())
     }
 
     /// Returns the dead letters, each with its target queue.
@@ -148,6 +156,7 @@ pub fn blamed(
     blame: &Blame,
 ) -> Option<DeadLetterReason> {
     match blame {
+        Blame::Postponed { .. } => {}
         Blame::Message { .. } if is(Mutant::CountsNoAttempt) => {}
         Blame::Message { error } | Blame::Reject { error } => {
             status.attempts = status.attempts.saturating_add(1);
@@ -173,7 +182,11 @@ pub fn blamed(
         {
             Some(DeadLetterReason::MaxAbandoned)
         }
-        Blame::Message { .. } | Blame::Vanished | Blame::Unknown { .. } | Blame::Outage { .. } => None,
+        Blame::Message { .. }
+        | Blame::Vanished
+        | Blame::Unknown { .. }
+        | Blame::Outage { .. }
+        | Blame::Postponed { .. } => None,
     }
 }
 

@@ -60,6 +60,32 @@ impl State {
         Ok(Done::Removed(left))
     }
 
+    pub(super) fn apply_end_delays(
+        &mut self,
+        overlay: &mut Overlay<'_>,
+        now: Timestamp,
+        keys: &[MessageKey],
+    ) -> Result<Done, StoreError> {
+        let mut places = Vec::with_capacity(keys.len());
+        for key in keys {
+            let queue = key.queue.whole();
+            if self.branches.holder(key).is_some() || self.queues.open_for_use(queue).is_none() {
+                continue;
+            }
+            let Some(message) = self.read_message(overlay, key)? else { continue };
+            let status = self.read_status(overlay, key)?;
+            if status.not_before == Timestamp::default() {
+                continue;
+            }
+            self.write_status(overlay, key, &Status { not_before: Timestamp::default(), ..status })?;
+            places.push(match key.queue.part() {
+                Some(QueuePart::Later) => self.shift_with_status(overlay, key, message, queue, |it| it.arrive(now))?,
+                _ => *key,
+            });
+        }
+        Ok(Done::Committed(places))
+    }
+
     /// Moves a message together with its failed attempts.
     fn shift_with_status(
         &mut self,

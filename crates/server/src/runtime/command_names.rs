@@ -55,7 +55,8 @@ fn of_queue(command: &queue::Command) -> &'static str {
         Command::Release { .. } => "release",
         Command::Return { .. } | Command::ReturnDelayed { .. } => "return",
         Command::ReturnDeadLetters { .. } => "return-dead-letters",
-        Command::Due { .. } => "due",
+        Command::Due { .. } | Command::EndDelays { .. } => "due",
+        Command::ForgetSenders => "forget-senders",
         Command::SetAside { .. } => "set-aside",
         Command::SendOnce { .. } => "send-once",
         Command::Topic(

@@ -121,6 +121,7 @@ fn of_queues(context: StepContext<'_>, request: &leader::Request) -> Result<Opti
         | Request::ListKeys { .. }
         | Request::ReportStall(_)
         | Request::ListStalls { .. }
+        | Request::RetryNow { .. }
         | Request::ReceiveAt { .. }
         | Request::Cancel { .. }
         | Request::MoveReceived { .. }
@@ -144,6 +145,7 @@ fn of_queues(context: StepContext<'_>, request: &leader::Request) -> Result<Opti
         | Request::Abort { .. }
         | Request::ShowDeadLetter { .. }
         | Request::ListGroups
+        | Request::ForgetSenders
         | Request::TakeIn { .. } => None,
     })
 }

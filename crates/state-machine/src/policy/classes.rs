@@ -197,6 +197,7 @@ fn queue_row(request: &leader::Request) -> Row {
         Request::ListKeys { .. } => (Effect::None, Free, List, NoBodies, AnyCall, Queues),
         Request::ReportStall(_) => (Effect::None, Free, List, NoBodies, AnyCall, Queues),
         Request::ListStalls { .. } => (Effect::None, Free, List, NoBodies, AnyCall, Queues),
+        Request::RetryNow { .. } => (Durable, Free, Small, NoBodies, AnyCall, Queues),
         Request::RejectStalled { .. } => (Durable, Free, Small, NoBodies, AnyCall, Queues),
         Request::ReceiveAt { .. } => (InTransaction, Holds, Small, Shown, AnyCall, Queues),
         Request::Cancel { .. } => (InTransaction, Holds, Small, NoBodies, AnyCall, Queues),
@@ -224,6 +225,7 @@ fn queue_row(request: &leader::Request) -> Row {
 
         Request::ShowDeadLetter { .. } => (Effect::None, Free, List, Shown, AnyCall, Queues),
         Request::ReturnDeadLetters { .. } => (Durable, Free, Small, NoBodies, AnyCall, Queues),
+        Request::ForgetSenders => (Durable, Free, Small, NoBodies, AnyCall, Queues),
         Request::ListGroups => (Effect::None, Free, List, NoBodies, AnyCall, Queues),
         Request::ReturnGroup { .. } => (Durable, Free, Small, NoBodies, AnyCall, Queues),
         Request::DiscardGroup { .. } => (Durable, Free, Small, NoBodies, AnyCall, Queues),

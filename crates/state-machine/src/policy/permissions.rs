@@ -295,10 +295,12 @@ fn queue_permissions(request: &leader::Request) -> Requirements<'_> {
         // Only the leader itself makes this request, after authorizing the delivery.
         Request::TakeIn { .. } => ANY_USER,
         Request::ReportStall(report) => queue(&report.queue, Rights::RECEIVE_MESSAGE, "receive from"),
+        Request::RetryNow { queue: name } => queue(name, Rights::RECEIVE_MESSAGE, "retry messages of"),
         Request::RejectStalled { queue: name, .. } => queue(name, Rights::RECEIVE_MESSAGE, "reject messages of"),
         Request::ListStalls { queue: Some(name) } => queue(name, Rights::PEEK_MESSAGE, "peek into"),
         // The list is filtered to what the user may see.
         Request::ListStalls { queue: None } => ANY_USER,
+        Request::ForgetSenders => administrators("reset the server"),
         Request::ListGroups => on_manager(Rights::PEEK_DEAD_LETTER, "see all dead letters"),
         Request::ReturnGroup { to, .. } => moves(None, to.as_ref()),
         Request::DiscardGroup { .. } => moves(None, None),

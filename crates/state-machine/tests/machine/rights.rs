@@ -145,6 +145,7 @@ fn of_queues(things: &Things) -> Vec<Row> {
             Q::ListKeys { queue: orders(), blocked: false, after: None, limit: 1 },
             Q_ONLY,
         ),
+        ("retry-now", Given::Queue(Rights::RECEIVE_MESSAGE), Q::RetryNow { queue: orders() }, Q_ONLY),
         ("list-stalls", Given::Queue(Rights::PEEK_MESSAGE), Q::ListStalls { queue: Some(orders()) }, Q_ONLY),
         (
             "reject-stalled",

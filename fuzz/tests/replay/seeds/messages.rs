@@ -93,7 +93,11 @@ fn asks() -> Vec<(&'static str, Ask)> {
     let (queue, gtrid, resource) = ("Orders".to_owned(), id().to_string(), "ledger".to_owned());
     let other = v1::transaction::Name::Xid(v1::Xid { format_id: 1, ..xid() });
     let in_other = Some(v1::Transaction { name: Some(other) });
-    let blame = Some(v1::Blame { kind: v1::blame::Kind::Message.into(), error: "no such customer".to_owned() });
+    let blame = Some(v1::Blame {
+        kind: v1::blame::Kind::Message.into(),
+        error: "no such customer".to_owned(),
+        retry_after_ms: None,
+    });
     let settings = Some(v1::QueueSettings { max_attempts: Some(3), max_abandoned: None });
     let retry = v1::Setting { name: "retry".to_owned(), value: "1s,10s".to_owned() };
     let mut asks = vec![
@@ -259,6 +263,7 @@ fn asks() -> Vec<(&'static str, Ask)> {
                 ..Default::default()
             }),
         ),
+        ("retry_now", Ask::RetryNow(v1::RetryNow { queue: "orders".to_owned() })),
         (
             "repair_resource",
             Ask::RepairResource(v1::RepairResource { name: "ledger".to_owned(), schema: Some("handfast".to_owned()) }),

@@ -202,6 +202,7 @@ const OF_OTHERS: &[&str] = &[
     "blocks-silently",
     "redelivers-together",
     "passes-in-restart",
+    "passes-postponed",
     "ignores-strict-order",
     "passes-returning",
     "sets-aside-in-order",

@@ -4,7 +4,8 @@
 
 use handfast_simulation::delivery::Violation;
 use handfast_simulation::outages::{
-    ORDERS, Order, bad_deployment, bad_message, blocked_thread, restart, retries_in_order, seen_outage, unseen_outage,
+    ORDERS, Order, bad_deployment, bad_message, blocked_thread, postponements, restart, retries_in_order, seen_outage,
+    unseen_outage,
 };
 
 /// Enough for each blame, before and after the delegation.
@@ -57,12 +58,20 @@ fn a_message_that_blocks_its_process_takes_no_other_to_the_dead_letters() {
     assert_eq!(play(blocked_thread), Ok(()));
 }
 
+#[test]
+fn a_postponed_message_counts_no_failure_and_keeps_a_promised_order() {
+    for order in [Order::Any, Order::Keys, Order::Strict] {
+        assert_eq!(play(|seed| postponements(order, seed)), Ok(()), "{order:?}");
+    }
+}
+
 #[cfg(feature = "mutants")]
 #[test]
 fn each_mutant_is_detected() {
     use handfast_mutants::{Mutant, choose};
     type Run = fn(u64) -> Result<(), Violation>;
-    let expected: [(Mutant, Run, &str); 11] = [
+    let expected: [(Mutant, Run, &str); 12] = [
+        (Mutant::PassesPostponed, |seed| postponements(Order::Keys, seed), "A8"),
         (Mutant::PassesInRestart, |seed| restart(Order::Any, seed), "A8"),
         (Mutant::IgnoresStrictOrder, |seed| bad_deployment(Order::Strict, seed), "A8"),
         (Mutant::CountsInOutages, |seed| seen_outage(Order::Any, seed), "A9"),

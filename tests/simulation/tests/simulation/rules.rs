@@ -263,6 +263,7 @@ const RULES: &[(&str, &str, &[&str])] = &[
         "a migration ends the trigger, or a misspelled table keeps a script waiting forever",
         &["tests/e2e/connectors/table/migrations.rs::p149_p150_triggers_outlast_migrations_of_postgres"],
     ),
+    ("Q38", "the second message of a key passes the postponed first", &["passes-postponed"]),
     ("Q34", "a database restarts, and a lone consumer books the fourth order before the third", &["passes-in-restart"]),
     (
         "P23",

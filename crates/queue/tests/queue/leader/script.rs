@@ -300,7 +300,9 @@ fn parse(words: &[&str]) -> Request {
             let rejected = option("rejected").map(|error| Blame::Reject { error: error.to_owned() });
             let unknown = option("unknown").map(|error| Blame::Unknown { error: error.to_owned() });
             let outage = option("outage").map(|error| Blame::Outage { error: error.to_owned() });
-            Request::Rollback { xid: xid(words[1]), blame: failed.or(rejected).or(unknown).or(outage) }
+            let postponed = option("after")
+                .map(|delay| Blame::Postponed { delay: handfast_protocol::parse_duration(delay).unwrap() });
+            Request::Rollback { xid: xid(words[1]), blame: failed.or(rejected).or(unknown).or(outage).or(postponed) }
         }
         "recover" => Request::Recover { of: None, after: option("after").map(xid), limit: 2 },
         "forget" => Request::Forget { xid: xid(words[1]) },
@@ -382,6 +384,7 @@ fn parse_place_or_group(words: &[&str]) -> Request {
             Request::Abort { xid: xid(words[1]), cause: AbortCause { reason: "it said so".to_owned(), blame } }
         }
         "stalls" => Request::ListStalls { queue: None },
+        "retry-now" => Request::RetryNow { queue: name(1) },
         "reject-stalled" => Request::RejectStalled { queue: name(1), ids: [message_id(words[2])].into() },
         "groups" => Request::ListGroups,
         "return-group" => Request::ReturnGroup {

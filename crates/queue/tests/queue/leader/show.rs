@@ -63,6 +63,8 @@ impl World {
                 format!("Return {} {blame}, {delay:?} later", self.keys(messages))
             }
             Command::Due { messages } => format!("Due {}", self.keys(messages)),
+            Command::EndDelays { messages } => format!("EndDelays {}", self.keys(messages)),
+            Command::ForgetSenders => "ForgetSenders".to_owned(),
             Command::SetAside { messages } => format!("SetAside {}", self.keys(messages)),
             Command::SendOnce { once, sends } => format!("SendOnce {} {}", once.id, self.sends(sends)),
             Command::ReturnDeadLetters { messages, to } => {
@@ -331,6 +333,7 @@ fn show_blame(blame: &Blame) -> String {
         Blame::Reject { error } => format!("rejected: {error}"),
         Blame::Vanished => "vanished".to_owned(),
         Blame::Unknown { error } | Blame::Outage { error } => format!("unknown: {error}"),
+        Blame::Postponed { .. } => unreachable!("only its delay is logged"),
     }
 }
 

@@ -127,6 +127,11 @@ impl Model {
             }
             Command::ReturnDeadLetters { messages, to } => self.return_dead_letters(&messages, to),
             Command::Due { messages } => Ok(self.due(&messages)),
+            Command::EndDelays { messages } => Ok(self.end_delays(&messages)),
+            Command::ForgetSenders => {
+                (self.producers, self.once) = Default::default();
+                Ok(Done::Set)
+            }
             Command::SetAside { messages } => Ok(self.set_aside(&messages)),
             Command::SendOnce { once, sends } => self.send_once(once, sends),
             Command::CreateTemporaryQueue { name, .. } => unreachable!("the simulation of replies has {name}"),
@@ -376,6 +381,7 @@ impl Model {
         let (settings, now) = (of_whole.settings.clone(), self.now);
         let status = &mut self.stored_mut(key).unwrap().status;
         let reason = blame.and_then(|blame| match blame {
+            Blame::Postponed { .. } => None,
             Blame::Vanished => {
                 status.abandoned += 1;
                 (status.abandoned >= settings.max_abandoned).then_some(DeadLetterReason::MaxAbandoned)

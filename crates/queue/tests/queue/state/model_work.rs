@@ -79,6 +79,25 @@ impl Model {
         Done::Committed(places)
     }
 
+    pub fn end_delays(&mut self, keys: &[MessageKey]) -> Done {
+        let mut places = Vec::new();
+        for key in keys {
+            let waits = |stored: &ModelMessage| stored.holder.is_none() && stored.status.not_before.0 > 0;
+            if !self.is_open(key.queue.whole()) || !self.stored(key).is_some_and(waits) {
+                continue;
+            }
+            self.stored_mut(key).unwrap().status.not_before.0 = 0;
+            if key.queue.part() == Some(handfast_protocol::QueuePart::Later) {
+                let mut stored = self.remove(key);
+                stored.come(self.now);
+                places.push(self.arrive(key.queue.whole(), stored));
+            } else {
+                places.push(*key);
+            }
+        }
+        Done::Committed(places)
+    }
+
     /// Moves failed messages to `+later` until their next attempt.
     pub fn set_aside(&mut self, keys: &[MessageKey]) -> Done {
         let mut left = Vec::new();

@@ -53,6 +53,7 @@ pub enum CommandOp {
     ReturnDeadLetters { messages: Vec<Index>, to: Option<u8> },
     Due { messages: Vec<Index> },
     SetAside { messages: Vec<Index> },
+    EndDelays { messages: Vec<Index> },
     SendOnce { name: u8, digest: u8, send: Draft },
 }
 
@@ -137,6 +138,7 @@ fn command_op() -> impl Strategy<Value = CommandOp> {
         2 => (indexes(), prop::option::of(0..5u8)).prop_map(|(messages, to)| CommandOp::ReturnDeadLetters { messages, to }),
         3 => indexes().prop_map(|messages| CommandOp::Due { messages }),
         2 => indexes().prop_map(|messages| CommandOp::SetAside { messages }),
+        1 => indexes().prop_map(|messages| CommandOp::EndDelays { messages }),
         2 => (0..2u8, 0..4u8, draft()).prop_map(|(name, digest, send)| CommandOp::SendOnce { name, digest, send }),
     ]
 }
@@ -278,6 +280,7 @@ impl Drawer {
                 Command::ReturnDeadLetters { messages: picked, to: to.map(|queue| pick_queue(model, queue)) }
             }
             CommandOp::Due { messages } => Command::Due { messages: pick_keys(model, &messages) },
+            CommandOp::EndDelays { messages } => Command::EndDelays { messages: pick_keys(model, &messages) },
             CommandOp::SetAside { messages } => Command::SetAside { messages: pick_keys(model, &messages) },
             CommandOp::SendOnce { name, digest, send } => {
                 let id = ProducerName::new(["a", "b"][usize::from(name)]).unwrap();

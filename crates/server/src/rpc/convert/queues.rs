@@ -43,6 +43,10 @@ pub fn purge(wire: v1::PurgeQueue) -> Result<leader::Request, Malformed> {
     Ok(leader::Request::Purge { name: QueueName::to_read(wire.name)?, to_dead_letter: wire.to_dead_letter })
 }
 
+pub fn retry_now(wire: v1::RetryNow) -> Result<leader::Request, Malformed> {
+    Ok(leader::Request::RetryNow { queue: QueueName::new(wire.queue)? })
+}
+
 pub fn show(wire: v1::ShowQueue) -> Result<leader::Request, Malformed> {
     Ok(leader::Request::ShowQueue { name: QueueName::to_read(wire.name)? })
 }

@@ -107,7 +107,9 @@ fn queue_refusal_code(refused: &leader::RequestRefused) -> Code {
         | RequestRefused::InvalidDeadLetterQueue { .. }
         | RequestRefused::HasJournal { .. }
         | RequestRefused::InJournal { .. } => Code::Invalid,
-        RequestRefused::NotKeyed { .. } | RequestRefused::NeverKeyed { .. } => Code::Invalid,
+        RequestRefused::NotKeyed { .. } | RequestRefused::NeverKeyed { .. } | RequestRefused::NoConsumers { .. } => {
+            Code::Invalid
+        }
         RequestRefused::SelectorOfKeyed { .. } | RequestRefused::ChoiceInStrictOrder { .. } => Code::SelectorInvalid,
         RequestRefused::TooManySelectors { .. } => Code::TooMuch,
         RequestRefused::NeverPublic { .. }

@@ -130,6 +130,7 @@ pub fn request(wire: v1::Request) -> Result<Decoded, Malformed> {
         Ask::DeleteQueue(wire) => Request::Queue(queues::delete(wire)?),
         Ask::PurgeQueue(wire) => Request::Queue(queues::purge(wire)?),
         Ask::ListQueues(_) => Request::Queue(leader::Request::ListQueues),
+        Ask::RetryNow(wire) => Request::Queue(queues::retry_now(wire)?),
         Ask::ShowQueue(wire) => Request::Queue(queues::show(wire)?),
         Ask::ShowRecipient(wire) => {
             Request::Queue(leader::Request::ShowRecipient { name: QueueName::new(wire.queue)? })

@@ -62,6 +62,7 @@ fn encode_queue_response(response: leader::Response) -> Wire {
             has_subscribers,
             order: order.map(|order| order.as_str().to_owned()).unwrap_or_default(),
         }),
+        Response::Retried { messages } => Wire::Retried(v1::Retried { messages }),
         Response::Purged { removed, on_their_way } => Wire::Purged(v1::Purged { removed, on_their_way }),
         Response::Moved { moved, held, scheduled } => Wire::Moved(v1::Moved { moved, held, scheduled }),
         Response::Sent { ids, repeated } => Wire::Sent(v1::Sent::of(&ids, repeated)),

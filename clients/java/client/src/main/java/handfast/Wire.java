@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: 3182d3acd2216b2b4a8177e317fa082ba9985ff3fecfa9e6d1ede5372d66dbd3
+// Digest of its definitions: bfffadc4e10390331839948214d5dc8cf21b25b865e91ada94234acf23fef7d2
 package handfast;
 
 /** The fields of the protocol's messages, and the values of its enums. */
@@ -167,6 +167,7 @@ final class Wire {
     interface Blame {
         Field.Number KIND = new Field.Number(1);
         Field.Text ERROR = new Field.Text(2);
+        Field.Number RETRY_AFTER_MS = new Field.Number(3);
     }
 
     interface BranchRollback {

@@ -1,0 +1,78 @@
+//! The limits on all consumers of a queue together: `max-rate` and `max-active` (Q39).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use handfast_protocol::Timestamp;
+use handfast_protocol::settings::Rate;
+
+use super::Manager;
+use super::context::StepContext;
+use super::limits::RATE_TOLERANCE;
+use super::purge::full_range;
+use super::waiting::Waiter;
+use crate::QueueId;
+
+/// The receives that a queue's limits admit now.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Admitted {
+    All,
+    /// Those whose transaction holds a message of the queue already.
+    Holders,
+    None,
+}
+
+/// When the last delivery was due, since the Unix epoch, in each queue with a rate.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Pacing(BTreeMap<QueueId, Duration>);
+
+impl Pacing {
+    /// The intervals make up for the tolerance, so that no period has more deliveries than the rate allows.
+    fn next(&self, queue: QueueId, rate: Rate) -> Duration {
+        let interval = (rate.period() + RATE_TOLERANCE) / rate.messages() + Duration::from_nanos(1);
+        self.0.get(&queue).map_or(Duration::ZERO, |last| *last + interval)
+    }
+
+    /// The time of the queue's next delivery, unless it may deliver now.
+    pub fn waits_until(&self, cx: &StepContext<'_>, queue: QueueId) -> Option<Timestamp> {
+        self.0.get(&queue)?;
+        let next = self.next(queue, cx.state.queue(queue)?.settings.max_rate?);
+        Some(Timestamp(next.as_nanos().div_ceil(1_000_000) as u64)).filter(|next| *next > cx.now)
+    }
+
+    pub fn note_delivery(&mut self, cx: &StepContext<'_>, queue: QueueId, rate: Rate) {
+        let now = Duration::from_millis(cx.now.0);
+        let due = self.next(queue, rate).clamp(now.saturating_sub(RATE_TOLERANCE), now);
+        if self.0.insert(queue, due).is_none() {
+            self.0.retain(|queue, _| cx.state.queue(*queue).is_some());
+        }
+    }
+}
+
+impl Manager {
+    pub(super) fn admitted(&self, cx: &StepContext<'_>, queue: QueueId) -> Admitted {
+        match cx.state.queue(queue).filter(|record| record.settings.limits_consumers()) {
+            Some(_) if self.pacing.waits_until(cx, queue).is_some() => Admitted::None,
+            Some(record) if self.has_holders(cx, queue, record.settings.max_active as usize) => Admitted::Holders,
+            _ => Admitted::All,
+        }
+    }
+
+    pub(super) fn admits(&self, admitted: Admitted, waiter: &Waiter) -> bool {
+        let holds =
+            || waiter.branch.and_then(|id| self.branches.get(id)).is_some_and(|it| it.held_on(waiter.queue) > 0);
+        admitted == Admitted::All || admitted == Admitted::Holders && holds()
+    }
+
+    /// Whether at least `count` transactions, active or prepared, hold messages of the queue.
+    fn has_holders(&self, cx: &StepContext<'_>, queue: QueueId, count: usize) -> bool {
+        if self.locks.count(queue) + (cx.state.in_doubt_on(queue) as usize) < count {
+            return false;
+        }
+        let (from, through) = full_range(queue);
+        let prepared =
+            cx.state.branches().filter_map(|xid| cx.state.branch(xid)?.receives.iter().find(|key| key.queue == queue));
+        let held = self.locks.range(from, through).map(|(key, _)| key).chain(prepared);
+        held.filter_map(|key| self.holder(cx, key)).collect::<BTreeSet<_>>().len() >= count
+    }
+}
