@@ -27,11 +27,12 @@ import java.util.function.Consumer;
 public final class Handfast implements AutoCloseable {
     static final Duration TIMEOUT = Duration.ofSeconds(60);
 
+    private static final Duration CHECK_TIMEOUT = Duration.ofSeconds(5);
     private static final String DEFAULT_URL = "http://127.0.0.1:1801";
     private static final ThreadLocal<Consumer<Throwable>> WITHIN_OBSERVER = new ThreadLocal<>();
 
     /**
-     * The body of {@link #within}.
+     * The body of {@link #transaction} or {@link #within}.
      *
      * @param <T> its value
      * @param <E> its checked exception
@@ -70,6 +71,14 @@ public final class Handfast implements AutoCloseable {
             key == null ? own : key.strip()));
     }
 
+    /**
+     * Makes every client of this JVM, also an existing one, use the server at this URL without a key, in place of its
+     * own. It is meant for test fixtures. Running transactions stay where they are, and null ends the redirection.
+     */
+    public static void redirectAllClients(String url) {
+        Server.redirectAll(url);
+    }
+
     static String variable(String name, String otherwise) {
         String value = System.getenv(name);
         return value == null || value.isBlank() ? otherwise : value.strip();
@@ -78,6 +87,39 @@ public final class Handfast implements AutoCloseable {
     /** Connects now, so that a wrong address or key fails here and not at the first use. */
     public void checkConnection() {
         server.keep(server.session());
+    }
+
+    /**
+     * Throws what {@link #within} would for a resource that is unknown, unavailable or of the wrong kind. The check is
+     * a transaction that rolls back.
+     */
+    public void checkResource(String resource) {
+        try (Transaction tx = begin(CHECK_TIMEOUT)) {
+            tx.enlistWithin(resource, sql -> { });
+            tx.rollback();
+        }
+    }
+
+    /**
+     * Runs the body in a new transaction, commits, and returns the body's value. After an exception it calls
+     * {@link Transaction#rollback(Throwable)} and rethrows. The body must not end the transaction.
+     */
+    public <T, E extends Exception> T transaction(Body<T, E> body) throws E {
+        Transaction tx = begin();
+        T result;
+        try {
+            result = body.apply(tx);
+        } catch (Throwable error) {
+            try {
+                tx.rollback(error);
+            } catch (HandfastException otherOutcome) {
+                otherOutcome.addSuppressed(error);
+                throw otherOutcome;
+            }
+            throw error;
+        }
+        tx.commit();
+        return result;
     }
 
     /** Creates a transaction with a timeout of 60 seconds. It begins with its first call. */
@@ -258,6 +300,17 @@ public final class Handfast implements AutoCloseable {
     /** Becomes the only reader of a queue. The server refuses if another exclusive reader stays for {@code wait}. */
     public ExclusiveReader openExclusive(String queue, Duration wait) {
         return ExclusiveReader.open(server, QueueNames.one(queue), Clock.waitMs(wait));
+    }
+
+    /**
+     * Makes the server match a file of definitions, as {@code handfast definitions apply} does. It can be repeated.
+     *
+     * @throws RefusedException with the line of a mistake, or the change that the user may not make
+     */
+    public void applyDefinitions(byte[] file) {
+        Objects.requireNonNull(file, "file");
+        Session leader = server.with(session -> session);
+        Definitions.apply(leader.server(), leader.address(), file);
     }
 
     /** Creates a queue with the default settings. */

@@ -20,11 +20,15 @@ final class Server {
     private static final int IDLE_MAX = 100;
     private static final long PAUSE_MIN = 50;
     private static final long PAUSE_MAX = 2_000;
+    /** The URL of {@link Handfast#redirectAllClients}, or null. */
+    private static volatile String redirection;
 
     private final String url;
     private final String key;
     private final Members members;
     private final Trust trust;
+    /** False for the servers in {@link #others}, which are never redirected. */
+    private final boolean isOfClient;
     private final Deque<Session> idle = new ConcurrentLinkedDeque<>();
     /** These carry only express sends. A broken one stays here until its loss has been reported (Q21). */
     private final Deque<Session> express = new ConcurrentLinkedDeque<>();
@@ -39,6 +43,11 @@ final class Server {
 
     /** No key is an empty string. Null stands for the key in {@code HANDFAST_KEY_FILE}. */
     Server(String urlWithFingerprint, String key) {
+        this(urlWithFingerprint, key, true);
+    }
+
+    private Server(String urlWithFingerprint, String key, boolean isOfClient) {
+        this.isOfClient = isOfClient;
         String[] parts = urlWithFingerprint.strip().split("#", 2);
         String fingerprint = parts.length == 2 ? parts[1] : "";
         List<Address> addresses = Address.parse(parts[0]);
@@ -60,6 +69,24 @@ final class Server {
         thread.setDaemon(true);
         thread.start();
         return thread;
+    }
+
+    static void redirectAll(String to) {
+        redirection = to;
+    }
+
+    /** Returns the server that new sessions connect to. */
+    private Server target() {
+        String to = redirection;
+        return to != null && isOfClient ? other(to, "") : this;
+    }
+
+    Trust trust() {
+        return trust;
+    }
+
+    String currentKey() {
+        return key == null ? SecretFiles.accessKey() : key;
     }
 
     void leaveSpansToAgent() {
@@ -88,7 +115,7 @@ final class Server {
 
     /** Returns another queue manager, whose idle sessions are closed with those of this server. */
     Server other(String otherUrl, String otherKey) {
-        return others.computeIfAbsent(List.of(otherUrl, otherKey), absent -> new Server(otherUrl, otherKey));
+        return others.computeIfAbsent(List.of(otherUrl, otherKey), absent -> new Server(otherUrl, otherKey, false));
     }
 
     /** Returns whether both clients reach the same queue manager as the same user. */
@@ -104,7 +131,7 @@ final class Server {
     /** Takes an idle session, or opens one. The caller hands it to {@link #keep}, or closes it. */
     Session session() {
         for (Session session = idle.pollLast(); session != null; session = idle.pollLast()) {
-            if (session.isFit()) {
+            if (session.server() == target() && session.isFit()) {
                 return session;
             }
             session.close();
@@ -128,7 +155,7 @@ final class Server {
         if (session == null) {
             return connect();
         }
-        if (session.isFit()) {
+        if (session.server() == target() && session.isFit()) {
             return session;
         }
         session.close();
@@ -170,7 +197,11 @@ final class Server {
     }
 
     Session connect() {
-        String current = key == null ? SecretFiles.accessKey() : key;
+        Server target = target();
+        if (target != this) {
+            return target.connect();
+        }
+        String current = currentKey();
         Session session = members.connect((address, withinMs) -> open(address, current, withinMs), !current.isEmpty());
         welcome = session.welcome();
         LOG.log(System.Logger.Level.DEBUG, "connected to {0}", session.address());

@@ -223,10 +223,15 @@ public final class Transaction extends QueueOperations implements AutoCloseable 
     /**
      * Rolls back because of an exception, unless the transaction has ended. A value that the database has refused
      * counts as {@link Blame#MESSAGE}, an outage or interrupt as {@link Blame#NONE}, and all else as
-     * {@link Blame#UNKNOWN}.
+     * {@link Blame#UNKNOWN}. A {@link RejectException} or {@link RetryAfterException} among the causes decides instead.
      */
     public void rollback(Throwable cause) {
-        work.rollBack(Objects.requireNonNull(cause, "cause"));
+        work.rollBack(Objects.requireNonNull(cause, "cause"), false);
+    }
+
+    /** The same for an exception from parsing a message, with {@link Blame#MESSAGE} in place of an unknown cause. */
+    public void rollbackForBadMessage(Throwable cause) {
+        work.rollBack(Objects.requireNonNull(cause, "cause"), true);
     }
 
     /**

@@ -16,6 +16,7 @@ import java.util.HexFormat;
 import java.util.Locale;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
+import javax.net.ssl.HttpsURLConnection;
 import javax.net.ssl.SSLContext;
 import javax.net.ssl.SSLEngine;
 import javax.net.ssl.SSLException;
@@ -56,6 +57,14 @@ final class Trust {
                     + "); use the URL with the fingerprint that `handfast user add` printed", cause);
             }
             throw error;
+        }
+    }
+
+    /** Makes an HTTP request verify the server as {@link #connect} has done. */
+    void configure(HttpsURLConnection http) {
+        http.setSSLSocketFactory(context.getSocketFactory());
+        if (!fingerprint.isEmpty()) {
+            http.setHostnameVerifier((name, session) -> true);
         }
     }
 

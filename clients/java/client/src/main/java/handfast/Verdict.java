@@ -3,6 +3,7 @@ package handfast;
 import java.io.IOException;
 import java.sql.SQLException;
 import java.sql.SQLTimeoutException;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collection;
 import java.util.List;
@@ -16,8 +17,9 @@ import java.util.Objects;
  *     inferred an outage, and empty for a rollback that the program has asked for
  * @param isTimeout a statement was cancelled, as behind a lock, or has lost an optimistic lock. One message can cause
  *     that every time, so {@link Blame#UNKNOWN} becomes an outage only for a server that limits those returns
+ * @param retryAfter the delay of a {@link RetryAfterException}, or null
  */
-record Verdict(Blame blame, String reason, boolean isTimeout) {
+record Verdict(Blame blame, String reason, boolean isTimeout, Duration retryAfter) {
     static final Verdict NONE = new Verdict(Blame.NONE, "");
     static final String HIDDEN = "the text is hidden, because it may quote an encrypted message";
 
@@ -28,6 +30,10 @@ record Verdict(Blame blame, String reason, boolean isTimeout) {
 
     Verdict(Blame blame, String reason) {
         this(blame, reason, false);
+    }
+
+    Verdict(Blame blame, String reason, boolean isTimeout) {
+        this(blame, reason, isTimeout, null);
     }
 
     /** Counts nothing, unless the messages fail again and again while others succeed. */
@@ -156,6 +162,11 @@ record Verdict(Blame blame, String reason, boolean isTimeout) {
             ? new Verdict(Blame.UNKNOWN, "its batch failed: " + reason) : this;
     }
 
+    /** Blames the messages for a failure whose cause is otherwise unknown. */
+    Verdict forBadMessage() {
+        return blame == Blame.UNKNOWN && !isTimeout && retryAfter == null ? new Verdict(Blame.MESSAGE, reason) : this;
+    }
+
     Encoder encode(Session to) {
         if (to.version() < Session.WITHIN_SINCE) {
             return (blame == Blame.NONE ? NONE : this).encode();
@@ -170,6 +181,8 @@ record Verdict(Blame blame, String reason, boolean isTimeout) {
             case REJECT -> Wire.BlameKind.REJECT;
             case UNKNOWN -> Wire.BlameKind.UNKNOWN;
         };
-        return new Encoder().number(Wire.Blame.KIND, kind).text(Wire.Blame.ERROR, reason);
+        Encoder encoded = new Encoder().number(Wire.Blame.KIND, kind).text(Wire.Blame.ERROR, reason);
+        return retryAfter == null ? encoded
+            : encoded.explicitNumber(Wire.Blame.RETRY_AFTER_MS, Clock.millis("delay", retryAfter));
     }
 }

@@ -559,12 +559,12 @@ final class Work {
     }
 
     /** Rolls back because of an exception, which may have passed no wrapper of a joined connection. */
-    void rollBack(Throwable cause) {
+    void rollBack(Throwable cause, boolean isBadMessage) {
         end(true, last -> {
             if (Verdict.isNetworkFailure(cause)) {
                 databases.values().forEach(DatabaseBranch::noteFailure);
             }
-            last.rollBack(() -> verdict(cause));
+            last.rollBack(() -> isBadMessage ? verdict(cause).forBadMessage() : verdict(cause));
         });
     }
 
@@ -579,6 +579,12 @@ final class Work {
         Throwable known = fault == null ? lastFailure : fault.error;
         // After a failure of within, a framework may throw what has followed from it.
         Throwable error = given == null || executor != null && fault != null ? known : given;
+        for (Throwable each : new Throwable[] {given, error}) {
+            RequestedRollbackException requested = RequestedRollbackException.find(each);
+            if (requested != null) {
+                return requested.verdict();
+            }
+        }
         if (refusedResource != null && Verdict.causes(error).contains(refusedResource)) {
             return Verdict.outage(Verdict.text(refusedResource, hasCiphertext));
         }

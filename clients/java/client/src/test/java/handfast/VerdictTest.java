@@ -1,9 +1,11 @@
 package handfast;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.sql.SQLException;
+import java.time.Duration;
 import java.util.List;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -17,6 +19,12 @@ class VerdictTest {
         ErrorCodes codes = new ErrorCodes(List.of("9002"), List.of("2628"));
         Throwable error = new IllegalStateException(new SQLException("refused", "S0002", number));
         assertEquals(blame, Verdict.of(error, codes, List.of(), 0, false).blame());
+    }
+
+    @ParameterizedTest
+    @CsvSource({"PT-0.001S", "P365DT0.001S"})
+    void aRetryDelayOutOfRangeIsRefused(Duration delay) {
+        assertThrows(IllegalArgumentException.class, () -> new RetryAfterException(delay));
     }
 
     @Test

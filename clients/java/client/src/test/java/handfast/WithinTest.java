@@ -55,7 +55,7 @@ class WithinTest {
         }
     }
 
-    /** The guide to frameworks quotes these lines. */
+    /** The Java guide quotes these lines. */
     @Test
     void messagesFollowTheCommitOfTheConnection() throws Exception {
         try (Transaction tx = hf.begin()) {
@@ -71,6 +71,19 @@ class WithinTest {
             tx.commit();
         }
         assertShipped();
+    }
+
+    @Test
+    void aRetryFromTheBodyCountsNothing() throws Exception {
+        try (Transaction tx = hf.begin(); Connection db = dataSource.getConnection();
+                Statement sql = db.createStatement()) {
+            tx.receive("orders", Duration.ofMinutes(1));
+            db.setAutoCommit(false);
+            assertThrows(RetryAfterException.class, () -> tx.within("shop", sql::execute, () -> {
+                throw new RetryAfterException(Duration.ofMillis(1));
+            }));
+        }
+        assertEquals(0, hf.receive("orders", Duration.ofMinutes(1)).abandoned());
     }
 
     @Test

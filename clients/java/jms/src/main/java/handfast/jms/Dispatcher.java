@@ -1,5 +1,6 @@
 package handfast.jms;
 
+import handfast.RequestedRollbackException;
 import handfast.Tracing;
 import jakarta.jms.IllegalStateException;
 import jakarta.jms.InvalidDestinationException;
@@ -160,6 +161,12 @@ final class Dispatcher {
         try {
             call.get();
         } catch (ExecutionException | InterruptedException error) {
+            RequestedRollbackException requested = RequestedRollbackException.find(error);
+            if (requested != null) {
+                // In a session with one transaction, the program's next commit would consume the message.
+                return session.work() instanceof LocalWork shared
+                    ? failed -> shared.rollback(requested) : failed -> failed.abandon(requested);
+            }
             Errors.LOG.log(System.Logger.Level.WARNING, "the listener has failed on " + message, error.getCause());
             return failed -> failed.abandon(error instanceof ExecutionException ? error.getCause() : error);
         }

@@ -14,6 +14,7 @@ import java.io.Serializable;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Objects;
+import java.util.function.Supplier;
 import javax.naming.Reference;
 import javax.naming.Referenceable;
 
@@ -38,6 +39,7 @@ public class HandfastConnectionFactory
     private volatile String clientId;
     private volatile String[] trustedPackages = {};
     private volatile int prefetch;
+    private transient volatile Supplier<OuterTransaction> outerTransactions;
 
     /** Creates a factory for the server in {@code HANDFAST_SERVER}, or else for the local one. */
     public HandfastConnectionFactory() {}
@@ -105,6 +107,15 @@ public class HandfastConnectionFactory
         prefetch = parsePrefetch(value);
     }
 
+    /**
+     * Makes each send of a new connection ask for the calling thread's transaction, and join it unless that is null.
+     * The session's own commit and rollback then do not affect the send. The exceptions of
+     * {@link SessionTransaction#bindThread} apply. It is meant for frameworks, and is not stored in JNDI.
+     */
+    public void sendInOuterTransactions(Supplier<OuterTransaction> current) {
+        outerTransactions = current;
+    }
+
     /** Takes a number or its text, as JNDI has it. Null stands for the default. */
     static int parsePrefetch(Object value) {
         return switch (Objects.toString(value, "0").strip()) {
@@ -133,6 +144,7 @@ public class HandfastConnectionFactory
         Tracing.useForJms(client);
         C connection = constructor.create(client, domain, new TrustedPackages(getTrustedPackages()));
         connection.setOrigin(Arrays.asList(this, url, chosen));
+        connection.setOuterTransactions(outerTransactions);
         connection.setPrefetchMs(prefetch == 0 ? 0 : Prefetch.HOLD_MS);
         try {
             return SessionTransaction.observed(connection, () -> {

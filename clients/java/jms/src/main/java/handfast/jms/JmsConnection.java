@@ -22,6 +22,7 @@ import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.atomic.AtomicLong;
+import java.util.function.Supplier;
 
 /** A connection of the classic API. It has one native client, which opens sockets as they are needed and reconnects. */
 class JmsConnection implements QueueConnection, TopicConnection {
@@ -47,6 +48,7 @@ class JmsConnection implements QueueConnection, TopicConnection {
     private volatile Object origin;
     /** How long the transacted sessions hold a prefetched message, or 0. */
     private volatile long prefetchMs;
+    private volatile Supplier<OuterTransaction> outerTransactions;
     private Claim clientIdClaim;
     private Watch watch;
     private boolean used;
@@ -73,6 +75,15 @@ class JmsConnection implements QueueConnection, TopicConnection {
 
     final void setPrefetchMs(long value) {
         prefetchMs = value;
+    }
+
+    final void setOuterTransactions(Supplier<OuterTransaction> value) {
+        outerTransactions = value;
+    }
+
+    /** Returns the transaction that the current thread's sends join, or null. */
+    final OuterTransaction outerTransaction() {
+        return outerTransactions == null ? null : outerTransactions.get();
     }
 
     final boolean hasOriginOf(JmsConnection other) {

@@ -236,6 +236,10 @@ final class LocalWork extends Work {
         rollback(() -> transaction.rollback(cause));
     }
 
+    void rollbackForBadMessage(Throwable cause) {
+        rollback(() -> transaction.rollbackForBadMessage(cause));
+    }
+
     private void rollback(Runnable blaming) {
         urgently(() -> {
             try {

@@ -104,8 +104,14 @@ public final class SessionTransaction {
     static Work workOfSend(JmsSession sender, Destination replyTo) throws JMSException {
         SessionTransaction bound = BOUND.get();
         Work own = sender.work();
-        if (bound == null || !sender.connection().hasOriginOf(bound.session.connection())
-                || sender != bound.session && (own.bindsSends() || bound.awaitsReply(sender, replyTo))) {
+        if ((bound == null || sender != bound.session) && (own.bindsSends() || awaitsReply(bound, sender, replyTo))) {
+            return own;
+        }
+        OuterTransaction outer = sender.connection().outerTransaction();
+        if (outer != null) {
+            return new OuterSends(sender.connection().client(), outer);
+        }
+        if (bound == null || !sender.connection().hasOriginOf(bound.session.connection())) {
             return own;
         }
         if (bound.sendsAtOnce) {
@@ -131,8 +137,9 @@ public final class SessionTransaction {
     }
 
     /** A request that is only passed on has its first sender's queue. */
-    private boolean awaitsReply(JmsSession sender, Destination replyTo) throws JMSException {
-        return replyTo instanceof TemporaryQueue queue && !queue.equals(requester)
+    private static boolean awaitsReply(SessionTransaction bound, JmsSession sender, Destination replyTo)
+            throws JMSException {
+        return replyTo instanceof TemporaryQueue queue && (bound == null || !queue.equals(bound.requester))
             && sender.connection().destinations().owns(queue.getQueueName());
     }
 
@@ -175,5 +182,10 @@ public final class SessionTransaction {
     /** Rolls back the session, with the blame that {@link Transaction#rollback(Throwable)} finds in the exception. */
     public void rollback(Throwable cause) {
         work.rollback(Objects.requireNonNull(cause, "cause"));
+    }
+
+    /** See {@link Transaction#rollbackForBadMessage}. */
+    public void rollbackForBadMessage(Throwable cause) {
+        work.rollbackForBadMessage(Objects.requireNonNull(cause, "cause"));
     }
 }

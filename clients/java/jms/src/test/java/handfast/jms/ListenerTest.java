@@ -6,6 +6,8 @@ import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import handfast.RejectException;
+import handfast.RetryAfterException;
 import jakarta.jms.CompletionListener;
 import jakarta.jms.IllegalStateException;
 import jakarta.jms.JMSException;
@@ -15,6 +17,7 @@ import jakarta.jms.MessageProducer;
 import jakarta.jms.Queue;
 import jakarta.jms.Session;
 import jakarta.jms.TextMessage;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
@@ -25,6 +28,8 @@ import java.util.concurrent.Future;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 
 /** Message listeners and completion listeners, and what stop and close wait for. */
 class ListenerTest extends ServerFixture {
@@ -42,6 +47,24 @@ class ListenerTest extends ServerFixture {
         } catch (JMSException error) {
             events.add(error.getClass());
         }
+    }
+
+    @ParameterizedTest
+    @ValueSource(ints = {Session.AUTO_ACKNOWLEDGE, Session.CLIENT_ACKNOWLEDGE, Session.SESSION_TRANSACTED})
+    void aListenerCanRejectOrAskForARetryAndGetsTheNextMessage(int mode) throws Exception {
+        Queue dead = newQueue(Map.of());
+        client.setQueue(queue.getQueueName(), Map.of("dead-letter", dead.getQueueName()));
+        send(queue, "later", "bad", "good");
+        connection.createSession(mode).createConsumer(queue).setMessageListener(message -> {
+            switch (Errors.unchecked(() -> message.getBody(String.class))) {
+                case "later" -> throw new RetryAfterException(Duration.ofHours(1));
+                case "bad" -> throw new RejectException("unknown customer");
+                default -> events.add("handled");
+            }
+        });
+        assertEquals("handled", event());
+        assertEquals("bad", next(dead).getBody(String.class));
+        assertEquals(1, client.queue(queue.getQueueName()).scheduled());
     }
 
     @Test

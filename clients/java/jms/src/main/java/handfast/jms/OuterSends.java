@@ -1,0 +1,33 @@
+package handfast.jms;
+
+import handfast.Handfast;
+import handfast.Message;
+import jakarta.jms.JMSException;
+
+/** Hands a session's sends to an {@link OuterTransaction}. */
+final class OuterSends extends Work {
+    private final Handfast handfast;
+    private final OuterTransaction outer;
+
+    OuterSends(Handfast client, OuterTransaction outer) {
+        super(client);
+        handfast = client;
+        this.outer = outer;
+    }
+
+    @Override
+    boolean sendsInTransaction() {
+        return true;
+    }
+
+    @Override
+    boolean defersSends() {
+        return true;
+    }
+
+    @Override
+    String send(String queue, Message message, boolean timed) throws JMSException {
+        Errors.runChecked(() -> outer.send(handfast, queue, message));
+        return null;
+    }
+}

@@ -1,0 +1,14 @@
+package handfast.jms;
+
+import handfast.Handfast;
+import handfast.Message;
+
+/**
+ * A framework's transaction that takes over the sends of the current thread. See
+ * {@link HandfastConnectionFactory#sendInOuterTransactions}.
+ */
+@FunctionalInterface
+public interface OuterTransaction {
+    /** Sends a message if this transaction commits. The client is that of the sender's connection. */
+    void send(Handfast client, String queue, Message message);
+}
