@@ -4,12 +4,14 @@
 #
 # With HANDFAST_NIGHTLY, it also kills applications, servers and databases under load. HANDFAST_KILLS (default 200) and
 # HANDFAST_ORDERS (default 10,000) set the size of those tests, and HANDFAST_MYSQL names MySQL's directory of programs.
+# The starter's tests then run with Spring Boot 3 as well as 4.
 set -eu
 . "$(dirname -- "$0")/clients.sh"
 
 command -v mvn >/dev/null && command -v javac >/dev/null || "$checkout/scripts/setup.sh"
 # These processes are too short-lived for the optimising compiler.
 export JAVA_TOOL_OPTIONS='-XX:TieredStopAtLevel=1 -XX:+UseSerialGC'
+unset HANDFAST_TEST_SERVER
 cd "$checkout/clients/java"
 
 mvn --batch-mode --quiet checkstyle:check install -DskipTests \
@@ -28,23 +30,29 @@ guide() (
     grep 'shipped order 7' output
 )
 
-# quotes N TEST: checks that the Nth Java block of the guide to frameworks consists of lines of this test.
+# quotes GUIDE LANGUAGE N FILE: checks that a guide's Nth block in this language consists of lines of a tested file.
 quotes() {
-    block frameworks java "$1" | sed 's/^ *//' >"$scratch/quoted"
+    block "$1" "$2" "$3" | sed 's/^ *//' >"$scratch/quoted"
     [ -s "$scratch/quoted" ]
-    sed 's/^ *//' "$2" >"$scratch/tested"
+    sed 's/^ *//' "$4" >"$scratch/tested"
     if grep --invert-match --line-regexp --fixed-strings --file "$scratch/tested" "$scratch/quoted"; then
-        echo "these lines of docs/guides/frameworks.md are not in $2" >&2
+        echo "these lines of docs/guides/$1.md are not in $4" >&2
         return 1
     fi
 }
 
-quotes 1 spring/src/test/java/handfast/spring/Shop.java
-quotes 2 spring/src/test/java/handfast/spring/Shop.java
-quotes 3 spring/src/test/java/handfast/spring/ListenerTest.java
-quotes 4 client/src/test/java/handfast/WithinTest.java
+quotes spring java 1 boot-starter/src/test/java/shop/Orders.java
+quotes spring java 2 boot-starter/src/test/java/shop/GuideTest.java
+quotes spring properties 1 boot-starter/src/test/resources/application.properties
+quotes spring toml 1 boot-starter/src/test/resources/handfast.toml
+quotes jms java 2 spring/src/test/java/handfast/spring/Shop.java
+quotes jms java 3 spring/src/test/java/handfast/spring/ListenerTest.java
+quotes java java 2 boot-starter/src/test/java/shop/SnippetsTest.java
+quotes java java 3 boot-starter/src/test/java/shop/SnippetsTest.java
+quotes java java 4 client/src/test/java/handfast/WithinTest.java
+quotes java java 5 boot-starter/src/test/java/shop/SnippetsTest.java
 start_conformance --driver "$java handfast.conformance.Driver"
-mvn --batch-mode --quiet surefire:test
+mvn --batch-mode --quiet --projects '!boot3-starter' surefire:test
 guide
 jars=$PWD/jms/target/handfast-jms.jar:$(cat jms/target/classpath):$(cat client/target/classpath)
 "$frozen/e60f778f/check" java java -cp "$jars" "$frozen/e60f778f/Application.java"
@@ -55,6 +63,7 @@ javac -proc:none -cp "$jars" -d "$scratch/classes" "$frozen/4a5d36ee/Application
 finish_conformance
 
 if [ -n "${HANDFAST_NIGHTLY:-}" ]; then
+    mvn --batch-mode --quiet --projects boot3-starter surefire:test
     conformance --driver "$java -Dmysql.driver=mysql handfast.conformance.Driver" -k 'mariadb or mysql'
     crash_test "$java handfast.kills.CrashWorker" client/target/crash-test
     odbc_crash_test postgres client/target/odbc-crash-test "$java handfast.kills.CrashWorker"

@@ -17,6 +17,9 @@
     <module>client</module>
     <module>jms</module>
     <module>spring</module>
+    <module>junit</module>
+    <module>boot-starter</module>
+    <module>boot3-starter</module>
   </modules>
 
   <profiles>
@@ -45,6 +48,7 @@
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <project.build.outputTimestamp>2026-01-01T00:00:00Z</project.build.outputTimestamp>
     <opentelemetry.version>1.68.0</opentelemetry.version>
+    <spring.version>7.1.0</spring.version>
   </properties>
 
   <!-- Only tests use these. -->

@@ -12,10 +12,6 @@
   <name>Handfast for Spring</name>
   <description>JMS listeners that commit together with a Spring transaction, without JTA</description>
 
-  <properties>
-    <spring.version>7.1.0</spring.version>
-  </properties>
-
   <dependencies>
     <dependency>
       <groupId>handfast</groupId>

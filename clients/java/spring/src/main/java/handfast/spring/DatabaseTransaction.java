@@ -83,6 +83,10 @@ final class DatabaseTransaction {
 
     /** A JPA provider runs its own callbacks inside of the manager's commit, also after that of the database. */
     boolean isOpen() {
+        return isOpen(entityManager);
+    }
+
+    static boolean isOpen(Object entityManager) {
         return entityManager == null
             || Boolean.TRUE.equals(new BeanWrapperImpl(entityManager).getPropertyValue("transaction.active"));
     }
@@ -118,6 +122,26 @@ final class DatabaseTransaction {
 
     void commit() {
         manager.commit(status);
+    }
+
+    void afterCommit() {
+        if (entityManager == null) {
+            unlockSqlite(connection);
+        }
+    }
+
+    /**
+     * SQLite's driver begins the next transaction with each commit. In the mode IMMEDIATE, that keeps the server from
+     * checking the marker row until auto-commit is back on. Spring restores that only after its callbacks.
+     */
+    static void unlockSqlite(Connection committed) {
+        try {
+            if ("SQLite".equals(committed.getMetaData().getDatabaseProductName())) {
+                committed.setAutoCommit(true);
+            }
+        } catch (SQLException error) {
+            LOG.debug("Could not use the connection after its commit", error);
+        }
     }
 
     /** A commit that has begun ignores rollback-only, and after a mere rollback it would store later statements. */

@@ -2,6 +2,7 @@ package handfast.spring;
 
 import handfast.CommittedException;
 import handfast.HandfastException;
+import handfast.RequestedRollbackException;
 import handfast.jms.SessionTransaction;
 import jakarta.jms.JMSException;
 import jakarta.jms.Message;
@@ -11,9 +12,7 @@ import java.util.Objects;
 import java.util.concurrent.locks.LockSupport;
 import java.util.stream.Stream;
 import org.springframework.core.Ordered;
-import org.springframework.jms.listener.adapter.ListenerExecutionFailedException;
 import org.springframework.jms.support.JmsUtils;
-import org.springframework.transaction.TransactionSystemException;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
@@ -108,20 +107,17 @@ final class Delivery {
     }
 
     /** Follows an exception of {@link #run}. Returns false if the database has committed after all. */
-    boolean rollBack(Throwable error) {
+    boolean rollBack(Throwable error, boolean blamesConversions) {
         database.rollBack(error);
         transaction.sendAtOnce();
-        // A dead letter is to show the exception of the listener or of the flush.
-        Throwable own = error instanceof ListenerExecutionFailedException || error instanceof TransactionSystemException
-            ? error.getCause() : null;
         try {
-            transaction.rollback(own == null ? error : own);
+            Failures.rollBack(transaction, error, blamesConversions);
         } catch (CommittedException committed) {
             return false;
         } catch (HandfastException failed) {
             error.addSuppressed(failed);
         }
-        if (phase == Phase.BEFORE_LISTENER || isRetryable(error)) {
+        if (phase == Phase.BEFORE_LISTENER || isRetryable(error) && RequestedRollbackException.find(error) == null) {
             LockSupport.parkNanos(PAUSE.toNanos());
         }
         return true;
@@ -141,6 +137,7 @@ final class Delivery {
 
         @Override
         public void afterCommit() {
+            database.afterCommit();
             try {
                 session.commit();
             } catch (JMSException error) {

@@ -20,7 +20,8 @@ import org.springframework.transaction.annotation.AnnotationTransactionAttribute
  * {@code @SendTo}, and a {@code JmsTemplate} with the same connection factory, however that is wrapped.
  *
  * <p>The transaction has the isolation level, the timeout and the {@code readOnly} of the listener method's
- * {@code @Transactional}. Every exception of the listener rolls it back.
+ * {@code @Transactional}. Every exception of the listener rolls it back. A {@link handfast.RejectException} or
+ * {@link handfast.RetryAfterException} also decides what becomes of the message.
  */
 public class HandfastListenerContainerFactory extends DefaultJmsListenerContainerFactory {
     private static final Set<Integer> JOINING = Set.of(TransactionDefinition.PROPAGATION_REQUIRED,
@@ -29,6 +30,17 @@ public class HandfastListenerContainerFactory extends DefaultJmsListenerContaine
     private final String resource;
     private final PlatformTransactionManager manager;
     private final DataSource dataSource;
+    private boolean blamesConversions;
+
+    /** Creates a factory for listeners without a database, whose receives and sends commit together. */
+    @SuppressWarnings("this-escape")
+    public HandfastListenerContainerFactory(ConnectionFactory connectionFactory) {
+        resource = null;
+        manager = null;
+        dataSource = null;
+        super.setConnectionFactory(Objects.requireNonNull(connectionFactory, "connectionFactory"));
+        super.setSessionTransacted(true);
+    }
 
     /**
      * Creates a factory for one database.
@@ -48,15 +60,26 @@ public class HandfastListenerContainerFactory extends DefaultJmsListenerContaine
         super.setSessionTransacted(true);
     }
 
+    /**
+     * With true, a message from which Spring cannot build the listener's arguments counts towards its queue's
+     * {@code max-attempts} instead of {@code max-abandoned}. The default is false, and the starter sets true.
+     */
+    public void setBlamesConversions(boolean value) {
+        blamesConversions = value;
+    }
+
     @Override
     protected final DefaultMessageListenerContainer createContainerInstance() {
-        return new WithinContainer(resource, manager, dataSource);
+        ListenerContainer container =
+            resource == null ? new ListenerContainer() : new WithinContainer(resource, manager, dataSource);
+        container.setBlamesConversions(blamesConversions);
+        return container;
     }
 
     @Override
     public DefaultMessageListenerContainer createListenerContainer(JmsListenerEndpoint endpoint) {
-        WithinContainer container = (WithinContainer) super.createListenerContainer(endpoint);
-        if (endpoint instanceof MethodJmsListenerEndpoint listener) {
+        DefaultMessageListenerContainer container = super.createListenerContainer(endpoint);
+        if (container instanceof WithinContainer within && endpoint instanceof MethodJmsListenerEndpoint listener) {
             Method method = listener.getMostSpecificMethod();
             TransactionDefinition declared = new AnnotationTransactionAttributeSource(false)
                 .getTransactionAttribute(method, AopUtils.getTargetClass(listener.getBean()));
@@ -65,7 +88,7 @@ public class HandfastListenerContainerFactory extends DefaultJmsListenerContaine
                     throw new IllegalStateException(method + " must join the transaction of its message; "
                         + "remove the propagation from its @Transactional");
                 }
-                container.adopt(declared);
+                within.adopt(declared);
             }
         }
         return container;

@@ -916,7 +916,7 @@ class ListenerTest {
         assertEquals(DONE, deliver((entities, session) -> { }));
     }
 
-    /** The guide to frameworks quotes these lines. */
+    /** The JMS guide quotes these lines. */
     @Test
     void aTransactionOutsideOfAListenerSendsIfItCommits() throws Exception {
         for (String order : List.of("never", "order")) {

@@ -26,7 +26,7 @@ import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.annotation.EnableTransactionManagement;
 import org.springframework.transaction.annotation.Transactional;
 
-/** An application with JPA and HikariCP. The guide to frameworks quotes its container factory and its listener. */
+/** An application with JPA and HikariCP. The JMS guide quotes its container factory. */
 @Configuration(proxyBeanMethods = false)
 @EnableJms
 @EnableTransactionManagement

@@ -1,0 +1,103 @@
+package handfast.boot;
+
+import handfast.jms.HandfastConnectionFactory;
+import handfast.jms.HandfastXAConnectionFactory;
+import handfast.spring.HandfastListenerContainerFactory;
+import handfast.spring.TransactionalSends;
+import jakarta.jms.ConnectionFactory;
+import java.util.stream.Stream;
+import javax.sql.DataSource;
+import org.apache.commons.logging.Log;
+import org.apache.commons.logging.LogFactory;
+import org.springframework.beans.BeanWrapper;
+import org.springframework.beans.BeanWrapperImpl;
+import org.springframework.beans.DirectFieldAccessor;
+import org.springframework.beans.factory.BeanFactory;
+import org.springframework.beans.factory.config.BeanPostProcessor;
+import org.springframework.jms.config.AbstractJmsListenerContainerFactory;
+import org.springframework.jms.config.DefaultJmsListenerContainerFactory;
+import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.support.AbstractPlatformTransactionManager;
+import org.springframework.util.ReflectionUtils;
+import org.springframework.util.function.SingletonSupplier;
+
+/**
+ * Ties connection factories and listener factories to the database. It changes beans instead of declaring them, because
+ * many applications declare their own, as Spring's guides show, and those must be atomic too.
+ */
+final class AtomicBeans implements BeanPostProcessor {
+    private static final Log LOG = LogFactory.getLog(AtomicBeans.class);
+
+    /** This and {@link #sends} are null for an application without a database. */
+    private final String resource;
+    private final TransactionalSends sends;
+    private final BeanFactory beans;
+
+    AtomicBeans(String resource, BeanFactory beans) {
+        this.resource = resource;
+        this.beans = beans;
+        sends = resource == null ? null
+            : new TransactionalSends(resource, SingletonSupplier.of(() -> primary(DataSource.class)));
+    }
+
+    @Override
+    public Object postProcessBeforeInitialization(Object bean, String name) {
+        if (sends != null && bean instanceof AbstractPlatformTransactionManager manager) {
+            sends.addManager(manager);
+        } else if (sends != null && bean instanceof ConnectionFactory && unwrap(bean) != null) {
+            sends.addFactory(unwrap(bean));
+        }
+        return bean;
+    }
+
+    @Override
+    public Object postProcessAfterInitialization(Object bean, String name) {
+        if (bean instanceof HandfastListenerContainerFactory own) {
+            own.setBlamesConversions(true);
+            return own;
+        }
+        return bean instanceof AbstractJmsListenerContainerFactory<?> ? replaceListenerFactory(bean, name) : bean;
+    }
+
+    /** Spring's factories have no getters. Copying all fields also keeps the settings that later versions add. */
+    private Object replaceListenerFactory(Object given, String name) {
+        DirectFieldAccessor settings = new DirectFieldAccessor(given);
+        ConnectionFactory jms = (ConnectionFactory) settings.getPropertyValue("connectionFactory");
+        if (given.getClass() != DefaultJmsListenerContainerFactory.class || unwrap(jms) == null) {
+            if (resource != null) {
+                LOG.warn("The listeners of " + name + " do not commit together with " + resource + "; that needs a "
+                    + "plain DefaultJmsListenerContainerFactory, and a HandfastConnectionFactory without XA");
+            }
+            return given;
+        }
+        HandfastListenerContainerFactory own = resource == null ? new HandfastListenerContainerFactory(jms)
+            : new HandfastListenerContainerFactory(
+                jms, resource, primary(PlatformTransactionManager.class), primary(DataSource.class));
+        ReflectionUtils.shallowCopyFieldState(given, own);
+        if (settings.getPropertyValue("sessionTransacted") == null) {
+            own.setSessionTransacted(true);
+        }
+        own.setBlamesConversions(true);
+        return own;
+    }
+
+    /** Returns the factory inside of caches and pools, or null for another provider and for XA. */
+    private static HandfastConnectionFactory unwrap(Object factory) {
+        if (factory == null || factory instanceof HandfastXAConnectionFactory) {
+            return null;
+        }
+        if (factory instanceof HandfastConnectionFactory own) {
+            return own;
+        }
+        BeanWrapper wrapper = new BeanWrapperImpl(factory);
+        return Stream.of("targetConnectionFactory", "connectionFactory").filter(wrapper::isReadableProperty).findFirst()
+            .map(wrapper::getPropertyValue).map(AtomicBeans::unwrap).orElse(null);
+    }
+
+    private <T> T primary(Class<T> type) {
+        return beans.getBeanProvider(type).getIfUnique(() -> {
+            throw new IllegalStateException("handfast.resource needs one " + type.getSimpleName() + " bean; add "
+                + "spring-boot-starter-jdbc, or mark that of " + resource + " as @Primary");
+        });
+    }
+}

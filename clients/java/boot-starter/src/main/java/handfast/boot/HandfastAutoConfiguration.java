@@ -1,0 +1,91 @@
+package handfast.boot;
+
+import handfast.Handfast;
+import handfast.HandfastException;
+import handfast.jms.HandfastConnectionFactory;
+import jakarta.jms.ConnectionFactory;
+import java.io.IOException;
+import javax.sql.DataSource;
+import org.apache.commons.logging.Log;
+import org.apache.commons.logging.LogFactory;
+import org.springframework.beans.factory.BeanFactory;
+import org.springframework.beans.factory.SmartInitializingSingleton;
+import org.springframework.boot.autoconfigure.AutoConfiguration;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
+import org.springframework.boot.context.properties.EnableConfigurationProperties;
+import org.springframework.context.ApplicationContext;
+import org.springframework.context.annotation.Bean;
+import org.springframework.core.env.Environment;
+import org.springframework.core.io.Resource;
+import org.springframework.jms.connection.CachingConnectionFactory;
+
+/**
+ * Makes Handfast the JMS provider of Spring Boot 3 or 4. Spring Boot then builds its usual template and listener
+ * factory, which {@link AtomicBeans} ties to the database.
+ */
+@AutoConfiguration(beforeName = {
+    "org.springframework.boot.autoconfigure.jms.JmsAutoConfiguration",
+    "org.springframework.boot.jms.autoconfigure.JmsAutoConfiguration"})
+@EnableConfigurationProperties(HandfastProperties.class)
+public class HandfastAutoConfiguration {
+    private static final Log LOG = LogFactory.getLog(HandfastAutoConfiguration.class);
+
+    /** A post-processor is created before the properties can be bound. */
+    @Bean
+    static AtomicBeans handfastAtomicBeans(Environment environment, BeanFactory beans) {
+        return new AtomicBeans(HandfastProperties.textOrNull(environment.getProperty("handfast.resource")), beans);
+    }
+
+    @Bean
+    @ConditionalOnMissingBean
+    Handfast handfastClient(HandfastProperties properties) {
+        return Handfast.connect(properties.server(), properties.key());
+    }
+
+    /** The class with the properties of the cache has another name in each version of Spring Boot. */
+    @Bean
+    @ConditionalOnMissingBean
+    ConnectionFactory jmsConnectionFactory(HandfastProperties properties, Environment environment) {
+        HandfastConnectionFactory factory = new HandfastConnectionFactory(properties.server());
+        factory.setKey(properties.key());
+        factory.setTrustedPackages(properties.trustedPackages());
+        if (!environment.getProperty("spring.jms.cache.enabled", Boolean.class, true)) {
+            return factory;
+        }
+        CachingConnectionFactory cache = new CachingConnectionFactory(factory);
+        cache.setCacheConsumers(environment.getProperty("spring.jms.cache.consumers", Boolean.class, false));
+        cache.setCacheProducers(environment.getProperty("spring.jms.cache.producers", Boolean.class, true));
+        cache.setSessionCacheSize(environment.getProperty("spring.jms.cache.session-cache-size", Integer.class, 1));
+        // The connection recovers by itself, and a reset would close the sessions that other threads are using.
+        cache.setReconnectOnException(false);
+        return cache;
+    }
+
+    @Bean
+    HealthCheck handfastHealthCheck(Handfast client, HandfastProperties properties) {
+        return new HealthCheck(client, properties.resource());
+    }
+
+    /** Runs after the migrations and before the listeners. The test fixture replaces this bean by its name. */
+    @Bean
+    SmartInitializingSingleton handfastStartup(
+            Handfast client, HandfastProperties properties, HealthCheck check, ApplicationContext context) {
+        return () -> {
+            if (properties.definitions() != null) {
+                apply(client, context.getResource(properties.definitions()));
+            }
+            if (properties.resource() == null && context.getBeanNamesForType(DataSource.class).length > 0) {
+                LOG.warn("Messages do not commit together with the database, because handfast.resource is not set");
+            }
+            check.problem();
+        };
+    }
+
+    private static void apply(Handfast client, Resource file) {
+        try {
+            client.applyDefinitions(file.getContentAsByteArray());
+        } catch (IOException | HandfastException error) {
+            throw new IllegalStateException("handfast.definitions cannot be applied: " + error.getMessage(), error);
+        }
+    }
+}

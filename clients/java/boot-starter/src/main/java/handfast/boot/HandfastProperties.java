@@ -1,0 +1,37 @@
+package handfast.boot;
+
+import java.util.List;
+import org.springframework.boot.context.properties.ConfigurationProperties;
+import org.springframework.util.StringUtils;
+
+/**
+ * The properties that begin with {@code handfast.}. All are optional, and an empty one counts as absent.
+ *
+ * @param server the URL of the server or cluster
+ * @param key the API key
+ * @param resource the name under which the database of the primary {@code DataSource} is registered
+ * @param definitions a file to apply at the start, such as {@code classpath:handfast.toml}
+ * @param trustedPackages the packages whose classes a received {@code ObjectMessage} may contain
+ */
+@ConfigurationProperties(prefix = "handfast", ignoreUnknownFields = false)
+public record HandfastProperties(
+        String server, String key, String resource, String definitions, List<String> trustedPackages) {
+    /** Replaces each empty text by null. */
+    public HandfastProperties {
+        server = textOrNull(server);
+        key = textOrNull(key);
+        resource = textOrNull(resource);
+        definitions = textOrNull(definitions);
+        trustedPackages = trustedPackages == null ? List.of() : trustedPackages;
+    }
+
+    static String textOrNull(String value) {
+        return StringUtils.hasText(value) ? value.strip() : null;
+    }
+
+    /** Leaves out the key. */
+    @Override
+    public String toString() {
+        return "HandfastProperties[server=" + server + ", resource=" + resource + "]";
+    }
+}

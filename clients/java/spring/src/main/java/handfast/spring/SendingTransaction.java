@@ -1,0 +1,104 @@
+package handfast.spring;
+
+import handfast.Handfast;
+import handfast.HandfastException;
+import handfast.Message;
+import handfast.Outcome;
+import handfast.jms.OuterTransaction;
+import java.sql.Connection;
+import java.util.ArrayList;
+import java.util.List;
+import javax.sql.DataSource;
+import org.apache.commons.logging.Log;
+import org.apache.commons.logging.LogFactory;
+import org.springframework.core.Ordered;
+import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jdbc.datasource.DataSourceUtils;
+import org.springframework.transaction.support.TransactionSynchronization;
+
+/**
+ * The sends of one Spring transaction that is not a listener's. Each is a call of {@link Handfast#within}, so that a
+ * refusal reaches its caller, a savepoint undoes it, and it can come from any callback before the commit.
+ */
+final class SendingTransaction implements OuterTransaction, TransactionSynchronization {
+    private static final Log LOG = LogFactory.getLog(SendingTransaction.class);
+
+    private record Prepared(Handfast client, String transactionId) { }
+
+    private record Kept(Handfast client, String queue, Message message) { }
+
+    private final String resource;
+    private final DataSource dataSource;
+    private final boolean isReadOnly;
+    private final List<Prepared> prepared = new ArrayList<>();
+    /** A read-only transaction cannot store a marker row. Nor has it other rows, so its sends follow its commit. */
+    private final List<Kept> kept = new ArrayList<>();
+    private Object entityManager;
+    private boolean hasEnded;
+
+    /** The entity manager is null without JPA. */
+    SendingTransaction(String resource, DataSource dataSource, boolean isReadOnly, Object entityManager) {
+        this.resource = resource;
+        this.dataSource = dataSource;
+        this.isReadOnly = isReadOnly;
+        this.entityManager = entityManager;
+    }
+
+    @Override
+    public void send(Handfast client, String queue, Message message) {
+        if (hasEnded || !DatabaseTransaction.isOpen(entityManager)) {
+            awaitOutcomes();
+            client.send(queue, message);
+        } else if (isReadOnly) {
+            kept.add(new Kept(client, queue, message));
+        } else {
+            prepared.add(client.within(resource, new JdbcTemplate(dataSource)::execute, tx -> {
+                tx.send(queue, message);
+                return new Prepared(client, tx.id());
+            }));
+        }
+    }
+
+    @Override
+    public int getOrder() {
+        return Ordered.HIGHEST_PRECEDENCE;
+    }
+
+    @Override
+    public void afterCommit() {
+        hasEnded = true;
+        if (!prepared.isEmpty() && entityManager == null) {
+            Connection committed = DataSourceUtils.getConnection(dataSource);
+            DatabaseTransaction.unlockSqlite(committed);
+            DataSourceUtils.releaseConnection(committed, dataSource);
+        }
+        awaitOutcomes();
+        kept.stream().map(Kept::client).distinct().forEach(client -> client.transaction(tx -> {
+            kept.stream().filter(each -> each.client() == client)
+                .forEach(each -> tx.sendWithCommit(each.queue(), each.message()));
+            return null;
+        }));
+    }
+
+    @Override
+    public void afterCompletion(int status) {
+        hasEnded = true;
+        entityManager = null;
+        prepared.clear();
+        kept.clear();
+    }
+
+    /** Keeps the caller's later sends from overtaking. The database has decided, so a failure here is no error. */
+    private void awaitOutcomes() {
+        try {
+            for (Prepared each : prepared) {
+                if (each.client().outcome(each.transactionId()).state() == Outcome.State.UNDECIDED) {
+                    break;
+                }
+            }
+        } catch (HandfastException error) {
+            LOG.debug("The server will find the outcome of the sends by itself", error);
+        }
+        prepared.clear();
+    }
+}
