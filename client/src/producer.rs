@@ -49,7 +49,15 @@ impl Producer {
     /// from every other process that uses the name.
     #[must_use]
     pub fn take_over(self) -> Producer {
-        Producer { epoch: self.epoch + 1, next: 0, mark: 0, ..self }
+        let epoch = self.epoch + 1;
+        self.in_epoch(epoch)
+    }
+
+    /// Like [`Self::take_over`], with a chosen epoch. Used by triggers.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn in_epoch(self, epoch: u64) -> Producer {
+        Producer { epoch, next: 0, mark: 0, ..self }
     }
 
     pub fn name(&self) -> &ProducerName {

@@ -79,6 +79,7 @@ rule that matches acts. The actions outside the rules take the other messages.
 
 In place of `queue`, a file can have another source, and then only [send]:
 
+  [from.schedule] cron = \"30 2 * * *\", timezone = \"Europe/Berlin\", body, name
   [from.table]    resource, table, key, body, order, order_key, label, headers, where
   [from.amqp]     url, password_env, address
   [from.mailbox]  url = \"imaps://USER@HOST/INBOX\", password_env, done, failed

@@ -11,6 +11,7 @@
 //! runner      runs a trigger that reads a queue
 //! outside     its actions at other systems
 //! source      runs a trigger that reads another system
+//! schedule    the source of periodic messages
 //! telemetry   exports their spans
 //! trigger     starts a trigger of either kind
 //! ```
@@ -24,6 +25,7 @@ mod message_parts;
 mod outside;
 mod parameters;
 pub mod runner;
+mod schedule;
 mod source;
 mod table;
 mod telemetry;

@@ -74,3 +74,12 @@ pub const COLLECTOR_RESPONSE_BYTES_MAX: usize = 64 << 10;
 
 /// A message with larger headers gets no trace context, so that a signature and the sender's name still fit.
 pub const TRACED_HEADERS_BYTES_MAX: usize = 30 << 10;
+
+/// A schedule reads the server's time at least this often, because either clock can jump or pause.
+pub const SCHEDULE_SLEEP_MAX: Duration = Duration::from_secs(60);
+
+/// Keeps a schedule from spinning while the server's time stands just before a tick.
+pub const SCHEDULE_SLEEP_MIN: Duration = Duration::from_millis(20);
+
+/// A producer retries in silence. After this time, a schedule logs the outage, and looks for the latest tick again.
+pub const TICK_SENT_WITHIN: Duration = Duration::from_secs(30);

@@ -6,6 +6,7 @@ mod command;
 mod mail;
 mod pipelining;
 mod rules;
+mod schedule;
 pub mod shop;
 mod srmp;
 mod stalls;

@@ -190,6 +190,10 @@ impl SourceFile {
         }
         let context = Context { lines, source: None, decrypt: None };
         let send = send.map(|send| SendTo::new(send.get_ref(), context)).transpose()?;
+        let has_list = send.as_ref().is_some_and(|send| send.queues.queues().len() > 1);
+        if has_list && matches!(section.get_ref(), source::Section::Schedule(_)) {
+            return Err(SettingError::at(&section, "a schedule sends to one queue; for several, send to a topic"));
+        }
         Ok(SourceFile { section, send, lines: lines.clone() })
     }
 }

@@ -19,6 +19,7 @@ pub fn seeds() -> Vec<Seed> {
         seed("trigger", "file", TRIGGER),
         seed("trigger", "batch", "queue = 'orders'\nbatch = 100\n[send]\nqueue = 'shipments'\nkey = ':customer.id'\n"),
         seed("trigger", "rules", "queue = 'a'\n[[rule]]\nwhen = ['!:id>=7', 'body*=a']\ncommand.run = ['./book.sh']\n"),
+        seed("trigger", "schedule", "[from.schedule]\ncron = '0 */15 2-4,14 L JAN-NOV FRI#2'\n[send]\nqueue = 'a'\n"),
         seed("trigger", "condition", statement("!:customer.\"Total €\">=1.5", body)),
         seed("trigger", "filter", statement("label^=urgent", "urgent order")),
         seed("trigger", "insert", statement("insert into a values (:id, :amount, :customer.\"Total €\")", body)),

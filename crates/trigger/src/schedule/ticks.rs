@@ -1,0 +1,109 @@
+//! The times that a cron expression names in a time zone. It reads no clock.
+
+use std::fmt;
+
+use croner::Cron;
+use croner::parser::{CronParser, FixedTimeRule, Year};
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
+use serde::Deserialize;
+
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(try_from = "String")]
+pub struct Expression {
+    /// The fields as written, with one space between them.
+    pub text: String,
+    cron: Cron,
+}
+
+impl TryFrom<String> for Expression {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Expression, String> {
+        // By this rule, daylight saving treats each time of a list such as `30 2,14 * * *` as a daily time.
+        let parser = CronParser::builder().year(Year::Disallowed).fixed_time_rule(FixedTimeRule::NoWildcard).build();
+        let cron = parser
+            .parse(&text)
+            .map_err(|error| format!("cron {text:?} is not of the form \"MINUTE HOUR DAY MONTH WEEKDAY\": {error}"))?;
+        Ok(Expression { text: Vec::from_iter(text.split_whitespace()).join(" "), cron })
+    }
+}
+
+#[derive(Debug)]
+pub struct Ticks {
+    pub expression: Expression,
+    pub zone: TimeZone,
+}
+
+impl Ticks {
+    pub fn after(&self, time: Timestamp) -> Option<Timestamp> {
+        let next = self.expression.cron.find_next_occurrence(&self.local(time)?, false);
+        next.ok().map(|tick| tick.timestamp())
+    }
+
+    /// The latest tick that is not after `time`.
+    pub fn latest(&self, time: Timestamp) -> Option<Timestamp> {
+        let latest = self.expression.cron.find_previous_occurrence(&self.local(time)?, true);
+        latest.ok().map(|tick| tick.timestamp())
+    }
+
+    /// Formats a tick by RFC 3339, with the offset of the time zone.
+    pub fn show(&self, tick: Timestamp) -> String {
+        tick.display_with_offset(tick.to_zoned_datetime(self.zone.clone()).offset()).to_string()
+    }
+
+    fn local(&self, time: Timestamp) -> Option<jiff::ZonedDateTime> {
+        Timestamp::from_second(time.as_second()).ok().map(|whole| whole.to_zoned_datetime(self.zone.clone()))
+    }
+}
+
+impl fmt::Display for Ticks {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "schedule {:?} in {}", self.expression.text, self.zone.iana_name().unwrap_or("UTC"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use jiff::tz::TimeZoneDatabase;
+
+    use super::*;
+
+    /// The first three ticks in Berlin after `start`. A trigger that starts between two of them must find the same.
+    fn three(cron: &str, start: &str) -> [String; 3] {
+        let zone = TimeZoneDatabase::bundled().get("Europe/Berlin").unwrap();
+        let ticks = Ticks { expression: cron.to_owned().try_into().unwrap(), zone };
+        let mut tick = start.parse().unwrap();
+        std::array::from_fn(|_| {
+            tick = ticks.after(tick).unwrap();
+            let next = ticks.after(tick).unwrap();
+            let (first, last) = (tick.as_millisecond(), next.as_millisecond() - 1);
+            for time in (first..last).step_by(600_000).chain([last]) {
+                let time = Timestamp::from_millisecond(time).unwrap();
+                assert_eq!((ticks.latest(time), ticks.after(time)), (Some(tick), Some(next)), "{cron} at {time}");
+            }
+            ticks.show(tick)[8..].to_owned()
+        })
+    }
+
+    #[test]
+    fn a_daily_time_that_is_skipped_or_repeated_fires_once() {
+        for (cron, start, expected) in [
+            ("30 2 * * *", "2026-03-28T00:00Z", ["28T02:30:00+01:00", "29T03:00:00+02:00", "30T02:30:00+02:00"]),
+            ("0 2 * * *", "2026-03-28T00:00Z", ["28T02:00:00+01:00", "29T03:00:00+02:00", "30T02:00:00+02:00"]),
+            ("30 2 * * *", "2026-10-24T00:00Z", ["24T02:30:00+02:00", "25T02:30:00+02:00", "26T02:30:00+01:00"]),
+            ("30 2,14 * * *", "2026-03-28T12:00Z", ["28T14:30:00+01:00", "29T03:00:00+02:00", "29T14:30:00+02:00"]),
+            ("30 2,14 * * *", "2026-10-24T12:00Z", ["24T14:30:00+02:00", "25T02:30:00+02:00", "25T14:30:00+01:00"]),
+        ] {
+            assert_eq!(three(cron, start), expected);
+        }
+    }
+
+    #[test]
+    fn an_hourly_schedule_keeps_its_interval() {
+        let spring = ["29T01:30:00+01:00", "29T03:30:00+02:00", "29T04:30:00+02:00"];
+        assert_eq!(three("30 * * * *", "2026-03-29T00:00Z"), spring);
+        let autumn = ["25T02:30:00+02:00", "25T02:30:00+01:00", "25T03:30:00+01:00"];
+        assert_eq!(three("30 * * * *", "2026-10-25T00:00Z"), autumn);
+    }
+}
