@@ -1,8 +1,8 @@
 //! The `handfast` command line. Commands send requests to a server and print the responses as text or JSON.
 //!
-//! To add a command group, write a module with an `Args` type and a `run` method, then add a variant to `Command` and
-//! an arm to `Command::run`. The output of `--output json` is a stable interface, described in
-//! `docs/reference/json.md`.
+//! To add a command group, write a module with an `Args` type and a `run` method, then add a variant to `Command`, an
+//! arm to `Command::run`, and its name to a group in `help`. The output of `--output json` is a stable interface,
+//! described in `docs/reference/json.md`.
 
 mod audit;
 mod backup;
@@ -31,6 +31,7 @@ mod escape;
 mod find;
 mod form;
 mod health;
+mod help;
 mod input;
 mod keypair;
 mod log;
@@ -97,7 +98,7 @@ Exit codes: 0 success, 1 failure, 2 usage error, 3 no message (receive, request,
 /// A transactional message queue and two-phase-commit coordinator
 #[derive(Debug, Parser)]
 #[command(name = "handfast", version, long_version = version::LONG.as_str(), after_help = EXAMPLES)]
-#[command(subcommand_required = true, arg_required_else_help = true)]
+#[command(subcommand_required = true, arg_required_else_help = true, help_template = help::template())]
 pub struct Cli {
     #[command(flatten)]
     options: Options,
@@ -159,7 +160,7 @@ enum Command {
     DeadLetter(dead_letter::Args),
     /// List and close the connections of clients
     Connection(connection::Args),
-    /// Show a server's name, version and uptime, and its usage of memory and disk
+    /// Show whether all is well, and the server's usage of memory and disk
     Status(status::Args),
     /// Check that a server is ready for clients, or that it runs
     Health(health::Args),

@@ -1,17 +1,21 @@
-//! `handfast status`: which server this is, and its use of memory and disk with the limits.
+//! `handfast status`: whether all is well, which server this is, and its use of memory and disk with the limits.
 
 use std::time::Duration;
 
-use handfast_client::{GaugeView, Overview, RequestError, Stall, Usage};
+use handfast_client::{GaugeView, Overview, RequestError, Usage};
+use handfast_console::Problems;
 use handfast_json::StatusRecord;
 use handfast_protocol::show_byte_count;
 use serde::Serialize;
 
-use super::output::{OutputFormat, print_list, print_one, print_pairs, print_report};
+use super::output::{OutputFormat, counted, print_list, print_one, print_pairs, print_report};
 use super::{CommandError, Ended, Options};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
+The first line says whether there are problems, such as an unavailable database, a stalled queue or dead letters. They \
+do not change the exit code. Only the console also reports refused requests, and keys and certificates that expire.
+
 The figures in the table are exported at /metrics as handfast_NAME and handfast_NAME_limit.
 
 Examples:
@@ -19,6 +23,14 @@ Examples:
   handfast --output json status
   handfast --server http://127.0.0.1:1802 status")]
 pub struct Args {}
+
+#[derive(Serialize)]
+struct Record {
+    problems: Vec<String>,
+    unchecked: Vec<&'static str>,
+    #[serde(flatten)]
+    status: StatusRecord,
+}
 
 /// A gauge formatted for the text table.
 #[derive(Serialize)]
@@ -38,14 +50,21 @@ impl Args {
             Err(RequestError::Refused(_)) => Vec::new(),
             stalls => stalls?,
         };
+        let problems = Problems::find(&handfast, &overview, &stalls).await?;
         match options.output {
             OutputFormat::Text => {
-                print_pairs(&[summary(&overview), stalls.iter().map(problem).collect()].concat())?;
+                print_pairs(&[verdict(problems), summary(&overview)].concat())?;
                 print_report(OutputFormat::Text, &(), "")?;
                 let rows: Vec<Row> = overview.gauges.into_iter().map(Row::from).collect();
                 print_list(OutputFormat::Text, &rows, &["figure", "now", "limit", "what"])?;
             }
-            OutputFormat::Json => print_one(OutputFormat::Json, &StatusRecord::new(overview, stalls))?,
+            OutputFormat::Json => {
+                let status = StatusRecord::new(overview, stalls);
+                print_one(
+                    OutputFormat::Json,
+                    &Record { problems: problems.found, unchecked: problems.unchecked, status },
+                )?;
+            }
         }
         Ok(Ended::Done)
     }
@@ -63,18 +82,19 @@ fn summary(overview: &Overview) -> Vec<(&'static str, String)> {
         ("memory", of(overview.memory, show_byte_count)),
         ("connections", of(overview.connections, |count| count.to_string())),
     ];
-    let problem = overview.clock_problem.clone().map(|problem| ("problem", problem));
     // An older server does not say who it is.
-    identity.into_iter().filter(|_| !overview.version.is_empty()).chain(usage).chain(problem).collect()
+    identity.into_iter().filter(|_| !overview.version.is_empty()).chain(usage).collect()
 }
 
-fn problem(Stall { queue, error, messages, .. }: &Stall) -> (&'static str, String) {
-    let Some((first, _)) = messages.first() else {
-        let remedy = format!("to stop that, run: handfast queue pause {queue}");
-        return ("problem", format!("messages of queue {queue} keep failing: {error:?}; {remedy}"));
+fn verdict(Problems { found, unchecked }: Problems) -> Vec<(&'static str, String)> {
+    let status = match found.len() {
+        0 if unchecked.is_empty() => "all is well".to_owned(),
+        0 => "no problem in the parts that were checked".to_owned(),
+        count => counted(count as u64, "problem"),
     };
-    let remedy = format!("if the message is at fault, run: handfast trigger reject {queue}");
-    ("problem", format!("queue {queue} is stalled at message {first}: {error:?}; {remedy}"))
+    let problems = found.into_iter().map(|problem| ("problem", problem));
+    let unchecked = (!unchecked.is_empty()).then(|| ("unchecked", unchecked.join(", ")));
+    [("status", status)].into_iter().chain(problems).chain(unchecked).collect()
 }
 
 /// Formats the two largest units, as in `3d 4h`.

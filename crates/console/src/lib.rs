@@ -50,6 +50,7 @@ mod notable;
 mod overview;
 mod pager;
 mod permissions;
+mod problems;
 mod queue;
 mod queue_actions;
 mod queues;
@@ -79,6 +80,7 @@ use self::history::History;
 use handfast_server::{Role, Sessions};
 
 pub use self::error::rejection_response;
+pub use self::problems::Problems;
 
 /// The paths that need a login.
 const PAGE_PATHS: &[&str] = &[

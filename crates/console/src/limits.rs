@@ -79,3 +79,6 @@ pub const MACHINES_SUGGESTED: usize = 500;
 
 /// Remotes on the topology page. The page of the remotes lists all.
 pub const REMOTES_SHOWN: usize = 20;
+
+/// `handfast status` examines one page of queues, so that scripts can call it often.
+pub const STATUS_QUEUES_MAX: u32 = 1_000;

@@ -184,7 +184,7 @@ fn g7_status_reports_usage_and_limits() {
     let status = server.run(&["status"]);
     let table = status.ok();
     assert!(
-        table.starts_with("name ") && table.contains("\n\nFIGURE") && table.contains("\nwaiting receives"),
+        table.starts_with("status ") && table.contains("\n\nFIGURE") && table.contains("\nwaiting receives"),
         "{table}"
     );
 }

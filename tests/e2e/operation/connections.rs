@@ -175,8 +175,8 @@ fn the_status_begins_with_the_overview_also_on_a_coordinator() {
         assert!((1..=status[limit].as_u64().unwrap()).contains(&status[used].as_u64().unwrap()), "{used}: {status}");
     }
     let text = server.run(&["status"]);
-    let first = Vec::from_iter(text.ok().lines().take(6).filter_map(|line| line.split(' ').next()));
-    assert_eq!(first, ["name", "version", "uptime", "disk", "memory", "connections"]);
+    let first = Vec::from_iter(text.ok().lines().take(7).filter_map(|line| line.split(' ').next()));
+    assert_eq!(first, ["status", "name", "version", "uptime", "disk", "memory", "connections"]);
     let listed = request(&server, "GET /v1/connections", "").json();
     assert!(listed.as_array().unwrap().iter().any(|connection| connection["current"] == true), "{listed}");
     assert!(server.run(&["queue", "held", "orders"]).refused(1).contains("has no queues"));

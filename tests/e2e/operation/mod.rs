@@ -4,6 +4,7 @@ mod connections;
 mod failures;
 mod messages;
 mod queues;
+mod status;
 mod workers;
 
 use handfast_client::{Handfast, Message, NewKey, RefusalCode, RequestError};
