@@ -29,6 +29,7 @@
 //!
 //! - [`Handfast`] is the client for one server or cluster. It begins transactions, and also provides non-transactional sends,
 //!   receives and administration. Clones share one session.
+//! - [`worker::Worker`] runs a function for each message of a queue, and handles commits, failures and shutdown.
 //! - [`Transaction`] groups queue operations with work in PostgreSQL, MariaDB, MySQL or SQLite.
 //! - [`CommitOutcome`] is the result of a commit. Handle every variant: after a connection failure, the outcome can be
 //!   unknown until the client queries it again.
@@ -98,6 +99,7 @@ mod unclaimed;
 mod unread;
 mod users;
 mod view;
+pub mod worker;
 mod xa;
 
 pub use admin::{

@@ -155,3 +155,23 @@ pub const PREFETCH_STALE_AFTER: Duration = Duration::from_millis(250);
 
 /// While receives ahead find no message, only every so many transactions try one.
 pub const PREFETCH_PAUSE_MAX: usize = 64;
+
+/// The wait of a worker's receive, which bounds the time to stop. A cancelled receive could lock a message.
+pub(crate) const WORKER_WAIT: Duration = Duration::from_secs(1);
+pub(crate) const WORKER_WAIT_UNTIL_EMPTY: Duration = Duration::from_millis(200);
+
+/// A worker's first pause in an outage. It doubles after each failure, up to [`WORKER_PAUSE_MAX`].
+pub(crate) const WORKER_PAUSE_MIN: Duration = Duration::from_millis(100);
+pub(crate) const WORKER_PAUSE_MAX: Duration = Duration::from_secs(5);
+
+/// So many outages in a row end a worker that runs until its queues are empty.
+pub(crate) const OUTAGES_UNTIL_EMPTY_MAX: u32 = 5;
+
+/// A handler is cancelled this long after its transaction's timeout, which the server has counted by then.
+pub(crate) const HANDLER_GRACE: Duration = Duration::from_secs(1);
+
+/// The longest timeout that a server gives a transaction.
+pub(crate) const HANDLER_TIMEOUT_MAX: Duration = Duration::from_hours(24);
+
+/// Maximum number of tasks for one handler, as in the other clients.
+pub(crate) const HANDLER_CONCURRENCY_MAX: usize = 1_000;

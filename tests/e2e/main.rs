@@ -30,4 +30,5 @@ mod selectors;
 mod topics;
 mod trigger;
 mod upgrade;
+mod worker;
 mod xa;

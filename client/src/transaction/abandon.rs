@@ -45,12 +45,31 @@ impl Transaction {
     /// the file and line of this call.
     #[track_caller]
     pub fn abandon_for(self, error: &(dyn Error + 'static)) -> impl Future<Output = Result<(), RequestError>> + use<> {
+        self.abandon_at(error, Some(Location::caller()))
+    }
+
+    fn blame_of_error(&self, error: &(dyn Error + 'static)) -> Option<Blame> {
         let mut causes = std::iter::successors(Some(error), |error| (*error).source());
         let blame = causes.clone().find_map(blame_of_driver);
-        let blame =
-            blame.or_else(|| causes.any(|cause| has_listed_code(self.outage_errors(), cause)).then_some(Blame::None));
-        let caller = Location::caller();
-        let text = located(&with_causes(error), caller);
+        blame.or_else(|| causes.any(|cause| has_listed_code(self.outage_errors(), cause)).then_some(Blame::None))
+    }
+
+    /// Whether [`Self::abandon_for`] would blame no message.
+    pub(crate) fn is_outage(&self, error: &(dyn Error + 'static)) -> bool {
+        self.blame_of_error(error).or_else(|| self.is_explained().then(|| self.blame())) == Some(Blame::None)
+    }
+
+    /// Like [`Self::abandon`], but counts even if the transaction had failed, as it has after a cancelled call.
+    pub(crate) async fn abandon_counted(self, error: &str) -> Result<(), RequestError> {
+        self.end_with(v1::Blame::unknown(error.to_owned())).await
+    }
+
+    pub(crate) fn abandon_at(
+        self,
+        error: &(dyn Error + 'static),
+        caller: Option<&'static Location<'static>>,
+    ) -> impl Future<Output = Result<(), RequestError>> + use<> {
+        let (blame, text) = (self.blame_of_error(error), located(&with_causes(error), caller));
         async move {
             match blame {
                 None => self.abandon(&text).await,
@@ -117,7 +136,8 @@ impl Transaction {
 }
 
 /// Ends the first line with the location, within the length that the server stores.
-fn located(text: &str, location: &Location<'_>) -> String {
+fn located(text: &str, location: Option<&Location<'_>>) -> String {
+    let Some(location) = location else { return text.to_owned() };
     let file = location.file().rsplit(['/', '\\']).next().unwrap_or_default();
     let suffix = format!(" (at {file}:{})", location.line());
     let text = &text[..text.floor_char_boundary(ERROR_TEXT_BYTES_MAX.saturating_sub(suffix.len()))];

@@ -1,4 +1,4 @@
-//! The lines for sqlx in the guide to frameworks.
+//! A transaction of sqlx with `within` and `prepare`, without a worker.
 
 use std::error::Error;
 use std::time::Duration;
@@ -30,14 +30,6 @@ pub async fn open_shop(server: &Server, postgres: &PostgresServer) -> Handfast {
         handfast.create_queue(queue, QueueSettings::default()).await.unwrap();
     }
     handfast
-}
-
-#[test]
-fn the_guide_has_the_tested_lines() {
-    let guide = include_str!("../../../../docs/guides/frameworks.md");
-    let (_, rest) = guide.split_once("```rust\n").unwrap();
-    let indented: String = rest.lines().take_while(|line| *line != "```").map(|line| format!("    {line}\n")).collect();
-    assert!(indented.contains("tx.prepare") && include_str!("within.rs").contains(&indented), "{indented}");
 }
 
 #[tokio::test]

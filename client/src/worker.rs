@@ -1,0 +1,134 @@
+//! Runs a function for each message of a queue, in a transaction.
+//!
+//! ```no_run
+//! use handfast_client::worker::{Handler, HandlerResult, Worker};
+//! use handfast_client::{Handfast, Message, Received, Transaction};
+//!
+//! async fn ship(tx: &mut Transaction, order: &Received) -> HandlerResult {
+//!     tx.send("shipments", Message::text(order.text()?)).await?;
+//!     Ok(())
+//! }
+//!
+//! # async fn run(hf: Handfast) -> HandlerResult {
+//! let orders = Handler::new("orders", |tx, order| Box::pin(ship(tx, order)));
+//! Worker::new(&hf).handler(orders.concurrency(4)).run().await?;
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! The worker logs each failure with `tracing`.
+
+mod adapter;
+mod attempt;
+mod consumer;
+mod error;
+mod handler;
+mod progress;
+
+use std::collections::BTreeSet;
+use std::pin::pin;
+use std::sync::Arc;
+
+use futures_util::{Stream, StreamExt, stream};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+pub use self::adapter::Adapter;
+use self::consumer::Consumer;
+pub use self::error::{HandlerError, HandlerResult, Reject, RetryAfter, WorkerError};
+pub use self::handler::Handler;
+use self::progress::Progress;
+pub use self::progress::Summary;
+use crate::Handfast;
+
+/// A set of handlers. Dropping the future of a running worker cancels its handlers, and rolls their transactions back.
+#[derive(Debug, Clone)]
+#[must_use = "a worker does nothing until it runs"]
+pub struct Worker {
+    handfast: Handfast,
+    handlers: Vec<Arc<Handler>>,
+}
+
+impl Worker {
+    pub fn new(handfast: &Handfast) -> Worker {
+        Worker { handfast: handfast.clone(), handlers: Vec::new() }
+    }
+
+    /// Adds a handler. A queue can have several only if their selectors differ.
+    pub fn handler(mut self, handler: Handler) -> Worker {
+        self.handlers.push(Arc::new(handler));
+        self
+    }
+
+    /// Runs until SIGTERM or Ctrl-C, and lets the handlers finish. A second signal cancels them.
+    ///
+    /// These signals no longer end the process afterwards. If it has other work, use [`Self::run_until`].
+    pub async fn run(&self) -> Result<(), WorkerError> {
+        let listen = || stop_signals().map_err(WorkerError::Signal);
+        let (first, second) = (listen()?.take(1), listen()?.take(2));
+        tokio::select! {
+            result = self.run_until(first.count()) => result,
+            _ = second.count() => Ok(()),
+        }
+    }
+
+    /// Runs until `stop` completes, and lets the handlers finish. It waits out any outage.
+    pub async fn run_until(&self, stop: impl Future) -> Result<(), WorkerError> {
+        self.supervise(false, stop).await.map(drop)
+    }
+
+    /// Runs until no handler finds a message, for tests and batch jobs. It does not wait for messages that are delayed,
+    /// or locked by other consumers, and fails with [`WorkerError::Outage`] instead of waiting for an outage to end.
+    pub async fn run_until_empty(&self) -> Result<Summary, WorkerError> {
+        self.supervise(true, std::future::pending::<()>()).await
+    }
+
+    async fn supervise(&self, until_empty: bool, stop: impl Future) -> Result<Summary, WorkerError> {
+        self.validate()?;
+        let count = self.handlers.iter().map(|handler| handler.concurrency).sum();
+        let progress = watch::Sender::new(Progress::new(count));
+        let mut consumers = JoinSet::new();
+        for handler in self.handlers.iter().flat_map(|handler| std::iter::repeat_n(handler, handler.concurrency)) {
+            let (handfast, handler, progress) = (self.handfast.clone(), Arc::clone(handler), progress.clone());
+            consumers.spawn(Consumer { number: consumers.len(), handfast, handler, progress, until_empty }.run());
+        }
+        let (mut stop, mut is_stopping, mut result) = (pin!(stop), false, Ok(()));
+        loop {
+            tokio::select! {
+                _ = &mut stop, if !is_stopping => {}
+                ended = consumers.join_next() => match ended {
+                    Some(Ok(ended)) => result = result.and(ended),
+                    Some(Err(error)) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+                    // A task is cancelled only when the runtime shuts down.
+                    Some(Err(_)) | None => return result.map(|()| progress.borrow().summary.clone()),
+                },
+            }
+            is_stopping = true;
+            progress.send_modify(|progress| progress.is_stopping = true);
+        }
+    }
+
+    fn validate(&self) -> Result<(), WorkerError> {
+        let mut taken = BTreeSet::new();
+        for handler in &self.handlers {
+            let invalid = |reason| WorkerError::Handler { queue: handler.queue.clone(), reason };
+            handler.validate().map_err(invalid)?;
+            if !taken.insert((&handler.queue, handler.receive.selector.as_ref().map(ToString::to_string))) {
+                return Err(invalid("the queue has a handler already".to_owned()));
+            }
+        }
+        if taken.is_empty() { Err(WorkerError::NoHandler) } else { Ok(()) }
+    }
+}
+
+#[cfg(unix)]
+fn stop_signals() -> std::io::Result<impl Stream<Item = ()>> {
+    use tokio::signal::unix::{SignalKind, signal};
+    let listen = |kind| signal(kind).map(|mut signal| stream::poll_fn(move |cx| signal.poll_recv(cx)));
+    Ok(stream::select(listen(SignalKind::terminate())?, listen(SignalKind::interrupt())?))
+}
+
+#[cfg(windows)]
+fn stop_signals() -> std::io::Result<impl Stream<Item = ()>> {
+    tokio::signal::windows::ctrl_c().map(|mut signal| stream::poll_fn(move |cx| signal.poll_recv(cx)))
+}

@@ -1,0 +1,122 @@
+//! A handler: its function, its queue and its options.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use handfast_protocol::limits::RECEIVE_MESSAGES_MAX;
+use handfast_protocol::{ResourceName, Selector};
+
+use super::{Adapter, HandlerResult};
+use crate::limits::{HANDLER_CONCURRENCY_MAX, HANDLER_TIMEOUT_MAX};
+use crate::{ReceiveOptions, Received, Transaction, queue_to_read};
+
+type Function = dyn for<'a> Fn(&'a mut Transaction, &'a [Received]) -> BoxFuture<'a, HandlerResult> + Send + Sync;
+
+/// A function for the messages of one queue. The worker checks its options when it starts.
+#[must_use = "a handler does nothing until it is added to a worker"]
+pub struct Handler {
+    pub(super) queue: String,
+    pub(super) function: Box<Function>,
+    pub(super) receive: ReceiveOptions,
+    pub(super) concurrency: usize,
+    pub(super) join: Vec<String>,
+    pub(super) within: Option<String>,
+}
+
+impl Handler {
+    /// Calls `function` for each message. Pass an `async fn` as `|tx, order| Box::pin(ship(tx, order))`.
+    pub fn new<F>(queue: &str, function: F) -> Handler
+    where
+        F: for<'a> Fn(&'a mut Transaction, &'a Received) -> BoxFuture<'a, HandlerResult> + Send + Sync + 'static,
+    {
+        Handler::batch(queue, 1, move |tx, messages| function(tx, &messages[0]))
+    }
+
+    /// Calls `function` with up to `max` waiting messages, which share a transaction. See [`ReceiveOptions::max`].
+    pub fn batch<F>(queue: &str, max: usize, function: F) -> Handler
+    where
+        F: for<'a> Fn(&'a mut Transaction, &'a [Received]) -> BoxFuture<'a, HandlerResult> + Send + Sync + 'static,
+    {
+        let (queue, receive) = (queue.to_owned(), ReceiveOptions::new().max(max));
+        Handler { queue, function: Box::new(function), receive, concurrency: 1, join: Vec::new(), within: None }
+    }
+
+    /// Like [`Self::new`], inside of a transaction of your own database library, which `function` gets too. The
+    /// worker begins and commits that transaction, and the messages follow it.
+    pub fn within<D: Send + 'static, F>(queue: &str, adapter: &Adapter<D>, function: F) -> Handler
+    where
+        F: for<'a> Fn(&'a mut Transaction, &'a Received, &'a mut D) -> BoxFuture<'a, HandlerResult>,
+        F: Send + Sync + 'static,
+    {
+        Handler::batch_within(queue, 1, adapter, move |tx, messages, db| function(tx, &messages[0], db))
+    }
+
+    /// Combines [`Self::batch`] and [`Self::within`].
+    pub fn batch_within<D: Send + 'static, F>(queue: &str, max: usize, adapter: &Adapter<D>, function: F) -> Handler
+    where
+        F: for<'a> Fn(&'a mut Transaction, &'a [Received], &'a mut D) -> BoxFuture<'a, HandlerResult>,
+        F: Send + Sync + 'static,
+    {
+        let shared = Arc::new((adapter.clone(), function));
+        let handler = Handler::batch(queue, max, move |tx, messages| {
+            let shared = Arc::clone(&shared);
+            Box::pin(async move {
+                let (adapter, function) = &*shared;
+                let mut db = adapter.begin(tx).await?;
+                function(tx, messages, &mut db).await?;
+                adapter.commit(tx, db).await
+            })
+        });
+        Handler { within: Some(adapter.resource.clone()), ..handler }
+    }
+
+    /// Joins a registered database before each call, with a connection of the client's pool. The function reaches it
+    /// with `tx.postgres(resource)`, `tx.mysql` or `tx.sqlite`. While the database is unknown or refuses connections,
+    /// the function is not called, and nothing counts against the messages.
+    pub fn join(mut self, resource: &str) -> Handler {
+        self.join.push(resource.to_owned());
+        self
+    }
+
+    /// Runs the function in so many tasks, from 1 to 1,000. The default is 1.
+    pub fn concurrency(self, concurrency: usize) -> Handler {
+        Handler { concurrency, ..self }
+    }
+
+    /// Sets the timeout of each transaction; the default is 60 seconds. A second later, the function's future is dropped.
+    pub fn timeout(self, timeout: Duration) -> Handler {
+        Handler { receive: self.receive.timeout(timeout), ..self }
+    }
+
+    /// Receives only the messages that match, such as `"region = 'emea'".parse()?`.
+    pub fn selector(self, selector: Selector) -> Handler {
+        Handler { receive: self.receive.selector(selector), ..self }
+    }
+
+    pub(super) fn validate(&self) -> Result<(), String> {
+        queue_to_read(&self.queue).map_err(|error| error.to_string())?;
+        for resource in self.join.iter().chain(&self.within) {
+            ResourceName::new(resource.as_str()).map_err(|error| error.to_string())?;
+        }
+        let timeouts = Duration::from_millis(1)..=HANDLER_TIMEOUT_MAX;
+        if !(1..=HANDLER_CONCURRENCY_MAX).contains(&self.concurrency) {
+            Err(format!("concurrency must be from 1 to {HANDLER_CONCURRENCY_MAX}"))
+        } else if !(1..=RECEIVE_MESSAGES_MAX).contains(&self.receive.max) {
+            Err(format!("batch must be from 1 to {RECEIVE_MESSAGES_MAX}"))
+        } else if self.receive.timeout.is_some_and(|timeout| !timeouts.contains(&timeout)) {
+            Err(format!("timeout must be from 1ms to {HANDLER_TIMEOUT_MAX:?}"))
+        } else if self.within.is_some() && !self.join.is_empty() {
+            Err("it has both join and within; choose one".to_owned())
+        } else {
+            Ok(())
+        }
+    }
+}
+
+impl fmt::Debug for Handler {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Handler").field("queue", &self.queue).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,2 @@
+create table purchase (article text);
+create table booking (body text);
