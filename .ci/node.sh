@@ -10,6 +10,7 @@ use_node
 has_node || exit 0
 export npm_config_ignore_scripts=true npm_config_prefer_offline=true npm_config_audit=false npm_config_fund=false
 export npm_config_update_notifier=false npm_config_loglevel=error
+unset HANDFAST_TEST_SERVER
 cd "$checkout/clients/node"
 
 lint() {
@@ -29,14 +30,10 @@ install_frameworks() {
 guide() (
     mkdir "$scratch/shop"
     npm pack --pack-destination "$scratch/shop"
+    cp examples/shop/* "$scratch/shop"
     cd "$scratch/shop"
-    block node sh 2 | sed "s/better-sqlite3@12/better-sqlite3@$sqlite/" | sh -e
-    use_sqlite_addon
-    block node ts 1 >shop.ts
-    shop "$(block node sh 3 && block node sh 4)"
-    block crash-testing toml 3 >crash-test.toml
-    seq --format 'order %g' 60 >orders.txt
-    "$HANDFAST_PROGRAM" crash-test --plan crash-test.toml
+    block node sh 2 | sh -e
+    "$HANDFAST_PROGRAM" crash-test --plan crash-test.toml --kills 50
 )
 
 rm -rf build dist
@@ -44,13 +41,12 @@ npm ci
 npm run build
 npm run build:tests
 [ -z "${HANDFAST_NIGHTLY:-}" ] || install_frameworks
-sqlite=$(node --print 'require("better-sqlite3/package.json").version')
 use_sqlite_addon
 
 start_conformance --driver "node '$PWD/build/conformance/driver.js'"
 # ESLint takes longer than all compilers, so it does not run again on the files that it has passed.
 # shellcheck disable=SC2046
-sources=$(digest ./*.js ./*.json examples/* $(find conformance scripts src test -xtype f | sort))
+sources=$(digest ./*.js ./*.json $(find conformance examples scripts src test -xtype f | sort))
 cached "linted-$sources${HANDFAST_NIGHTLY:+-nightly}" lint >/dev/null
 finish_conformance
 npm test

@@ -1,10 +1,10 @@
 // The calls of a client that manage and inspect queues, topics and dead letters.
 import { asCount, asFlag, asList, asMilliseconds, asOptions, asSignal, asText, BATCH_MAX } from "./arguments.js";
-import { optional } from "./arguments.js";
+import { asSelector, optional } from "./arguments.js";
 import { BODY_BYTES_MAX, readBody } from "./bodies.js";
-import { millisecondsUntil, now, throwIfAborted } from "./concurrency.js";
+import { millisecondsUntil, now, throwIfAborted, type Signals } from "./concurrency.js";
 import type { Server } from "./connection/server.js";
-import { DIRECTORY_SINCE, type Answer, type Ask, type Session } from "./connection/session.js";
+import { DIRECTORY_SINCE, SELECTORS_SINCE, type Answer, type Ask, type Session } from "./connection/session.js";
 import { isRefused, Refused, unlessDone, Unreadable } from "./errors.js";
 import type * as wire from "./generated/wire.js";
 import { RefusalCode } from "./generated/wire.js";
@@ -25,6 +25,8 @@ export interface PeekOptions {
   bodyBytes?: number;
   /** Includes the messages that transactions have locked. */
   held?: boolean;
+  /** Shows only the messages that match, such as `region = 'emea'`. Not with `wait` or `before`. */
+  selector?: string;
   /** The milliseconds to wait if there is no message. The default is 0. */
   wait?: number;
   signal?: AbortSignal;
@@ -33,6 +35,8 @@ export interface PeekOptions {
 export interface FilterOptions {
   /** Conditions that must all hold: `HEADER=VALUE`, `label=TEXT`, `label^=PREFIX` or `priority>=N`. */
   where?: string | readonly string[];
+  /** A further condition, such as `region IN ('emea', 'apac')`. */
+  selector?: string;
 }
 
 export interface SubscribeOptions extends FilterOptions {
@@ -139,20 +143,24 @@ export abstract class Administration {
 
   /** Returns a page of messages in delivery order, without locking them. Only an empty page is the last one. */
   async peek(queue: string, options: PeekOptions = {}): Promise<Peeked[]> {
-    asOptions("peek", options, ["limit", "after", "before", "bodyBytes", "held", "wait", "signal"]);
+    asOptions("peek", options, ["limit", "after", "before", "bodyBytes", "held", "selector", "wait", "signal"]);
     const [after, before] = [optional("after", options.after, asPlace), optional("before", options.before, asPlace)];
     const until = now() + asMilliseconds("wait", options.wait ?? 0);
     if (before && (after || options.wait)) {
       throw new TypeError(`give either before or ${after ? "after" : "wait"}, not both`);
     }
+    const selector = optional("selector", options.selector, asSelector);
+    if (selector && (before || options.wait)) {
+      throw new TypeError(`give either selector or ${before ? "before" : "wait"}, not both`);
+    }
     const where = { queue: asQueue("queue", queue), held: asFlag("held", options.held) };
     const bodyBytes = asCount("bodyBytes", options.bodyBytes ?? BODY_BYTES_MAX, 0, BODY_BYTES_MAX);
     const page = { ...where, limit: asCount("limit", options.limit ?? PEEK_LIMIT, 1, BATCH_MAX), bodyBytes };
-    const ask = before ? { peekBack: { ...page, before } } : { peek: { ...page, after } };
+    const ask = before ? { peekBack: { ...page, before } } : { peek: { ...page, after, selector } };
     const signals = [asSignal(options.signal), this.#server.closing];
     return this.#with(async (session) => {
       for (let attempt = 0; attempt < PEEKS_MAX; attempt++) {
-        let { messages } = await session.ask(ask, "peeked");
+        let messages = await peekPage(session, ask, signals);
         if (messages.length === 0 && now() < until) {
           const peekNext = { ...where, after, waitMs: millisecondsUntil(until) };
           ({ messages } = session.expect(await session.receive({ peekNext }, signals), "peeked"));
@@ -171,13 +179,13 @@ export abstract class Administration {
 
   /** Makes `queue` get a copy of each later message of `topic` that matches. Another call adds an alternative. */
   async subscribe(topic: string, queue: string, options: SubscribeOptions = {}): Promise<void> {
-    const onDemand = asFlag("onDemand", asOptions("subscribe", options, ["where", "onDemand"]).onDemand);
+    const onDemand = asFlag("onDemand", asOptions("subscribe", options, ["where", "selector", "onDemand"]).onDemand);
     await this.#ask({ subscribe: { ...filterOf(topic, queue, options), onDemand } }, "done");
   }
 
-  /** Ends a subscription, or removes only its filter with the conditions of `where`. */
+  /** Ends a subscription, or removes only its filter with the conditions of `where` and `selector`. */
   async unsubscribe(topic: string, queue: string, options: FilterOptions = {}): Promise<void> {
-    const unsubscribe = filterOf(topic, queue, asOptions("unsubscribe", options, ["where"]));
+    const unsubscribe = filterOf(topic, queue, asOptions("unsubscribe", options, ["where", "selector"]));
     await this.#change({ unsubscribe }, "done", "the subscription may have ended");
   }
 
@@ -242,13 +250,29 @@ function only<T>([first]: T[]): T {
   return first;
 }
 
-function filterOf(topic: string, queue: string, { where = [] }: FilterOptions): wire.Unsubscribe {
+function filterOf(topic: string, queue: string, { where = [], selector }: FilterOptions): wire.Unsubscribe {
   const conditions = typeof where === "string" ? [where] : asList("where", where);
+  if (selector !== undefined) {
+    conditions.push(`selector~=${asSelector("selector", selector)}`);
+  }
   return {
     topic: asQueue("topic", topic),
     queue: asQueue("queue", queue),
     conditions: conditions.map((condition) => asText("a condition", condition)),
   };
+}
+
+/** Continues the search of a selector, which the server pauses in a long queue. */
+async function peekPage(session: Session, ask: Ask, signals: Signals): Promise<wire.Received[]> {
+  if (ask.peek?.selector) {
+    session.require(SELECTORS_SINCE, "selectors");
+  }
+  let page = await session.ask(ask, "peeked");
+  while (page.searched) {
+    throwIfAborted(signals);
+    page = await session.ask({ peek: { ...ask.peek, after: page.searched } }, "peeked");
+  }
+  return page.messages;
 }
 
 /** Leaves out the messages that have been consumed since the peek. */

@@ -43,6 +43,15 @@ export function asText(name: string, value: unknown): string {
   return value;
 }
 
+/** The server checks the syntax, but would take an empty text for no selector. */
+export function asSelector(name: string, value: unknown): string {
+  const selector = asText(name, value);
+  if (selector.trim() === "") {
+    throw new RangeError(`${name} must not be empty; leave it out to match all messages`);
+  }
+  return selector;
+}
+
 /** Returns a copy, so that the caller can reuse its buffer. */
 export function asBytes(name: string, value: unknown): Buffer {
   if (isUint8Array(value)) {

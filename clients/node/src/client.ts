@@ -1,6 +1,7 @@
 // The client: its calls outside of a transaction, and the ways to begin one.
 import { Administration } from "./administration.js";
 import { asFlag, asFunction, asMilliseconds, asOptions, asSignal, asText, optional } from "./arguments.js";
+import { redirection } from "./connection/redirection.js";
 import { checkKey } from "./connection/secrets.js";
 import { Server } from "./connection/server.js";
 import { PublicKey } from "./crypto/keys.js";
@@ -32,11 +33,21 @@ export interface ConnectOptions {
 /** Connects to the server or cluster at `url`, by default `HANDFAST_SERVER`. */
 export async function connect(url?: string | URL, options?: ConnectOptions): Promise<Handfast> {
   const client = new Handfast(url, options);
-  await client.open();
+  // An application may connect when a test imports it, which is before the test's server starts.
+  if (redirection()?.url !== "") {
+    await client.open();
+  }
   return client;
 }
 
-/** A client. Its calls and transactions share one connection, which it opens again after a loss. */
+/**
+ * A client. Its calls and transactions share one connection, which it opens again after a loss, with up to 1,200
+ * receives at a time. An idle client does not keep the process alive.
+ *
+ * A signal ends only a wait, and loses no message. If the server then stays silent for five seconds, the client
+ * disconnects, and a receive throws `Lost`. A send or commit that is under way completes, or fails after 30 seconds of
+ * silence. A commit then asks for its outcome for another 15 seconds.
+ */
 export class Handfast extends Administration {
   readonly #server: Server;
   readonly #sender: Sender;
@@ -60,6 +71,11 @@ export class Handfast extends Administration {
   }
 
   /** @internal */
+  static serverOf(client: Handfast): Server {
+    return client.#server;
+  }
+
+  /** @internal */
   async open(): Promise<void> {
     await this.#server.session();
   }
@@ -67,6 +83,9 @@ export class Handfast extends Administration {
   /**
    * Runs a function in a transaction, and returns its result. Returning commits. Throwing rolls back, and the error
    * decides what that counts against the received messages. Any outcome but a commit is a `NotCommitted` error.
+   *
+   * The function's error is thrown again, also a `Reject` or `RetryAfter`. It cannot undo the commit of a framework
+   * after `within`, and `tx.outcome` then says so.
    */
   transaction<T>(run: (tx: Transaction) => T | Promise<T>, options: TransactionOptions = {}): Promise<T> {
     return transact(this.#server, run, options);
@@ -214,7 +233,7 @@ export class Handfast extends Administration {
 
   /**
    * Ends all waits, lets running calls and the functions of `transaction` finish, and closes the connections.
-   * Transactions from `begin` that are still open roll back.
+   * Transactions from `begin` that are still open roll back. Do not await this inside of a transaction or a handler.
    */
   close(): Promise<void> {
     return this.#server.close();

@@ -3,6 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { asFlag, asMilliseconds, asOptions, asText, BATCH_MAX, optional } from "./arguments.js";
 import { now } from "./concurrency.js";
 import type { Init } from "./connection/protobuf.js";
+import { redirection } from "./connection/redirection.js";
 import type { Server } from "./connection/server.js";
 import { PATIENCE, type Session } from "./connection/session.js";
 import { amend, Lost, Refused, RequestError, textOf, Undelivered, unlessDone, Unreachable } from "./errors.js";
@@ -95,7 +96,8 @@ export class Sender {
 
   async #sendExpress(outgoing: Outgoing): Promise<Sent> {
     const session = await this.server.session();
-    if (this.#express && this.#express !== session) {
+    const isOfEarlierTest = this.#express && redirection()?.sessions.has(this.#express) === false;
+    if (this.#express && this.#express !== session && !isOfEarlierTest) {
       this.#express = undefined;
       const lost = new Lost(`the connection to ${this.server.url} was lost, so this send was not made`);
       throw amend(lost, EXPRESS_LOSS, { retryable: false, mayHaveHappened: false });

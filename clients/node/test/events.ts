@@ -1,10 +1,11 @@
 // Runs a framework against what can happen around `within`, and judges by the stored rows and messages. Its file also
-// has the lines of docs/guides/frameworks.md, which must be the same in both places.
+// has the lines of docs/guides/node-orms.md, which must be the same in both places.
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { after, beforeEach, describe, test } from "node:test";
 import pg from "pg";
-import { connect, Handfast, Unknown, type Execute, type Received, type Transaction } from "../src/index.js";
+import { connect, Handfast, Reject, RetryAfter, Unknown, Worker } from "../src/index.js";
+import type { Adapter, Execute, Handled, Received, Transaction } from "../src/index.js";
 import { eventually, startServers } from "./servers.js";
 
 /** An open transaction of the framework. */
@@ -17,7 +18,7 @@ export interface Open {
 
 export interface Framework {
   /** The guide's lines. */
-  book(tx: Transaction, order: Received): Promise<void>;
+  register(worker: Worker): void;
   transaction(run: (open: Open) => Promise<unknown>): Promise<unknown>;
   executeOnPool: Execute;
   close(): Promise<unknown>;
@@ -31,17 +32,18 @@ const TABLES = `
   create trigger conflict before insert on booking for each row when (new.body = 'conflict')
     execute function conflict()`;
 
-const servers = await startServers({ hasMariadb: false });
+export const servers = await startServers({ hasMariadb: false });
 export const url = servers.databases.postgres;
 export const hf = new Handfast(servers.url);
-const pool = new pg.Pool({ connectionString: url });
+export const pool = new pg.Pool({ connectionString: url });
 after(async () => {
   await Promise.allSettled([hf.close(), pool.end()]);
   await servers.stop();
 });
 await pool.query(TABLES);
 servers.run("resource", "add", "shop", "--database", url);
-const isAttached = (): boolean => !/"attached": ?false/.test(servers.run("resource", "list", "--output", "json"));
+export const isAttached = (): boolean =>
+  !/"attached": ?false/.test(servers.run("resource", "list", "--output", "json"));
 await eventually(isAttached);
 await Promise.all(["orders", "shipments"].map((queue) => hf.createQueue(queue, { retry: 1 })));
 
@@ -231,6 +233,67 @@ function testDeathsOfTheServer(db: Framework): void {
   });
 }
 
+/** Returns a worker, and the lines of its log. */
+export function loggingWorker(client = hf): [Worker, string[]] {
+  const log: string[] = [];
+  const note = (text: string): unknown => log.push(text);
+  return [new Worker(client, { logger: { info: note, warn: note, error: note } }), log];
+}
+
+function testWorker(db: Framework): void {
+  const shop: Adapter<Open> = (run) => db.transaction((open) => run(open, open.execute)) as Promise<Handled<Open>>;
+
+  test("RetryAfter counts nothing and Reject dead-letters, also behind a wrapper", async () => {
+    const [[worker], counts] = [loggingWorker(), [] as number[]];
+    worker.handler("orders", { within: { shop } }, async (tx, order, databases) => {
+      await databases.shop.insert("lamp");
+      await tx.send("shipments", "lamp");
+      if (counts.push(order.attempts + order.abandoned) === 1) {
+        throw new Error("wrapped", { cause: new RetryAfter(0) });
+      }
+      worker.stop();
+      throw new Reject("sold out");
+    });
+    await worker.run();
+    await assertStored({ dead: ["lamp"] });
+    assert.deepEqual([counts, (await hf.peek("dead-letter"))[0]?.deadLetter?.error], [[0, 0], "sold out"]);
+  });
+
+  test("a worker outlives the loss of its handler's connection", async () => {
+    const [worker] = loggingWorker();
+    const open = "from pg_stat_activity where state = 'idle in transaction' and query ilike '%booking%'";
+    worker.handler("orders", { within: { shop } }, async (tx, order, databases) => {
+      await databases.shop.insert("lamp");
+      if (!order.redelivered) {
+        await pool.query(`select pg_terminate_backend(pid, 60000) ${open}`);
+        await databases.shop.insert("lost");
+      }
+      await tx.send("shipments", "lamp");
+      worker.stop();
+    });
+    await worker.run();
+    await assertStored(DONE);
+  });
+
+  test("a handler that hangs loses its message, and stores nothing when it goes on", async () => {
+    const [worker, log] = loggingWorker();
+    let late: Promise<unknown> | undefined;
+    worker.handler("orders", { within: { shop }, timeout: 1_500 }, async (tx, _, databases) => {
+      await databases.shop.insert("lamp");
+      await tx.send("shipments", "lamp");
+      if (!late) {
+        const shipped = eventually(async () => (await hf.peek("shipments")).length);
+        await (late = shipped.then(() => assert.rejects(async () => databases.shop.insert("late"))));
+      }
+    });
+    const running = worker.run();
+    await eventually(() => late?.then(() => true)).finally(() => { worker.stop(); });
+    await running;
+    await assertStored(DONE);
+    assert.match(log.join(), /has not ended within its timeout/);
+  });
+}
+
 /** `title` is the framework's heading in the guide, and `file` the path of its source within `test`. */
 export function testFramework(title: string, file: string, open: Opener): void {
   describe(title, async () => {
@@ -243,14 +306,17 @@ export function testFramework(title: string, file: string, open: Opener): void {
 
     test("the guide's lines book the order", async () => {
       const read = (path: string): string => readFileSync(new URL(path, import.meta.url), "utf8");
-      const section = read("../../../../docs/guides/frameworks.md").split(`\n### ${title}\n`)[1] ?? "";
+      const section = read("../../../../docs/guides/node-orms.md").split(`\n## ${title}\n`)[1] ?? "";
       const lines = /```ts\n([^]*?)```/.exec(section)?.[1]?.replace(/^(?=.)/gm, "      ");
-      assert(read(`../../test/${file}`).includes(`async book(tx, order) {\n${String(lines)}    },\n`), lines);
-      await withOrder((tx, order) => db.book(tx, order));
+      assert(read(`../../test/${file}`).includes(`register(worker) {\n${String(lines)}    },\n`), lines);
+      const worker = new Worker(hf);
+      db.register(worker);
+      await worker.run({ untilEmpty: true });
       await assertStored(DONE);
     });
     testFailuresOfTheBody(db);
     testEndsOfTheFramework(db);
     testDeathsOfTheServer(db);
+    testWorker(db);
   });
 }

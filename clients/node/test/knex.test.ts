@@ -1,4 +1,5 @@
 import createKnex, { type Knex } from "knex";
+import type { RunHandler } from "../src/index.js";
 import { testFramework, type Open } from "./events.js";
 
 const openOf = (t: Knex.Transaction): Open => ({
@@ -10,13 +11,13 @@ const openOf = (t: Knex.Transaction): Open => ({
 testFramework("Knex", "knex.test.ts", (url) => {
   const knex = createKnex({ client: "pg", connection: url });
   return {
-    async book(tx, order) {
-      await knex.transaction((t) =>
-        tx.within("shop", (sql) => t.raw(sql), async () => {
-          await t("booking").insert({ body: order.text });
-          await tx.send("shipments", order.text);
-        }),
-      );
+    register(worker) {
+      const inKnex = (run: RunHandler) => knex.transaction((t) => run(t, (sql) => t.raw(sql)));
+
+      worker.handler("orders", { within: { shop: inKnex } }, async (tx, order, { shop }) => {
+        await shop("booking").insert({ body: order.text });
+        await tx.send("shipments", order.text);
+      });
     },
     transaction: (run) => knex.transaction((t) => run(openOf(t))),
     executeOnPool: (sql) => knex.raw(sql),

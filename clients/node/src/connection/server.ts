@@ -6,6 +6,7 @@ import { Anchors } from "../transactions/anchors.js";
 import { BatchLimits } from "../transactions/batches.js";
 import { parseLocation, type Address } from "./addresses.js";
 import { Members } from "./members.js";
+import { redirection, type Redirection } from "./redirection.js";
 import { accessKey } from "./secrets.js";
 import { Session, type Answer, type Ask } from "./session.js";
 import { Distrusted, Transport, type Limits } from "./transport.js";
@@ -15,24 +16,29 @@ const [PAUSE_MIN, PAUSE_MAX] = [50, 2_000];
 const NOT_TLS = /wrong version number|packet length too long/;
 
 export class Server {
-  readonly url: string;
-  readonly members: Members;
+  url: string;
+  members: Members;
   /** The shared session, and those of exclusive readers. */
   readonly sessions = new Set<Session>();
-  readonly batchLimits = new BatchLimits();
-  readonly anchors = new Anchors();
+  batchLimits = new BatchLimits();
+  anchors = new Anchors();
   /** What `close` waits for. */
   readonly calls = new Calls();
   readonly #closing = new AbortController();
   readonly #closed = new AbortController();
-  readonly #transport: Transport;
-  readonly #key: string | undefined;
+  #transport: Transport;
+  #key: string | undefined;
   readonly #others = new Map<string, Server>();
+  #redirection: Redirection | undefined;
   #shared: Session | undefined;
   #connecting: Promise<Session> | undefined;
 
-  /** Without `key`, each new connection takes the key from the environment. */
-  constructor(url: string, key: string | undefined) {
+  /** Without `key`, each new connection takes the key from the environment. `isOther`: a coordinator has named it. */
+  constructor(
+    url: string,
+    key: string | undefined,
+    private readonly isOther = false,
+  ) {
     const location = parseLocation(url);
     this.url = location.url;
     this.members = new Members(location);
@@ -53,11 +59,13 @@ export class Server {
   /** Runs a call of the application, unless the client is closing. */
   async call<T>(action: () => Promise<T>): Promise<T> {
     this.closing.throwIfAborted();
+    this.#followRedirection();
     return this.calls.track(action);
   }
 
   /** Returns the shared session, and opens a new one if it was lost. */
   async session(): Promise<Session> {
+    this.#followRedirection();
     if (this.#shared?.isClosed === false) {
       return this.#shared;
     }
@@ -81,9 +89,14 @@ export class Server {
   /** Opens a session that is not shared, and loads the anchors. */
   async connect(): Promise<Session> {
     this.closed.throwIfAborted();
+    const redirected = this.#followRedirection();
+    if (redirected && !redirected.url) {
+      throw new HandfastError("handfast/testing is loaded, and no test server is running; await TestServer.start()");
+    }
     const key = this.#key ?? accessKey();
     const session = await this.members.connect((address, limits) => this.#open(address, key, limits), key !== "");
-    if (this.closed.aborted) {
+    redirected?.sessions.add(session);
+    if (this.closed.aborted || this.#followRedirection() !== redirected) {
       session.close();
       return session;
     }
@@ -101,7 +114,7 @@ export class Server {
   other(url: string, key: string): Server {
     this.closed.throwIfAborted();
     const name = `${url} ${key}`;
-    const other = this.#others.get(name) ?? new Server(url, key);
+    const other = this.#others.get(name) ?? new Server(url, key, true);
     this.#others.set(name, other);
     return other;
   }
@@ -120,6 +133,23 @@ export class Server {
       session.close();
     }
     await Promise.all([...this.#others.values()].map((other) => other.close()));
+  }
+
+  /** Turns to the current test server, and forgets what it has learned from the server before. */
+  #followRedirection(): Redirection | undefined {
+    const current = this.isOther ? undefined : redirection();
+    if (current !== this.#redirection) {
+      [this.#redirection, this.#shared, this.#connecting] = [current, undefined, undefined];
+      for (const session of this.sessions) {
+        session.close();
+      }
+      if (current?.url) {
+        const location = parseLocation(current.url);
+        [this.url, this.members, this.#transport] = [location.url, new Members(location), new Transport("")];
+        [this.#key, this.anchors, this.batchLimits] = ["", new Anchors(), new BatchLimits()];
+      }
+    }
+    return current;
   }
 
   async #open(address: Address, key: string, limits: Limits): Promise<Session> {

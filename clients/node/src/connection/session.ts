@@ -22,6 +22,8 @@ export const DIRECTORY_SINCE = 12;
 export const [EARLY_MARKER_SINCE, OUTAGE_SINCE] = [14, 14];
 /** The first version that has anchors. */
 export const ANCHORS_SINCE = 15;
+/** The first version that has selectors. */
+export const SELECTORS_SINCE = 16;
 /** How a server refuses a request of a later version. */
 const UNKNOWN_REQUEST = "field ask is missing";
 /** How long a request is waited for or repeated after a failure. This allows for a restart of the server. */

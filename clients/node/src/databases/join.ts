@@ -62,7 +62,7 @@ async function startBranch(joining: Joining, source: unknown): Promise<Branch> {
   if (database === "odbc") {
     throw new JoinError(`${name} is registered over ODBC, and cannot join; use within in a transaction of your own`);
   }
-  const isPool = has(source, "totalCount", "connect") || has(source, "pool", "getConnection");
+  const isPool = isConnectionPool(source);
   const connection = isPool ? await borrow(joining, source as Pool) : source;
   const core = (connection as { connection?: unknown } | null | undefined)?.connection;
   if (database === "postgres" && has(connection, "query", "escapeLiteral") && has(core, "stream")) {
@@ -86,6 +86,10 @@ interface Borrowed {
 }
 
 type Pool = { connect(): Promise<Borrowed> } | { getConnection(): Promise<Borrowed> };
+
+export function isConnectionPool(source: unknown): boolean {
+  return has(source, "totalCount", "connect") || has(source, "pool", "getConnection");
+}
 
 async function borrow(joining: Joining, pool: Pool): Promise<Borrowed> {
   const borrowing = "getConnection" in pool ? pool.getConnection() : pool.connect();

@@ -1,4 +1,5 @@
 // Decides whether a rollback counts against the received messages (P22, P103):
+// - With `Reject` or `RetryAfter`, the application decides.
 // - If one of its databases has refused their values, it counts in `attempts`.
 // - An outage or a conflict is reported as such. The server counts it only if other messages succeed meanwhile.
 // - So is a fault of the schema or of storage, such as a missing column (P151).
@@ -11,6 +12,7 @@ import { BadEncryption, BadSignature, HandfastError, JoinError, Refused, Repeate
 import { RequestError, RolledBack, textOf, Unknown } from "../errors.js";
 import { BlameKind, type Blame, type Enlisted } from "../generated/wire.js";
 import { located, shortened } from "./location.js";
+import { Reject, RetryAfter } from "./verdicts.js";
 
 const CAUSES_MAX = 100;
 /** The properties in which JavaScript, Sequelize, TypeORM, Prisma and ODBC keep the error that another one wraps. */
@@ -60,6 +62,13 @@ export function blameFor(error: unknown, circumstances: Circumstances): Blame {
   const { id, branches, within, excused, refusedJoins, limitsOutages, receivedBytes, hidesText } = circumstances;
   // That this transaction has rolled back says nothing about the cause.
   const causes = causesOf(error, within?.error).filter((cause) => !(cause instanceof RolledBack && cause.id === id));
+  const verdict = verdictOf(...causes);
+  if (verdict instanceof RetryAfter) {
+    return { ...blame(BlameKind.UNKNOWN, verdict.message), retryAfterMs: verdict.delay };
+  }
+  if (verdict) {
+    return blame(BlameKind.REJECT, verdict.message);
+  }
   if (causes.some((cause) => excused.includes(cause))) {
     return NO_BLAME;
   }
@@ -91,6 +100,11 @@ export function blameFor(error: unknown, circumstances: Circumstances): Blame {
   const mayRecur = isTooLarge || isMisuse || !limits.every(isApparent);
   const isDown = lost.length > 0 || causes.some(isOutage) || causes.some(isApparent);
   return blame(isDown && !mayRecur ? BlameKind.OUTAGE : BlameKind.UNKNOWN, text(error));
+}
+
+/** Returns the outermost `Reject` or `RetryAfter`, which a framework may have wrapped. */
+export function verdictOf(...errors: unknown[]): Reject | RetryAfter | undefined {
+  return causesOf(...errors).find((cause) => cause instanceof Reject || cause instanceof RetryAfter);
 }
 
 export function isOutage(error: unknown): boolean {

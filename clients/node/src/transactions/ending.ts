@@ -57,6 +57,8 @@ export interface Parts {
 /** Ends one transaction. */
 export class Ending {
   outcome = UNDECIDED;
+  /** The blame with which the rollback was requested. */
+  told = NO_BLAME;
   #request: Promise<Reply> | undefined;
   /** The coordinator's latest answer about the outcome. */
   #answer: TransactionOutcome | undefined;
@@ -384,7 +386,7 @@ export class Ending {
       [this.#isPostponed, this.outcome] = [true, { state: "rolled-back", reason }];
       return;
     }
-    const told = this.#blameOr(given);
+    const told = (this.told = this.#blameOr(given));
     if (within?.stage === "preparing") {
       // The framework has yet to roll back.
       within.blame = told;

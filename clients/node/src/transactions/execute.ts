@@ -10,7 +10,7 @@ import { causesOf } from "./blame.js";
 export type Execute = (sql: string) => unknown;
 
 /** Closes a connection to MariaDB or MySQL. PostgreSQL's transaction has failed already. */
-const KILL = "KILL CONNECTION_ID()";
+export const KILL = "KILL CONNECTION_ID()";
 
 function isOfPrisma(resultOrError: unknown): boolean {
   return Object.prototype.toString.call(resultOrError).startsWith("[object Prisma");

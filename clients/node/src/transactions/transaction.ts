@@ -113,6 +113,16 @@ export class Transaction extends Queues {
   /**
    * Adds the registered database `name`, and returns the connection to work on until the transaction ends. `source` is
    * a `Pool` or `Client` of pg, a pool or connection of mysql2/promise, or a `Database` of better-sqlite3.
+   *
+   * A pool lends one connection. If other code has left a transaction open on it, the client closes it, emits a process
+   * warning and takes another, up to ten times. A connection that you release to its pool returns there at the end.
+   * `isolation` saves a round trip on PostgreSQL, as `multipleStatements` does with mysql2.
+   *
+   * At the timeout, the client closes the connection, which frees its locks once a running statement has finished. A
+   * SQLite `Database` is rolled back instead, and only reads until the transaction's function has ended.
+   *
+   * PostgreSQL refuses your own `COMMIT`, and further statements then throw `EndedByProgram`. The messages return if
+   * your function throws. If it returns, or has stored rows or closed the connection, they become dead letters.
    */
   join<Source extends object>(name: string, source: Source, options: JoinOptions = {}): Promise<Joined<Source>> {
     return this.#work.call(async () => (await this.#work.join(name, source, options)) as Joined<Source>);
@@ -122,6 +132,15 @@ export class Transaction extends Queues {
    * Ties this transaction to an open transaction of the registered database `name`, which a framework commits or rolls
    * back afterwards. `execute` runs a statement in it. `body` does the work, and its result is returned. If this
    * throws, the framework must roll back. This transaction ends after the framework's, and then tells the outcome.
+   *
+   * It runs once, so retry the whole transaction and not the framework's callback. If you end this transaction while
+   * `body` runs, its messages stay locked until `body` or the database's transaction has ended. They then become dead
+   * letters, because `body` may have written outside of the transaction. They return instead in these cases:
+   *
+   * - `body` throws its driver's error or its own in time. A failed call on this transaction does not count.
+   * - An outage has ended the connection.
+   * - `body` ends in the database's open transaction before the client has closed. On SQLite, and on an ODBC resource
+   *   that sees no open marker row, only Prisma shows that it is open.
    */
   within<T>(name: string, execute: Execute, body: (tx: Transaction) => T | PromiseLike<T>): Promise<T> {
     return this.#work.within(name, execute, body, this, false);

@@ -50,6 +50,10 @@ export class Watch {
     private readonly steps: Steps,
   ) {}
 
+  get isInBody(): boolean {
+    return this.#isInBody;
+  }
+
   /**
    * Returns or throws as `body` does, unless the probe throws. The probe waits behind a running statement, which the
    * program may have given up, so the body's end waits for it only for `patience`.

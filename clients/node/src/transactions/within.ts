@@ -1,6 +1,7 @@
 // The part of a transaction in a database transaction that the application's framework begins and ends. The server
 // supplies the SQL, which inserts the marker row before the work, and later reads what has become of that row.
 import { setImmediate, setTimeout as sleep } from "node:timers/promises";
+import { ignore } from "../concurrency.js";
 import { STATEMENTS_WITHIN } from "../databases/branch.js";
 import { faultOf, isApparentOutage, isFailedRelease, isReleased, lacksPrivilege } from "../databases/faults.js";
 import type { Database } from "../databases/faults.js";
@@ -8,7 +9,7 @@ import { EndedByProgram, HandfastError, JoinError, RolledBack, textOf } from "..
 import { BlameKind, type Blame, type Enlisted } from "../generated/wire.js";
 import type { Anchor } from "./anchors.js";
 import { blame, causesOf } from "./blame.js";
-import { runStatement, type Execute } from "./execute.js";
+import { KILL, runStatement, type Execute } from "./execute.js";
 import { Watch, type Owner } from "./watch.js";
 
 /** Counts the savepoints that the opening SQL has released at MariaDB and MySQL, on any connection. */
@@ -20,6 +21,14 @@ const OUTSIDE_ONLY = "SET TRANSACTION READ WRITE";
 const UNPREPARABLE = "1295";
 /** The class of SQLSTATEs with which the closing SQL of an ODBC resource reports that the marker row is gone. */
 const CONSTRAINT_VIOLATED = "23";
+/**
+ * These roll back, and make the connection refuse further statements. After a plain ROLLBACK, those would commit by
+ * themselves. PostgreSQL keeps its session, because pg ends the process at the loss of one that has no listener.
+ */
+const ABORT: Partial<Record<Database, string>> = {
+  postgres: "SELECT pg_catalog.current_setting('the handler has exceeded its timeout')",
+  mysql: KILL,
+};
 /** How often, and after which pause, the server is asked about a marker row while it recovers from an outage. */
 const CHECKS_MAX = 5;
 const CHECK_PAUSE = 1_000;
@@ -153,6 +162,15 @@ export class Within {
     };
     // Prisma's rollback would wait for a running statement too, and come before the rest of its nested write.
     return this.watch.run(checked, this.#isPrisma ? Infinity : STATEMENTS_WITHIN);
+  }
+
+  /** Starts to free the locks and messages of a body that hangs. Returns false if the database has no safe way. */
+  abort(): boolean {
+    const sql = this.database && ABORT[this.database];
+    if (sql) {
+      this.#run([sql]).catch(ignore);
+    }
+    return sql !== undefined;
   }
 
   /** Whether a body that has ended may have gone on after the end of the database's transaction. */

@@ -1,12 +1,13 @@
 // The state of one transaction, from its first call to its end. The `remote` of a call is the resource name of another
 // queue manager, or undefined for the coordinator's own queues.
 import { asCount, asFunction, asKey, asMilliseconds, asOptions, asSignal, asText } from "../arguments.js";
-import { BATCH_MAX, optional, type Bytes } from "../arguments.js";
+import { asSelector, BATCH_MAX, optional, type Bytes } from "../arguments.js";
 import { PART_BYTES, readBody, stage } from "../bodies.js";
 import { Calls, ignore, millisecondsUntil, now, throwIfAborted, Turns, unlessAborted, within } from "../concurrency.js";
 import type { Signals } from "../concurrency.js";
 import type { Server } from "../connection/server.js";
-import { ANCHORS_SINCE, EARLY_MARKER_SINCE, OUTAGE_SINCE, type Session } from "../connection/session.js";
+import { ANCHORS_SINCE, EARLY_MARKER_SINCE, OUTAGE_SINCE, SELECTORS_SINCE } from "../connection/session.js";
+import type { Session } from "../connection/session.js";
 import { isEncrypted } from "../crypto/protection.js";
 import { Joining, type Branch } from "../databases/branch.js";
 import { databaseOf } from "../databases/faults.js";
@@ -22,10 +23,11 @@ import type { ProtectOptions, ScheduleOptions, SendOptions } from "../outgoing.j
 import { asPlace, asReceived, Received } from "../received.js";
 import { Span } from "../tracing.js";
 import type { Anchor } from "./anchors.js";
-import { blame, blameFor, NO_BLAME } from "./blame.js";
+import { blame, blameFor, NO_BLAME, verdictOf } from "./blame.js";
 import { Ending } from "./ending.js";
 import type { Execute } from "./execute.js";
 import { RemoteBranch } from "./remote.js";
+import { RetryAfter } from "./verdicts.js";
 import { Within } from "./within.js";
 
 export interface ReceiveOptions {
@@ -33,6 +35,8 @@ export interface ReceiveOptions {
   wait?: number;
   /** Receives only messages with this order key, which needs a keyed queue. */
   key?: Bytes;
+  /** Receives only messages whose headers match, such as `region = 'emea'`. Not with `key`. */
+  selector?: string;
   /** Ends the wait, and the call throws the signal's reason. A message that has arrived already is returned. */
   signal?: AbortSignal;
 }
@@ -60,6 +64,8 @@ export class Work {
   outcome: Outcome | null = null;
   /** The error of the latest call or statement, if that has failed. */
   lastError: unknown;
+  /** The blame with which this client has requested the rollback. */
+  told = NO_BLAME;
   readonly #calls = new Calls();
   readonly #turns = new Turns();
   /** Is aborted if the transaction ends while a call runs. */
@@ -155,8 +161,12 @@ export class Work {
   }
 
   async receive(remote: Remote, name: string, most: number, options: ReceiveOptions): Promise<Received[]> {
-    asOptions("receive", options, ["wait", "key", "signal"]);
+    asOptions("receive", options, ["wait", "key", "selector", "signal"]);
     const [queue, orderKey] = [asQueue("queue", name), asKey(options.key)];
+    const selector = optional("selector", options.selector, asSelector);
+    if (selector && orderKey.length > 0) {
+      throw new TypeError("give either key or selector, not both");
+    }
     const max = Math.min(asCount("max", most, 1, BATCH_MAX), this.server.batchLimits.of(queue));
     const wait = optional("wait", options.wait, asMilliseconds) ?? this.timeout;
     this.#signals.add(options.signal);
@@ -168,8 +178,11 @@ export class Work {
       const ask = transaction
         ? { queue, transaction, waitMs: Math.min(wait, this.#millisecondsLeft()) }
         : { queue, begin: { timeoutMs: this.timeout }, waitMs: wait };
-      const isPlain = max === 1 && orderKey.length === 0;
-      const request = isPlain ? { receive: ask } : { receiveMany: { ...ask, max, orderKey } };
+      if (selector) {
+        session.require(SELECTORS_SINCE, "selectors");
+      }
+      const isPlain = max === 1 && orderKey.length === 0 && !selector;
+      const request = isPlain ? { receive: ask } : { receiveMany: { ...ask, max, orderKey, selector } };
       throwIfAborted(signals);
       const messages = await this.#essential("a receive", async () =>
         this.#take(remote, session, queue, await session.receive(request, signals)),
@@ -393,9 +406,21 @@ export class Work {
   async abandon(error: unknown): Promise<void> {
     await (this.#ending?.catch(ignore) ??
       this.#end("rolled-back", async (ending) => {
-        this.server.batchLimits.shrink(this.#batchSizes);
+        if (!(verdictOf(error) instanceof RetryAfter)) {
+          this.server.batchLimits.shrink(this.#batchSizes);
+        }
         await ending?.rollBack(() => this.#blameFor(error), error);
       }));
+  }
+
+  /** The part in a framework's transaction, once `within` has been called. */
+  get framework(): Within | undefined {
+    return this.#within;
+  }
+
+  /** How long a wait for a database may last, so that it ends before the transaction times out. */
+  get millisecondsToWait(): number {
+    return millisecondsUntil(this.#waitsEnd());
   }
 
   /** Whether it has received messages that do not commit with this database. */
@@ -516,6 +541,7 @@ export class Work {
         }
         throw error;
       } finally {
+        this.told = ending?.told ?? NO_BLAME;
         for (const branch of this.#branches.values()) {
           branch.release();
         }

@@ -2,10 +2,24 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { test } from "node:test";
-import { startServers } from "../servers.js";
 
 const SPEC = `
+const { TestServer } = require("handfast/testing");
 const { connect } = require("handfast");
+
+let server;
+beforeAll(async () => { server = await TestServer.start(); });
+beforeEach(() => server.reset());
+afterAll(() => server.close());
+
+test("drain runs the worker of a module that was loaded anew", async () => {
+  jest.resetModules();
+  const { Handfast, RetryAfter, Worker } = require("handfast");
+  await server.client.createQueue("orders");
+  await server.client.send("orders", "lamp");
+  const handle = jest.fn().mockRejectedValueOnce(new RetryAfter(60000)).mockRejectedValueOnce(new Error("a bug"));
+  await expect(server.drain(new Worker(new Handfast()).handler("orders", handle))).rejects.toThrow("a bug");
+});
 
 test("a message makes a round trip", async () => {
   const hf = await connect();
@@ -15,13 +29,11 @@ test("a message makes a round trip", async () => {
   await hf.close();
 });`;
 
-test("the package works in Jest's default mode", async (t) => {
-  const servers = await startServers({ hasMariadb: false });
-  t.after(() => servers.stop());
+test("the package works in Jest's default mode", () => {
   writeFileSync(new URL("client.spec.cjs", import.meta.url), SPEC);
   // Without a transform, as for any package in node_modules.
-  const words = ["exec", "--", "jest", "--transform={}", "client.spec.cjs"];
-  const [cwd, env] = [new URL("../../..", import.meta.url), { ...process.env, HANDFAST_SERVER: servers.url }];
-  const { status, stderr } = spawnSync("npm", words, { cwd, env, encoding: "utf8" });
+  const words = ["exec", "--", "jest", "--transform={}", "--testTimeout=60000", "client.spec.cjs"];
+  const cwd = new URL("../../..", import.meta.url);
+  const { status, stderr } = spawnSync("npm", words, { cwd, encoding: "utf8" });
   assert.equal(status, 0, stderr);
 });

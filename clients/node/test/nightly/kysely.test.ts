@@ -1,5 +1,6 @@
 import { Kysely, PostgresDialect, sql } from "kysely";
 import pg from "pg";
+import type { RunHandler } from "../../src/index.js";
 import { testFramework, type Open } from "../events.js";
 
 interface Tables {
@@ -20,15 +21,17 @@ const openOf = (t: Kysely<Tables>): Open => ({
 });
 
 testFramework("Kysely", "nightly/kysely.test.ts", (url) => {
-  const db = new Kysely<Tables>({ dialect: new PostgresDialect({ pool: new pg.Pool({ connectionString: url }) }) });
+  const pool = new pg.Pool({ connectionString: url });
+  pool.on("error", console.error).on("connect", (client) => client.on("error", console.error));
+  const db = new Kysely<Tables>({ dialect: new PostgresDialect({ pool }) });
   return {
-    async book(tx, order) {
-      await db.transaction().execute((t) =>
-        tx.within("shop", (text) => sql.raw(text).execute(t), async () => {
-          await t.insertInto("booking").values({ body: order.text }).execute();
-          await tx.send("shipments", order.text);
-        }),
-      );
+    register(worker) {
+      const inKysely = (run: RunHandler) => db.transaction().execute((t) => run(t, (text) => sql.raw(text).execute(t)));
+
+      worker.handler("orders", { within: { shop: inKysely } }, async (tx, order, { shop }) => {
+        await shop.insertInto("booking").values({ body: order.text }).execute();
+        await tx.send("shipments", order.text);
+      });
     },
     transaction: (run) => db.transaction().execute((t) => run(openOf(t))),
     executeOnPool: (text) => sql.raw(text).execute(db),

@@ -1,4 +1,5 @@
 import postgres from "postgres";
+import type { RunHandler } from "../../src/index.js";
 import { testFramework, type Open } from "../events.js";
 
 const openOf = (t: postgres.TransactionSql): Open => ({
@@ -10,13 +11,13 @@ const openOf = (t: postgres.TransactionSql): Open => ({
 testFramework("postgres.js", "nightly/postgres.test.ts", (url) => {
   const sql = postgres(url, { onnotice: () => undefined });
   return {
-    async book(tx, order) {
-      await sql.begin((t) =>
-        tx.within("shop", (text) => t.unsafe(text), async () => {
-          await t`insert into booking (body) values (${order.text})`;
-          await tx.send("shipments", order.text);
-        }),
-      );
+    register(worker) {
+      const inPostgres = (run: RunHandler) => sql.begin((t) => run(t, (text) => t.unsafe(text)));
+
+      worker.handler("orders", { within: { shop: inPostgres } }, async (tx, order, { shop }) => {
+        await shop`insert into booking (body) values (${order.text})`;
+        await tx.send("shipments", order.text);
+      });
     },
     transaction: (run) => sql.begin((t) => run(openOf(t))),
     executeOnPool: (text) => sql.unsafe(text),

@@ -1,5 +1,6 @@
 import { PrismaPg } from "@prisma/adapter-pg";
 import { PrismaClient, type Prisma } from "@prisma/client";
+import type { RunHandler } from "../../src/index.js";
 import { testFramework, type Open } from "../events.js";
 
 const openOf = (t: Prisma.TransactionClient): Open => ({
@@ -11,15 +12,14 @@ const openOf = (t: Prisma.TransactionClient): Open => ({
 testFramework("Prisma", "nightly/prisma.test.ts", (url) => {
   const prisma = new PrismaClient({ adapter: new PrismaPg({ connectionString: url }) });
   return {
-    async book(tx, order) {
-      await prisma.$transaction(
-        (t) =>
-          tx.within("shop", (sql) => t.$executeRawUnsafe(sql), async () => {
-            await t.booking.create({ data: { body: order.text } });
-            await tx.send("shipments", order.text);
-          }),
-        { timeout: 86_400_000 },
-      );
+    register(worker) {
+      const inPrisma = (run: RunHandler) =>
+        prisma.$transaction((t) => run(t, (sql) => t.$executeRawUnsafe(sql)), { timeout: 86_400_000 });
+
+      worker.handler("orders", { within: { shop: inPrisma } }, async (tx, order, { shop }) => {
+        await shop.booking.create({ data: { body: order.text } });
+        await tx.send("shipments", order.text);
+      });
     },
     transaction: (run) => prisma.$transaction((t) => run(openOf(t)), { timeout: 60_000 }),
     executeOnPool: (sql) => prisma.$executeRawUnsafe(sql),

@@ -1,4 +1,5 @@
 import { DataTypes, Sequelize, type Transaction } from "sequelize";
+import type { RunHandler } from "../../src/index.js";
 import { testFramework, type Open } from "../events.js";
 
 testFramework("Sequelize", "nightly/sequelize.test.ts", (url) => {
@@ -10,13 +11,14 @@ testFramework("Sequelize", "nightly/sequelize.test.ts", (url) => {
     nest: (run) => sequelize.transaction({ transaction }, (inner) => run(openOf(inner))),
   });
   return {
-    async book(tx, order) {
-      await sequelize.transaction((transaction) =>
-        tx.within("shop", (sql) => sequelize.query(sql, { transaction }), async () => {
-          await Booking.create({ body: order.text }, { transaction });
-          await tx.send("shipments", order.text);
-        }),
-      );
+    register(worker) {
+      const inSequelize = (run: RunHandler) =>
+        sequelize.transaction((transaction) => run(transaction, (sql) => sequelize.query(sql, { transaction })));
+
+      worker.handler("orders", { within: { shop: inSequelize } }, async (tx, order, { shop }) => {
+        await Booking.create({ body: order.text }, { transaction: shop });
+        await tx.send("shipments", order.text);
+      });
     },
     transaction: (run) => sequelize.transaction((transaction) => run(openOf(transaction))),
     executeOnPool: (sql) => sequelize.query(sql),

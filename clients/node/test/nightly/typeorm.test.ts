@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { DataSource, EntitySchema } from "typeorm";
 import type { EntityManager, EntitySubscriberInterface, QueryRunner } from "typeorm";
-import type { Handfast } from "../../src/index.js";
+import type { Handfast, RunHandler } from "../../src/index.js";
 import { assertStored, clear, hf, testFramework, url as database, type Open } from "../events.js";
 
 // eslint-disable-next-line @typescript-eslint/no-unsafe-class-instance-assignment -- TypeORM takes a plain object.
@@ -21,13 +21,13 @@ const openOf = (manager: EntityManager): Open => ({
 testFramework("TypeORM", "nightly/typeorm.test.ts", async (url) => {
   const dataSource = await new DataSource({ type: "postgres", url, entities: [Booking] }).initialize();
   return {
-    async book(tx, order) {
-      await dataSource.transaction((manager) =>
-        tx.within("shop", (sql) => manager.query(sql), async () => {
-          await manager.save(Booking, { body: order.text });
-          await tx.send("shipments", order.text);
-        }),
-      );
+    register(worker) {
+      const inTypeorm = (run: RunHandler) => dataSource.transaction((t) => run(t, (sql) => t.query(sql)));
+
+      worker.handler("orders", { within: { shop: inTypeorm } }, async (tx, order, { shop }) => {
+        await shop.save(Booking, { body: order.text });
+        await tx.send("shipments", order.text);
+      });
     },
     transaction: (run) => dataSource.transaction((manager) => run(openOf(manager))),
     executeOnPool: (sql) => dataSource.query(sql),
@@ -58,7 +58,7 @@ function sendingSubscriber(hf: Handfast): EntitySubscriberInterface<{ body: stri
 test("the guide's subscriber sends for just the stored rows, whatever another subscriber throws", async (t) => {
   const read = (path: string): string => readFileSync(new URL(path, import.meta.url), "utf8");
   const lines = /^function sendingSubscriber[^]*?^\}/m.exec(read("../../../test/nightly/typeorm.test.ts"))?.[0];
-  assert(read("../../../../../docs/guides/frameworks.md").includes(String(lines)));
+  assert(read("../../../../../docs/guides/node-orms.md").includes(String(lines)));
   await clear();
   const dataSource = await new DataSource({ type: "postgres", url: database, entities: [Booking] }).initialize();
   t.after(() => dataSource.destroy());

@@ -1,0 +1,180 @@
+// One run of a worker. It keeps the consumers receiving, logs their failures, backs off in an outage, and decides when
+// the run ends.
+import { setMaxListeners } from "node:events";
+import { setTimeout as sleep } from "node:timers/promises";
+import { inspect } from "node:util";
+import { ignore, unlessAborted, watching, within, type Signals } from "../concurrency.js";
+import type { Server } from "../connection/server.js";
+import { HandfastError, isRefused, textOf } from "../errors.js";
+import { RefusalCode } from "../generated/wire.js";
+import { askOutcome } from "../transactions/ending.js";
+import { NotBegun } from "./adapter.js";
+import { Consumer, type Attempt } from "./consumer.js";
+import type { Handler } from "./handler.js";
+
+/** Where a worker reports, such as `console` or a logger of pino or winston. */
+export interface Logger {
+  info(text: string): unknown;
+  warn(text: string): unknown;
+  error(text: string): unknown;
+}
+
+/** The wait of one receive. An idle consumer replaces its lost connections between two of them. */
+const [WAIT, WAIT_UNTIL_EMPTY] = [5_000, 200];
+const [PAUSE_MIN, PAUSE_MAX] = [100, 5_000];
+/** So many failures in an outage end a run with `untilEmpty`, and one whose adapter seems blocked. */
+const FAILURES_MAX = 5;
+
+export class Supervisor {
+  readonly #stop = new AbortController();
+  readonly #consumers: Consumer[];
+  /** The consumers that have found no message. It is replaced after each transaction, which may have sent some. */
+  #idle = new Set<Consumer>();
+  /** The handlers that were given up, and still have a connection of an ORM. */
+  #hanging = 0;
+  /** How often an adapter has failed while handlers hang, which may have exhausted its pool. */
+  #blocked = 0;
+  #fatal: { error: unknown } | undefined;
+
+  constructor(
+    private readonly server: Server,
+    handlers: readonly Handler[],
+    private readonly logger: Logger,
+    private readonly untilEmpty: boolean,
+  ) {
+    this.#consumers = handlers.flatMap((handler) =>
+      Array.from({ length: handler.concurrency }, () => new Consumer(server, handler)),
+    );
+    setMaxListeners(0, this.#stop.signal);
+  }
+
+  /** Ends when all consumers have finished their transactions. Any of the signals stops them. */
+  async run(signals: Signals): Promise<void> {
+    await watching(Promise.all(this.#consumers.map((each) => this.#consume(each))), signals, () => { this.stop(); });
+    if (this.#fatal) {
+      throw this.#fatal.error;
+    }
+  }
+
+  stop(): void {
+    this.#stop.abort(new HandfastError("the worker is stopping"));
+  }
+
+  #isStopping(): boolean {
+    return this.#stop.signal.aborted;
+  }
+
+  #fail(error: unknown): void {
+    if (!this.#isStopping()) {
+      this.#fatal = { error };
+      this.stop();
+    }
+  }
+
+  async #consume(consumer: Consumer): Promise<void> {
+    const { handler } = consumer;
+    try {
+      for (let failures = 0; !this.#isStopping(); ) {
+        const attempt = await this.#attempt(consumer);
+        if (this.#isStopping() && attempt.messages.length === 0) {
+          break;
+        }
+        this.#throwIfPermanent(attempt);
+        const subject = subjectOf(handler, attempt);
+        if (attempt.needsBackoff) {
+          const error = attempt.error ?? new HandfastError("the handler has rolled back without a reason");
+          await this.#backOff(++failures, subject, error);
+        } else {
+          if (failures > 0) {
+            this.logger.info(`receiving from ${handler.queue} again`);
+          }
+          failures = 0;
+          this.#log(subject, attempt);
+        }
+        this.#watchHanging(handler, attempt);
+        await this.#awaitOutcome(subject, attempt);
+      }
+    } catch (error) {
+      this.#fail(error);
+    }
+    await consumer.close();
+  }
+
+  async #attempt(consumer: Consumer): Promise<Attempt> {
+    if (!this.untilEmpty) {
+      return consumer.attempt(WAIT, this.#stop.signal);
+    }
+    const idle = this.#idle;
+    const attempt = await consumer.attempt(WAIT_UNTIL_EMPTY, this.#stop.signal);
+    if (attempt.end !== "empty") {
+      this.#idle = new Set();
+    } else if (idle.add(consumer) === this.#idle && this.#consumers.every((each) => idle.has(each) && !each.isBusy)) {
+      this.stop();
+    }
+    return attempt;
+  }
+
+  /** Throws for a failure that no wait would cure. */
+  #throwIfPermanent({ messages, error }: Attempt): void {
+    const isBadOption = error instanceof TypeError || isRefused(error, RefusalCode.SELECTOR_INVALID);
+    if (isBadOption && messages.length === 0) {
+      throw error;
+    }
+    if (error instanceof NotBegun && this.#hanging > 0 && ++this.#blocked >= FAILURES_MAX) {
+      const problem = `handlers that hang still have ${this.#hanging} of its connections`;
+      throw new HandfastError(`${error.message}; ${problem}, so restart the process`, { cause: error });
+    }
+  }
+
+  #log(subject: string, { end, error }: Attempt): void {
+    if (end === "failed") {
+      this.logger.error(`${subject} failed: ${inspect(error).replaceAll("\n", "\n  ")}`);
+    } else if (end === "rejected") {
+      this.logger.warn(`${subject} is rejected: ${JSON.stringify(textOf(error))}`);
+    } else if (end === "returned") {
+      this.logger.warn(`${subject} was rolled back by its handler`);
+    }
+  }
+
+  async #backOff(failures: number, subject: string, error: unknown): Promise<void> {
+    if (this.untilEmpty && failures >= FAILURES_MAX) {
+      throw error;
+    }
+    const pause = Math.round((Math.min(PAUSE_MAX, PAUSE_MIN * 2 ** (failures - 1)) * (1 + Math.random())) / 2);
+    this.logger.warn(`${subject}: ${textOf(error).replace(/\s+/g, " ")}; trying again in ${pause} ms`);
+    await sleep(pause, undefined, { signal: this.#stop.signal }).catch(ignore);
+  }
+
+  /** Only the end of the process frees the locks that such a handler keeps, so it gets one more timeout. */
+  #watchHanging({ queue, timeout }: Handler, { hanging }: Attempt): void {
+    if (hanging) {
+      this.#hanging++;
+      const ended = hanging.ended.then(() => {
+        this.#hanging--;
+        this.#blocked = 0;
+      });
+      if (hanging.keepsLocks) {
+        const late = (): Error => new HandfastError(`a handler of ${queue} hangs with its locks; restart the process`);
+        within(unlessAborted(ended, [this.#stop.signal]), timeout, late).catch(this.#fail.bind(this));
+      }
+    }
+  }
+
+  /** The next message could otherwise overtake one that returns, and its sends those of a commit. */
+  async #awaitOutcome(subject: string, { undecided }: Attempt): Promise<void> {
+    for (let failures = 1; undecided && !this.#isStopping(); failures++) {
+      const outcome = await unlessAborted(askOutcome(this.server, undecided), [this.#stop.signal]).catch(ignore);
+      if (outcome && outcome.state !== "undecided") {
+        return;
+      }
+      await this.#backOff(failures, subject, new HandfastError(`the outcome of ${undecided} is not known yet`));
+    }
+  }
+}
+
+function subjectOf({ queue }: Handler, { messages }: Attempt): string {
+  if (messages.length > 1) {
+    return `a batch of ${messages.length} messages from ${queue}`;
+  }
+  return messages[0] ? `message ${messages[0].id} from ${queue}` : queue;
+}

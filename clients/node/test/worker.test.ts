@@ -1,0 +1,221 @@
+// The worker's loop, options and failures. The cases that each ORM must pass are in events.ts.
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { beforeEach, test } from "node:test";
+import Database from "better-sqlite3";
+import pg from "pg";
+import { Handfast, Reject, RetryAfter, Worker, type RunHandler } from "../src/index.js";
+import { assertStored, clear, hf, isAttached, loggingWorker, pool, servers, url } from "./events.js";
+import { eventually } from "./servers.js";
+
+const INSERT = "insert into booking (body) values ($1)";
+const nightly = { skip: !process.env.HANDFAST_NIGHTLY };
+const nothing = (): undefined => undefined;
+const hang = (): Promise<never> => new Promise(nothing);
+const isEmpty = async (): Promise<boolean> => (await hf.queue("orders")).messages === 0;
+
+async function whileRunning(worker: Worker, steps: () => Promise<unknown>): Promise<void> {
+  const stop = new AbortController();
+  await Promise.all([worker.run({ signal: stop.signal }), steps().finally(() => { stop.abort(); })]);
+}
+
+beforeEach(clear);
+
+test("bad options are refused by name", async () => {
+  const refusals: [object, RegExp][] = [
+    [{ prefetch: 1 }, /no option "prefetch"/],
+    [{ concurrency: 0 }, /concurrency must/],
+    [{ batch: "10" }, /batch must/],
+    [{ timeout: 0 }, /timeout must/],
+    [{ selector: "" }, /selector must/],
+    [{ join: pool }, /join must/],
+    [{ join: { shop: new pg.Client(url) } }, /join.shop must/],
+    [{ within: { shop: nothing, other: nothing } }, /within must name one/],
+    [{ within: { shop: nothing }, join: { other: pool } }, /either join or within/],
+    [{ isolation: "serializable" }, /isolation applies/],
+  ];
+  for (const [options, message] of refusals) {
+    assert.throws(() => new Worker(hf).handler("orders", options, nothing), message);
+  }
+  for (const delay of [-1, NaN, Infinity, 366 * 86_400_000, "30s"]) {
+    assert.throws(() => new RetryAfter(delay as number), /the delay of RetryAfter/);
+  }
+  assert.throws(() => new Worker(hf).handler("orders", nothing).handler("orders", nothing), /has a handler already/);
+  await assert.rejects(new Worker(hf).run(), /has no handler/);
+  await assert.rejects(new Worker(hf).handler("orders", { selector: "region =" }, nothing).run(), /selector/);
+  const shared = new pg.Client(url);
+  const sharing = new Worker(hf).handler("orders", { join: { shop: () => shared }, concurrency: 2 }, nothing);
+  await assert.rejects(sharing.run(), /must open a new connection/);
+});
+
+test("handlers run concurrently, and untilEmpty includes what they send each other", async () => {
+  await hf.sendMany("orders", ["a", "b", "c"]);
+  let started = 0;
+  const worker = new Worker(hf).handler("orders", { concurrency: 3 }, async (tx) => {
+    started++;
+    await eventually(() => started === 3);
+    await tx.send("shipments", "lamp");
+  });
+  worker.handler("shipments", { join: { shop: pool }, isolation: "serializable" }, (_tx, _shipment, { shop }) =>
+    shop.query("insert into booking (body) values (current_setting('transaction_isolation'))"),
+  );
+  await worker.run({ untilEmpty: true });
+  await assertStored({ rows: Array<string>(3).fill("serializable") });
+});
+
+test("Reject in a batch dead-letters only the bad message", async () => {
+  await hf.sendMany("orders", ["lamp", "junk", "lamp"]);
+  const [worker] = loggingWorker();
+  worker.handler("orders", { join: { shop: () => pool }, batch: 10 }, async (_, orders, { shop }) => {
+    for (const { text } of orders) {
+      await (text === "junk" ? Promise.reject(new Reject(text)) : shop.query(INSERT, [text]));
+    }
+  });
+  await whileRunning(worker, () => eventually(isEmpty));
+  await assertStored({ rows: ["lamp", "lamp"], dead: ["junk"] });
+});
+
+test("RetryAfter delays the message of any transaction, unless its rows may be stored", async () => {
+  await hf.send("orders", "lamp");
+  const postpone = (text: string) =>
+    hf.transaction(async (tx) => {
+      await tx.receive("orders");
+      const db = await pool.connect();
+      await tx.join("shop", db);
+      await db.query(INSERT, [text]);
+      await (text === "closed" ? (db as unknown as pg.Client).end() : undefined);
+      db.release();
+      throw new RetryAfter(3_600_000);
+    });
+  await assert.rejects(postpone("lamp"), RetryAfter);
+  assert.equal(await hf.receive("orders", { wait: 100 }), null);
+  servers.run("queue", "retry", "orders");
+  await assertStored({ counts: [[0, 0]] });
+  await assert.rejects(postpone("closed"), { name: "EndedByProgram" });
+  await assertStored({ dead: ["lamp"] });
+});
+
+test("a worker outlasts outages, and replaces its connection after a failure or a loss", async () => {
+  let [calls, backend] = [0, 0];
+  const open = async (): Promise<pg.Client> => {
+    assert(++calls > 1, "the database is down");
+    const client = new pg.Client(url);
+    await client.connect();
+    backend = (await client.query<{ pid: number }>("select pg_backend_pid() as pid")).rows[0]?.pid ?? 0;
+    return client;
+  };
+  const [worker, log] = loggingWorker();
+  worker.handler("orders", { join: { shop: open } }, async (_, order, { shop }) => {
+    assert(calls > 2, "a bug");
+    await shop.query(INSERT, [order.text]);
+  });
+  const book = (text: string): Promise<void> => hf.send("orders", text).then(() => eventually(isEmpty));
+  await whileRunning(worker, async () => {
+    await book("lamp");
+    await pool.query("select pg_terminate_backend($1)", [backend]);
+    await book("desk");
+    await servers.restart();
+    await eventually(isAttached);
+    await book("sofa");
+  });
+  await assertStored({ rows: ["lamp", "desk", "sofa"] });
+  assert.match(log.join(), /the database is down; trying again.*receiving from orders again.*failed: .*a bug/s);
+  await eventually(async () => !(await pool.query("select from pg_stat_activity where pid = $1", [backend])).rowCount);
+});
+
+test("an adapter that fails or skips the handler neither consumes nor blames the message", async () => {
+  await hf.send("orders", "lamp");
+  const [[worker, log], results] = [loggingWorker(), [() => Promise.reject(new Error("no login"))]];
+  worker.handler("orders", { within: { shop: () => results.pop()?.() ?? Promise.resolve({ db: 0 }) } }, nothing);
+  await assert.rejects(worker.run({ untilEmpty: true }), /returned without calling run/);
+  assert.match(log.join(), /the adapter of shop has failed: no login/);
+  await assertStored({ counts: [[0, 0]] });
+});
+
+test("no message follows while the outcome of within is unknown", nightly, async () => {
+  await hf.sendMany("orders", ["lamp", "desk"]);
+  const [[worker, log], db, seen] = [loggingWorker(), await pool.connect(), [] as string[]];
+  const commitsLate = async (run: RunHandler) => {
+    await db.query("begin");
+    return run(db, (sql) => db.query(sql)).finally(() => (seen.length > 1 ? db.query("commit") : undefined));
+  };
+  worker.handler("orders", { within: { shop: commitsLate } }, (_, { text }, { shop }) => {
+    seen.push(text);
+    return shop.query(INSERT, [text]);
+  });
+  await whileRunning(worker, async () => {
+    await eventually(() => log.length > 1);
+    assert.deepEqual(seen, ["lamp"]);
+    await db.query("commit");
+    await eventually(isEmpty);
+  }).finally(() => { db.release(); });
+  await assertStored({ rows: ["lamp", "desk"] });
+});
+
+test("a handler that hangs keeps neither its locks, nor the worker, nor the client's close waiting", async () => {
+  await hf.send("orders", "lamp");
+  const client = new Handfast(servers.url);
+  const [worker] = loggingWorker(client);
+  worker.handler("orders", { join: { shop: pool }, timeout: 1_000 }, async (_, order, { shop }) => {
+    await shop.query("lock table booking");
+    await (order.redelivered ? shop.query(INSERT, [order.text]) : hang());
+  });
+  await Promise.all([worker.run(), eventually(isEmpty).finally(() => client.close())]);
+  await assertStored({ rows: ["lamp"] });
+});
+
+test("a handler that hangs with SQLite's write lock ends the run", nightly, async () => {
+  const db = new Database(servers.databases.sqlite.slice("sqlite:".length)).exec("create table booking (body text)");
+  servers.run("resource", "add", "file", "--database", servers.databases.sqlite);
+  await eventually(isAttached);
+  await hf.send("orders", "lamp");
+  const file = (run: RunHandler) =>
+    run(db.exec("begin immediate"), (sql) => db.exec(sql)).finally(() => db.exec("rollback"));
+  const [worker] = loggingWorker();
+  await assert.rejects(worker.handler("orders", { within: { file }, timeout: 500 }, hang).run(), /restart the process/);
+  db.close();
+  assert.equal((await hf.receive("orders"))?.text, "lamp");
+});
+
+test("a handler that hangs with its pool's last connection ends the run", nightly, async () => {
+  await hf.send("orders", "lamp");
+  const [[worker], db] = [loggingWorker(), await pool.connect()];
+  const free = [db];
+  const shop = async (run: RunHandler) => {
+    await (free.pop()?.query("begin") ?? hang());
+    return run(db, (sql) => db.query(sql));
+  };
+  const running = worker.handler("orders", { within: { shop }, timeout: 2_000 }, hang).run();
+  await assert.rejects(running, /has not called run in time.*restart the process/).finally(() => { db.release(true); });
+  assert.equal((await hf.receive("orders"))?.text, "lamp");
+});
+
+test("SIGTERM lets the current transaction commit, and ends the process", async () => {
+  await hf.sendMany("orders", ["lamp", "desk"]);
+  const program = `
+    import { Handfast, Worker } from "handfast";
+    await new Worker(new Handfast()).handler("orders", async (tx, order) => {
+      await new Promise((resolve) => process.once("SIGTERM", resolve).kill(process.pid));
+      await tx.send("shipments", order.text);
+    }).run();`;
+  const [cwd, env] = [new URL("../..", import.meta.url), { HANDFAST_SERVER: servers.url }];
+  const child = spawn(process.execPath, ["--input-type=module", "--eval", program], { cwd, env });
+  assert.deepEqual(await once(child, "exit"), [0, null]);
+  await assertStored({ counts: [[0, 0]], shipments: ["lamp"] });
+});
+
+test("a selector chooses for a subscription, a peek and a receive, also behind many other messages", async () => {
+  const selector = "region = 'emea'";
+  await hf.createQueue("prices", { topic: true });
+  await hf.subscribe("prices", "orders", { selector });
+  await Promise.all(Array.from({ length: 5 }, () => hf.sendMany("orders", Array<string>(1_000).fill("other"))));
+  await hf.sendMany("prices", ["apac", "emea"].map((region) => ({ body: region, headers: { region } })));
+  await eventually(async () => (await hf.queue("prices")).messages === 0);
+  assert.deepEqual((await hf.peek("orders", { selector: "region IS NOT NULL" })).map(({ text }) => text), ["emea"]);
+  assert.equal((await hf.receive("orders", { selector }))?.text, "emea");
+  await assert.rejects(hf.peek("orders", { selector, wait: 1 }), /either selector or wait/);
+  await assert.rejects(hf.receive("orders", { selector, key: "ann" }), /either key or selector/);
+  await hf.unsubscribe("prices", "orders", { selector });
+  assert.deepEqual(await hf.subscriptions("prices"), []);
+});
