@@ -1,10 +1,10 @@
 #!/bin/sh
 # Checks the .NET package: builds it with the analyzers and without warnings, and runs its tests, the conformance suite
-# and a short crash test. The SDK and the ODBC assembly come from conda-forge.
+# and a short crash test. The SDK, ASP.NET Core and the ODBC assembly come from conda-forge.
 #
 # With HANDFAST_NIGHTLY, it also runs all conformance cases, `dotnet format`, the guides' examples with the packed
-# package in new projects, the netstandard2.0 build on .NET and under Mono, and a long crash test for each API
-# and for an ODBC resource.
+# package in new projects, the netstandard2.0 build on .NET and under Mono, and a long crash test for each API,
+# for the guide's workers and for an ODBC resource.
 # The bridge is also built for .NET Framework if Mono's reference assemblies are installed, as they are at night.
 set -eu
 . "$(dirname -- "$0")/clients.sh"
@@ -13,6 +13,10 @@ use_dotnet
 [ -n "$tools" ] || exit 0
 sqlite=/usr/lib/mono/4.5/Mono.Data.Sqlite.dll
 [ -e "$sqlite" ] || "$checkout/scripts/setup.sh"
+# That package pins another patch of the runtime than the SDK does, so it needs an environment of its own.
+web=$("$checkout/.ci/conda.sh" aspnetcore 'everything in .NET' dotnet-aspnetcore=10.0.0)
+[ -n "$web" ] || exit 0
+ln -sfT "$web/lib/dotnet/shared/Microsoft.AspNetCore.App" "$DOTNET_ROOT/shared/Microsoft.AspNetCore.App"
 
 # All builds of this run share a compiler server, which nobody else uses.
 export SharedCompilationId="handfast-$$"
@@ -44,10 +48,19 @@ project() {
     block dotnet xml 1 >Shop.csproj
 }
 
-# Runs the guide's first program, and compiles its worker.
+# Checks that the guide begins with the code of samples/web.
+compare_guide() {
+    cat samples/web/*.cs | tr -d ' \n' >"$scratch/sample"
+    for number in 1 2 3 4; do
+        block dotnet csharp "$number" | tr -d ' \n' | grep -qFf - "$scratch/sample" ||
+            { echo "C# block $number of docs/guides/dotnet.md is not in samples/web" >&2 && return 1; }
+    done
+}
+
+# Runs the guide's console program.
 guide() (
     project shop
-    { block dotnet csharp 1 && block dotnet csharp 3; } >Program.cs
+    block dotnet csharp 5 >Program.cs
     with_sqlite "$(block dotnet sh 3)"
 )
 
@@ -77,7 +90,9 @@ start_conformance --driver "$tests driver" -k "$cases"
 # shellcheck disable=SC2086
 with_postgres HANDFAST_TEST_ODBC $tests test
 # shellcheck disable=SC2086
-with_postgres HANDFAST_TEST_POSTGRES $tests test EnlistTests
+with_postgres HANDFAST_TEST_POSTGRES $tests test EnlistTests WorkerDatabaseTests
+compare_guide
+(cd samples/web && DATABASE_URL=sqlite:$scratch/web.db dotnet ../../artifacts/bin/Shop/release/Shop.dll test)
 for release in $releases; do
     "$frozen/$release/check" dotnet \
         dotnet "$PWD/artifacts/bin/$release/release/$release.dll" "$tools/lib/libsqlite3.so.0"
@@ -111,5 +126,7 @@ with private_servers.postgres() as url, private_servers.mariadb() as port:
     sys.exit(subprocess.call(sys.argv[1:]))' $tests test Swallowed IsolationLevel DatabaseTests EnlistTests
     crash_test "$tests crash-worker" artifacts/crash-worker
     crash_test "$tests enlisting-crash-worker" artifacts/enlisting-crash-worker
+    rm -rf artifacts/web
+    "$HANDFAST_PROGRAM" crash-test --plan samples/web/crash-test.toml --kills 50 --dir artifacts/web
     odbc_crash_test mariadb artifacts/odbc-crash-worker "$tests crash-worker"
 fi

@@ -1,3 +1,5 @@
+using System.Data;
+
 namespace Handfast;
 
 /// <summary>Checks of arguments that several calls share.</summary>
@@ -15,6 +17,21 @@ internal static class Check
         ? max
         : throw new ArgumentOutOfRangeException(
             nameof(max), $"max must be from 1 to {MessagesMax} messages, not {max}");
+
+    /// <summary>Returns the level as SQL writes it.</summary>
+    public static string Isolation(IsolationLevel isolation) => isolation switch
+    {
+        IsolationLevel.ReadCommitted => "READ COMMITTED",
+        IsolationLevel.RepeatableRead => "REPEATABLE READ",
+        IsolationLevel.Serializable => "SERIALIZABLE",
+        _ => throw new ArgumentOutOfRangeException(
+            nameof(isolation), $"use ReadCommitted, RepeatableRead or Serializable, not {isolation}"),
+    };
+
+    /// <summary>On the wire, an empty selector would match every message.</summary>
+    public static string Selector(string selector) => NotNull(selector, nameof(selector)).Trim().Length > 0
+        ? selector
+        : throw new ArgumentException("a selector must not be empty", nameof(selector));
 
     public static byte[] Key(byte[] key) => key.Length is >= 1 and <= KeyBytesMax
         ? key

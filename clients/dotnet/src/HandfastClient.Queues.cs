@@ -84,6 +84,23 @@ public sealed partial class HandfastClient
         Server.AskAsync(Ask.Subscribe, Subscription.Subscribe(topic, queue, conditions), cancellationToken);
 
     /// <summary>
+    /// Subscribes to the messages that match a JMS selector. It becomes the condition "selector~=SELECTOR", which
+    /// <see cref="UnsubscribeAsync"/> takes too.
+    /// </summary>
+    public Task SubscribeMatchingAsync(
+        string topic, string queue, string selector, CancellationToken cancellationToken = default)
+    {
+        var request = Subscription.Subscribe(topic, queue, [$"selector~={Check.Selector(selector)}"]);
+        return Server.WithAsync(SubscribeOnAsync, cancellationToken);
+
+        Task<Fields> SubscribeOnAsync(Session session)
+        {
+            session.Require(Session.SelectorsSince, "selectors");
+            return session.AskAsync(Ask.Subscribe, request);
+        }
+    }
+
+    /// <summary>
     /// Subscribes a local topic to <c>TOPIC@REMOTE</c>, for the messages that its own subscribers want.
     /// </summary>
     public Task SubscribeOnDemandAsync(string topic, string ownTopic, CancellationToken cancellationToken = default) =>

@@ -2,7 +2,8 @@ namespace Handfast;
 
 /// <summary>
 /// A client for one server or cluster. Create one for the process and share it. It reconnects by itself, and keeps a
-/// connection for each call or transaction that runs at the same time.
+/// connection for each call or transaction that runs at the same time, each with a reading thread, and up to 100 idle
+/// ones.
 /// </summary>
 /// <remarks>
 /// A cancellation token ends only a wait: for a connection, a message, capacity or a lease. A request that is under way
@@ -14,7 +15,7 @@ public sealed partial class HandfastClient : MessageSender, IDisposable
 {
     private const string DefaultUrl = "http://127.0.0.1:1801";
 
-    private readonly Server server;
+    private readonly Route route;
     private readonly RegisteredKeys registeredKeys = new();
 
     /// <summary>Creates a client that connects on first use.</summary>
@@ -26,11 +27,12 @@ public sealed partial class HandfastClient : MessageSender, IDisposable
     /// The API key. By default it is <c>HANDFAST_KEY</c>, or is read from the file <c>HANDFAST_KEY_FILE</c> for each
     /// connection.
     /// </param>
-    public HandfastClient(string? url = null, string? key = null) => server = new(
+    public HandfastClient(string? url = null, string? key = null) => route = new(new(
         url?.Trim() ?? Secrets.Variable("HANDFAST_SERVER") ?? DefaultUrl,
-        key?.Trim() ?? (Secrets.Variable("HANDFAST_KEY_FILE") is null ? Secrets.Variable("HANDFAST_KEY") ?? "" : null));
+        key?.Trim()
+            ?? (Secrets.Variable("HANDFAST_KEY_FILE") is null ? Secrets.Variable("HANDFAST_KEY") ?? "" : null)));
 
-    internal Server Server => server.IsClosed ? throw new ObjectDisposedException(nameof(HandfastClient)) : server;
+    internal Server Server => route.Server;
 
     /// <summary>
     /// Creates a client as the constructor does, and connects, so that a wrong address or key fails here.
@@ -231,7 +233,16 @@ public sealed partial class HandfastClient : MessageSender, IDisposable
     public Task<ReceivedMessage?> ReceiveAsync(
         string queue, TimeSpan wait, byte[]? key, CancellationToken cancellationToken = default) =>
         new Work(Server.OutsideOfScope(), null).ConsumeAsync(
-            QueueNames.One(queue), Clock.WaitMs(wait), key is null ? null : Check.Key(key), cancellationToken);
+            QueueNames.One(queue), Clock.WaitMs(wait), key is null ? null : Check.Key(key), null, cancellationToken);
+
+    /// <summary>
+    /// Receives and consumes the first message that matches a JMS selector, in a transaction of its own. See
+    /// <see cref="QueueOperations.ReceiveMatchingAsync"/>.
+    /// </summary>
+    public Task<ReceivedMessage?> ReceiveMatchingAsync(
+        string queue, string selector, TimeSpan wait = default, CancellationToken cancellationToken = default) =>
+        new Work(Server.OutsideOfScope(), null).ConsumeAsync(
+            QueueNames.One(queue), Clock.WaitMs(wait), null, Check.Selector(selector), cancellationToken);
 
     /// <summary>
     /// Returns messages in the order of their delivery, without locking them. An empty list is the end of the queue.
@@ -286,7 +297,7 @@ public sealed partial class HandfastClient : MessageSender, IDisposable
     /// Closes the idle connections, and ends the temporary queues, exclusive readers, and waiting receives and peeks.
     /// Other connections close when their work ends.
     /// </summary>
-    public void Dispose() => server.Close();
+    public void Dispose() => route.Close();
 
     /// <summary>Lets a function without a result take the path of one with a result.</summary>
     internal static async Task<bool> WithResultAsync(Task task)

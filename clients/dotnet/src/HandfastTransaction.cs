@@ -70,14 +70,7 @@ public sealed partial class HandfastTransaction : QueueOperations, IDisposable
         Work.JoinAsync(
             Check.NotNull(resource, nameof(resource)),
             Check.NotNull(connection, nameof(connection)),
-            isolation switch
-            {
-                IsolationLevel.ReadCommitted => "READ COMMITTED",
-                IsolationLevel.RepeatableRead => "REPEATABLE READ",
-                IsolationLevel.Serializable => "SERIALIZABLE",
-                _ => throw new ArgumentOutOfRangeException(
-                    nameof(isolation), $"use ReadCommitted, RepeatableRead or Serializable, not {isolation}"),
-            },
+            Check.Isolation(isolation),
             isGuarded: true,
             cancellationToken);
 
@@ -86,6 +79,10 @@ public sealed partial class HandfastTransaction : QueueOperations, IDisposable
     /// first write. Afterwards let the framework commit, and call <see cref="CommitAsync"/> to learn the outcome. If it
     /// throws, let the framework roll back, and pass the exception to <see cref="RollbackAsync(Exception)"/>.
     /// </summary>
+    /// <remarks>
+    /// If you stop waiting for this call, as with <c>WaitAsync</c>, end the transaction as soon as the database has
+    /// rolled back. A call that goes on and finds the rollback dead-letters the received messages.
+    /// </remarks>
     /// <param name="resource">The name under which the database is registered, without two-phase commit.</param>
     /// <param name="execute">Runs a statement without parameters and results in the framework's transaction.</param>
     /// <param name="body">The work. It must save its changes, and no queue work can follow it.</param>
@@ -175,7 +172,8 @@ public sealed partial class HandfastTransaction : QueueOperations, IDisposable
     /// <summary>
     /// Rolls back because of an exception, unless the transaction has ended. A value that a joined database has refused
     /// counts as <see cref="Blame.Message"/>, a cancellation as <see cref="Blame.None"/>, an outage only if other
-    /// messages succeed meanwhile, and all else as <see cref="Blame.Unknown"/>.
+    /// messages succeed meanwhile, and all else as <see cref="Blame.Unknown"/>. A <see cref="RejectException"/> or a
+    /// <see cref="RetryAfterException"/> has its own effect, also as an inner exception.
     /// </summary>
     /// <exception cref="InvalidOperationException">A framework has committed, so the work is done.</exception>
     public Task RollbackAsync(Exception cause) => Work.AbandonAsync(Check.NotNull(cause, nameof(cause)));

@@ -23,6 +23,11 @@ public sealed class PeekOptions
     /// <summary>How long the peek waits if there is no message. By default it does not wait.</summary>
     public TimeSpan Wait { get; set; }
 
+    /// <summary>
+    /// Returns only the messages that match this JMS selector. It excludes <see cref="Before"/> and <see cref="Wait"/>.
+    /// </summary>
+    public string? Selector { get; set => field = value is null ? null : Check.Selector(value); }
+
     /// <summary>Returns only the message that a receive in order would get, if the server can tell that.</summary>
     internal bool IsInOrder { get; set; }
 
@@ -33,6 +38,14 @@ public sealed class PeekOptions
         {
             throw new ArgumentException("a peek before a place takes neither After nor a wait");
         }
+        if (Selector is not null)
+        {
+            session.Require(Session.SelectorsSince, "selectors");
+            if (Before is not null || Clock.WaitMs(Wait) > 0)
+            {
+                throw new ArgumentException("a peek with a selector takes neither Before nor a wait");
+            }
+        }
         var until = Clock.Now + Clock.WaitMs(Wait);
         var from = (Before ?? After) is { } place ? ReceivedMessage.KeyOf(place) : null;
         var isInOrder = IsInOrder && session.Version >= Session.WithinSince;
@@ -42,13 +55,21 @@ public sealed class PeekOptions
             var request = Before is null
                 ? new Proto().Text(Wire.Peek.Queue, queue).Message(Wire.Peek.After, from)
                     .Number(Wire.Peek.Limit, limit).Number(Wire.Peek.BodyBytes, bodyBytes)
-                    .Flag(Wire.Peek.Held, IncludeHeld)
+                    .Flag(Wire.Peek.Held, IncludeHeld).Text(Wire.Peek.Selector, Selector)
                 : new Proto().Text(Wire.PeekBack.Queue, queue).Message(Wire.PeekBack.Before, from)
                     .Number(Wire.PeekBack.Limit, limit).Number(Wire.PeekBack.BodyBytes, bodyBytes)
                     .Flag(Wire.PeekBack.Held, IncludeHeld);
             var page = isInOrder
                 ? null
                 : await session.AskAsync(Before is null ? Ask.Peek : Ask.PeekBack, request).ConfigureAwait(false);
+            if (page?.Has(Wire.Peeked.Searched) == true)
+            {
+                // The server has paused a long search here.
+                var searched = page.Message(Wire.Peeked.Searched);
+                from = new Proto().Number(Wire.MessageKey.Band, searched.Number(Wire.MessageKey.Band))
+                    .Number(Wire.MessageKey.Sequence, searched.Number(Wire.MessageKey.Sequence));
+                continue;
+            }
             var left = Math.Max(0, until - Clock.Now);
             if (page is null || (!page.Has(Wire.Peeked.Messages) && left > 0))
             {

@@ -56,6 +56,37 @@ public class QueueOperations : MessageSender
             Check.Count(max),
             Clock.WaitMs(wait),
             key is null ? null : Check.Key(key),
+            null,
+            cancellationToken);
+
+    /// <summary>
+    /// Receives the first message that matches a JMS selector, such as <c>region = 'emea'</c>. It returns null only
+    /// after the server has searched the whole queue, which can outlast the wait.
+    /// </summary>
+    public Task<ReceivedMessage?> ReceiveMatchingAsync(
+        string queue, string selector, TimeSpan wait = default, CancellationToken cancellationToken = default)
+    {
+        var receive = ReceiveManyMatchingAsync(queue, selector, 1, wait, cancellationToken);
+        return FirstAsync();
+
+        async Task<ReceivedMessage?> FirstAsync() =>
+            await receive.ConfigureAwait(false) is { Count: > 0 } batch ? batch[0] : null;
+    }
+
+    /// <summary>Like <see cref="ReceiveManyAsync"/>, for the messages that match a JMS selector.</summary>
+    public Task<IReadOnlyList<ReceivedMessage>> ReceiveManyMatchingAsync(
+        string queue,
+        string selector,
+        int max,
+        TimeSpan wait = default,
+        CancellationToken cancellationToken = default) =>
+        Work.AsReceiver().ReceiveAsync(
+            remote,
+            QueueNames.One(queue),
+            Check.Count(max),
+            Clock.WaitMs(wait),
+            null,
+            Check.Selector(selector),
             cancellationToken);
 
     /// <summary>

@@ -77,6 +77,9 @@ internal sealed partial class TraceSpan
         }
     }
 
+    /// <summary>Makes this span the parent of the activities that the calling flow starts.</summary>
+    public void MakeCurrent() => Activity.Current = activity ?? Activity.Current;
+
     /// <summary>Adds the context to a copy that is about to be signed and sent, if it can take it.</summary>
     public void AddContext(OutgoingMessage copy)
     {
@@ -223,6 +226,8 @@ internal abstract class TraceSpan
     public static Task<T> EndWith<T>(TraceSpan? span, Task<T> call) => call;
 
     public static void Handle(ReceivedMessage? message, Action handler) => handler();
+
+    public abstract void MakeCurrent();
 
     public abstract void AddContext(OutgoingMessage copy);
 

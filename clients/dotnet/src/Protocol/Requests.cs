@@ -108,7 +108,7 @@ internal static class Requests
         try
         {
             var work = new Work(session.Server, null, _ => Task.FromResult(session), _ => { });
-            return await work.ConsumeAsync(replyTo, Math.Max(0, until - Clock.Now), Bytes.Of(id), token)
+            return await work.ConsumeAsync(replyTo, Math.Max(0, until - Clock.Now), Bytes.Of(id), null, token)
                 .ConfigureAwait(false);
         }
         catch (NotCommittedException error) when (error.Received is { } reply)

@@ -23,6 +23,9 @@ internal sealed class Session : IDisposable
     /// <summary>The first version that has transaction boundaries, and bodies in acknowledgments.</summary>
     public const int BoundariesSince = 16;
 
+    /// <summary>The first version that has selectors.</summary>
+    public const int SelectorsSince = 16;
+
     /// <summary>How long a request that the server answers at once may take.</summary>
     public const long AnsweredWithin = 60_000;
 

@@ -51,6 +51,9 @@ internal sealed class Ending(
 
     public Outcome Result => outcome;
 
+    /// <inheritdoc cref="Work.Reported"/>
+    public Verdict? Reported { get; private set; }
+
     public bool HasCommitted => outcome.State == OutcomeState.Committed;
 
     /// <summary>Whether these steps wait for no outcome, because the database's transaction is still open.</summary>
@@ -414,6 +417,7 @@ internal sealed class Ending(
             return;
         }
         outcome = new(OutcomeState.RolledBack, verdict.Reason);
+        Reported = verdict;
         if (request is null)
         {
             await (HasEarlyMarker ? LeaveRemotesAsync() : RollBackRemotesAsync(verdict)).ConfigureAwait(false);

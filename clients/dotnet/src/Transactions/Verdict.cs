@@ -15,14 +15,38 @@ internal sealed record Verdict(Blame Blame, string Reason)
     /// <summary>Whether it is an outage for a server that counts the outages of a single message (P133).</summary>
     public bool IsTimeout { get; init; }
 
+    /// <summary>Whether the program has chosen it, with an exception that exists for this purpose.</summary>
+    public bool IsRequested { get; private init; }
+
+    /// <summary>Whether the server counts or delays the messages, so that the failure cannot recur at once.</summary>
+    public bool AffectsMessages => Blame is not (Blame.None or Outage) && !IsTimeout;
+
+    private long? RetryAfterMs { get; init; }
+
+    /// <summary>Returns the verdict of a rejection or a delayed retry among the error's causes, or null.</summary>
+    public static Verdict? RequestedBy(Exception? error) =>
+        Causes(error).FirstOrDefault(each => each is RejectException or RetryAfterException) switch
+        {
+            RejectException reject => new(Blame.Reject, reject.Message) { IsRequested = true },
+            RetryAfterException retry =>
+                new(Blame.Unknown, retry.Message) { IsRequested = true, RetryAfterMs = Clock.WaitMs(retry.Delay) },
+            _ => null,
+        };
+
     /// <summary>Judges the exception that has ended a transaction, after the databases have rolled back.</summary>
     /// <param name="error">The exception, or null if none is known.</param>
     /// <param name="databases">The databases that had joined.</param>
     /// <param name="receivedBytes">The size of the received bodies.</param>
     /// <param name="hidesText">A received message was encrypted, so the text must not reach the server (S24).</param>
     /// <param name="within">A framework has the connection, so only listed error codes blame the messages.</param>
+    /// <param name="countsCancellation">See <see cref="Work.CountsCancellation"/>.</param>
     public static Verdict Of(
-        Exception? error, List<DatabaseBranch> databases, long receivedBytes, bool hidesText, Enclosure? within = null)
+        Exception? error,
+        List<DatabaseBranch> databases,
+        long receivedBytes,
+        bool hidesText,
+        Enclosure? within = null,
+        bool countsCancellation = false)
     {
         var causes = Causes(error).ToList();
         var failures = causes.OfType<DbException>().Select(DatabaseError.Of).ToList();
@@ -44,6 +68,7 @@ internal sealed record Verdict(Blame Blame, string Reason)
             return outages.FindLast(each => each is not OperationCanceledException) is { } outage
                 ? new(Outage, Describe(outage))
                 : lost.Count > 0 ? new(Outage, Location.Add($"the connection to {lost[0].Name} was lost", causes))
+                : countsCancellation ? new(Blame.Unknown, Describe(error!))
                 : None;
         }
         if (error is not null)
@@ -85,8 +110,9 @@ internal sealed record Verdict(Blame Blame, string Reason)
     /// Returns the verdict for a batch, in which most messages may be good. The first count in <c>abandoned</c> delays
     /// no message, and makes the server hand out each one alone (Q30). The bad one then gets the full blame.
     /// </summary>
-    public Verdict ForBatch() =>
-        Blame is Blame.Message or Blame.Reject ? new(Blame.Unknown, $"its batch failed: {Reason}") : this;
+    public Verdict ForBatch() => Blame is Blame.Message or Blame.Reject
+        ? this with { Blame = Blame.Unknown, Reason = $"its batch failed: {Reason}" }
+        : this;
 
     public Proto Encode(Session to)
     {
@@ -94,7 +120,8 @@ internal sealed record Verdict(Blame Blame, string Reason)
         var blame = IsTimeout && knowsOutages ? Outage : Blame;
         return blame == Blame.None || (blame == Outage && !knowsOutages)
             ? new Proto().Number(Wire.Blame.Kind, Wire.BlameKind.None)
-            : new Proto().Number(Wire.Blame.Kind, (int)blame).Text(Wire.Blame.Error, Location.Shortened(Reason));
+            : new Proto().Number(Wire.Blame.Kind, (int)blame).Text(Wire.Blame.Error, Location.Shortened(Reason))
+                .ExplicitNumber(Wire.Blame.RetryAfterMs, RetryAfterMs);
     }
 
     /// <summary>Returns the error's type and code. The errors of verifying and decrypting quote only headers.</summary>

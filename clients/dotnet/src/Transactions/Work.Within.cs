@@ -11,6 +11,9 @@ internal sealed partial class Work
 
     private Enclosure? enclosure;
 
+    /// <summary>Whether the framework's commit may decide, even after the transaction's timeout.</summary>
+    public bool IsPrepared => enclosure?.Prepare is not null;
+
     private string EndedEarly => $"the transaction at {enclosure!.Resource} has ended before Handfast could prepare";
 
     public async Task<T> WithinAsync<T>(

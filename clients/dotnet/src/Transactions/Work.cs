@@ -73,6 +73,12 @@ internal sealed partial class Work(
     /// <summary>What the end has found, or null before it.</summary>
     public Outcome? Outcome { get; private set; }
 
+    /// <summary>The blame that the end has reported to the server, or null if it has requested no rollback.</summary>
+    public Verdict? Reported { get; private set; }
+
+    /// <summary>Whether a cancellation counts as any other exception, because no shutdown cancels this work.</summary>
+    public bool CountsCancellation { get; set; }
+
     private long Left => Math.Max(0, deadline - Clock.Now);
 
     private long WaitsEnd => deadline - Math.Min(WaitMargin, Left / 2);
@@ -87,14 +93,18 @@ internal sealed partial class Work(
     }
 
     public Task<IReadOnlyList<ReceivedMessage>> ReceiveAsync(
-        string? remote, string queue, int max, long waitMs, byte[]? key, CancellationToken token) =>
+        string? remote, string queue, int max, long waitMs, byte[]? key, string? selector, CancellationToken token) =>
         TraceSpan.EndWith(TraceSpan.Receive(queue, this), InTurnAsync<IReadOnlyList<ReceivedMessage>>(async stop =>
         {
             var (from, named) = remote is null
                 ? new(await EnterAsync(stop).ConfigureAwait(false), name)
                 : await BeginAsync(remote, stop).ConfigureAwait(false);
+            if (selector is not null)
+            {
+                from.Require(Session.SelectorsSince, "selectors");
+            }
             var count = Math.Min(max, server.BatchLimits.Of(queue));
-            var isMany = count > 1 || key is not null;
+            var isMany = count > 1 || key is not null || selector is not null;
             var wait = named is null ? waitMs : Math.Min(waitMs, Left);
             var begin = named is null ? new Proto().Number(Wire.Begin.TimeoutMs, timeoutMs) : null;
             var isInOrder = IsInOrder && from.Version >= Session.WithinSince;
@@ -102,7 +112,7 @@ internal sealed partial class Work(
                 ? new Proto().Message(Wire.ReceiveMany.Transaction, named).Text(Wire.ReceiveMany.Queue, queue)
                     .Number(Wire.ReceiveMany.Max, count).Bytes(Wire.ReceiveMany.OrderKey, key)
                     .Number(Wire.ReceiveMany.WaitMs, wait).Message(Wire.ReceiveMany.Begin, begin)
-                    .Flag(Wire.ReceiveMany.InOrder, isInOrder)
+                    .Flag(Wire.ReceiveMany.InOrder, isInOrder).Text(Wire.ReceiveMany.Selector, selector)
                 : new Proto().Message(Wire.Receive.Transaction, named).Text(Wire.Receive.Queue, queue)
                     .Number(Wire.Receive.WaitMs, wait).Message(Wire.Receive.Begin, begin)
                     .Flag(Wire.Receive.InOrder, isInOrder);
@@ -127,12 +137,13 @@ internal sealed partial class Work(
         }, token);
 
     /// <summary>Receives one message and commits. A cancellation cannot come between the two.</summary>
-    public async Task<ReceivedMessage?> ConsumeAsync(string queue, long waitMs, byte[]? key, CancellationToken token)
+    public async Task<ReceivedMessage?> ConsumeAsync(
+        string queue, long waitMs, byte[]? key, string? selector, CancellationToken token)
     {
         ReceivedMessage? message = null;
         try
         {
-            var batch = await ReceiveAsync(null, queue, 1, waitMs, key, token).ConfigureAwait(false);
+            var batch = await ReceiveAsync(null, queue, 1, waitMs, key, selector, token).ConfigureAwait(false);
             message = batch.Count > 0 ? batch[0] : null;
             await CommitAsync(finishes: false, CancellationToken.None).ConfigureAwait(false);
             return message;
@@ -434,9 +445,13 @@ internal sealed partial class Work(
     {
         // A framework's later errors, such as a refused commit, only follow from the first one.
         var error = (enclosure is null ? given ?? fault?.Error : fault?.Error ?? given) ?? lastFailure;
+        if ((Verdict.RequestedBy(given) ?? Verdict.RequestedBy(error)) is { } requested)
+        {
+            return requested;
+        }
         return refusedResource is not null && Verdict.Causes(error).Contains(refusedResource)
             ? new(Verdict.Outage, refusedResource.Message)
-            : Verdict.Of(error, databases, receivedBytes, hasCiphertext, enclosure);
+            : Verdict.Of(error, databases, receivedBytes, hasCiphertext, enclosure, CountsCancellation);
     }
 
     private Ending NewEnding() => new(
@@ -472,7 +487,7 @@ internal sealed partial class Work(
         }
         finally
         {
-            Outcome = steps.Result;
+            (Outcome, Reported) = (steps.Result, steps.Reported);
             if (session is not null)
             {
                 steps.Release();

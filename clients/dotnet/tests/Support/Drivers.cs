@@ -28,6 +28,14 @@ internal static class Drivers
     /// <summary>Opens <c>postgres://</c>, <c>mysql://</c> or <c>sqlite:FILE</c>, without TLS and passwords.</summary>
     public static DbConnection Open(string url)
     {
+        var connection = Create(url);
+        connection.Open();
+        return connection;
+    }
+
+    /// <summary>The same, but the connection stays closed.</summary>
+    public static DbConnection Create(string url)
+    {
         var (type, settings) = url.Split(':', 2) switch
         {
             ["postgres", _] when url.EndsWith(UndoesStatements, StringComparison.Ordinal) =>
@@ -39,9 +47,7 @@ internal static class Drivers
             ["sqlite", var file] => (Sqlite, $"Data Source={file};Journal Mode=WAL"),
             _ => (Sqlite, $"Data Source={url};Journal Mode=WAL"),
         };
-        var connection = (DbConnection)Activator.CreateInstance(type.Value, settings)!;
-        connection.Open();
-        return connection;
+        return (DbConnection)Activator.CreateInstance(type.Value, settings)!;
     }
 
     /// <summary>Runs a statement in a transaction, with a value for each question mark.</summary>
@@ -50,6 +56,9 @@ internal static class Drivers
 
     public static void Execute(this DbConnection connection, string sql, params object?[] values) =>
         Execute(connection, null, sql, values);
+
+    public static Task ExecuteAsync(this DbTransaction work, string sql, params object?[] values) =>
+        Task.Run(() => work.Execute(sql, values));
 
     private static void Execute(DbConnection connection, DbTransaction? work, string sql, object?[] values)
     {

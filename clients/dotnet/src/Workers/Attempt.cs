@@ -1,0 +1,62 @@
+namespace Handfast;
+
+internal enum AttemptResult
+{
+    /// <summary>No message has arrived.</summary>
+    Empty,
+
+    /// <summary>The messages are consumed. There may still be an error, from after the commit.</summary>
+    Committed,
+
+    /// <summary>The handler has rejected or postponed the messages, or has rolled back with a blame.</summary>
+    Declined,
+
+    /// <summary>The failure counts against the messages, so the server paces their retries.</summary>
+    Failed,
+
+    /// <summary>Nothing has counted, so the failure would recur at once.</summary>
+    Outage,
+}
+
+/// <summary>How one transaction of a consumer has ended.</summary>
+internal sealed record Attempt(AttemptResult Result, IReadOnlyList<ReceivedMessage> Messages, Exception? Error)
+{
+    /// <summary>If the handler was given up, this completes once it has returned after all.</summary>
+    public Task? Hanging { get; init; }
+
+    /// <summary>Classes a transaction that has ended.</summary>
+    public static Attempt Of(Work work, IReadOnlyList<ReceivedMessage> messages, Exception? error)
+    {
+        var result = work switch
+        {
+            _ when messages.Count == 0 => error is null ? AttemptResult.Empty : AttemptResult.Outage,
+            { Outcome.State: OutcomeState.Committed } => AttemptResult.Committed,
+            { Outcome.HasStoredRows: true } => AttemptResult.Failed,
+            { Outcome.State: OutcomeState.RolledBack, Reported: { AffectsMessages: true } verdict } =>
+                verdict.IsRequested || error is null ? AttemptResult.Declined : AttemptResult.Failed,
+            _ => AttemptResult.Outage,
+        };
+        return new(result, messages, error);
+    }
+
+    /// <summary>Returns the line for the log, unless the attempt went well.</summary>
+    public string? Describe(string queue)
+    {
+        var subject = Messages.Count switch
+        {
+            0 => queue,
+            1 => Messages[0].ToString(),
+            _ => $"a batch of {Messages.Count} messages of {queue}",
+        };
+        var reason = Error?.Message ?? "the handler has rolled back";
+        return Result switch
+        {
+            AttemptResult.Committed when Error is not null => $"{subject} has failed after its commit: {reason}",
+            AttemptResult.Declined when Verdict.RequestedBy(Error) is { } requested =>
+                $"{subject} is {(requested.Blame == Blame.Reject ? "rejected" : "delayed")}: {requested.Reason}",
+            AttemptResult.Failed => $"{subject} has failed: {reason}",
+            AttemptResult.Declined or AttemptResult.Outage => $"{subject}: {reason}",
+            _ => null,
+        };
+    }
+}

@@ -1,0 +1,147 @@
+namespace Handfast;
+
+/// <summary>Runs one transaction of a handler at a time: it receives, calls the handler, and commits.</summary>
+internal sealed class Consumer(HandfastClient client, Handler handler) : IDisposable
+{
+    /// <summary>The time that a handler has to react to the cancellation of its token.</summary>
+    private static readonly TimeSpan Grace = TimeSpan.FromSeconds(1);
+
+    private Connections connections = new();
+
+    /// <summary>The ID of the last transaction, until its outcome is known. The next must not overtake it.</summary>
+    private string? undecided;
+
+    private volatile bool hasMessages;
+
+    public Handler Handler => handler;
+
+    /// <summary>Whether the latest receive has returned messages.</summary>
+    public bool HasMessages => hasMessages;
+
+    private string TimedOut => $"the handler has not returned within its timeout of {handler.Options.Timeout}";
+
+    /// <summary>Throws only if the client is disposed. <paramref name="stop"/> ends no running handler.</summary>
+    public async Task<Attempt> AttemptAsync(long waitMs, CancellationToken stop)
+    {
+        var work = new Work(client.Server, handler.Options.Timeout) { CountsCancellation = true };
+        var span = TraceSpan.Process(work);
+        var attempt = await TransactAsync(work, waitMs, stop).ConfigureAwait(false);
+        span?.End(attempt.Error);
+        if (work is { Outcome.State: OutcomeState.Undecided } or { Outcome: null, IsPrepared: true })
+        {
+            undecided = work.Id;
+        }
+        if (attempt.Error is not null)
+        {
+            // The handler or an outage may have left a connection in any state.
+            connections.Close();
+        }
+        return attempt;
+    }
+
+    public void Dispose() => connections.Close();
+
+    private static async Task<bool> EndsWithinAsync(Task task, TimeSpan limit)
+    {
+        using var timer = new CancellationTokenSource();
+        await Task.WhenAny(task, Task.Delay(limit, timer.Token)).ConfigureAwait(false);
+        timer.Cancel();
+        return task.IsCompleted;
+    }
+
+    private static async Task<Exception?> FailureOfAsync(Task task)
+    {
+        try
+        {
+            await task.ConfigureAwait(false);
+            return null;
+        }
+        catch (Exception error)
+        {
+            return error;
+        }
+    }
+
+    private async Task<Attempt> TransactAsync(Work work, long waitMs, CancellationToken stop)
+    {
+        IReadOnlyList<ReceivedMessage> messages = [];
+        try
+        {
+            await AwaitLastOutcomeAsync(stop).ConfigureAwait(false);
+            // Connecting comes first, so that an unreachable database locks no message.
+            await connections.OpenAsync(handler.Joined, stop).ConfigureAwait(false);
+            messages = await work.AsReceiver()
+                .ReceiveAsync(null, handler.Queue, handler.Batch, waitMs, null, handler.Options.Selector, stop)
+                .ConfigureAwait(false);
+            hasMessages = messages.Count > 0;
+            if (hasMessages && await CallAsync(work, messages).ConfigureAwait(false) is { } givenUp)
+            {
+                return givenUp;
+            }
+            // The handler may have ended the transaction itself.
+            if (work.Outcome is null)
+            {
+                await work.CommitAsync(finishes: false, CancellationToken.None).ConfigureAwait(false);
+            }
+            return Attempt.Of(work, messages, null);
+        }
+        catch (Exception error)
+        {
+            var failure = await FailureOfAsync(work.AbandonAsync(error)).ConfigureAwait(false);
+            return Attempt.Of(work, messages, failure ?? error);
+        }
+    }
+
+    private async Task AwaitLastOutcomeAsync(CancellationToken stop)
+    {
+        if (undecided is not null && await client.GetOutcomeAsync(undecided, stop).ConfigureAwait(false)
+            is { State: OutcomeState.Undecided, Reason: var reason })
+        {
+            throw new OutcomeUnknownException(undecided, client.Server, reason, null);
+        }
+        undecided = null;
+    }
+
+    /// <summary>Returns null when the handler has returned, and a failed attempt if it hangs.</summary>
+    private async Task<Attempt?> CallAsync(Work work, IReadOnlyList<ReceivedMessage> messages)
+    {
+        work.Processing?.MakeCurrent();
+        var used = connections;
+        // A handler may block its thread before its first await.
+        var running = Task.Run(async () =>
+        {
+            using var timeout = new CancellationTokenSource(handler.Options.Timeout);
+            try
+            {
+                await handler.RunAsync(new(new(work), messages, used, timeout.Token)).ConfigureAwait(false);
+            }
+            catch (OperationCanceledException error) when (timeout.IsCancellationRequested)
+            {
+                throw new TimeoutException(TimedOut, error);
+            }
+        });
+        if (await EndsWithinAsync(running, handler.Options.Timeout + Grace).ConfigureAwait(false))
+        {
+            await running.ConfigureAwait(false);
+            return null;
+        }
+        connections = new();
+        return new(AttemptResult.Failed, messages, new TimeoutException(TimedOut))
+        {
+            // Closing a connection may block for as long as its statement runs.
+            Hanging = Task.Run(() => GiveUpAsync(work, running, used)),
+        };
+    }
+
+    /// <summary>
+    /// Closes the joined connections of a handler that hangs, which frees its locks. An adapter's transaction stays
+    /// open until the handler returns, because after a rollback each further statement would commit by itself.
+    /// </summary>
+    private async Task GiveUpAsync(Work work, Task running, Connections used)
+    {
+        await FailureOfAsync(work.AbortAsync(new(Blame.Unknown, TimedOut), disconnects: true)).ConfigureAwait(false);
+        used.Close();
+        await FailureOfAsync(running).ConfigureAwait(false);
+        await FailureOfAsync(work.CloseAsync()).ConfigureAwait(false);
+    }
+}

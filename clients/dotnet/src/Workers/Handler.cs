@@ -1,0 +1,18 @@
+using System.Data.Common;
+
+namespace Handfast;
+
+/// <summary>A registered handler. Its <c>RunAsync</c> includes the joins or the adapter.</summary>
+internal sealed record Handler(
+    string Queue,
+    int Batch,
+    HandlerOptions Options,
+    Dictionary<string, Func<DbConnection>> Joined,
+    Func<Delivery, Task> RunAsync);
+
+/// <summary>The input of one call of a handler.</summary>
+internal sealed record Delivery(
+    HandfastTransaction Transaction,
+    IReadOnlyList<ReceivedMessage> Messages,
+    Connections Connections,
+    CancellationToken Timeout);

@@ -1,0 +1,111 @@
+using System.Data;
+using System.Data.Common;
+
+namespace Handfast;
+
+/// <summary>Runs a handler in the database transaction that an adapter has begun. Let its exceptions pass.</summary>
+/// <param name="database">What the handler gets, such as a <c>DbContext</c> or the services of a scope.</param>
+/// <param name="execute">Runs a statement without parameters and results in that transaction.</param>
+/// <param name="flush">Runs after the handler, to write what the ORM has buffered.</param>
+public delegate Task WithinCallback<in T>(T database, Func<string, Task> execute, Func<Task>? flush = null);
+
+/// <summary>How the handlers of a worker use a database. <see cref="HandlerDatabase"/> creates one.</summary>
+/// <typeparam name="T">What a handler gets for its statements.</typeparam>
+public sealed class HandlerDatabase<T>
+{
+    internal HandlerDatabase(
+        Dictionary<string, Func<DbConnection>> joined, Func<Delivery, Func<T, Task>, Task> run) =>
+        (Joined, RunAsync) = (joined, run);
+
+    /// <summary>The functions that create the connections of each consumer, by resource.</summary>
+    internal Dictionary<string, Func<DbConnection>> Joined { get; }
+
+    /// <summary>Adds the database to the delivery's transaction, and calls the handler.</summary>
+    internal Func<Delivery, Func<T, Task>, Task> RunAsync { get; }
+}
+
+/// <summary>The ways in which the work of a handler at a registered database commits with its messages.</summary>
+public static class HandlerDatabase
+{
+    internal static readonly HandlerDatabase<object?> None = new([], (_, handler) => handler(null));
+
+    /// <summary>Gives the handler a driver's transaction, which Handfast begins and commits.</summary>
+    /// <param name="resource">The name under which the database is registered.</param>
+    /// <param name="connect">
+    /// Creates a new connection, as <c>DbDataSource.CreateConnection</c> does. The worker opens one for each unit of
+    /// concurrency, and replaces it after a failure.
+    /// </param>
+    /// <param name="isolation">
+    /// Read committed, repeatable read or serializable. With a level, PostgreSQL also refuses a commit by the handler.
+    /// </param>
+    public static HandlerDatabase<DbTransaction> Join(
+        string resource, Func<DbConnection> connect, IsolationLevel? isolation = null)
+    {
+        Check.NotNull(resource, nameof(resource));
+        var all = Join(new Dictionary<string, Func<DbConnection>> { [resource] = connect }, isolation);
+        return new(all.Joined, (delivery, handler) => all.RunAsync(delivery, joined => handler(joined[resource])));
+    }
+
+    /// <summary>Joins several databases, of which all but one need two-phase commit. The keys are resources.</summary>
+    public static HandlerDatabase<IReadOnlyDictionary<string, DbTransaction>> Join(
+        IReadOnlyDictionary<string, Func<DbConnection>> connect, IsolationLevel? isolation = null)
+    {
+        var level = isolation is { } given ? Check.Isolation(given) : null;
+        var functions = Check.NotNull(connect, nameof(connect))
+            .ToDictionary(each => each.Key, each => Check.NotNull(each.Value, nameof(connect)));
+        return new(functions, async (delivery, handler) =>
+        {
+            Dictionary<string, DbTransaction> joined = [];
+            foreach (var resource in functions.Keys)
+            {
+                joined[resource] = await delivery.Transaction.Work
+                    .JoinAsync(resource, delivery.Connections[resource], level, level is not null, delivery.Timeout)
+                    .ConfigureAwait(false);
+            }
+            await handler(joined).ConfigureAwait(false);
+        });
+    }
+
+    /// <summary>Runs the handler in a transaction that an ORM begins and commits.</summary>
+    /// <param name="resource">The name under which the database is registered, without two-phase commit.</param>
+    /// <param name="adapter">
+    /// Runs for each message or batch. It begins a database transaction, awaits the callback, and commits. After an
+    /// exception it rolls back. A failure before the callback counts as an outage.
+    /// </param>
+    public static HandlerDatabase<T> Within<T>(string resource, Func<WithinCallback<T>, Task> adapter)
+    {
+        Check.NotNull(resource, nameof(resource));
+        Check.NotNull(adapter, nameof(adapter));
+        return new([], (delivery, handler) => RunWithinAsync(resource, adapter, delivery, handler));
+    }
+
+    private static async Task RunWithinAsync<T>(
+        string resource, Func<WithinCallback<T>, Task> adapter, Delivery delivery, Func<T, Task> handler)
+    {
+        Task? within = null;
+        try
+        {
+            await adapter((database, execute, flush) => within = delivery.Transaction
+                .WithinAsync(resource, execute, () => HandleAsync(database, flush), delivery.Timeout))
+                .ConfigureAwait(false);
+        }
+        catch (Exception error) when (within is null)
+        {
+            // The adapter does not see the messages, so they cannot have caused this.
+            throw new JoinException($"the adapter of {resource} has failed: {error.Message}", isRetryable: true, error);
+        }
+        if (within is not { IsCompleted: true })
+        {
+            // A commit would consume messages that no handler has finished.
+            throw new JoinException($"the adapter of {resource} has returned without awaiting its callback");
+        }
+        // The adapter may have swallowed the handler's exception.
+        await within.ConfigureAwait(false);
+
+        async Task HandleAsync(T database, Func<Task>? flush)
+        {
+            await handler(database).ConfigureAwait(false);
+            await (flush?.Invoke() ?? Task.CompletedTask).ConfigureAwait(false);
+        }
+    }
+}

@@ -1,0 +1,32 @@
+namespace Handfast;
+
+/// <summary>The options of one handler of a <see cref="HandfastWorker"/>.</summary>
+public sealed class HandlerOptions
+{
+    /// <summary>How many transactions run at the same time, from 1 (the default) to 1,000.</summary>
+    public int Concurrency
+    {
+        get;
+        set => field = value is >= 1 and <= 1_000
+            ? value
+            : throw new ArgumentOutOfRangeException(nameof(value), $"Concurrency must be from 1 to 1000, not {value}");
+    } = 1;
+
+    /// <summary>
+    /// The timeout of each transaction, by default 60 seconds and at most 24 days. It cancels the handler's token, and
+    /// counts against the message. A second later, the worker goes on without waiting for the handler.
+    /// </summary>
+    public TimeSpan Timeout
+    {
+        get;
+        set => field = value > TimeSpan.Zero && value <= TimeSpan.FromDays(24)
+            ? value
+            : throw new ArgumentOutOfRangeException(
+                nameof(value), $"Timeout must be above zero and at most 24 days, not {value}");
+    } = TimeSpan.FromSeconds(60);
+
+    /// <summary>Receives only the messages that match this JMS selector, such as <c>region = 'emea'</c>.</summary>
+    public string? Selector { get; set => field = value is null ? null : Check.Selector(value); }
+
+    internal HandlerOptions Copy() => (HandlerOptions)MemberwiseClone();
+}

@@ -1,0 +1,137 @@
+using System.Diagnostics;
+
+namespace Handfast;
+
+/// <summary>
+/// One run of a worker. It repeats the attempts of all consumers, logs them, backs off during an outage, and cancels
+/// <c>stop</c> when the run must end.
+/// </summary>
+internal sealed class Supervisor(
+    List<Consumer> consumers, Action<TraceLevel, string, Exception?> log, bool untilEmpty, CancellationTokenSource stop)
+{
+    private const long Wait = 30_000;
+    private const long WaitUntilEmpty = 200;
+    private const long PauseMin = 100;
+    private const long PauseMax = 5_000;
+
+    /// <summary>So many outages in a row end a run that is meant to empty the queues.</summary>
+    private const int OutagesMax = 5;
+
+    /// <summary>Nothing can end a task from outside. With more that hang, the process needs a restart.</summary>
+    private const int HangingMax = 100;
+
+    private readonly object gate = new();
+    private readonly Random jitter = new();
+    private readonly List<Task> hanging = [];
+
+    /// <summary>The consumers that have found their queue empty since <see cref="ended"/> last changed.</summary>
+    private readonly HashSet<Consumer> idle = [];
+
+    /// <summary>The number of ended transactions with messages. Each may have made further ones available.</summary>
+    private int ended;
+
+    public Task RunAsync() => Task.WhenAll(consumers.Select(consumer => Task.Run(async () =>
+    {
+        try
+        {
+            await ConsumeAsync(consumer).ConfigureAwait(false);
+        }
+        finally
+        {
+            stop.Cancel();
+            consumer.Dispose();
+        }
+    })));
+
+    private async Task ConsumeAsync(Consumer consumer)
+    {
+        var (queue, outages) = (consumer.Handler.Queue, 0);
+        while (!stop.IsCancellationRequested)
+        {
+            var endedBefore = Volatile.Read(ref ended);
+            var attempt =
+                await consumer.AttemptAsync(untilEmpty ? WaitUntilEmpty : Wait, stop.Token).ConfigureAwait(false);
+            if ((stop.IsCancellationRequested && attempt.Messages.Count == 0)
+                || (untilEmpty && NoteAndCheckAllIdle(consumer, attempt, endedBefore)))
+            {
+                return;
+            }
+            if (attempt.Result == AttemptResult.Outage)
+            {
+                await BackOffAsync(queue, attempt, ++outages).ConfigureAwait(false);
+                continue;
+            }
+            if (outages > 0)
+            {
+                log(TraceLevel.Info, $"receiving from {queue} again", null);
+                outages = 0;
+            }
+            Report(queue, attempt);
+            NoteHanging(attempt);
+        }
+    }
+
+    private bool NoteAndCheckAllIdle(Consumer consumer, Attempt attempt, int endedBefore)
+    {
+        lock (gate)
+        {
+            if (attempt.Messages.Count > 0)
+            {
+                ended++;
+                idle.Clear();
+            }
+            else if (attempt.Result == AttemptResult.Empty && ended == endedBefore)
+            {
+                idle.Add(consumer);
+            }
+            return consumers.TrueForAll(each => idle.Contains(each) && !each.HasMessages);
+        }
+    }
+
+    private Task BackOffAsync(string queue, Attempt attempt, int outages)
+    {
+        if ((untilEmpty && outages >= OutagesMax)
+            || attempt is { Messages.Count: 0, Error: RefusedException { Code: RefusalCode.SelectorInvalid } })
+        {
+            throw new HandfastException(attempt.Describe(queue)!, isRetryable: false, attempt.Error);
+        }
+        var pause = Math.Min(PauseMax, PauseMin << Math.Min(outages - 1, 16));
+        lock (gate)
+        {
+            pause -= jitter.Next((int)pause / 2);
+        }
+        // One stack trace is enough for an outage.
+        var error = outages == 1 ? attempt.Error : null;
+        log(TraceLevel.Warning, $"{attempt.Describe(queue)}; trying again in {pause} ms", error);
+        return Signal.PauseAsync(pause, stop.Token);
+    }
+
+    private void Report(string queue, Attempt attempt)
+    {
+        if (attempt.Describe(queue) is not { } text)
+        {
+            return;
+        }
+        var level = attempt.Result != AttemptResult.Declined ? TraceLevel.Error
+            : Verdict.Causes(attempt.Error).OfType<RetryAfterException>().Any() ? TraceLevel.Info
+            : TraceLevel.Warning;
+        log(level, text, level == TraceLevel.Info ? null : attempt.Error);
+    }
+
+    private void NoteHanging(Attempt attempt)
+    {
+        if (attempt.Hanging is null)
+        {
+            return;
+        }
+        lock (gate)
+        {
+            hanging.RemoveAll(each => each.IsCompleted);
+            hanging.Add(attempt.Hanging);
+            if (hanging.Count > HangingMax)
+            {
+                throw new HandfastException($"more than {HangingMax} handlers hang; restart the worker", false);
+            }
+        }
+    }
+}

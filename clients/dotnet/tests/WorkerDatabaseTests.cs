@@ -1,0 +1,148 @@
+using System.Data.Common;
+
+namespace Handfast.Tests;
+
+/// <summary>Handlers with a joined connection or an adapter, on PostgreSQL if there is one, or else SQLite.</summary>
+internal static class WorkerDatabaseTests
+{
+    private static TestServer Server => TestServer.Shared;
+
+    private static TestDatabase Database => field ??= TestDatabase.Postgres ?? TestDatabase.Sqlite();
+
+    private static HandlerDatabase<DbTransaction> Joined =>
+        HandlerDatabase.Join(Database.Name, () => Drivers.Create(Database.Url));
+
+    private static HandlerDatabase<DbTransaction> Adapted =>
+        HandlerDatabase.Within<DbTransaction>(Database.Name, Adapt);
+
+    [Test]
+    private static async Task OnlyHandlersThatReturnLeaveRowsAndSends()
+    {
+        foreach (var database in new[] { Joined, Adapted })
+        {
+            var (orders, shipments) = (Server.NewQueue("a", "rejected", "later", "c"), Server.NewQueue());
+            await using var running = new RunningWorker(worker => worker.HandleBatch(orders, 2, database, ShipAsync));
+            await Assert.EventuallyAsync(async () =>
+                (await Server.TextsAsync(shipments)).Length >= 3 && await WorkerTests.DeadLettersAsync(orders) is [_]);
+            Assert.Equal(["a", "c", "later"], TakeRows(orders));
+            Assert.Equal(["a", "c", "later"], (await Server.TextsAsync(shipments)).Order().ToArray());
+            await running.LogsAsync("Warning", "is rejected: no article");
+            await running.LogsAsync("Info", "retry after 0.01s");
+
+            async Task ShipAsync(
+                HandfastTransaction tx, IReadOnlyList<ReceivedMessage> batch, DbTransaction db, CancellationToken token)
+            {
+                foreach (var order in batch)
+                {
+                    await BookAsync(db, order);
+                    await tx.SendAsync(shipments, order.Text, token);
+                    switch (order)
+                    {
+                        case { Text: "rejected" }:
+                            throw new RejectException("no article");
+                        case { Text: "later", Deliveries: 0 }:
+                            throw new RetryAfterException(TimeSpan.FromMilliseconds(10));
+                    }
+                }
+            }
+        }
+    }
+
+    [Test]
+    private static async Task AConnectionIsKeptUntilAFailure()
+    {
+        var (orders, created) = (Server.NewQueue("a", "b", "rejected", "c"), 0);
+        var database = HandlerDatabase.Join(
+            Database.Name, () => ++created == 1 ? throw new IOException("down") : Database.Open());
+        await WorkerTests.QuietWorker().Handle(orders, database, (_, order, db, _) =>
+            order.Text == "rejected" ? throw new RejectException("no") : BookAsync(db, order)).RunUntilEmptyAsync();
+        Assert.Equal(["a", "b", "c"], TakeRows(orders));
+        Assert.Equal(3, created);
+    }
+
+    [Test]
+    private static async Task AFaultyAdapterNeitherConsumesNorBlamesTheMessage()
+    {
+        var (orders, calls) = (Server.NewQueue("a"), 0);
+        var database = HandlerDatabase.Within<DbTransaction>(Database.Name, run => ++calls switch
+        {
+            1 => throw new IOException("wrong password"),
+            2 => Task.CompletedTask,
+            _ => Adapt(run),
+        });
+        await using var running = new RunningWorker(worker => worker.Handle(orders, database, (_, order, db, _) =>
+            order is { Attempts: 0, Abandoned: 0 } ? BookAsync(db, order) : Task.CompletedTask));
+        await running.LogsAsync($"receiving from {orders} again");
+        await running.LogsAsync("has failed: wrong password");
+        await running.LogsAsync("without awaiting its callback");
+        Assert.Equal(["a"], TakeRows(orders));
+    }
+
+    [Test]
+    private static async Task AHangingHandlerIsGivenUpAndStoresNothingLater()
+    {
+        foreach (var (database, isJoined) in new[] { (Joined, true), (Adapted, false) })
+        {
+            var (orders, release, hanging) = (Server.NewQueue("a", "b"), new TaskCompletionSource(), (Task?)null);
+            await using var running = new RunningWorker(worker => worker.Handle(
+                orders,
+                database,
+                (_, order, db, _) => hanging is null ? hanging = HangAsync(db, order) : BookAsync(db, order),
+                new() { Timeout = TimeSpan.FromSeconds(1) }));
+            await running.LogsAsync("Error", "within its timeout");
+            // An adapter's transaction keeps its message, and SQLite's write lock.
+            await HasAtMostAsync(isJoined ? 0 : TestDatabase.Postgres is null ? 2 : 1);
+            release.SetResult();
+            await Assert.EventuallyAsync(() => hanging?.IsCompleted == true);
+            await HasAtMostAsync(0);
+            Assert.Equal(["a", "b"], TakeRows(orders));
+
+            Task HasAtMostAsync(int left) => Assert.EventuallyAsync(async () =>
+                await Server.Client.GetQueueAsync(orders) is var queue && queue.Messages + queue.Scheduled <= left);
+
+            async Task HangAsync(DbTransaction db, ReceivedMessage order)
+            {
+                await BookAsync(db, order);
+                await release.Task;
+                await BookAsync(db, order);
+            }
+        }
+    }
+
+    [Test(Nightly = "it waits for the server to report an unknown outcome twice")]
+    private static async Task NoMessageIsReceivedWhileAnOutcomeIsUnknown()
+    {
+        var (orders, calls) = (Server.NewQueue("a", "b"), 0);
+        await using var connection = Database.Open();
+        await using var outer = await connection.BeginTransactionAsync();
+        var database = HandlerDatabase.Within<DbTransaction>(
+            Database.Name, run => ++calls == 1 ? run(outer, sql => outer.ExecuteAsync(sql)) : Adapt(run));
+        await using var running = new RunningWorker(worker =>
+            worker.Handle(orders, database, (_, order, db, _) => BookAsync(db, order)));
+        await running.LogsAsync($"Warning: {orders}: the outcome");
+        Assert.Equal(1, calls);
+        await outer.CommitAsync();
+        await running.LogsAsync($"receiving from {orders} again");
+        Assert.Equal(["a", "b"], TakeRows(orders));
+    }
+
+    private static async Task Adapt(WithinCallback<DbTransaction> run)
+    {
+        await using var connection = Database.Open();
+        await using var work = await connection.BeginTransactionAsync();
+        await run(work, sql => work.ExecuteAsync(sql));
+        await work.CommitAsync();
+    }
+
+    /// <summary>The row names its queue, because other tests share the table.</summary>
+    private static Task BookAsync(DbTransaction db, ReceivedMessage order) =>
+        db.ExecuteAsync("insert into booking values (?)", $"{order.Queue} {order.Text}");
+
+    private static string[] TakeRows(string queue)
+    {
+        var rows = Database.Bodies().Select(row => row.Split(' ')).Where(row => row[0] == queue).ToList();
+        using var connection = Database.Open();
+        connection.Execute("delete from booking where body like ?", $"{queue} %");
+        return [.. rows.Select(row => row[1])];
+    }
+}
