@@ -1,17 +1,32 @@
 #!/bin/sh
-# Lints the Go example, and tests it against a private server and PostgreSQL. With HANDFAST_NIGHTLY, it also runs the
-# plan of its crash test. .ci/http.sh calls this script.
+# Lints the Go module and its example, and tests them against private servers and PostgreSQL. With HANDFAST_NIGHTLY, it
+# also fuzzes the parser of URLs, and runs the plan of the crash test. .ci/http.sh calls this script.
+#
+#     .ci/go.sh [FLAG...]
+#
+# The flags are for the example's `go test`.
 set -eu
 . "$(dirname -- "$0")/clients.sh"
 
-use_go 'the Go example'
-cd "$checkout/examples/go"
+use_go 'the Go module'
+if gofmt -d "$checkout/clients/go" "$checkout/examples/go" | grep .; then exit 1; fi
 
-if gofmt -d . | grep .; then exit 1; fi
+cd "$checkout/clients/go"
+# The module uses only the standard library.
+if grep require go.mod; then exit 1; fi
+go vet ./...
+go test -count=1 -vet=off ./...
+[ -z "${HANDFAST_NIGHTLY:-}" ] || go test -vet=off -fuzz . -fuzztime 30s ./internal/api
+
+cd "$checkout/examples/go"
 go vet .
-PYTHONPATH=$checkout/clients/conformance python3 -c 'import os, pathlib, subprocess, sys, private_servers
-with private_servers.postgres() as url, private_servers.Handfast(pathlib.Path(sys.argv[1])).running() as server:
-    server.add("shop", "--database", url)
-    os.environ.update(HANDFAST_SERVER=server.url, DATABASE_URL=f"{url}?sslmode=disable")
-    sys.exit(subprocess.call(sys.argv[2:]))' "$scratch" go test -count=1 -vet=off .
+mkdir "$scratch/secure"
+PYTHONPATH=$checkout/clients/conformance python3 -c 'import os, pathlib, subprocess, sys
+from private_servers import Handfast, SecureHandfast, postgres
+scratch = pathlib.Path(sys.argv[1])
+with postgres() as url, Handfast(scratch, "--for-tests").running() as server, \
+        SecureHandfast(scratch / "secure").running() as secure:
+    os.environ.update(HANDFAST_TEST_SERVER=server.url, TEST_DATABASE_URL=f"{url}?sslmode=disable")
+    os.environ.update(SECURE_SERVER=secure.pinned_url(), SECURE_KEY=secure.add_user("go", "--administrator"))
+    sys.exit(subprocess.call(sys.argv[2:]))' "$scratch" go test -count=1 -vet=off "$@" .
 [ -z "${HANDFAST_NIGHTLY:-}" ] || "$HANDFAST_PROGRAM" crash-test --plan crash-test.toml --dir "$scratch/report"

@@ -1,45 +1,45 @@
-// Command worker books each order in PostgreSQL and sends its shipment, exactly once. It needs no client library:
-// handfast.go takes the steps of docs/guides/http.md with net/http.
+// Command worker books each order in PostgreSQL and sends its shipment, exactly once. With -listen, it also takes orders
+// over HTTP. docs/guides/go.md explains it.
 //
-//	HANDFAST_SERVER=http://127.0.0.1:1801 DATABASE_URL=postgres://localhost/shop go run .
+//	DATABASE_URL=postgres://localhost/shop go run . -listen 127.0.0.1:8080
 package main
 
 import (
-	"cmp"
 	"context"
-	"database/sql"
+	"flag"
 	"log"
+	"net/http"
 	"os"
-	"time"
+	"os/signal"
+	"syscall"
 
-	_ "github.com/lib/pq"
+	"gorm.io/driver/postgres"
+	"gorm.io/gorm"
+	"handfast.example/handfast"
 )
 
 func main() {
-	server := Server{URL: cmp.Or(os.Getenv("HANDFAST_SERVER"), "http://127.0.0.1:1801"), Key: os.Getenv("HANDFAST_KEY")}
-	db, err := sql.Open("postgres", os.Getenv("DATABASE_URL"))
-	if err != nil {
+	listen := flag.String("listen", "", "the address for POST /orders")
+	flag.Parse()
+	if err := run(*listen); err != nil {
 		log.Fatal(err)
-	}
-	for {
-		// The server decides whether the order returns, so an error needs no more than a pause.
-		if err := book(context.Background(), server, db); err != nil {
-			log.Print(err)
-			time.Sleep(time.Second)
-		}
 	}
 }
 
-// book handles the next order, if one arrives in time.
-func book(ctx context.Context, server Server, db *sql.DB) error {
-	tx, order, err := server.Receive(ctx, "orders")
-	if tx == nil {
+func run(listen string) error {
+	pool, err := gorm.Open(postgres.Open(os.Getenv("DATABASE_URL")), &gorm.Config{DisableAutomaticPing: true})
+	if err != nil {
 		return err
 	}
-	return tx.Run(ctx, "shop", db, func(t *sql.Tx) error {
-		if _, err := t.ExecContext(ctx, "insert into booking (body) values ($1)", string(order)); err != nil {
-			return err
-		}
-		return tx.Send(ctx, "shipments", order)
-	})
+	hf, err := handfast.NewClient(handfast.Config{})
+	if err != nil {
+		return err
+	}
+	if listen != "" {
+		http.Handle("POST /orders", placeOrder(hf, pool))
+		go func() { log.Fatal(http.ListenAndServe(listen, nil)) }()
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	return newWorker(hf, pool).Run(ctx)
 }

@@ -1,0 +1,3 @@
+module handfast.example/handfast
+
+go 1.22

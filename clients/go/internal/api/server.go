@@ -1,0 +1,145 @@
+// Package api makes requests to the HTTP API of a server, or of any member of a cluster.
+package api
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"net/http"
+	"os"
+	"strings"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	connectTimeout = 5 * time.Second
+	requestTimeout = 30 * time.Second
+	// The client closes an idle connection first, because a request fails if the server or a proxy is just closing it.
+	idleTimeout = 5 * time.Second
+)
+
+// ErrNoResponse is the cause of a request that may or may not have taken effect.
+var ErrNoResponse = errors.New("the Handfast server has not responded")
+
+// Problem is an error response.
+type Problem struct {
+	Status       int
+	Code, Detail string
+	// After a failed prepare, these statements fail if the database's transaction has ended.
+	SQL []string
+}
+
+func (p *Problem) Error() string { return p.Detail }
+
+// Request is a call of a route below /v1. The default method is POST.
+type Request struct {
+	Method, Path string
+	Header       http.Header
+	Body         []byte
+}
+
+// Server is safe for concurrent use.
+type Server struct {
+	members      []string
+	preferred    atomic.Int64
+	key, keyFile string
+	transport    *http.Transport
+}
+
+// New checks its arguments, and does not connect.
+func New(address, key, keyFile string) (*Server, error) {
+	members, fingerprint, err := parseAddress(address)
+	if err != nil {
+		return nil, err
+	}
+	server := &Server{members: members, key: key, keyFile: keyFile, transport: &http.Transport{
+		DialContext:         (&net.Dialer{Timeout: connectTimeout}).DialContext,
+		TLSHandshakeTimeout: connectTimeout,
+		IdleConnTimeout:     idleTimeout,
+		MaxIdleConnsPerHost: 100,
+	}}
+	if fingerprint != nil {
+		server.transport.TLSClientConfig = pinned(fingerprint)
+	}
+	_, err = server.currentKey()
+	return server, err
+}
+
+// currentKey reads the key file each time, so that the key can be rotated.
+func (s *Server) currentKey() (string, error) {
+	if s.keyFile == "" {
+		return strings.TrimSpace(s.key), nil
+	}
+	key, err := os.ReadFile(s.keyFile)
+	if err != nil {
+		return "", fmt.Errorf("HANDFAST_KEY_FILE: %w", err)
+	}
+	return strings.TrimSpace(string(key)), nil
+}
+
+// Do decodes the response into result, unless that is nil. After a member has failed, requests go to the next one. This
+// request is repeated there only if it cannot have taken effect.
+func (s *Server) Do(ctx context.Context, request Request, result any) (header http.Header, err error) {
+	first, count := s.preferred.Load(), int64(len(s.members))
+	for step := range count {
+		member := (first + step) % count
+		header, err = s.ask(ctx, s.members[member], request, result)
+		isRepeatable := hadNoEffect(err)
+		if isRepeatable || errors.Is(err, ErrNoResponse) {
+			s.preferred.CompareAndSwap(member, (member+1)%count)
+		}
+		if !isRepeatable || ctx.Err() != nil {
+			break
+		}
+	}
+	return header, err
+}
+
+func hadNoEffect(err error) bool {
+	var network *net.OpError
+	var problem *Problem
+	return errors.As(err, &network) && network.Op == "dial" || errors.As(err, &problem) && problem.Code == "NOT_LEADER"
+}
+
+func (s *Server) ask(ctx context.Context, member string, request Request, result any) (http.Header, error) {
+	key, err := s.currentKey()
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	method := cmp.Or(request.Method, http.MethodPost)
+	outgoing, err := http.NewRequestWithContext(ctx, method, member+"/v1"+request.Path, bytes.NewReader(request.Body))
+	if err != nil {
+		return nil, err
+	}
+	maps.Copy(outgoing.Header, request.Header)
+	if key != "" {
+		outgoing.Header.Set("Authorization", "Bearer "+key)
+	}
+	// An http.Client would follow a proxy's redirect with GET, which turns a send into a successful peek.
+	response, err := s.transport.RoundTrip(outgoing)
+	var body []byte
+	if err == nil {
+		defer response.Body.Close()
+		body, err = io.ReadAll(response.Body)
+	}
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("%w at %s: %w", ErrNoResponse, member, err)
+	case response.StatusCode >= http.StatusMultipleChoices:
+		problem := &Problem{Status: response.StatusCode, Detail: member + " has responded with " + response.Status}
+		_ = json.Unmarshal(body, problem) // The response of a proxy may not be JSON.
+		return nil, problem
+	case result == nil || response.StatusCode == http.StatusNoContent:
+		return response.Header, nil
+	}
+	return response.Header, json.Unmarshal(body, result)
+}

@@ -1,0 +1,124 @@
+package handfast
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"sync"
+	"time"
+
+	"handfast.example/handfast/internal/api"
+)
+
+const transactionHeader = "Handfast-Transaction"
+
+// Tx is the transaction in which a handler has received its messages. It is safe for concurrent use, and ends when the
+// handler returns.
+type Tx struct {
+	client      *Client
+	id          string
+	hasMessages bool
+	// The server takes one request of a transaction at a time.
+	sending    sync.Mutex
+	failedSend error
+}
+
+// Send sends the messages if the transaction commits. After an error it can only roll back.
+func (tx *Tx) Send(ctx context.Context, queue string, messages ...Message) error {
+	tx.sending.Lock()
+	defer tx.sending.Unlock()
+	if tx.failedSend == nil {
+		tx.failedSend = ctx.Err()
+	}
+	if tx.failedSend == nil {
+		tx.failedSend = tx.client.send(tx.requestContext(ctx), http.Header{transactionHeader: {tx.id}}, queue, messages)
+	}
+	return tx.failedSend
+}
+
+func (tx *Tx) sendError() error {
+	tx.sending.Lock()
+	defer tx.sending.Unlock()
+	return tx.failedSend
+}
+
+func (c *Client) begin(ctx context.Context, timeout time.Duration) (*Tx, error) {
+	header, err := c.server.Do(ctx, api.Request{Path: "/transactions?timeout=" + milliseconds(timeout)}, nil)
+	if err != nil {
+		return nil, err
+	}
+	return &Tx{client: c, id: header.Get(transactionHeader)}, nil
+}
+
+// within runs work between the opening and the closing SQL. If it returns nil, the commit of db decides the outcome.
+func (tx *Tx) within(ctx context.Context, resource string, db Execer, work func() error) error {
+	var opening struct {
+		SQL     []string
+		Probe   string
+		Outages []string `json:"outage_errors"`
+	}
+	err := tx.post(ctx, "/enlist?resource="+url.QueryEscape(resource), &opening)
+	if err != nil {
+		return outage{err}
+	}
+	if err = execute(ctx, db, opening.SQL...); err != nil {
+		return outage{fmt.Errorf("cannot write in an open transaction of the database %s: %w", resource, err)}
+	}
+	if err = work(); err == nil {
+		return tx.prepare(ctx, db, opening.Probe)
+	}
+	if isListed(err, opening.Outages) {
+		return outage{err}
+	}
+	return err
+}
+
+// prepare returns errEnded if the marker row is gone although db still runs statements (P129).
+func (tx *Tx) prepare(ctx context.Context, db Execer, probe string) error {
+	var closing struct{ SQL []string }
+	err := tx.post(ctx, "/prepare", &closing)
+	if Code(err) != "MARKER_ABSENT" {
+		refusal := err
+		if refusal != nil {
+			closing.SQL = problemOf(refusal).SQL
+		}
+		// A conflict says nothing about the marker row, although the probe may work after it.
+		if err = execute(ctx, db, closing.SQL...); err == nil {
+			return refusal
+		} else if isOutage(err) {
+			return err
+		}
+	}
+	// Without the marker row, the statements violate a constraint. A transaction that has only failed refuses the probe.
+	if hasState(err, "23") || execute(ctx, db, probe) == nil {
+		return fmt.Errorf("%w: %w", errEnded, err)
+	}
+	return err
+}
+
+func (tx *Tx) commit() error { return tx.post(context.Background(), "/commit", nil) }
+
+func (tx *Tx) rollBack(cause verdict) error {
+	body, err := json.Marshal(cause)
+	if err == nil {
+		request := api.Request{Method: http.MethodDelete, Path: "/transactions/" + tx.id, Body: body}
+		_, err = tx.client.server.Do(context.Background(), request, nil)
+	}
+	return err
+}
+
+func (tx *Tx) post(ctx context.Context, route string, result any) error {
+	_, err := tx.client.server.Do(tx.requestContext(ctx), api.Request{Path: "/transactions/" + tx.id + route}, result)
+	return err
+}
+
+// requestContext lets a request finish if the transaction has received messages. At a cancelled request the server
+// would roll back by itself, and not learn how to count the failure.
+func (tx *Tx) requestContext(ctx context.Context) context.Context {
+	if tx.hasMessages {
+		return context.WithoutCancel(ctx)
+	}
+	return ctx
+}

@@ -1,0 +1,168 @@
+package main
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"handfast.example/handfast"
+)
+
+func TestOrdersAreBookedAndShipped(t *testing.T) {
+	s := newShop(t, "desk", "lamp")
+	must(t, newWorker(s.hf, s.orm).Drain(t.Context()))
+	s.wantRows("shipped desk, shipped lamp")
+	s.wantMessages("orders")
+	s.wantMessages("shipments", message{body: "desk"}, lamp)
+}
+
+func TestEventsInTheHandler(t *testing.T) {
+	const bad, later = "insert into booking values ('bad')", "insert into booking values ('later')"
+	blamed := message{body: "lamp", attempts: 1}
+	for name, event := range map[string]struct {
+		last step
+		want stored
+	}{
+		"none":              {swallow(), done},
+		"an error":          {fail(errors.New(strings.Repeat("long ", 100_000))), returned},
+		"a panic":           {func(context.Context, *handfast.Tx, *sql.Tx) error { panic("a bug") }, returned},
+		"Reject":            {fail(fmt.Errorf("wrapped: %w", handfast.Reject("no"))), stored{"", "dead-letter", blamed}},
+		"RetryAfter":        {fail(errors.Join(handfast.RetryAfter(time.Hour))), stored{"", "orders+later", lamp}},
+		"a negative delay":  {fail(handfast.RetryAfter(-1)), returned},
+		"a refused value":   {execute(bad), stored{"", "orders", blamed}},
+		"a missing column":  {execute("insert into booking (email) values ('')"), untouched},
+		"a lost connection": {execute("select pg_terminate_backend(pg_backend_pid())"), untouched},
+		"a swallowed error": {swallow(bad), returned},
+		"a swallowed error of a send": {func(ctx context.Context, tx *handfast.Tx, _ *sql.Tx) error {
+			_ = tx.Send(ctx, "shipments", handfast.Message{OrderKey: strings.Repeat("long", 1000)})
+			return nil
+		}, returned},
+		// After these methods, database/sql refuses all statements, so no row can follow.
+		"Commit":   {func(_ context.Context, _ *handfast.Tx, db *sql.Tx) error { return db.Commit() }, returned},
+		"Rollback": {func(_ context.Context, _ *handfast.Tx, db *sql.Tx) error { return db.Rollback() }, returned},
+
+		"a row after a refused COMMIT": {swallow("commit", later), stored{"later", "dead-letter", blamed}},
+		"a row after a ROLLBACK":       {swallow("rollback", later), stored{"later", "dead-letter", blamed}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newShop(t, "lamp")
+			s.runOnce(event.last)
+			s.wantStored(event.want)
+		})
+	}
+}
+
+func TestAnUnusableDatabaseCountsNothing(t *testing.T) {
+	s := newShop(t, "lamp")
+	away, err := sql.Open("pgx", "host="+t.TempDir())
+	must(t, err)
+	idle := func(context.Context, func(*sql.Tx, handfast.Execer) error) error { return nil }
+	for text, database := range map[string]handfast.Database[*sql.Tx]{
+		"failed to connect": handfast.SQL("shop", away, nil),
+		"unregistered":      handfast.SQL("unregistered", s.db, nil),
+		"not called run":    handfast.Within("shop", idle),
+	} {
+		s.database = database
+		wantError(t, s.worker(swallow()).Drain(t.Context()), text)
+		s.wantStored(untouched)
+	}
+}
+
+func TestASavepointUndoesRowsButNoSends(t *testing.T) {
+	s := newShop(t, "lamp")
+	s.runOnce(func(ctx context.Context, tx *handfast.Tx, db *sql.Tx) error {
+		return errors.Join(
+			execute("savepoint own; insert into booking values ('desk')")(ctx, tx, db),
+			tx.Send(ctx, "shipments", handfast.Text("desk")),
+			execute("rollback to own")(ctx, tx, db))
+	})
+	s.wantRows("lamp")
+	s.wantMessages("shipments", lamp, message{body: "desk"})
+}
+
+func TestASecondRunChangesNothing(t *testing.T) {
+	for want, last := range map[stored]step{done: swallow(), returned: fail(errors.New("a bug"))} {
+		s := newShop(t, "lamp")
+		s.database = handfast.Within("shop", func(_ context.Context, run func(*sql.Tx, handfast.Execer) error) error {
+			for range 2 {
+				db, err := s.db.Begin()
+				if err != nil {
+					return err
+				}
+				if run(db, db) == nil {
+					_ = db.Commit()
+				}
+				_ = db.Rollback()
+			}
+			return nil
+		})
+		s.runOnce(last)
+		s.wantStored(want)
+	}
+}
+
+// HTTP has no session, so a worker that dies only makes no further request. The crash test also kills the server.
+func TestMessagesFollowTheCommitOfAWorkerThatDies(t *testing.T) {
+	s := newShop(t, "lamp")
+	s.losing(func(r *http.Request) bool { return strings.HasSuffix(r.URL.Path, "/commit") }).runOnce(swallow())
+	s.wantStored(done)
+}
+
+func TestTheOrderReturnsFromAWorkerThatDiesBeforeThePrepare(t *testing.T) {
+	if os.Getenv("HANDFAST_NIGHTLY") == "" {
+		t.Skip("nightly: it waits for the transaction's deadline")
+	}
+	s := newShop(t, "lamp")
+	s.options.Timeout = 5 * time.Second
+	s.losing(func(r *http.Request) bool { return r.Method == "DELETE" }).runOnce(fail(errors.New("killed")))
+	s.wantStored(returned)
+}
+
+func TestSendsFollowTheCallersTransaction(t *testing.T) {
+	s := newShop(t)
+	for _, end := range []func(*sql.Tx) error{(*sql.Tx).Rollback, (*sql.Tx).Commit} {
+		db, err := s.db.Begin()
+		must(t, err)
+		for _, article := range []string{"desk", "lamp"} {
+			must(t, s.hf.SendWithin(t.Context(), "shop", db, "orders", handfast.Text(article)))
+		}
+		s.wantMessages("orders")
+		must(t, end(db))
+		s.settle()
+	}
+	s.wantMessages("orders", message{body: "desk"}, lamp)
+}
+
+func TestAFailedSendWithinSendsNothing(t *testing.T) {
+	s := newShop(t)
+	wantError(t, s.hf.SendWithin(t.Context(), "shop", s.db, "orders", handfast.Text("pool")), "open transaction")
+	db, err := s.db.Begin()
+	must(t, err)
+	if err := s.hf.SendWithin(t.Context(), "shop", db, "none", handfast.Text("")); handfast.Code(err) != "QUEUE_NOT_FOUND" {
+		t.Errorf("the error is %v", err)
+	}
+	if db.Commit() == nil || s.settle() != 0 {
+		t.Error("something has committed")
+	}
+}
+
+func TestAHandlerCanCallTheWebHandlersCode(t *testing.T) {
+	s := newShop(t, "lamp")
+	hf, pool, worker := s.hf, s.db, handfast.NewWorker(s.hf)
+	shop := handfast.SQL("shop", pool, &sql.TxOptions{Isolation: sql.LevelSerializable})
+	handfast.Handle(worker, "orders", shop, handfast.Options{},
+		func(ctx context.Context, _ *handfast.Tx, _ handfast.Received, db *sql.Tx) error {
+			if _, err := db.Exec("insert into booking select current_setting('transaction_isolation')"); err != nil {
+				return err
+			}
+			return hf.SendWithin(ctx, "shop", db, "shipments", handfast.Text("lamp"))
+		})
+	must(t, worker.Drain(t.Context()))
+	s.wantStored(stored{"serializable", "shipments", lamp})
+}
