@@ -1,7 +1,8 @@
 #!/bin/sh
 # Checks that /v1/openapi.json is valid OpenAPI and that the server conforms to it. schemathesis generates valid and
 # invalid requests from it. No response may have a status of 500 or above, or differ from the description.
-# Before that, it runs earlier releases' scripts for the command line, trigger files and HTTP, and .ci/go.sh.
+# Before that, it runs earlier releases' scripts for the command line, trigger files and HTTP, then .ci/go.sh, and
+# the commands of docs/guides/http.md.
 # With HANDFAST_NIGHTLY, it also kills a worker that commits with its database over HTTP.
 #
 #     .ci/http.sh [REQUESTS]
@@ -15,6 +16,18 @@ for release in $releases; do
     "$frozen/$release/check" shell "$frozen/$release/application.sh"
 done
 "$checkout/.ci/go.sh"
+
+mkdir "$scratch/guide"
+(
+    cd "$scratch/guide"
+    echo '[queues.orders]' >handfast.toml
+    export HANDFAST_FOR_TESTS=true
+    commands=$(awk '/^```/ { inside = $0 == "```sh"; next } inside && !/^URL=/' "$checkout/docs/guides/http.md")
+    beside_server "URL=\$HANDFAST_SERVER/v1
+        curl() { command curl --fail-with-body --silent --show-error \"\$@\"; }
+        $commands"
+    grep -q '"retried":1.*"messages":0' output || { cat output; exit 1; }
+)
 
 if [ -n "${HANDFAST_NIGHTLY:-}" ]; then
     use_suite
