@@ -1,6 +1,7 @@
 from __future__ import annotations
 
 import asyncio
+import functools
 import inspect
 import threading
 import uuid
@@ -16,6 +17,7 @@ from private_servers import IS_NIGHTLY, Handfast
 from server_fixtures import Registered
 
 import handfast
+from handfast.testing import PrivateServer
 
 Kind = Literal[
     "postgres", "two-phase", "sqlite", "mariadb", "mariadb-multi", "psycopg2", "psycopg2-two-phase", "mysqlclient"
@@ -167,3 +169,33 @@ def databases(registered: Registered) -> Databases:
 @pytest.fixture(params=KINDS)
 def database(request: pytest.FixtureRequest, databases: Databases) -> Database:
     return databases(request.param)
+
+
+@pytest.fixture(scope="session")
+def server_for_tests(tmp_path_factory: pytest.TempPathFactory) -> Iterator[PrivateServer]:
+    with PrivateServer(tmp_path_factory.mktemp("for-tests")) as server:
+        yield server
+
+
+@pytest.fixture
+def shared_test_server(server_for_tests: PrivateServer, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Makes `handfast_server` reset one server for all tests."""
+    monkeypatch.setenv("HANDFAST_TEST_SERVER", server_for_tests.url)
+
+
+@pytest.fixture(scope="session")
+def unregistered(registered: Registered, tmp_path_factory: pytest.TempPathFactory) -> Databases:
+    """Gives a database by its kind, which `server` does not know. So a test may drop Handfast's tables there."""
+
+    @functools.cache
+    def create(kind: Kind) -> Database:
+        if kind == "sqlite":
+            return Database("shop", kind, 0, str(tmp_path_factory.mktemp("unregistered") / "shop.db"))
+        other = registered(kind, 1)
+        with other.connect() as db:
+            if kind == "postgres":
+                db.autocommit = True
+            db.cursor().execute("create database unregistered")
+        return Database("shop", kind, other.port, "unregistered")
+
+    return create

@@ -13,6 +13,7 @@ from typing import Any
 import private_servers
 import pytest
 from private_servers import IS_NIGHTLY
+from test_readme import write_shop
 
 TESTS = Path(__file__).parent
 CHECKOUT = TESTS.parents[2]
@@ -70,6 +71,21 @@ def test_a_wrong_worker_fails(tmp_path: Path, way: str, mistake: str) -> None:
 def test_a_right_worker_passes(tmp_path: Path, way: str) -> None:
     report = crash_test(tmp_path, plan_of_worker(tmp_path, way, "right"))
     assert report["verdict"] == "passed", report
+
+
+@NIGHTLY
+def test_the_worker_of_the_readme_passes(tmp_path: Path) -> None:
+    write_shop(tmp_path)
+    (tmp_path / "schema.sql").write_text("create table booking (id serial, body text)")
+    (tmp_path / "orders.txt").write_text("".join(f"order {number}\n" for number in range(150)))
+    plan = """
+        programs.worker.command = "env SHOP_DB=postgresql+psycopg:// python -m handfast.worker shop"
+        databases.shop = { engine = "postgres", schema = "schema.sql" }
+        inputs = [{ queue = "orders", file = "orders.txt" }]
+        results = [{ query = "select body from booking" }, { queue = "shipments" }]
+    """
+    report = crash_test(tmp_path, plan, "--kills", "50")
+    assert (report["verdict"], len(report["kills"])) == ("passed", 50), report
 
 
 @NIGHTLY

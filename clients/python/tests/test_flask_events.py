@@ -158,8 +158,7 @@ def test_event(
     database, proxy, shipments, dead = databases(kind), proxies(server.port), Queue(server), Queue(server)
     orders = Queue(server, dead_letter=dead)
     orders.put("lamp")
-    with handfast.Handfast(proxy.url) as hf, flask_shop(server, hf, database) as shop:
-        app, db, model, execute = (shop.variables[name] for name in ("app", "db", "Booking", "execute"))
+    with handfast.Handfast(proxy.url) as hf, flask_shop(database) as (app, db, model, execute):
         with pytest.raises(error) if error else nullcontext(), hf.transaction() as tx, app.app_context():
             tx.receive(orders.name)
             handler = Handler(server, proxy, hf, tx, database, shipments.name, db, model, execute)

@@ -61,7 +61,7 @@ class Project:
         """Writes the files and runs the commands. Returns the output of the last one."""
         output, text = "", guide.replace("127.0.0.1:8000", f"127.0.0.1:{self.port}")
         for language, code in re.findall(r"```(\w+)\n(.*?)```", text, re.DOTALL):
-            if language == "python":
+            if language in ("python", "toml"):
                 (self.path / code.splitlines()[0].removeprefix("# ")).write_text(code)
             elif code.startswith(("gunicorn", "python -m handfast.worker")):
                 self.start(code)
@@ -70,7 +70,7 @@ class Project:
                     wait_until(self._is_listening, self.log)
                 command = ["sh", "-e", "-c", code]
                 ended = subprocess.run(command, cwd=self.path, env=self._environment, capture_output=True, text=True)
-                assert ended.returncode == 0, ended.stderr
+                assert ended.returncode == 0, ended.stdout + ended.stderr
                 output = ended.stdout
         return output
 
@@ -135,6 +135,7 @@ def own_postgres(postgres: str) -> Iterator[str]:
     """The shared server, on which the name `shop` is free before and after the test."""
     with psycopg.connect(postgres, autocommit=True) as db:
         db.execute("drop database if exists shop with (force)")
+        db.execute("drop database if exists test_shop with (force)")
         yield postgres
         db.execute("drop database if exists shop with (force)")
 

@@ -60,17 +60,9 @@ def run_example(server: Handfast, heading: str) -> str:
     pytest.fail(f"{heading} has no program")
 
 
-def test_the_first_program_and_those_that_use_its_database_run_as_they_stand(own_server: Handfast) -> None:
-    assert run_example(own_server, "A first program") == 'done: {"id": 1, "amount": 9.90}\n'
+def test_the_transaction_by_hand_runs_as_it_stands(own_server: Handfast) -> None:
+    assert run_example(own_server, "A transaction by hand") == "done: two lamps\n"
     assert own_server.run("receive", "shipments", "--output", "text").strip().endswith("ship it")
-    assert run_example(own_server, "Batches") == "booked 100\nbooked 100\nbooked 50\n"
-    with closing(sqlite3.connect(own_server.path / "shop.db")) as db:
-        assert db.execute("select count(distinct body) from booking").fetchall() == [(251,)]
-    assert run_example(own_server, "Frameworks") == "lamp committed\n"
-
-
-def test_the_workers_on_a_keyed_queue_run_as_they_stand(own_server: Handfast) -> None:
-    assert run_example(own_server, "Order per key") == "['open', 'deposit', 'withdraw', 'close']\n"
 
 
 def test_the_examples_of_deduplication_and_administration_run_as_they_stand(own_server: Handfast) -> None:
@@ -82,18 +74,21 @@ def test_the_example_of_signatures_and_encryption_runs_as_it_stands(own_server: 
     assert run_example(own_server, "Signatures and encryption") == 'shop {"pay": 100}\n'
 
 
-def test_the_worker_and_its_test_run_as_they_stand(own_server: Handfast) -> None:
-    run_example(own_server, "A first program")
+def write_shop(directory: Path) -> str:
+    """Writes the files of the first example, and returns its commands."""
+    text = README.split("\n## A web handler, a worker and a test\n")[1].partition("\n## ")[0]
+    for name, code in re.findall(r"```(?:python|toml)\n# (\S+)\n(.*?)```", text, re.DOTALL):
+        (directory / name).write_text(code)
+    return "".join(re.findall(r"```sh\n(.*?)```", text, re.DOTALL))
+
+
+def test_the_web_handler_the_worker_and_their_test_run_as_they_stand(own_server: Handfast) -> None:
     path = os.pathsep.join([str(Path(sys.executable).parent), str(Path(own_server.program).parent), os.environ["PATH"]])
     environment = {**os.environ, "HANDFAST_SERVER": own_server.url, "PATH": path}
-    for heading in ("Workers", "Testing"):
-        _, text = README.split(f"\n## {heading}\n")
-        found = re.search(r"Save this as `(.*?)`:\s*```python\n(.*?)```\s*```sh\n(.*?)```", text, re.DOTALL)
-        assert found
-        (own_server.path / found[1]).write_text(found[2])
-        subprocess.run(["sh", "-e", "-c", found[3]], cwd=own_server.path, env=environment, check=True)
-    with closing(sqlite3.connect(own_server.path / "shop.db")) as db:
-        assert db.execute("select count(*) from booking").fetchall() == [(2,)]
+    subprocess.run(["sh", "-e", "-c", write_shop(own_server.path)], cwd=own_server.path, env=environment, check=True)
+    for file, rows in (("test.db", ["ordered lamp", "shipped lamp"]), ("shop.db", ["shipped desk"])):
+        with closing(sqlite3.connect(own_server.path / "instance" / file)) as db:
+            assert [row[0] for row in db.execute("select body from booking")] == rows
 
 
 def test_the_examples_of_acknowledgments_requests_and_topics_run_as_they_stand(own_server: Handfast) -> None:

@@ -9,10 +9,10 @@ from datetime import timedelta
 from typing import Literal, TypeVar, Union, get_args
 
 from . import _wire as wire
-from ._arguments import as_batch_size, as_count, as_place, as_seconds, as_text
+from ._arguments import as_batch_size, as_count, as_place, as_seconds, as_selector, as_text
 from ._bodies import BODY_BYTES_MAX, whole_body
 from ._names import as_queue
-from ._session import Server, Session
+from ._session import SELECTORS_SINCE, Server, Session
 from ._single import not_retryable_if_done
 from .errors import INVALID, QUEUE_EXISTS, Refused, RequestError, Unreadable
 from .keypairs import PublicKey
@@ -162,16 +162,19 @@ async def peek(
     body_bytes: int | None,
     held: bool,
     wait: float,
+    selector: str | None,
 ) -> list[PeekedMessage]:
     if after is not None and before is not None:
         raise ValueError("give either after or before, not both")
     deadline = time.monotonic() + as_seconds("wait", wait)
     if wait and before is not None:
         raise ValueError("give either wait or before, not both")
+    if selector is not None and (wait or before is not None):
+        raise ValueError("a peek with a selector takes neither wait nor before")
     most = BODY_BYTES_MAX if body_bytes is None else as_count("body_bytes", body_bytes, "bytes", 0, BODY_BYTES_MAX)
     ask: wire.Peek | wire.PeekBack
     if before is None:
-        ask = wire.Peek(after=None if after is None else as_place("after", after))
+        ask = wire.Peek(after=None if after is None else as_place("after", after), selector=as_selector(selector))
     else:
         ask = wire.PeekBack(before=as_place("before", before))
     ask.queue, ask.limit = as_queue("queue", queue), as_batch_size(limit, "limit")
@@ -179,9 +182,11 @@ async def peek(
     ask.body_bytes, ask.held = BODY_BYTES_MAX, bool(held)
     session = await server.session()
     try:
+        if selector:
+            session.require(SELECTORS_SINCE, "selectors")
         # If all messages of a page are gone, an empty page would signal the end of the queue.
         for _ in range(PEEKS_MAX):
-            page = (await session.ask(ask, wire.Peeked)).messages
+            page = await _page(session, ask)
             if not page and isinstance(ask, wire.Peek) and (left := deadline - time.monotonic()) > 0:
                 waiting = wire.PeekNext(queue=ask.queue, after=ask.after, held=ask.held, wait_ms=round(left * 1000))
                 page = (await session.ask(waiting, wire.Peeked)).messages
@@ -191,6 +196,15 @@ async def peek(
         raise Refused(f"the messages of {queue} are consumed before they can be read; pass body_bytes=0", INVALID)
     finally:
         server.keep(session)
+
+
+async def _page(session: Session, ask: wire.Peek | wire.PeekBack) -> list[wire.Received]:
+    """The server pauses a selector's long search with an empty page, and says where to go on."""
+    while True:
+        answer = await session.ask(ask, wire.Peeked)
+        if answer.messages or answer.searched is None or isinstance(ask, wire.PeekBack):
+            return answer.messages
+        ask.after = answer.searched
 
 
 async def _read_body(session: Session, message: wire.Received, most: int) -> bool:

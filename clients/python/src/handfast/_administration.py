@@ -9,13 +9,20 @@ from . import _directory as directory
 from . import _topics as topics
 from ._io import run
 from ._session import Server
+from ._target import Target
 from .messages import PeekedMessage, Received
 from .views import KeyView, MembersView, PublicQueueView, QueueView, SubscriptionView
 
 
-class Administration:
-    _server: Server
+class _Client:
+    _target: Target
 
+    @property
+    def _server(self) -> Server:
+        return self._target.server
+
+
+class Administration(_Client):
     def create_queue(
         self, name: str, *, order: admin.Order = "queue", exist_ok: bool = False, **settings: admin.Setting
     ) -> None:
@@ -67,25 +74,38 @@ class Administration:
         body_bytes: int | None = None,
         held: bool = False,
         wait: float = 0,
+        selector: str | None = None,
     ) -> list[PeekedMessage]:
         """Returns up to `limit` messages in delivery order, without locking them. Only an empty page is the last one.
 
         `after` or `before` is the `place` of a message next to the page. `body_bytes` truncates the bodies. `held`
         includes the messages that transactions have locked. If there is none, waits up to `wait` seconds for one.
+        `selector` is a condition on the headers, and cannot be combined with `before` or `wait`.
         """
-        return run(admin.peek(self._server, queue, limit, after, before, body_bytes, held, wait))
+        return run(admin.peek(self._server, queue, limit, after, before, body_bytes, held, wait, selector))
 
-    def subscribe(self, topic: str, queue: str, *, where: str | Iterable[str] = (), on_demand: bool = False) -> None:
+    def subscribe(
+        self,
+        topic: str,
+        queue: str,
+        *,
+        where: str | Iterable[str] = (),
+        on_demand: bool = False,
+        selector: str | None = None,
+    ) -> None:
         """Makes `queue` get a copy of each later message of `topic` that meets all conditions of `where`.
 
         A condition is `HEADER=VALUE`, `label=TEXT`, `label^=PREFIX` or `priority>=N`. Another call adds an alternative.
+        `selector` is a further condition in the language of JMS, such as `region IN ('emea', 'apac')`.
         With `on_demand`, `queue` is a topic that asks a remote `topic` only for what its own subscribers want.
         """
-        run(topics.subscribe(self._server, topic, queue, where, on_demand))
+        run(topics.subscribe(self._server, topic, queue, where, selector, on_demand))
 
-    def unsubscribe(self, topic: str, queue: str, *, where: str | Iterable[str] = ()) -> None:
-        """Ends a subscription, or removes only its filter with the conditions of `where`."""
-        run(topics.unsubscribe(self._server, topic, queue, where))
+    def unsubscribe(
+        self, topic: str, queue: str, *, where: str | Iterable[str] = (), selector: str | None = None
+    ) -> None:
+        """Ends a subscription, or removes only its filter with the conditions of `where` and `selector`."""
+        run(topics.unsubscribe(self._server, topic, queue, where, selector))
 
     def subscriptions(self, queue: str) -> list[SubscriptionView]:
         """Lists the subscriptions in which `queue` is the topic or the subscriber."""
@@ -115,9 +135,7 @@ class Administration:
         return run(admin.members(self._server))
 
 
-class AsyncAdministration:
-    _server: Server
-
+class AsyncAdministration(_Client):
     async def create_queue(
         self, name: str, *, order: admin.Order = "queue", exist_ok: bool = False, **settings: admin.Setting
     ) -> None:
@@ -169,27 +187,38 @@ class AsyncAdministration:
         body_bytes: int | None = None,
         held: bool = False,
         wait: float = 0,
+        selector: str | None = None,
     ) -> list[PeekedMessage]:
         """Returns up to `limit` messages in delivery order, without locking them. Only an empty page is the last one.
 
         `after` or `before` is the `place` of a message next to the page. `body_bytes` truncates the bodies. `held`
         includes the messages that transactions have locked. If there is none, waits up to `wait` seconds for one.
+        `selector` is a condition on the headers, and cannot be combined with `before` or `wait`.
         """
-        return await admin.peek(self._server, queue, limit, after, before, body_bytes, held, wait)
+        return await admin.peek(self._server, queue, limit, after, before, body_bytes, held, wait, selector)
 
     async def subscribe(
-        self, topic: str, queue: str, *, where: str | Iterable[str] = (), on_demand: bool = False
+        self,
+        topic: str,
+        queue: str,
+        *,
+        where: str | Iterable[str] = (),
+        on_demand: bool = False,
+        selector: str | None = None,
     ) -> None:
         """Makes `queue` get a copy of each later message of `topic` that meets all conditions of `where`.
 
         A condition is `HEADER=VALUE`, `label=TEXT`, `label^=PREFIX` or `priority>=N`. Another call adds an alternative.
+        `selector` is a further condition in the language of JMS, such as `region IN ('emea', 'apac')`.
         With `on_demand`, `queue` is a topic that asks a remote `topic` only for what its own subscribers want.
         """
-        await topics.subscribe(self._server, topic, queue, where, on_demand)
+        await topics.subscribe(self._server, topic, queue, where, selector, on_demand)
 
-    async def unsubscribe(self, topic: str, queue: str, *, where: str | Iterable[str] = ()) -> None:
-        """Ends a subscription, or removes only its filter with the conditions of `where`."""
-        await topics.unsubscribe(self._server, topic, queue, where)
+    async def unsubscribe(
+        self, topic: str, queue: str, *, where: str | Iterable[str] = (), selector: str | None = None
+    ) -> None:
+        """Ends a subscription, or removes only its filter with the conditions of `where` and `selector`."""
+        await topics.unsubscribe(self._server, topic, queue, where, selector)
 
     async def subscriptions(self, queue: str) -> list[SubscriptionView]:
         """Lists the subscriptions in which `queue` is the topic or the subscriber."""

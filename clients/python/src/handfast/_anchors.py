@@ -76,14 +76,14 @@ class Anchors:
     """The anchors' SQL at one server. A client connects on first use, so its first call has the default anchor."""
 
     def __init__(self, server: Server) -> None:
-        self._server = server
+        self.server = server
         self._sql: dict[str, wire.AnchorSql] = {}
         self.is_supported = True
         # The resources that the list has lacked at their enlist, such as a PostgreSQL without PL/pgSQL.
         self.unlisted: set[str] = set()
 
     def __reduce__(self) -> tuple[object, ...]:
-        return Anchors, (self._server,)
+        return Anchors, (self.server,)
 
     @contextlib.asynccontextmanager
     async def taken(self, name: str) -> AsyncIterator[Anchor]:
@@ -97,7 +97,7 @@ class Anchors:
             if anchor.listed:
                 # The resource may have been registered anew.
                 with contextlib.suppress(RequestError):
-                    await self.load(self._server)
+                    await self.load(self.server)
             raise
         finally:
             del _slots[slot]

@@ -95,3 +95,13 @@ def as_wanted_key(value: object) -> bytes:
     if not 1 <= len(key) <= KEY_BYTES_MAX:
         raise ValueError(f"key must have 1 to {KEY_BYTES_MAX} bytes, not {len(key)}; None means no key")
     return key
+
+
+def as_selector(value: object) -> str:
+    """Returns the wire's form, in which no selector is empty. The server parses it."""
+    if value is None:
+        return ""
+    selector = as_text("selector", value)
+    if not selector.strip():
+        raise ValueError("selector must not be empty; None selects every message")
+    return selector

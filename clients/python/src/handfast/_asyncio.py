@@ -19,7 +19,6 @@ from ._administration import AsyncAdministration
 from ._anchors import Anchor, Anchors
 from ._arguments import as_text
 from ._blame import blame
-from ._blocking import server_url
 from ._branch import Isolation
 from ._dependent import DependentWork
 from ._ending import ask_outcome
@@ -29,7 +28,7 @@ from ._operations import AsyncQueueOperations, AsyncQueuesBranch, noted
 from ._producer import AsyncProducer, ProducerStream
 from ._requests import WAIT, Request
 from ._sends import Outgoing
-from ._session import Server
+from ._target import Target
 from ._temporary import AsyncTemporaryQueue
 from ._within import Execute
 from ._work import TIMEOUT, Work
@@ -49,8 +48,14 @@ class AsyncHandfast(AsyncAdministration):
     """
 
     def __init__(self, url: str | None = None) -> None:
-        self._server = Server(server_url(url), Asyncio())
-        self._anchors = Anchors(self._server)
+        self._target = Target(url, Asyncio())
+        self._last_anchors = Anchors(self._server)
+
+    @property
+    def _anchors(self) -> Anchors:
+        if self._last_anchors.server is not self._server:  # Each test has a server of its own.
+            self._last_anchors = Anchors(self._server)
+        return self._last_anchors
 
     async def connect(self) -> None:
         """Connects ahead of the first call, and learns the databases. Only `within` at an ODBC resource needs this."""
@@ -208,9 +213,11 @@ class AsyncHandfast(AsyncAdministration):
         """Becomes the only reader of `queue`. Raises `Refused` if another exclusive reader stays for `wait` seconds."""
         return AsyncExclusiveReader(await Lease.open(self._server, queue, wait))
 
-    async def receive(self, queue: str, wait: float = TIMEOUT, *, key: str | bytes | None = None) -> Received:
+    async def receive(
+        self, queue: str, wait: float = TIMEOUT, *, key: str | bytes | None = None, selector: str | None = None
+    ) -> Received:
         """Receives and consumes a message in its own transaction. Use `transaction()` if processing can fail."""
-        return await single.receive(self._server, queue, wait, key)
+        return await single.receive(self._server, queue, wait, key, selector)
 
     async def verify(self, message: Received, *, signed_for: str | None = None) -> Signer:
         """Like `Received.verify`, with the signing keys that are registered for the server's users."""
@@ -236,7 +243,10 @@ class AsyncHandfast(AsyncAdministration):
 
 
 class AsyncTransaction(AsyncQueueOperations):
-    """The asyncio version of `Transaction`. A commit or rollback runs to completion even if the task is cancelled."""
+    """The asyncio version of `Transaction`. A commit or rollback runs to completion even if the task is cancelled.
+
+    If one of its calls is never awaited, the transaction rolls back and raises `RolledBack`.
+    """
 
     def __init__(self, work: Work) -> None:
         self._work = work

@@ -1,7 +1,7 @@
 """Decides whether a rollback counts against the received messages (P22, P103).
 
 - If a database of the transaction rejected their values, it counts in `attempts`.
-- An interrupt is not counted.
+- An interrupt is not counted, and neither is `RetryAfter`.
 - An outage of a database or the server is reported as such. The server counts it only if other messages succeed.
 - So is a fault of the schema or of storage, such as a missing column (P151).
 - Any other exception has an unknown cause and counts in `abandoned`.
@@ -26,11 +26,13 @@ from ._recipe import recipe
 from .errors import (
     BadEncryption,
     BadSignature,
+    EndedByProgram,
     HandfastError,
     JoinError,
     NoMessage,
     Refused,
     RequestError,
+    RetryAfter,
     Unknown,
     UnsafeSqliteWarning,
 )
@@ -95,6 +97,18 @@ def is_counted(told: wire.Blame) -> bool:
 
 def blame_for_request(error: RequestError) -> wire.Blame:
     return blame(error, wire.Blame.OUTAGE if is_outage(error) else wire.Blame.UNKNOWN)
+
+
+def asked_retry(error: BaseException | None, seen: tuple[BaseException, ...] = ()) -> RetryAfter | None:
+    """The `RetryAfter` that `error` is or wraps. An error that has only occurred beside or after one is a failure."""
+    if isinstance(error, RetryAfter):
+        return error
+    if not isinstance(error, Exception) or isinstance(error, (EndedByProgram, Unknown)) or error in seen:
+        return None
+    members = getattr(error, "exceptions", None)
+    wrapped = members if isinstance(members, tuple) and members else (error.__cause__,)
+    found = [retry for each in wrapped if (retry := asked_retry(each, (*seen, error)))]
+    return max(found, key=lambda retry: retry.delay) if len(found) == len(wrapped) else None
 
 
 def of_batch(told: wire.Blame) -> wire.Blame:

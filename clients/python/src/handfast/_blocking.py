@@ -32,7 +32,8 @@ from ._producer import Producer, ProducerStream
 from ._protection import SIGNATURE
 from ._requests import WAIT, Request
 from ._sends import Outgoing
-from ._session import Server, log
+from ._session import log
+from ._target import Target
 from ._temporary import TemporaryQueue
 from ._within import Execute
 from ._work import TIMEOUT, Work
@@ -43,22 +44,30 @@ from .messages import Message, Received, Sent, Signer
 if TYPE_CHECKING:
     from ._branch import Connection
 
-SERVER = "http://127.0.0.1:1801"
-
-
-def server_url(url: str | None) -> str:
-    return url or os.environ.get("HANDFAST_SERVER") or SERVER
-
 
 class Handfast(Administration):
     """A client for one server or cluster. Threads can share it, and a forked process opens its own connections.
 
     `url` defaults to the environment variable `HANDFAST_SERVER`, or to `http://127.0.0.1:1801` if that is not set. The
     client connects on first use. For a cluster, `url` may list several members: `https://alpha:1801,beta:1801`.
+
+    The client keeps the key that it first connected with until the server refuses it, and a pickle has no key. Members
+    that the URL does not list get the key only if the URL has a fingerprint, or if they are on the same host.
+
+    A failover raises the same exceptions as a restart. The client notices a silent leader within 1.5 seconds, and the
+    next call waits about 3 seconds for a new one before it raises `Unreachable`.
+
+    A call that is interrupted, as by `KeyboardInterrupt`, waits for its result, unless it is interrupted again:
+
+    - After a send or a request, `getattr(interrupt, "handfast_ids", [])` lists the sent messages, or is `None` if the
+      server did not respond. `handfast_reply` has a reply that was already consumed.
+    - If `receive` has consumed a message, the next `receive` from that queue returns it, unless that has a selector or
+      another key. If the client is closed or the process exits first, a copy is sent to the back of the queue.
+    - A producer's send may have taken effect. Repeat it, or open the producer again and resume at `next`.
     """
 
     def __init__(self, url: str | None = None) -> None:
-        self._server = Server(server_url(url), Blocking())
+        self._target = Target(url, Blocking())
         # Messages whose receive was interrupted too late to stop it, by process and queue.
         self._kept: dict[tuple[int, str], list[Received]] = {}
 
@@ -162,7 +171,10 @@ class Handfast(Administration):
         sign: Sign = None,
         encrypt_to: EncryptTo = None,
     ) -> Sent:
-        """Like `send` with `once=id`, but also reports whether the message had been sent before."""
+        """Like `send` with `once=id`, but also reports whether the message had been sent before.
+
+        The client retries such a send only in a cluster. Otherwise, call it again if the error `is_retryable`.
+        """
         outgoing = Outgoing(queue, [message], key, after, at, wait, sign=sign, encrypt_to=encrypt_to)
         return run(single.send(self._server, outgoing, as_text("id", id)))
 
@@ -185,6 +197,7 @@ class Handfast(Administration):
 
         `reply_to` names a queue with the order "correlation" instead, and the request then stays until it is received.
         If it also has the ID `once`, the same call again sends nothing and waits for the same reply.
+        `receive(reply_to, key=error.id)` fetches a late one. Without `reply_to`, a lost connection loses the reply.
         """
         return run(Request(queue, message, wait, key, sign, encrypt_to).call(self._server, reply_to, once))
 
@@ -201,7 +214,8 @@ class Handfast(Administration):
         """Opens an idempotent producer, which resumes where the last one of this name has stopped.
 
         With `take_over` it starts again at 0, and its first send fences every other producer of this name. Each send
-        is retried for `timeout` seconds while the server is unreachable.
+        is retried for `timeout` seconds while the server is unreachable. After an error that `may_have_happened`, the
+        producer accepts no other send until that one has been repeated.
         """
         return Producer(run(ProducerStream.open(self._server, name, take_over, timeout)))
 
@@ -209,7 +223,9 @@ class Handfast(Administration):
         """Becomes the only reader of `queue`. Raises `Refused` if another exclusive reader stays for `wait` seconds."""
         return ExclusiveReader(run(Lease.open(self._server, queue, wait)))
 
-    def receive(self, queue: str, wait: float = TIMEOUT, *, key: str | bytes | None = None) -> Received:
+    def receive(
+        self, queue: str, wait: float = TIMEOUT, *, key: str | bytes | None = None, selector: str | None = None
+    ) -> Received:
         """Receives and consumes a message in its own transaction. Use `transaction()` if processing can fail."""
         asked, wanted = (os.getpid(), as_queue("queue", queue)), as_wanted_key(key)
 
@@ -218,12 +234,13 @@ class Handfast(Administration):
             atexit.register(self.close)
 
         for kept in list(self._kept.get(asked, [])):
-            if wanted in (b"", (kept.key or "").encode(), kept.correlation_id):
+            # Only the server can evaluate a selector.
+            if selector is None and wanted in (b"", (kept.key or "").encode(), kept.correlation_id):
                 # Another thread may have taken it.
                 with contextlib.suppress(KeyError, ValueError):
                     self._kept[asked].remove(kept)
                     return kept
-        return run(single.receive(self._server, queue, wait, key, keep))
+        return run(single.receive(self._server, queue, wait, key, selector, keep))
 
     def verify(self, message: Received, *, signed_for: str | None = None) -> Signer:
         """Like `Received.verify`, with the signing keys that are registered for the server's users."""
@@ -271,6 +288,18 @@ class Transaction(QueueOperations):
     """A transaction that atomically receives messages, updates databases and sends messages.
 
     It commits when its `with` block exits, and rolls back on an exception. Concurrent calls are serialized.
+    It belongs to the process and event loop of its first call. The commit fails if a receive is still waiting.
+
+    Outages are recognized in the exceptions of drivers and pools, also if another exception wraps them. They count no
+    failure, and neither do `RetryAfter`, a cancellation, `KeyboardInterrupt` and `SystemExit`.
+
+    After a cancellation or an interrupt:
+
+    - A receive that is the first call has no effect. A message that arrives just then may count as `abandoned` once.
+    - Any other call leaves a transaction that can only be rolled back, and `join` may close its connection. To limit a
+      wait and keep the transaction usable, pass `wait`.
+    - A commit is rolled back if that is still possible, and `outcome` has the result. If that is `undecided`, call
+      `Handfast.outcome` later.
     """
 
     def __init__(self, work: Work) -> None:
@@ -299,6 +328,8 @@ class Transaction(QueueOperations):
         It may also be a session or connection of SQLAlchemy, or Django's connection.
         Use it as usual afterwards, but do not call its `commit()` or `rollback()`.
 
+        With PyMySQL, the client flag `MULTI_STATEMENTS` saves round trips.
+
         `isolation` sets the level of the database's transaction. PostgreSQL then also refuses any other commit.
         """
         run(self._work.join(name, connection, isolation))
@@ -308,6 +339,9 @@ class Transaction(QueueOperations):
 
         `execute` runs one statement in that transaction, as `cursor.execute` does. Do the database work and the sends
         inside the block. Then commit the database, or roll it back after an exception, and end this transaction last.
+
+        It can be entered once. If the database's transaction is still open, the end of this one raises `Unknown` after
+        2 seconds. An exception after the database's commit undoes nothing.
         """
         return self._within(name, execute, ends_with_it=False)
 
@@ -385,7 +419,11 @@ class Transaction(QueueOperations):
 
 
 class Dependent(Transaction):
-    """This process's part in a transaction that another one commits. Its databases must use two-phase commit."""
+    """This process's part in a transaction that another one commits. Its databases must use two-phase commit.
+
+    The outcome is not known when the block ends. So Django's `on_commit` callbacks do not run, and a SQLAlchemy session
+    expires its objects. If the block raises `Unknown`, the part may have finished; report a failure to the owner.
+    """
 
     _work: DependentWork
 
@@ -399,7 +437,10 @@ class Dependent(Transaction):
 
 
 class ExclusiveReader:
-    """A lease under which only its own transactions can receive from a queue. A background thread renews it."""
+    """A lease under which only its own transactions can receive from a queue. A background thread renews it.
+
+    The lease lasts 10 seconds. A lost connection or an interrupted call can end it, so check `is_held` in your loop.
+    """
 
     def __init__(self, lease: Lease) -> None:
         self._lease = lease

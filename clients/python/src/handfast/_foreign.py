@@ -38,7 +38,9 @@ class Branch(QueueOperations):
     """The queues' branch of a transaction that an external transaction manager coordinates.
 
     The manager calls `tpc_begin`, `tpc_prepare`, and then `tpc_commit` or `tpc_rollback`, as it would on a database
-    connection.
+    connection. Before the prepare, `tpc_rollback` in an `except` block counts that exception against the messages.
+
+    After an interrupt, call `tpc_rollback`. `outcome` shows whether an interrupted `tpc_commit` has committed.
     """
 
     def __init__(self, server: Server, timeout: float) -> None:

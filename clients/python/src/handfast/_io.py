@@ -29,6 +29,9 @@ READ_BYTES = 64 << 10
 # The write timeout. A peer that accepts no data for this long is considered disconnected.
 WRITTEN_WITHIN = 30.0
 
+# A cancellation cannot interrupt a thread, so one that waits for a socket returns at this interval.
+THREAD_WAIT = 0.05
+
 
 class Broken(ConnectionError):
     """A stream's connection failed. A class of its own, because a signal handler may raise an `OSError` as well."""
@@ -432,7 +435,11 @@ class Asyncio:
             if not ready.done():
                 ready.set_result(is_ready)
 
-        loop.add_reader(fileno, wake, True)
+        try:
+            loop.add_reader(fileno, wake, True)
+        except NotImplementedError:  # The default event loop of Windows.
+            await self._wait_in_thread(fileno, is_writing=is_writing, within=within)
+            return
         if is_writing:
             loop.add_writer(fileno, wake, True)
         timer = loop.call_later(within, wake, False)
@@ -444,6 +451,12 @@ class Asyncio:
             loop.remove_reader(fileno)
             if is_writing:
                 loop.remove_writer(fileno)
+
+    async def _wait_in_thread(self, fileno: int, *, is_writing: bool, within: float) -> None:
+        until = time.monotonic() + within
+        while not await self.call(lambda: _is_ready(fileno, is_writing=is_writing, within=min(within, THREAD_WAIT))):
+            if time.monotonic() >= until:
+                raise TimeoutError("no answer in time")
 
     async def call(self, function: Callable[[], T]) -> T:
         # The function needs exclusive use of its connection until it returns.

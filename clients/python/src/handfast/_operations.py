@@ -25,13 +25,16 @@ class QueueOperations(ABC):
     @abstractmethod
     def _active(self) -> Work: ...
 
-    def receive(self, queue: str, wait: float | None = None, *, key: str | bytes | None = None) -> Received:
+    def receive(
+        self, queue: str, wait: float | None = None, *, key: str | bytes | None = None, selector: str | None = None
+    ) -> Received:
         """Receives and locks the next message. The lock is held until the transaction ends.
 
         Raises `NoMessage` if no message arrives within `wait` seconds. Without `wait`, waits until the transaction
-        times out. With `key`, receives only a message with this order key, which needs a keyed queue.
+        times out. With `key`, receives only a message with this order key, which needs a keyed queue. With
+        `selector`, receives only one whose headers meet this condition, such as `region = 'emea'`.
         """
-        return run(self._active().receive(queue, wait, key, self._remote))
+        return run(self._active().receive(queue, wait, key, self._remote, selector))
 
     def receive_many(
         self,
@@ -40,13 +43,15 @@ class QueueOperations(ABC):
         wait: float | None = None,
         *,
         key: str | bytes | None = None,
+        selector: str | None = None,
     ) -> list[Received]:
-        """Receives and locks up to `max` messages (1 to 1,000), in order. `wait` and `key` are those of `receive`.
+        """Receives and locks up to `max` messages (1 to 1,000), in order. The other options are those of `receive`.
 
         Waits only for the first message, and never returns an empty list. If a message makes the batch fail, each
-        message counts one abandoned delivery and no attempt, and is then redelivered alone.
+        message counts one abandoned delivery and no attempt, and is then redelivered alone. After an error, the client
+        halves its batches from that queue, and doubles them again after each commit.
         """
-        return run(self._active().receive_many(queue, max, wait, key, self._remote))
+        return run(self._active().receive_many(queue, max, wait, key, self._remote, selector))
 
     def receive_at(self, queue: str, place: str) -> Received:
         """Receives and locks the message at a `place` from `peek`. Raises `Refused` if it is locked or gone."""
@@ -148,13 +153,16 @@ class AsyncQueueOperations(ABC):
     def _active(self) -> Work: ...
 
     @noted
-    async def receive(self, queue: str, wait: float | None = None, *, key: str | bytes | None = None) -> Received:
+    async def receive(
+        self, queue: str, wait: float | None = None, *, key: str | bytes | None = None, selector: str | None = None
+    ) -> Received:
         """Receives and locks the next message. The lock is held until the transaction ends.
 
         Raises `NoMessage` if no message arrives within `wait` seconds. Without `wait`, waits until the transaction
-        times out. With `key`, receives only a message with this order key, which needs a keyed queue.
+        times out. With `key`, receives only a message with this order key, which needs a keyed queue. With
+        `selector`, receives only one whose headers meet this condition, such as `region = 'emea'`.
         """
-        return await self._active().receive(queue, wait, key, self._remote)
+        return await self._active().receive(queue, wait, key, self._remote, selector)
 
     @noted
     async def receive_many(
@@ -164,13 +172,15 @@ class AsyncQueueOperations(ABC):
         wait: float | None = None,
         *,
         key: str | bytes | None = None,
+        selector: str | None = None,
     ) -> list[Received]:
-        """Receives and locks up to `max` messages (1 to 1,000), in order. `wait` and `key` are those of `receive`.
+        """Receives and locks up to `max` messages (1 to 1,000), in order. The other options are those of `receive`.
 
         Waits only for the first message, and never returns an empty list. If a message makes the batch fail, each
-        message counts one abandoned delivery and no attempt, and is then redelivered alone.
+        message counts one abandoned delivery and no attempt, and is then redelivered alone. After an error, the client
+        halves its batches from that queue, and doubles them again after each commit.
         """
-        return await self._active().receive_many(queue, max, wait, key, self._remote)
+        return await self._active().receive_many(queue, max, wait, key, self._remote, selector)
 
     @noted
     async def receive_at(self, queue: str, place: str) -> Received:

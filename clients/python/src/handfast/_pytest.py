@@ -7,28 +7,18 @@ from collections.abc import Iterator
 import pytest
 
 from ._blocking import Handfast
-from .testing import PrivateServer
-
-# The last test's port. Keeping it lets a client that the application has cached reach the next test's server.
-_port = 0
+from .testing import TestServer, use_server
 
 
 @pytest.fixture
-def handfast_server(
-    tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch
-) -> Iterator[PrivateServer]:
-    """An empty Handfast server for one test. `HANDFAST_SERVER` names it, so `handfast.connect()` reaches it."""
-    global _port
-    with PrivateServer(tmp_path_factory.mktemp("handfast"), port=_port) as server:
-        _port = server.port
-        monkeypatch.setenv("HANDFAST_SERVER", server.url)
-        for name in ("HANDFAST_KEY", "HANDFAST_KEY_FILE"):
-            monkeypatch.delenv(name, raising=False)
+def handfast_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[TestServer]:
+    """An empty Handfast server for one test, which the application's clients and workers connect to."""
+    with use_server(tmp_path_factory.mktemp("handfast")) as server:
         yield server
 
 
 @pytest.fixture
-def handfast_client(handfast_server: PrivateServer) -> Iterator[Handfast]:
+def handfast_client(handfast_server: TestServer) -> Iterator[Handfast]:
     """A blocking client of `handfast_server`."""
     with Handfast(handfast_server.url) as client:
         yield client

@@ -60,6 +60,8 @@ DIRECTORY_SINCE = 12
 WITHIN_SINCE = 14
 # The first version that has anchors and chains.
 ANCHORS_SINCE = CHAINS_SINCE = 15
+# The first version that has selectors.
+SELECTORS_SINCE = 16
 CLIENT = "handfast-python 0.1.1"
 
 # Programs compare `Refused.code` with the codes of version 3, which this client spoke first.

@@ -161,12 +161,17 @@ async def cancel(server: Server, queue: str, id: str) -> None:  # noqa: A002
 
 
 async def receive(
-    server: Server, queue: str, wait: float, key: str | bytes | None, keep: Callable[[Received], None] = lambda _: None
+    server: Server,
+    queue: str,
+    wait: float,
+    key: str | bytes | None,
+    selector: str | None,
+    keep: Callable[[Received], None] = lambda _: None,
 ) -> Received:
     """`keep` gets the message if it has left its queue and an interrupt cannot be postponed."""
     work, message = Work(server, TIMEOUT), None
     try:
-        message = await work.receive(queue, wait, key)
+        message = await work.receive(queue, wait, key, selector=selector)
         await server.io.shielded(work.commit())
     except BaseException as error:
         await clean_up(server.io, error, work.give_back())

@@ -6,9 +6,9 @@ from collections.abc import Iterable, Mapping
 from typing import TypeVar
 
 from . import _wire as wire
-from ._arguments import as_text
+from ._arguments import as_selector, as_text
 from ._names import as_queue
-from ._session import DELIVERY_SINCE, Server
+from ._session import DELIVERY_SINCE, SELECTORS_SINCE, Server
 from ._single import not_retryable_if_done
 from .errors import RequestError
 from .views import SubscriptionView
@@ -16,13 +16,17 @@ from .views import SubscriptionView
 A = TypeVar("A", bound=wire.Answer)
 
 
-async def subscribe(server: Server, topic: str, queue: str, where: str | Iterable[str], on_demand: bool) -> None:
-    ask = wire.Subscribe(as_queue("topic", topic), as_queue("queue", queue), _conditions(where), bool(on_demand))
+async def subscribe(
+    server: Server, topic: str, queue: str, where: str | Iterable[str], selector: str | None, on_demand: bool
+) -> None:
+    ask = wire.Subscribe(
+        as_queue("topic", topic), as_queue("queue", queue), _conditions(where, selector), bool(on_demand)
+    )
     await _ask(server, ask, wire.Done)
 
 
-async def unsubscribe(server: Server, topic: str, queue: str, where: str | Iterable[str]) -> None:
-    ask = wire.Unsubscribe(as_queue("topic", topic), as_queue("queue", queue), _conditions(where))
+async def unsubscribe(server: Server, topic: str, queue: str, where: str | Iterable[str], selector: str | None) -> None:
+    ask = wire.Unsubscribe(as_queue("topic", topic), as_queue("queue", queue), _conditions(where, selector))
     try:
         await _ask(server, ask, wire.Done)
     except RequestError as error:
@@ -46,17 +50,20 @@ def _view(found: wire.Subscription) -> SubscriptionView:
     return SubscriptionView(found.topic, found.queue, filters, found.user or None, found.state, found.on_demand)
 
 
-def _conditions(where: str | Iterable[str]) -> list[str]:
+def _conditions(where: str | Iterable[str], selector: str | None) -> list[str]:
     if isinstance(where, (bytes, Mapping)) or not isinstance(where, Iterable):
         example = "'region=emea' or ['region=emea', 'priority>=5']"
         raise TypeError(f"where must be one or more conditions, such as {example}, not {type(where).__name__}")
-    return [as_text("a condition", each) for each in ([where] if isinstance(where, str) else where)]
+    conditions = [as_text("a condition", each) for each in ([where] if isinstance(where, str) else where)]
+    return conditions if selector is None else [*conditions, f"selector~={as_selector(selector)}"]
 
 
 async def _ask(server: Server, ask: wire.Ask, kind: type[A]) -> A:
     session = await server.session()
     try:
         session.require(DELIVERY_SINCE, "topics")
+        if any(each.startswith("selector~=") for each in getattr(ask, "conditions", ())):
+            session.require(SELECTORS_SINCE, "selectors")  # An older server would compare a header.
         return await session.ask(ask, kind)
     finally:
         server.keep(session)

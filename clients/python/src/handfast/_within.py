@@ -206,7 +206,7 @@ class Following(Ending):
         if self._is_preparing:
             self._postponed = Postponed(told, is_for_all)
             return
-        names_message = told.kind in (wire.Blame.MESSAGE, wire.Blame.REJECT)
+        names_message = told.kind in (wire.Blame.MESSAGE, wire.Blame.REJECT) or told.retry_after_ms is not None
         if self._postponed and (self._postponed.is_for_all or not names_message):
             told, is_for_all = self._postponed
         await super()._tell_rollback(told, reason, is_for_all=is_for_all)

@@ -17,8 +17,8 @@ from typing import TYPE_CHECKING, Any, Callable, NamedTuple, Union
 from . import _tracing as tracing
 from . import _wire as wire
 from ._anchors import MYSQL, Anchor
-from ._arguments import as_batch_size, as_place, as_seconds, as_text, as_wanted_key
-from ._blame import blame, blame_for, causes, is_outage, is_timeout, lacks_privilege
+from ._arguments import as_batch_size, as_place, as_seconds, as_selector, as_text, as_wanted_key
+from ._blame import asked_retry, blame, blame_for, causes, is_outage, is_timeout, lacks_privilege
 from ._bodies import PART_BYTES_MAX, ids, stage, whole_body
 from ._branch import EARLY_KINDS, ODBC, Branch, Joining, OwnConnection, as_level, branch_on, join
 from ._ending import COMMITTED, EARLY_COMMIT_SINCE, Ending, tell_rollback
@@ -29,7 +29,7 @@ from ._orm import MarkedForRollback, Orm, orm_of
 from ._protection import ENCRYPTION
 from ._remote import RemoteBranch
 from ._sends import Outgoing
-from ._session import DELIVERY_SINCE, KEYS_SINCE, WITHIN_SINCE, Server, Session, Withdrawn, log
+from ._session import DELIVERY_SINCE, KEYS_SINCE, SELECTORS_SINCE, WITHIN_SINCE, Server, Session, Withdrawn, log
 from ._within import OUTSIDE_ONLY, Execute, Following, run_sql
 from .errors import (
     INVALID,
@@ -170,28 +170,47 @@ class Work:
         self._is_over = False
 
     async def receive(
-        self, queue: str, wait: float | None, key: str | bytes | None, remote: str | None = None
+        self,
+        queue: str,
+        wait: float | None,
+        key: str | bytes | None,
+        remote: str | None = None,
+        selector: str | None = None,
     ) -> Received:
-        return (await self.receive_many(queue, 1, wait, key, remote))[0]
+        return (await self.receive_many(queue, 1, wait, key, remote, selector))[0]
 
     async def receive_many(
-        self, queue: str, count: int, wait: float | None, key: str | bytes | None, remote: str | None = None
+        self,
+        queue: str,
+        count: int,
+        wait: float | None,
+        key: str | bytes | None,
+        remote: str | None = None,
+        selector: str | None = None,
     ) -> list[Received]:
         queue = as_queue("queue", queue)
         with tracing.receive(queue) as span:
-            messages = await self.receive_untraced(queue, count, wait, key, remote)
+            messages = await self.receive_untraced(queue, count, wait, key, remote, selector)
             span.start_with(messages, self.id)
         return messages
 
     async def receive_untraced(
-        self, queue: str, count: int, wait: float | None, key: str | bytes | None, remote: str | None = None
+        self,
+        queue: str,
+        count: int,
+        wait: float | None,
+        key: str | bytes | None,
+        remote: str | None = None,
+        selector: str | None = None,
     ) -> list[Received]:
         """`queue` is Handfast's name for it."""
-        count, wanted = as_batch_size(count), as_wanted_key(key)
+        count, wanted, selector = as_batch_size(count), as_wanted_key(key), as_selector(selector)
+        if wanted and selector:
+            raise ValueError("give either key or selector, not both")
         wait = None if wait is None else as_seconds("wait", wait, may_be_past=True)
         async with self._turn():
             session, name = (await self._enter(), self._name) if remote is None else await self._begin_at(remote)
-            ask = _receive_request(session, queue, min(count, self._server.batch_limits.of(queue)), wanted)
+            ask = _receive_request(session, queue, min(count, self._server.batch_limits.of(queue)), wanted, selector)
             if name is None:
                 # The transaction timeout starts when the first message is received.
                 seconds, ask.begin = self._timeout if wait is None else wait, wire.Begin(self._timeout_ms())
@@ -204,7 +223,7 @@ class Work:
             except BaseException as error:
                 raise await self._receive_failed(session, ask, error)  # noqa: B904
         if not messages:
-            which = "" if key is None else f" with the key {key!r}"
+            which = " for the selector" if selector else "" if key is None else f" with the key {key!r}"
             reason = ", when the transaction's time was up" if wait is not None and seconds < wait else ""
             raise NoMessage(f"no message{which} came to queue {queue} within {seconds:g} s{reason}")
         return messages
@@ -607,6 +626,11 @@ class Work:
         return self._session.version if self._session else 0
 
     @property
+    def within(self) -> str | None:
+        """The resource of `within`, until the transaction has left that block."""
+        return None if self._following else self._within
+
+    @property
     def unjoined(self) -> set[str]:
         """The databases at which the handler has used only a client's `within`."""
         return self._nested_within - {self._within, *self._branches}
@@ -679,7 +703,7 @@ class Work:
             if not self._is_over or self._is_owner():
                 await self._end(self._commit)
         elif self._is_owner():
-            has_failed = isinstance(error, Exception)
+            has_failed = isinstance(error, Exception) and not asked_retry(error)
             has_ended = await self._end(
                 lambda ending: ending.roll_back(error, lambda: self.blame_for(error)), has_failed=has_failed
             )
@@ -711,6 +735,8 @@ class Work:
         self._session.close()
 
     def blame_for(self, error: BaseException | None) -> wire.Blame:
+        if retry := asked_retry(error) or asked_retry(self._within_error):
+            return wire.Blame(wire.Blame.UNKNOWN, str(retry), round(retry.delay * 1000))
         fault, error = self._fault, self._within_error or error
         if fault and fault.is_interrupt:
             # `wait_for` around a call of ours turns its cancellation into a timeout.
@@ -940,13 +966,15 @@ class Work:
             return True
 
 
-def _receive_request(session: Session, queue: str, count: int, key: bytes) -> Receive:
+def _receive_request(session: Session, queue: str, count: int, key: bytes, selector: str) -> Receive:
     """A server without `ReceiveMany` hands out batches of one message."""
     if key:
         session.require_order_keys()
+    elif selector:
+        session.require(SELECTORS_SINCE, "selectors")
     elif count == 1 or session.version < KEYS_SINCE:
         return wire.Receive(queue=queue)
-    return wire.ReceiveMany(queue=queue, max=count, order_key=key)
+    return wire.ReceiveMany(queue=queue, max=count, order_key=key, selector=selector)
 
 
 async def _enlist(session: Session, ask: wire.Enlist, until: float) -> Enlisted:

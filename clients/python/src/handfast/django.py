@@ -16,9 +16,10 @@ from typing import Any
 from django.db import transaction
 
 from ._arguments import as_text
-from ._blocking import Handfast, Transaction, server_url
+from ._blocking import Handfast, Transaction
 from ._django import Enclosed, joined
-from ._work import TIMEOUT, handled
+from ._target import server_url
+from ._work import TIMEOUT, Work, handled
 from .errors import JoinError
 
 __all__ = ["atomic"]
@@ -27,6 +28,13 @@ __all__ = ["atomic"]
 @functools.cache
 def _shared_client(url: str) -> Handfast:
     return Handfast(url)
+
+
+def _handler_within(resource: str, connection: Any) -> Work | None:
+    """The transaction of the running handler, if that is inside `within` on this connection."""
+    work, thread = handled.get() or (None, None)
+    is_inside = work and work.within == resource and thread is threading.current_thread() and connection.in_atomic_block
+    return work if is_inside else None
 
 
 def _join_handler(resource: str, connection: Any) -> None:
@@ -54,9 +62,23 @@ def atomic(
     outermost block. Nested blocks of one database share a transaction, with the `timeout` and `client` of the first.
     Without `client`, a block in a worker's handler is a savepoint of the handler's transaction, and any other block
     uses a shared client for `HANDFAST_SERVER`.
+
+    `tx.commit()`, `tx.rollback()` and `tx.reject()` end an outermost block, so later queries commit by themselves.
+    `on_commit` callbacks do not run if the commit raises `Unknown`. Inside another atomic block, `tx.commit()` is
+    refused, and on MariaDB, MySQL and SQLite the first send or receive can raise `JoinError`.
     """
     as_text("the name of the resource", resource)
     connection = transaction.get_connection(using)
+    if client is None and (handling := _handler_within(resource, connection)):
+        # Unlike the handler's own sends, those of a client's `within` roll back with their savepoint.
+        client = _shared_client(handling._server.url_with_fingerprint)
+        with (
+            transaction.atomic(using),
+            connection.cursor() as cursor,
+            client.within(resource, cursor.execute, timeout=timeout) as tx,
+        ):
+            yield tx
+        return
     if client is None:
         _join_handler(resource, connection)
         client = _shared_client(server_url(None))

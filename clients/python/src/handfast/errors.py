@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import pickle
+from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Callable, Literal, NamedTuple
 
 from . import _wire
+from ._arguments import as_seconds
 
 if TYPE_CHECKING:
     from .messages import Received
@@ -240,6 +242,24 @@ class _Query:
         except (pickle.PicklingError, AttributeError, TypeError):
             return _Query, (None,)
         return _Query, (self.ask,)
+
+
+class RetryAfter(Exception):
+    """Raise it in a handler or a transaction's block to roll back, and to get the messages again after `delay`.
+
+    `delay` is a number of seconds or a `timedelta`, from 0 to 365 days. No failure is counted, and the later messages
+    of the same order key wait. It also works as the cause of another exception, as in `raise ... from`.
+    """
+
+    def __init__(self, delay: float | timedelta) -> None:
+        self.delay = as_seconds("delay", delay)
+        """The delay in seconds."""
+        if self.delay > timedelta(days=365).total_seconds():
+            raise ValueError(f"delay must be at most 365 days, not {delay}")
+        super().__init__(self.delay)
+
+    def __str__(self) -> str:
+        return f"the handler asked for a retry after {self.delay:.12g}s"
 
 
 class UnsafeSqliteWarning(RuntimeWarning):

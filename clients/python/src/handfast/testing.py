@@ -1,23 +1,181 @@
-"""A private server for an application's tests. The pytest fixture `handfast_server` starts one for each test."""
+"""Servers for an application's tests. The pytest fixture `handfast_server` calls `use_server` for each test."""
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
+import dataclasses
 import json
 import os
 import shutil
 import subprocess
 import sysconfig
+import tempfile
 import time
+import urllib.error
+import urllib.request
+from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
+from . import _wire as wire
+from ._addresses import parse
+from ._arguments import as_seconds, as_text
+from ._blocking import Handfast
+from ._io import Asyncio
+from ._names import as_queue
+from ._target import redirected
+from ._test_database import database_of
 from .errors import HandfastError
+from .messages import Message, PeekedMessage, Received, outgoing, received
+from .worker import Worker
+from .worker._drain import Drain
 
-__all__ = ["PrivateServer"]
+__all__ = ["PrivateServer", "TestServer", "as_received", "use_server"]
 
-STARTED_WITHIN = 60.0
+STARTED_WITHIN = ANSWERED_WITHIN = DRAINED_WITHIN = 60.0
+
+# The last test's port. Keeping it lets a client that has cached the URL reach the next test's server.
+_port = 0
 
 
-class PrivateServer:
+@contextlib.contextmanager
+def use_server(directory: str | os.PathLike[str] | None = None) -> Iterator[TestServer]:
+    """Gives a `with` block an empty server, in place of the application's usual one.
+
+    That applies to each client and worker, also an existing one, that has no URL of its own, the URL in
+    `HANDFAST_SERVER`, or the default port 1801. Child processes get the server through `HANDFAST_SERVER`.
+
+    If `HANDFAST_TEST_SERVER` has the URL of a `handfast serve --for-tests`, that server is reset and used. Otherwise
+    this starts a `PrivateServer` in `directory`, or in a temporary one.
+    """
+    global _port
+    with contextlib.ExitStack() as stack:
+        if url := os.environ.get("HANDFAST_TEST_SERVER"):
+            if os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1") != "1":
+                raise HandfastError("parallel tests cannot share HANDFAST_TEST_SERVER; run them without -n")
+            server = TestServer(url)
+            server.reset()
+            # The server's connections would keep a framework from dropping its test database.
+            stack.callback(server.reset)
+        else:
+            directory = directory or stack.enter_context(tempfile.TemporaryDirectory(prefix="handfast-"))
+            private = stack.enter_context(PrivateServer(directory, port=_port))
+            server, _port = private, private.port
+        stack.enter_context(redirected(server.url))
+        yield server
+
+
+def as_received(message: str | bytes | Message, **fields: Any) -> Received:
+    """Makes a handler's argument for a test without a server. `fields` are those of `Received`, such as `attempts`."""
+    [new], now = outgoing("", [message], None), round(time.time() * 1000)
+    answer = wire.Received(
+        properties=new.properties, body=new.body or b"", order_key=new.order_key, sent_at_ms=now, arrived_at_ms=now
+    )
+    return dataclasses.replace(received(answer), **fields)
+
+
+class TestServer:
+    """A server that runs with `--for-tests`."""
+
+    __test__ = False  # pytest would collect the class because of its name.
+
+    def __init__(self, url: str) -> None:
+        self._url = parse(as_text("url", url))[0].rstrip("/")
+
+    @property
+    def url(self) -> str:
+        return self._url
+
+    def apply(self, file: str | os.PathLike[str]) -> None:
+        """Creates the queues and subscriptions of a definitions file.
+
+        Resources, users, permissions and the addresses of remotes are left out, so the file can be that of production.
+        """
+        try:
+            self._request("/v1/test/definitions", Path(file).read_bytes(), "toml")
+        except HandfastError as error:
+            raise HandfastError(f"{file}: {error}") from None
+
+    def add_database(self, name: str, database: object, *, two_phase: bool = False) -> None:
+        """Registers the test's database as the resource `name`. Call it after the test's tables have been created.
+
+        `database` is a URL, the `Path` of a SQLite file, an engine of SQLAlchemy, or Django's connection. A private
+        server is given its password. Any other needs that in its own environment.
+        """
+        found = database_of(database)
+        if found.secret:
+            self._keep_secret(as_text("name", name), found.secret)
+        self._request("/v1/definitions", found.definition(as_text("name", name), two_phase=two_phase), "toml")
+        self._wait_for(name)
+
+    def drain(self, worker: Worker, *, timeout: float = DRAINED_WITHIN) -> None:
+        """Runs the worker's handlers until no message is left for them, each in one thread or task.
+
+        It ends the queues' retry delays and removes their `max-rate`, but scheduled messages stay.
+
+        A handler's exception is raised here, except for `Reject` and `RetryAfter`. Raises `HandfastError` after 100
+        deliveries of one message, or after `timeout` seconds.
+        """
+        if Asyncio().owner().loop:
+            raise HandfastError("drain would block the event loop; use: await drain_async(worker)")
+        asyncio.run(self.drain_async(worker, timeout=timeout))
+
+    async def drain_async(self, worker: Worker, *, timeout: float = DRAINED_WITHIN) -> None:
+        """Like `drain`, but `async` handlers run in the test's event loop, and so can share its connection pools."""
+        if not isinstance(worker, Worker):
+            raise TypeError(f"worker must be a Worker, not {type(worker).__name__}")
+        await worker._supervise(Drain(self.url, list(worker._handlers), self._settle, as_seconds("timeout", timeout)))
+
+    def messages(self, queue: str) -> list[PeekedMessage]:
+        """Lists a queue's messages, once those of `within` and of topics have arrived.
+
+        Like `drain`, it ends the retry delays and removes `max-rate`.
+        """
+        self._settle(as_queue("queue", queue))
+        found: list[PeekedMessage] = []
+        with Handfast(self.url) as client:
+            while page := client.peek(queue, after=found[-1].place if found else None, held=True):
+                found += page
+        return found
+
+    def reset(self) -> None:
+        """Deletes all queues, messages and resources."""
+        self._request("/v1/test/reset", "")
+
+    def _settle(self, queue: str) -> int:
+        return int(self._request("/v1/test/settle", json.dumps({"queues": [queue]}))["messages"])
+
+    def _keep_secret(self, name: str, secret: str) -> None:
+        """The server takes no password over the network."""
+
+    def _wait_for(self, resource: str) -> None:
+        until = time.monotonic() + STARTED_WITHIN
+        while not any(each["name"] == resource and each["attached"] for each in self._request("/v1/resources")):
+            if time.monotonic() >= until:
+                raise HandfastError(f"the server does not reach {resource}; its log has the cause")
+            time.sleep(0.01)
+
+    def _request(self, path: str, body: str | bytes | None = None, kind: str = "json") -> Any:
+        data = body.encode() if isinstance(body, str) else body
+        request = urllib.request.Request(self.url + path, data, {"Content-Type": f"application/{kind}"})
+        without_proxy = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        try:
+            with without_proxy.open(request, timeout=ANSWERED_WITHIN) as response:
+                return json.loads(response.read() or "null")
+        except urllib.error.HTTPError as error:
+            with error:
+                detail = error.read().decode(errors="replace")
+            with contextlib.suppress(ValueError, LookupError, TypeError):
+                detail = json.loads(detail)["detail"]
+            if error.code == 404 and path.endswith("/reset"):
+                detail = "it is no test server; start one with: handfast serve --for-tests"
+            raise HandfastError(f"{self.url} has refused {path}: {detail}") from None
+        except OSError as error:
+            raise HandfastError(f"the test server {self.url} cannot be reached: {error}") from error
+
+
+class PrivateServer(TestServer):
     """A server process on a loopback port, with its data and log in `directory`. A `with` block starts and kills it.
 
     The program is the one in `HANDFAST_PROGRAM`, that of the package `handfast-server`, or `handfast` on the `PATH`.
@@ -43,16 +201,21 @@ class PrivateServer:
         """Returns when the server is ready. After `kill`, it recovers its data."""
         if self._process:
             raise HandfastError("the server is running already")
-        self.directory.mkdir(parents=True, exist_ok=True)
+        (self.directory / "secrets").mkdir(0o700, parents=True, exist_ok=True)
         if not self._serve(self.port) and not (self.port and self._serve(0)):
             raise HandfastError(f"{self._program} does not start:\n{self.log}")
 
     def _serve(self, port: int) -> bool:
         command = [self._program, "serve", "--data", "data", "--listen", f"127.0.0.1:{port}", "--reserve", "256MiB"]
+        environment = {
+            **_environment(),
+            "HANDFAST_FOR_TESTS": "true",
+            "HANDFAST_SECRETS": str(self.directory / "secrets"),
+        }
         ready = self.directory / "server.out"
         with ready.open("wb") as output, (self.directory / "server.log").open("ab") as log:
             process = self._process = subprocess.Popen(
-                command, cwd=self.directory, env=_environment(), stdin=subprocess.DEVNULL, stdout=output, stderr=log
+                command, cwd=self.directory, env=environment, stdin=subprocess.DEVNULL, stdout=output, stderr=log
             )
         until = time.monotonic() + STARTED_WITHIN
         try:
@@ -93,14 +256,10 @@ class PrivateServer:
     def add_resource(self, name: str, *args: str | os.PathLike[str]) -> None:
         """Registers a database with the flags of `handfast resource add`, and waits until transactions can join it."""
         self.run("resource", "add", name, *args)
-        until = time.monotonic() + STARTED_WITHIN
-        while True:
-            listed = json.loads(self.run("resource", "list", "--output", "json"))
-            if any(each["name"] == name and each["attached"] for each in listed):
-                return
-            if time.monotonic() >= until:
-                raise HandfastError(f"the server does not reach {name}:\n{self.log}")
-            time.sleep(0.01)
+        self._wait_for(name)
+
+    def _keep_secret(self, name: str, secret: str) -> None:
+        (self.directory / "secrets" / Path(name).name).write_text(secret, "utf-8")
 
     def __enter__(self) -> PrivateServer:
         self.start()

@@ -18,13 +18,16 @@ import threading
 from collections.abc import Mapping
 from typing import Any, Callable, TypeVar
 
-from .._blocking import server_url
 from .._branch import Isolation
-from ..errors import HandfastError
+from .._io import Blocking
+from .._target import Target
+from ..errors import HandfastError, RetryAfter
+from ._adapter import Adapter
+from ._consumer import WAIT, WAIT_UNTIL_EMPTY, Shared
 from ._handler import Handler, Reject
 from ._supervisor import Supervisor
 
-__all__ = ["Reject", "Worker"]
+__all__ = ["Reject", "RetryAfter", "Worker"]
 
 _F = TypeVar("_F", bound=Callable[..., object])
 
@@ -34,7 +37,7 @@ class Worker:
 
     def __init__(self, url: str | None = None) -> None:
         self._url = url
-        self._handlers: dict[str, Handler] = {}
+        self._handlers: list[Handler] = []
         self._running = threading.Lock()
         self._is_stopped = False
 
@@ -48,6 +51,8 @@ class Worker:
         timeout: float = 60.0,
         isolation: Isolation | None = None,
         prefetch: int = 0,
+        within: Mapping[str, Adapter] | None = None,
+        selector: str | None = None,
     ) -> Callable[[_F], _F]:
         """Registers `function(tx, message, *connections)`. Returning commits `tx`, and an exception rolls it back.
 
@@ -55,15 +60,30 @@ class Worker:
         of up to so many messages. `join` maps the name of each database to a function that opens a connection, which
         the worker joins to the transaction with `isolation`, and passes on. `timeout` is that of the transaction, in
         seconds. With `prefetch`, each thread or task receives for up to so many transactions ahead, at most 64.
+        With `selector`, the function gets only the messages that match. A queue can have a handler for each selector.
+
+        Each thread or task has its own connections of `join`, and replaces them after an exception. A session of
+        SQLAlchemy is replaced after every transaction. The `getconn` of a psycopg pool can open a connection too.
+
+        `within` takes the place of `join`, and maps the name of one database to an adapter. That is a function which
+        begins an ORM's transaction, calls `callback(db, execute)`, and commits, or rolls back after an exception. The
+        handler gets `db`, and `execute` runs one statement in that transaction. An `async` handler needs an `async`
+        adapter, which awaits the callback.
+
+        At the timeout, a task is cancelled. A thread cannot be ended, so the worker disconnects its databases and
+        starts another. The worker fails if more than 100 threads hang, or if one still has SQLite's write lock or the
+        transaction of `within` after twice the timeout.
         """
         if callable(queue):
             raise TypeError('handler needs the name of a queue, as in @worker.handler("orders")')
 
         def register(function: _F) -> _F:
-            handler = Handler(function, queue, concurrency, batch, join or {}, timeout, isolation, prefetch)
-            if handler.queue in self._handlers:
+            handler = Handler(
+                function, queue, concurrency, batch, join or {}, timeout, isolation, prefetch, within, selector
+            )
+            if any((each.queue, each.selector) == (handler.queue, handler.selector) for each in self._handlers):
                 raise ValueError(f"queue {handler.queue} has a handler already")
-            self._handlers[handler.queue] = handler
+            self._handlers.append(handler)
             return function
 
         return register
@@ -95,9 +115,13 @@ class Worker:
 
     async def serve(self, *, until_empty: bool = False) -> None:
         """Like `run`, but in the running event loop and without signal handlers. A cancellation acts as `stop`."""
+        url = Target(self._url, Blocking()).server.url_with_fingerprint
+        shared = Shared(until_empty, WAIT_UNTIL_EMPTY if until_empty else WAIT)
+        await self._supervise(Supervisor(url, list(self._handlers), shared))
+
+    async def _supervise(self, supervisor: Supervisor) -> None:
         if not self._handlers:
             raise HandfastError('the worker has no handler; register one with @worker.handler("QUEUE")')
-        supervisor = Supervisor(server_url(self._url), list(self._handlers.values()), until_empty=until_empty)
         if not self._running.acquire(blocking=False):
             raise HandfastError("the worker is running already")
         try:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import inspect
 import logging
 import random
@@ -15,17 +16,18 @@ from typing import Any, Callable
 
 from .. import _tracing as tracing
 from .._asyncio import AsyncTransaction
-from .._blame import causes, is_of
+from .._blame import asked_retry, causes, is_of
 from .._blocking import Transaction
 from .._branch import OwnConnection
 from .._ending import ask_outcome
 from .._io import run
 from .._session import Server, Session
-from .._wire import Resource
+from .._wire import Refusal, Resource
 from .._work import Work, handled
-from ..errors import HandfastError, NoMessage
+from ..errors import HandfastError, NoMessage, Refused
 from ..messages import Received
 from . import _django, _peewee
+from ._adapter import AdapterCall
 from ._chain import Chain
 from ._handler import Handler, Reject
 from ._work import HandlerWork
@@ -48,6 +50,11 @@ class Shared:
     """The state that the consumers of a worker share. Each change is atomic, so threads need no lock."""
 
     until_empty: bool
+    wait: float
+    """The wait of one receive."""
+    raises: bool = False
+    """The first failure ends the worker, as a test needs it."""
+    note_rollback: Callable[[list[Received]], None] | None = None
     is_stopping: bool = False
     error: BaseException | None = None
     last_end: object = field(default_factory=object)
@@ -76,7 +83,7 @@ class Consumer(ABC):
         self._started_at = 0.0
         self._span = tracing.OFF
         self._is_given_up = False
-        # The last transaction that has committed ahead, until the server is known to have its report.
+        # The last transaction, while the server may lack its outcome: it has committed ahead, or has used `within`.
         self._unconfirmed: Work | None = None
 
     @property
@@ -115,6 +122,8 @@ class Consumer(ABC):
         try:
             while self._is_wanted:
                 outage = await self._attempt()
+                if outage and self._is_fatal(outage):
+                    raise outage
                 if outage is None:
                     if failures:
                         log.info("receiving from %s again", self.handler.queue)
@@ -129,12 +138,16 @@ class Consumer(ABC):
                 await self._back_off(failures, outage)
         except BaseException as error:
             if self._is_wanted:
-                self._shared.error = error
+                self._shared.error = self._shared.error or error
         finally:
             await self._chain.end()
             await self._disconnect()
             if self._shared.is_stopping:
                 self._server.close()  # A thread that has hung may outlive its worker.
+
+    def _is_fatal(self, error: Exception) -> bool:
+        is_bad_selector = isinstance(error, Refused) and error.code == Refusal.SELECTOR_INVALID
+        return self._shared.raises or is_bad_selector
 
     async def _attempt(self) -> Exception | None:
         """Runs one transaction. Returns its failure if that counted against no message, and so would recur at once."""
@@ -153,6 +166,11 @@ class Consumer(ABC):
         except Exception as error:
             self.deadline = float("inf")
             await self._chain.end()
+            if work.is_counted and (retry := asked_retry(error)):
+                log.info("%s: %s", self.subject, retry)
+                return None
+            if self._shared.raises:
+                raise
             # The application or an outage may have left a connection in any state.
             await self._disconnect()
             if self.messages and work.outcome and work.outcome.state == "committed":
@@ -163,13 +181,16 @@ class Consumer(ABC):
             log.exception("%s failed", self.subject)
             return None
         finally:
-            if work.unconfirmed_on:
+            state = work.outcome.state if work.outcome else None
+            if work.unconfirmed_on or (self.handler.within and work.id and state == "undecided"):
                 self._unconfirmed = work
             await self._adjust_chain(work)
             if self.messages:
                 self._shared.last_end = object()
                 # A session would give the next message its cached objects, and commit what this one has left in it.
                 await self._disconnect(lambda connection: is_of(connection, ["sqlalchemy"]))
+                if self._shared.note_rollback and state != "committed":
+                    self._shared.note_rollback(self.messages)
         if not self.messages or work.outcome is None or work.outcome.state == "committed":
             return None
         if not work.is_counted:
@@ -194,7 +215,7 @@ class Consumer(ABC):
             return session
         self._server.keep(session)
         if (await ask_outcome(self._server, self._unconfirmed.id or "")).state == "undecided":
-            raise HandfastError(f"the server has not yet found the commit of {self._unconfirmed.id}")
+            raise HandfastError(f"the server has not yet found the outcome of {self._unconfirmed.id}")
         self._unconfirmed = None
         return await self._server.session()
 
@@ -204,9 +225,11 @@ class Consumer(ABC):
             return await work.start(handler.queue, follower)
         for own in self._own.values():
             await own.roll_back_unused()
-        wait, messages = WAIT_UNTIL_EMPTY if self._shared.until_empty else WAIT, []
+        wait, messages = self._shared.wait, []
         with contextlib.suppress(NoMessage):
-            messages = await work.receive_untraced(handler.queue, handler.batch or 1, wait, None)
+            messages = await work.receive_untraced(
+                handler.queue, handler.batch or 1, wait, None, selector=handler.selector
+            )
         self._unconfirmed = None
         self._chain.depth.note_wait(time.monotonic() - began)
         return messages
@@ -225,17 +248,22 @@ class Consumer(ABC):
                 await work.extend_chain()
             for name in handler.join:
                 await self._result(tx.join(name, self._connections[name], isolation=handler.isolation))
-            await self._call(tx, self.messages[0] if handler.batch is None else list(self.messages))
+            if handler.within:
+                [(name, adapter)] = handler.within.items()
+                await AdapterCall(name, functools.partial(self._call, tx)).run(adapter, tx, self._result)
+            else:
+                await self._call(tx, *map(self._connections.get, handler.join))
         except Reject as error:
             log.warning("%s is rejected: %s", self.subject, error)
             await self._result(tx.reject(str(error)))
         finally:
             self.deadline = float("inf")
 
-    async def _call(self, tx: Transaction | AsyncTransaction, received: Received | list[Received]) -> None:
+    async def _call(self, tx: Transaction | AsyncTransaction, *databases: object) -> None:
+        received = self.messages[0] if self.handler.batch is None else list(self.messages)
         token = handled.set((tx._work, None if self.handler.is_async else threading.current_thread()))
         try:
-            await self._result(self.handler.function(tx, received, *map(self._connections.get, self.handler.join)))
+            await self._result(self.handler.function(tx, received, *databases))
             # The flush runs the application's statements and hooks, so the deadline has to cover it.
             await tx._work.flush()
             self._warn_if_unjoined(tx._work)
@@ -254,7 +282,7 @@ class Consumer(ABC):
             self._shared.warned.add(self.handler)
             log.warning(
                 "the handler of %s uses only the client's within at %s, so a redelivery repeats its rows and sends; "
-                "put that work inside of tx.within",
+                "give the handler the option within, or use tx.within",
                 self.handler.queue,
                 ", ".join(sorted(work.unjoined)),
             )

@@ -7,9 +7,10 @@ import inspect
 from collections.abc import Mapping
 from typing import Any, Callable
 
-from .._arguments import as_batch_size, as_count, as_seconds, as_text
+from .._arguments import as_batch_size, as_count, as_seconds, as_selector, as_text
 from .._branch import Isolation, as_level
 from .._names import as_queue
+from ._adapter import Adapter
 from ._depth import PREFETCH_MAX
 
 CONCURRENCY_MAX = 1_000
@@ -33,6 +34,8 @@ class Handler:
         timeout: float,
         isolation: Isolation | None,
         prefetch: int,
+        within: Mapping[str, Adapter] | None,
+        selector: str | None,
     ) -> None:
         self.function = function
         self.queue = as_queue("queue", queue)
@@ -43,17 +46,25 @@ class Handler:
         self.timeout = as_seconds("timeout", timeout)
         if self.timeout < 0.001:
             raise ValueError("timeout must be more than 0 seconds")
+        self.selector = as_selector(selector) or None
+        self.is_async = _is_async(function)
+        self.within = {} if within is None else _as_within(within, is_async=self.is_async)
+        if self.within and self.join:
+            raise ValueError("give either join or within, not both")
+        if self.within and isolation:
+            raise ValueError("isolation applies to the connections of join; with within, the adapter sets it")
+        if self.prefetch and (self.within or self.selector):
+            raise ValueError(f"give either prefetch or {'within' if self.within else 'selector'}, not both")
         self.isolation = isolation
         if as_level(isolation) and not self.join:
             raise ValueError("isolation applies to the connections of join; pass it to tx.join for others")
-        self.is_async = any(map(inspect.iscoroutinefunction, (function, type(function).__call__)))
         self._check_function()
 
     def _check_function(self) -> None:
         """A function that cannot work would otherwise dead-letter every message, or consume them unprocessed."""
         if inspect.isgeneratorfunction(self.function) or inspect.isasyncgenfunction(self.function):
             raise TypeError(f"the handler of {self.queue} must not be a generator")
-        arguments = ["tx", "message" if self.batch is None else "messages", *self.join]
+        arguments = ["tx", "message" if self.batch is None else "messages", *self.join, *self.within]
         # Some built-in functions have no signature. A decorator may supply arguments of the function that it wraps.
         with contextlib.suppress(ValueError):
             try:
@@ -72,3 +83,23 @@ def _as_join(join: Mapping[str, Callable[[], Any]]) -> dict[str, Callable[[], An
         if not callable(connect) or (hasattr(connect, "cursor") and not isinstance(connect, type)):
             raise TypeError(f"join[{name!r}] must be a function that opens a connection, {example}")
     return dict(join)
+
+
+def _as_within(within: Mapping[str, Adapter], *, is_async: bool) -> dict[str, Adapter]:
+    if not isinstance(within, Mapping) or len(within) != 1:
+        raise TypeError('within must be a dict with one database, as in within={"shop": adapter}')
+    [(name, adapter)] = within.items()
+    as_text("the name in within", name)
+    with contextlib.suppress(ValueError):
+        try:
+            inspect.signature(adapter, follow_wrapped=False).bind("callback")
+        except TypeError:
+            text = "a function that takes a callback, and calls callback(db, execute) in a transaction"
+            raise TypeError(f"within[{name!r}] must be {text}") from None
+    if _is_async(adapter) != is_async:
+        raise TypeError(f"within[{name!r}] and its handler must both be async def, or neither")
+    return {name: adapter}
+
+
+def _is_async(function: object) -> bool:
+    return any(map(inspect.iscoroutinefunction, (function, type(function).__call__)))

@@ -13,17 +13,20 @@ from .._io import Asyncio, Blocking
 from .._session import Server
 from ..errors import HandfastError
 from ._consumer import POLL, Consumer, Shared, TaskConsumer, ThreadConsumer, log
-from ._handler import Handler
+from ._handler import CONCURRENCY_MAX, Handler
 
 # Python cannot end a thread. With more than so many that hang, the worker exits so that it can be restarted.
 HANGING_MAX = 100
 
 
 class Supervisor:
-    def __init__(self, url: str, handlers: list[Handler], *, until_empty: bool) -> None:
+    _poll = POLL
+    _concurrency_max = CONCURRENCY_MAX
+
+    def __init__(self, url: str, handlers: list[Handler], shared: Shared) -> None:
         self._handlers = handlers
         self._blocking, self._asyncio = Server(url, Blocking()), Server(url, Asyncio())
-        self._shared = Shared(until_empty)
+        self._shared = shared
         self._consumers: list[Consumer] = []
         self._hanging: list[Consumer] = []
         self._cut_off: weakref.WeakSet[Branch] = weakref.WeakSet()
@@ -32,9 +35,9 @@ class Supervisor:
         try:
             for handler in self._handlers:
                 log.info("receiving from %s at %s", handler.queue, self._blocking.url)
-                for _ in range(handler.concurrency):
+                for _ in range(min(handler.concurrency, self._concurrency_max)):
                     self._start(handler)
-            while not is_stopped() and self._shared.error is None and not self._is_done():
+            while not is_stopped() and self._shared.error is None and not await self._is_done():
                 await self._watch()
         finally:
             await self._finish()
@@ -47,20 +50,23 @@ class Supervisor:
         else:
             self._consumers.append(ThreadConsumer(handler, self._blocking, self._shared))
 
-    def _is_done(self) -> bool:
+    async def _is_done(self) -> bool:
         last_end = self._shared.last_end
         is_empty = self._shared.until_empty and all(each.empty_after is last_end for each in self._consumers)
         return is_empty and last_end is self._shared.last_end
 
     async def _watch(self) -> None:
-        await asyncio.sleep(POLL)
+        await asyncio.sleep(self._poll)
         now = time.monotonic()
         for consumer in [each for each in self._consumers if each.deadline < now]:
-            log.error("%s: no result within the timeout of %g s", consumer.subject, consumer.handler.timeout)
+            text = f"{consumer.subject}: no result within the timeout of {consumer.handler.timeout:g} s"
+            log.error("%s", text)
             consumer.give_up()
             self._consumers.remove(consumer)
             self._hanging = [each for each in (*self._hanging, consumer) if each.is_alive]
-            if len(self._hanging) > HANGING_MAX:
+            if self._shared.raises:
+                self._shared.error = HandfastError(text)
+            elif len(self._hanging) > HANGING_MAX:
                 self._shared.error = HandfastError(f"more than {HANGING_MAX} handlers hang; restart the worker")
             elif not self._shared.is_stopping:
                 self._start(consumer.handler)
@@ -70,9 +76,13 @@ class Supervisor:
 
     def _free_locks(self, consumer: Consumer, now: float) -> None:
         """The locks of a thread that hangs would make the following messages time out too."""
+        is_overdue = consumer.deadline + consumer.handler.timeout < now
+        for name in consumer.handler.within if is_overdue else ():
+            # The connection is the ORM's, so only the end of the process frees its locks and its messages.
+            self._shared.error = HandfastError(f"a handler hangs in its transaction at {name}; restart the worker")
         for branch in consumer.work.open_branches if consumer.work else ():
             if branch.joining.resource.kind == "sqlite-marker":
-                if consumer.deadline + consumer.handler.timeout < now:  # Only the end of the process frees this lock.
+                if is_overdue:  # Only the end of the process frees this lock.
                     text = f"a handler hangs while it has the write lock of {branch.name}; restart the worker"
                     self._shared.error = HandfastError(text)
             elif branch not in self._cut_off:
