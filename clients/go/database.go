@@ -46,7 +46,7 @@ func SQL(resource string, pool *sql.DB, options *sql.TxOptions) Database[*sql.Tx
 // Within gives a handler an ORM's transaction of the database that is registered as resource.
 //
 // The adapter begins a transaction with ctx, so that the handler's timeout ends it. It calls run once, with the value
-// for the handler and with an [Execer] of the same transaction. It commits if run returns nil, and rolls back otherwise.
+// for the handler and with an [Execer] of the same transaction. It commits if run returns nil, or else rolls back.
 func Within[T any](resource string, adapter func(ctx context.Context, run func(T, Execer) error) error) Database[T] {
 	if resource == "" || adapter == nil {
 		return Database[T]{}

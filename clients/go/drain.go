@@ -19,7 +19,7 @@ const (
 )
 
 // Drain is for tests, and needs a server that runs with --for-tests. It calls the handlers one at a time until their
-// queues are empty, without retry delays and rate limits. Scheduled messages stay, as do those that no selector matches.
+// queues are empty, without retry delays and rate limits. Scheduled messages and unselected ones stay.
 //
 // It returns the first error of a handler other than [Reject] and [RetryAfter]. It also fails after 100 deliveries of
 // one message, and after a minute unless ctx has a deadline.

@@ -1,5 +1,5 @@
-// Command worker books each order in PostgreSQL and sends its shipment, exactly once. With -listen, it also takes orders
-// over HTTP. docs/guides/go.md explains it.
+// Command worker books each order in PostgreSQL and sends its shipment, exactly once. With -listen, it also takes
+// orders over HTTP. docs/guides/go.md explains it.
 //
 //	DATABASE_URL=postgres://localhost/shop go run . -listen 127.0.0.1:8080
 package main

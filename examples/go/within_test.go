@@ -144,7 +144,7 @@ func TestAFailedSendWithinSendsNothing(t *testing.T) {
 	wantError(t, s.hf.SendWithin(t.Context(), "shop", s.db, "orders", handfast.Text("pool")), "open transaction")
 	db, err := s.db.Begin()
 	must(t, err)
-	if err := s.hf.SendWithin(t.Context(), "shop", db, "none", handfast.Text("")); handfast.Code(err) != "QUEUE_NOT_FOUND" {
+	if err := s.hf.SendWithin(t.Context(), "shop", db, "no", handfast.Text("")); handfast.Code(err) != "QUEUE_NOT_FOUND" {
 		t.Errorf("the error is %v", err)
 	}
 	if db.Commit() == nil || s.settle() != 0 {

@@ -27,7 +27,7 @@ const (
 
 var kinds = map[string]string{"postgres": "postgres-marker", "postgresql": "postgres-marker", "mysql": "mysql-marker"}
 
-// Reset empties the server that HANDFAST_TEST_SERVER names, and returns a client of it. It also sets HANDFAST_SERVER for
+// Reset empties the server that HANDFAST_TEST_SERVER names, and returns a client of it. It sets HANDFAST_SERVER for
 // the test, which therefore cannot be parallel. Run several packages with go test -p 1.
 //
 // It creates the queues and subscriptions of the file definitions, and registers each database under its name. A URL is
