@@ -104,9 +104,9 @@ if is_for tests nightly; then
     fi
     found /usr/lib/mono/4.5/Mono.Data.Sqlite.dll || need libmono-sqlite4.0-cil 'the tests of the .NET package open SQLite'
     have shellcheck || need shellcheck 'lints the scripts'
+    have chromium || need chromium 'tests open web pages'
 fi
 if [ "$purpose" = nightly ]; then
-    have chromium || need chromium 'tests open web pages'
     have mcs || need mono-devel 'tests of the .NET package run under Mono, and read its System.Messaging.dll'
     have promtool || need prometheus "tests check the alert rules and the dashboard's queries"
     have mkfs.btrfs || have /usr/sbin/mkfs.btrfs || need btrfs-progs 'a test makes a snapshot of a disk'
