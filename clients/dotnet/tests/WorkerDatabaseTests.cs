@@ -90,8 +90,14 @@ internal static class WorkerDatabaseTests
                 (_, order, db, _) => hanging is null ? hanging = HangAsync(db, order) : BookAsync(db, order),
                 new() { Timeout = TimeSpan.FromSeconds(1) }));
             await running.LogsAsync("Error", "within its timeout");
-            // An adapter's transaction keeps its message, and SQLite's write lock.
-            await HasAtMostAsync(isJoined ? 0 : TestDatabase.Postgres is null ? 2 : 1);
+            // SQLite keeps its write lock, and an adapter's transaction keeps its message.
+            await HasAtMostAsync(TestDatabase.Postgres is null ? 2 : isJoined ? 0 : 1);
+            if (isJoined && TestDatabase.Postgres is not null)
+            {
+                using var other = Database.Open();
+                using var locking = other.BeginTransaction();
+                locking.Execute("set local lock_timeout = '60s'; lock table booking");
+            }
             release.SetResult();
             await Assert.EventuallyAsync(() => hanging?.IsCompleted == true);
             await HasAtMostAsync(0);

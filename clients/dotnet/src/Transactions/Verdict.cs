@@ -39,7 +39,7 @@ internal sealed record Verdict(Blame Blame, string Reason)
     /// <param name="receivedBytes">The size of the received bodies.</param>
     /// <param name="hidesText">A received message was encrypted, so the text must not reach the server (S24).</param>
     /// <param name="within">A framework has the connection, so only listed error codes blame the messages.</param>
-    /// <param name="countsCancellation">See <see cref="Work.CountsCancellation"/>.</param>
+    /// <param name="countsCancellation">See <see cref="Work.IsOfWorker"/>.</param>
     public static Verdict Of(
         Exception? error,
         List<DatabaseBranch> databases,

@@ -76,8 +76,8 @@ internal sealed partial class Work(
     /// <summary>The blame that the end has reported to the server, or null if it has requested no rollback.</summary>
     public Verdict? Reported { get; private set; }
 
-    /// <summary>Whether a cancellation counts as any other exception, because no shutdown cancels this work.</summary>
-    public bool CountsCancellation { get; set; }
+    /// <summary>Whether a worker runs it. No shutdown cancels that, so a cancellation counts against it.</summary>
+    public bool IsOfWorker { get; set; }
 
     private long Left => Math.Max(0, deadline - Clock.Now);
 
@@ -199,7 +199,9 @@ internal sealed partial class Work(
                 await EnlistAtCoordinatorAsync(resource, Wire.EnlistMarker.Joined, stop).ConfigureAwait(false);
             var join = databases.Exists(each => each.Name == enlisted.Name)
                 ? throw Fail($"joining {resource}", new JoinException($"{resource} has joined the transaction already"))
-                : DatabaseBranch.JoinAsync(enlisted with { Isolation = isolation, IsGuarded = isGuarded }, connection);
+                : DatabaseBranch.JoinAsync(
+                    enlisted with { Isolation = isolation, IsGuarded = isGuarded, LimitsIdleTime = IsOfWorker },
+                    connection);
             var branch = await MustSucceedAsync($"joining {resource}", join).ConfigureAwait(false);
             databases.Add(branch);
             return branch.Transaction;
@@ -451,7 +453,7 @@ internal sealed partial class Work(
         }
         return refusedResource is not null && Verdict.Causes(error).Contains(refusedResource)
             ? new(Verdict.Outage, refusedResource.Message)
-            : Verdict.Of(error, databases, receivedBytes, hasCiphertext, enclosure, CountsCancellation);
+            : Verdict.Of(error, databases, receivedBytes, hasCiphertext, enclosure, IsOfWorker);
     }
 
     private Ending NewEnding() => new(

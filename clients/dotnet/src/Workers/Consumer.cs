@@ -23,7 +23,7 @@ internal sealed class Consumer(HandfastClient client, Handler handler) : IDispos
     /// <summary>Throws only if the client is disposed. <paramref name="stop"/> ends no running handler.</summary>
     public async Task<Attempt> AttemptAsync(long waitMs, CancellationToken stop)
     {
-        var work = new Work(client.Server, handler.Options.Timeout) { CountsCancellation = true };
+        var work = new Work(client.Server, handler.Options.Timeout) { IsOfWorker = true };
         var span = TraceSpan.Process(work);
         var attempt = await TransactAsync(work, waitMs, stop).ConfigureAwait(false);
         span?.End(attempt.Error);
@@ -128,20 +128,18 @@ internal sealed class Consumer(HandfastClient client, Handler handler) : IDispos
         connections = new();
         return new(AttemptResult.Failed, messages, new TimeoutException(TimedOut))
         {
-            // Closing a connection may block for as long as its statement runs.
-            Hanging = Task.Run(() => GiveUpAsync(work, running, used)),
+            Hanging = CleanUpAfterAsync(running, work, used),
         };
     }
 
     /// <summary>
-    /// Closes the joined connections of a handler that hangs, which frees its locks. An adapter's transaction stays
-    /// open until the handler returns, because after a rollback each further statement would commit by itself.
+    /// Rolls back once a handler that hangs has returned. Drivers are not thread-safe, and after an earlier rollback
+    /// each further statement would commit by itself. Meanwhile the database ends a joined session that is idle.
     /// </summary>
-    private async Task GiveUpAsync(Work work, Task running, Connections used)
+    private async Task CleanUpAfterAsync(Task running, Work work, Connections used)
     {
-        await FailureOfAsync(work.AbortAsync(new(Blame.Unknown, TimedOut), disconnects: true)).ConfigureAwait(false);
-        used.Close();
         await FailureOfAsync(running).ConfigureAwait(false);
-        await FailureOfAsync(work.CloseAsync()).ConfigureAwait(false);
+        await FailureOfAsync(work.AbandonAsync(new TimeoutException(TimedOut))).ConfigureAwait(false);
+        used.Close();
     }
 }
