@@ -9,7 +9,7 @@ use handfast_db::with_causes;
 use tokio::time::timeout;
 
 use super::error::{HandlerError, HandlerResult, Verdict};
-use crate::Transaction;
+use crate::{RefusalCode, Transaction, WithinError};
 
 type Begin<D> = dyn Fn() -> BoxFuture<'static, Result<D, HandlerError>> + Send + Sync;
 type Execute<D> = dyn for<'a> Fn(&'a mut D, &'a str) -> BoxFuture<'a, HandlerResult> + Send + Sync;
@@ -64,8 +64,15 @@ impl<D: Send + 'static> Adapter<D> {
         let mut db = begun.unwrap_or_else(|_| Err("its pool has no connection".into())).map_err(|error| {
             Verdict::Outage(format!("cannot begin a transaction on {}: {}", self.resource, with_causes(&*error)))
         })?;
-        tx.within(&self.resource, &mut db, |db, sql| (self.execute)(db, sql)).await?;
-        Ok(db)
+        match tx.within(&self.resource, &mut db, |db, sql| (self.execute)(db, sql)).await {
+            Ok(()) => Ok(db),
+            // A worker may be deployed before its database is registered.
+            Err(WithinError::Request(error)) if error.code() == Some(RefusalCode::NotFound) => {
+                tx.forget_refused_within();
+                Err(Verdict::Outage(error.to_string()).into())
+            }
+            Err(error) => Err(error.into()),
+        }
     }
 
     pub(super) async fn commit(&self, tx: &mut Transaction, mut db: D) -> HandlerResult {

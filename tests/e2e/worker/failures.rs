@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use handfast_client::worker::{Adapter, Handler, HandlerResult, Reject, RetryAfter, Worker};
 use handfast_client::{Handfast, Message, Received, Transaction};
+use handfast_temp_postgres::{Options, PostgresServer};
 use tokio::time::{sleep, timeout};
 use tokio_postgres::Client;
 
@@ -107,7 +108,10 @@ async fn a_handler_that_hangs_is_cancelled() {
 async fn an_unusable_database_counts_against_no_message() {
     let (server, hf) = start().await;
     let missing = adapter("shop", format!("host={} user=shop", server.path("no-database").display()));
+    let postgres = PostgresServer::start(Options::default()).unwrap();
+    let unknown = adapter("shop", postgres.url());
     for handler in [
+        Handler::within("orders", &unknown, |tx, order, db| Box::pin(act(tx, order, Some(db)))),
         Handler::new("orders", |tx, order| Box::pin(act(tx, order, None))).join("shop"),
         Handler::within("orders", &missing, |tx, order, db| Box::pin(act(tx, order, Some(db)))),
     ] {
