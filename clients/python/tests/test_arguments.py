@@ -105,6 +105,7 @@ def copies(value: Any) -> list[Any]:
 
 def test_every_error_can_be_pickled_and_copied() -> None:
     special: dict[type, Any] = {
+        handfast.RetryAfter: handfast.RetryAfter(30),
         handfast.Refused: handfast.Refused("no", 18),
         handfast.QueueFull: handfast.QueueFull("no", 8),
         handfast.QueueNotFound: handfast.QueueNotFound("no", 2),

@@ -90,7 +90,7 @@ def test_one_database_serves_test_after_test(unregistered: Databases, kind: Kind
     for dropped in ([], [], ["resource", "coordinator", "outcome"]):
         with use_server() as server, closing(database.connect()) as db:
             database.empty()
-            schema = "handfast." if kind == "postgres" else ""
+            schema = "handfast_fixture." if kind == "postgres" else ""
             database.run(*(f"drop table {schema}handfast_{each}" for each in dropped))
             server.add_database("shop", url(database))
             hf = handfast.connect()

@@ -7,7 +7,6 @@ import re
 import sqlite3
 import subprocess
 import sys
-import textwrap
 from contextlib import closing
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -22,7 +21,7 @@ README = (Path(__file__).parents[1] / "README.md").read_text("utf-8")
 
 
 def test_the_program_in_the_description_runs_as_it_stands(tmp_path: Path, postgres: str) -> None:
-    program = textwrap.dedent("\n".join((handfast.__doc__ or "").splitlines()[1:]))
+    program = (handfast.__doc__ or "").split("```")[1].removeprefix("python")
     url = urlsplit(postgres)
     with psycopg.connect(postgres, autocommit=True) as db:
         db.execute("create database shop")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import pickle
 from contextlib import closing
 from datetime import timedelta
 from typing import Any
@@ -60,7 +59,3 @@ def test_stored_rows_still_make_a_dead_letter(
 def test_a_bad_delay_is_refused(delay: Any) -> None:
     with pytest.raises((TypeError, ValueError), match="delay must be"):
         RetryAfter(delay)
-
-
-def test_it_survives_a_process_pool() -> None:
-    assert str(pickle.loads(pickle.dumps(RetryAfter(30)))) == "the handler asked for a retry after 30s"

@@ -1,5 +1,6 @@
 """Handfast: receive a message, change a database and send a message in one transaction.
 
+```python
 import handfast, psycopg
 
 hf = handfast.connect()
@@ -8,6 +9,7 @@ with psycopg.connect("dbname=shop") as db, hf.transaction() as tx:
     tx.join("ledger", db, isolation="read committed")
     db.execute("insert into orders(body) values (%s)", [order.text])
     tx.send("shipments", "ship it")
+```
 """
 
 from ._asyncio import AsyncDependent, AsyncExclusiveReader, AsyncHandfast, AsyncTransaction

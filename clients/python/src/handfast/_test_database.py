@@ -30,7 +30,7 @@ class Database(NamedTuple):
     def definition(self, name: str, *, two_phase: bool) -> str:
         resource = {"kind": f"{self.engine}-{'two-phase' if two_phase else 'marker'}", "address": self.address}
         if self.engine == "postgres":
-            resource["schema"] = "handfast"  # A test may drop all of the application's tables.
+            resource["schema"] = "handfast_fixture"  # A test may drop all of the application's tables.
         return "\n".join([f"[resources.{_toml(name)}]", *(f"{key} = {_toml(each)}" for key, each in resource.items())])
 
 

@@ -1,8 +1,10 @@
 """Django's `atomic`, with messages: rows, sends and receives commit together.
 
+```python
 with handfast.django.atomic("shop") as tx:
     order = Order.objects.create(article="lamp")
     tx.send("orders", str(order.pk))
+```
 """
 
 from __future__ import annotations

@@ -1,5 +1,6 @@
 """Runs a function for each message of a queue, in a transaction. Start it with `python -m handfast.worker MODULE`.
 
+```python
 from handfast.worker import Worker
 
 worker = Worker()
@@ -7,6 +8,7 @@ worker = Worker()
 @worker.handler("orders")
 def ship(tx, order):
     tx.send("shipments", order.body)
+```
 """
 
 from __future__ import annotations
