@@ -49,7 +49,9 @@ export CARGO_TARGET_DIR="$cache/rust-application" RUSTC_WORKSPACE_WRAPPER=clippy
 # These two builds share all third-party packages.
 cargo test --locked --all-features
 cargo test --locked --features databases provider::
-"$HANDFAST_PROGRAM" crash-test --plan crash-test.toml --kills 50
+# The report goes into the working directory.
+(cd "$CARGO_TARGET_DIR" &&
+    "$HANDFAST_PROGRAM" crash-test --plan "$checkout/tests/rust-application/crash-test.toml" --kills 50)
 
 cd "$checkout"
 export CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false CARGO_PROFILE_DEV_OPT_LEVEL=0

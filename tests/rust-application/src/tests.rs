@@ -48,3 +48,28 @@ async fn a_missing_table_counts_against_no_message() -> HandlerResult {
     assert_eq!((order.attempts, order.abandoned), (0, 0));
     Ok(())
 }
+
+#[tokio::test]
+async fn a_serializable_handler_finishes_after_sigterm() -> HandlerResult {
+    const BEGIN: &str = "begin isolation level serializable";
+    let (hf, pool, _servers) = start_shop().await;
+    place_order(&hf, &pool, "lamp").await?;
+    let shop = Adapter::new(
+        "shop",
+        pool,
+        |pool| Box::pin(pool.begin_with(BEGIN)),
+        |db, sql| db.execute(sql),
+        |db| db.commit(),
+    );
+    let handler = Handler::within("orders", &shop, |tx, _, db| {
+        Box::pin(async move {
+            Command::new("sh").args(["-c", &format!("kill {}", std::process::id())]).status().await?;
+            let level: String = sqlx::query_scalar("show transaction_isolation").fetch_one(&mut **db).await?;
+            tx.send("shipments", Message::text(level)).await?;
+            Ok(())
+        })
+    });
+    Worker::new(&hf).handler(handler).run().await?;
+    assert_eq!(hf.peek("shipments", None, 1, 100).await?[0].message.text()?, "serializable");
+    Ok(())
+}
