@@ -16,6 +16,8 @@ import java.util.regex.Pattern;
 /** A test's database as JDBC names it, and the same in the server's terms. User and password may be null. */
 record Database(String resource, String jdbcUrl, String user, String password) {
     private static final String SQLITE = "jdbc:sqlite:";
+    /** A schema with the name of the test's user, which may be "handfast", would get the test's own tables. */
+    private static final String SCHEMA = "handfast_fixture";
 
     Database {
         if (!resource.matches("\\w[\\w.-]*")) {
@@ -45,7 +47,7 @@ record Database(String resource, String jdbcUrl, String user, String password) {
     /** Returns the table that registers this database in a file of definitions. */
     String definition() {
         return "[resources." + Texts.quoted(resource) + "]\nkind = \"" + engine() + "-marker\"\naddress = "
-            + Texts.quoted(address("")) + (hasOwnSchema() ? "\nschema = \"handfast\"" : "");
+            + Texts.quoted(address("")) + (hasOwnSchema() ? "\nschema = " + Texts.quoted(SCHEMA) : "");
     }
 
     /** Returns the content of the secret file, or null without a password. */
@@ -72,7 +74,7 @@ record Database(String resource, String jdbcUrl, String user, String password) {
     boolean lacksTables() throws SQLException {
         try (Connection connection = DriverManager.getConnection(jdbcUrl, user, password)) {
             try (Statement statement = connection.createStatement()) {
-                String table = hasOwnSchema() ? "handfast.handfast_resource" : "handfast_resource";
+                String table = hasOwnSchema() ? SCHEMA + ".handfast_resource" : "handfast_resource";
                 return !statement.executeQuery("select 1 from " + table).next();
             } catch (SQLException missing) {
                 return true;
