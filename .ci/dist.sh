@@ -61,8 +61,8 @@ unshare --map-root-user --mount sh -ec 'mount --rbind /proc "$1/proc"; mount --r
 guide_python() {
     python3 -m venv --without-pip venv
     python3 -m pip --python venv/bin/python install --quiet "$files"/handfast-*.whl
-    block ../../clients/python/README python 1 >shop.py
-    shop "$(block node sh 3); venv/bin/python shop.py"
+    block ../../clients/python/README python 9 >shop.py
+    shop "$(block ../../clients/python/README sh 4); venv/bin/python shop.py"
 }
 
 guide_node() {
@@ -102,7 +102,7 @@ guide_dotnet() {
     cp "$checkout/clients/dotnet/samples/Sqlite.props" Directory.Build.props
     ln -s "$tools"/lib/libsqlite3.so* "$tools"/lib/libicu* "$tools"/lib/libstdc++.so* "$tools"/lib/libgcc_s.so* .
     block dotnet xml 1 >Shop.csproj
-    block dotnet csharp 1 >Program.cs
+    block dotnet csharp 5 >Program.cs
     shop "$(block dotnet sh 2); export LD_LIBRARY_PATH='$PWD'; $(block dotnet sh 3)"
 }
 

@@ -30,5 +30,7 @@ tar --create --gzip --file "$packages/handfast-$version-maven.tar.gz" --director
     --sort=name --numeric-owner --owner=0 --group=0 handfast
 
 use_dotnet
-DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_NOLOGO=1 \
-    dotnet pack dotnet/src --disable-build-servers --verbosity quiet --output "$packages"
+for project in src hosting; do
+    DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_NOLOGO=1 \
+        dotnet pack "dotnet/$project" --disable-build-servers --verbosity quiet --output "$packages"
+done

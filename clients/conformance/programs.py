@@ -156,7 +156,7 @@ def _kept_rows(events: list[Event]) -> list[str]:
 
 
 def _repeatable_rows(program: Program, is_postgres: bool, events: list[Event]) -> set[str]:
-    """The rows that `docs/concepts/guarantees.md` allows to repeat, under "Careless programs"."""
+    """The rows that `docs/reference/edge-cases.md` allows to repeat."""
     actions = [event.action for event in events]
     is_unheard = program.has(*UNHEARD)
     if is_postgres and program.has("join") and not program.isolation and "commit" in actions and is_unheard:
