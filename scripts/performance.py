@@ -218,7 +218,7 @@ def measure(plan: Plan, program: str) -> dict[str, str]:
     file_system = output_of("findmnt", "--noheadings", "--output", "FSTYPE", "--target", tempfile.gettempdir())
     if "tmpfs" in file_system:
         raise RuntimeError(f"{tempfile.gettempdir()} is in memory, where an fsync is free; set TMPDIR to a disk")
-    version = output_of(program, "--version")
+    version = re.sub(r", feature level \d+", "", output_of(program, "--version"))
     jobs = measure_jobs(plan)
     lone, many = "send --concurrency 1", "send --concurrency 64"
     loads = [lone, "send --concurrency 16", many]
