@@ -14,6 +14,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
+import javax.sql.DataSource;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.api.extension.RegisterExtension;
@@ -24,10 +25,16 @@ import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.boot.test.system.CapturedOutput;
 import org.springframework.boot.test.system.OutputCaptureExtension;
 import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.context.annotation.Bean;
 import org.springframework.core.NestedExceptionUtils;
 import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jdbc.datasource.DataSourceTransactionManager;
+import org.springframework.jdbc.datasource.DriverManagerDataSource;
+import org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy;
 import org.springframework.jms.annotation.JmsListener;
+import org.springframework.jms.core.JmsTemplate;
 import org.springframework.test.util.ReflectionTestUtils;
+import org.springframework.transaction.support.TransactionTemplate;
 import shop.WithPostgres;
 
 /** Starts an application as its main method would, so that it applies its definitions and its listeners run. */
@@ -46,6 +53,13 @@ class StartTest extends WithPostgres {
             if ("later".equals(order)) {
                 throw new RetryAfterException(Duration.ofHours(1));
             }
+        }
+    }
+
+    static class Proxied {
+        @Bean
+        DataSource dataSource() {
+            return new TransactionAwareDataSourceProxy(new DriverManagerDataSource(DATABASE.jdbcUrl()));
         }
     }
 
@@ -69,6 +83,26 @@ class StartTest extends WithPostgres {
         }
         assertEquals(List.of(0), handfast.messages("orders").stream().map(Received::abandoned).toList());
         assertFalse(log.getAll().contains("asked for a retry"));
+    }
+
+    @Test
+    void aProxiedDataSourceIsAtomicAndAnotherIsReportedOnce(CapturedOutput log) throws Exception {
+        try (ConfigurableApplicationContext context = start("--spring.main.sources=" + Proxied.class.getName())) {
+            assertTrue(context.getBean(DataSource.class) instanceof TransactionAwareDataSourceProxy);
+            JmsTemplate jms = context.getBean(JmsTemplate.class);
+            context.getBean(TransactionTemplate.class).executeWithoutResult(status -> {
+                jms.convertAndSend("shipments", "undone");
+                status.setRollbackOnly();
+            });
+            assertEquals(List.of(), handfast.texts("shipments"));
+            jms.convertAndSend("orders", "lamp");
+            Child.eventually("the order is booked", () -> DATABASE.bookings().equals(List.of("lamp")));
+            assertFalse(log.getAll().contains("does not commit with"));
+
+            new TransactionTemplate(new DataSourceTransactionManager(new DriverManagerDataSource(DATABASE.jdbcUrl())))
+                .executeWithoutResult(status -> List.of("a", "b").forEach(id -> jms.convertAndSend("shipments", id)));
+            assertEquals(1, log.getAll().lines().filter(line -> line.contains("does not commit with")).count());
+        }
     }
 
     @Test

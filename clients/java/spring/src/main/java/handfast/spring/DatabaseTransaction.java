@@ -12,6 +12,7 @@ import org.apache.commons.logging.LogFactory;
 import org.springframework.beans.BeanWrapperImpl;
 import org.springframework.jdbc.datasource.DataSourceTransactionManager;
 import org.springframework.jdbc.datasource.DataSourceUtils;
+import org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.TransactionStatus;
@@ -39,7 +40,12 @@ final class DatabaseTransaction {
     DatabaseTransaction(PlatformTransactionManager manager, TransactionDefinition definition, DataSource dataSource) {
         this.manager = manager;
         this.definition = definition;
-        this.dataSource = dataSource;
+        this.dataSource = managed(dataSource);
+    }
+
+    /** Returns the data source under which Spring's managers bind the transactions of this one. */
+    static DataSource managed(DataSource given) {
+        return given instanceof TransactionAwareDataSourceProxy proxy ? proxy.getTargetDataSource() : given;
     }
 
     void begin() {

@@ -6,8 +6,11 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.WeakHashMap;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Supplier;
 import javax.sql.DataSource;
+import org.apache.commons.logging.Log;
+import org.apache.commons.logging.LogFactory;
 import org.springframework.beans.DirectFieldAccessor;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionExecution;
@@ -20,6 +23,9 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
  * registered database. It needs Spring 6.1 or later.
  */
 public final class TransactionalSends {
+    private static final Log LOG = LogFactory.getLog(TransactionalSends.class);
+
+    private final AtomicBoolean hasWarned = new AtomicBoolean();
     private final String resource;
     private final Supplier<DataSource> dataSource;
     /**
@@ -32,7 +38,8 @@ public final class TransactionalSends {
     /** The data source is that of the database which is registered as {@code resource}. */
     public TransactionalSends(String resource, Supplier<DataSource> dataSource) {
         this.resource = Objects.requireNonNull(resource, "resource");
-        this.dataSource = Objects.requireNonNull(dataSource, "dataSource");
+        Objects.requireNonNull(dataSource, "dataSource");
+        this.dataSource = () -> DatabaseTransaction.managed(dataSource.get());
     }
 
     /** Takes the sends of this factory's new connections. */
@@ -58,22 +65,33 @@ public final class TransactionalSends {
 
     private OuterTransaction current() {
         Object holder = TransactionSynchronizationManager.getResource(dataSource.get());
-        if (holder == null) {
-            return null;
-        }
         // A DataSourceTransactionManager that was never added marks its holder. Other holders may have no transaction.
-        if (!transactions.get().containsKey(holder)
-                && Boolean.TRUE.equals(new DirectFieldAccessor(holder).getPropertyValue("transactionActive"))) {
+        boolean isMarked = holder != null
+            && Boolean.TRUE.equals(new DirectFieldAccessor(holder).getPropertyValue("transactionActive"));
+        if (isMarked) {
             follow(holder, null);
         }
-        return transactions.get().getOrDefault(holder, Optional.empty()).orElse(null);
+        if (transactions.get().containsKey(holder)) {
+            return transactions.get().get(holder).orElse(null);
+        }
+        boolean isMissed = isMarked || TransactionSynchronizationManager.isActualTransactionActive();
+        if (isMissed && !isOfListener() && !hasWarned.getAndSet(true)) {
+            LOG.warn("A JMS send does not commit with the current Spring transaction. That needs a transaction manager "
+                + "that is a bean, uses the DataSource of " + resource + ", and has synchronization on. This is logged "
+                + "only once", new IllegalStateException("the send was called here"));
+        }
+        return null;
+    }
+
+    private static boolean isOfListener() {
+        return WithinContainer.TRANSACTION_NAME.equals(TransactionSynchronizationManager.getCurrentTransactionName());
     }
 
     private void follow(Object holder, PlatformTransactionManager manager) {
         if (transactions.get().containsKey(holder) || !TransactionSynchronizationManager.isSynchronizationActive()) {
             return;
         }
-        if (WithinContainer.TRANSACTION_NAME.equals(TransactionSynchronizationManager.getCurrentTransactionName())) {
+        if (isOfListener()) {
             transactions.get().put(holder, Optional.empty());
             return;
         }
