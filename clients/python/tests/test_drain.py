@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import builtins
 import os
-from contextlib import closing
+from contextlib import ExitStack, closing
 from pathlib import Path
 from typing import Any
 from unittest import mock
@@ -20,7 +21,7 @@ from test_sqlalchemy import url
 import handfast
 from handfast import HandfastError, Message, Received, Transaction
 from handfast._test_database import database_of
-from handfast.testing import TestServer, as_received, use_server
+from handfast.testing import PrivateServer, TestServer, as_received, use_server
 from handfast.worker import Reject, RetryAfter, Worker
 
 pytestmark = pytest.mark.usefixtures("shared_test_server")
@@ -63,6 +64,31 @@ def test_earlier_clients_reach_the_tests_server_until_it_ends(
                 assert texts(tests, queue) == ["named", "async"]
         assert [each.text for each in default.peek(queue)] == ["before"]
     assert os.environ["HANDFAST_SERVER"] == server.url
+
+
+@pytest.mark.parametrize("call", ["apply", "add_database", "use_server"])
+def test_a_client_with_its_own_url_is_redirected_after_the_setup(
+    server: Handfast, queue: str, handfast_server: TestServer, unregistered: Databases, tmp_path: Path, call: str
+) -> None:
+    with handfast.connect(server.url) as staging, ExitStack() as stack:
+        staging.send(queue, "before")
+        if call == "apply":
+            (tmp_path / "handfast.toml").write_text("[queues.orders]\n")
+            handfast_server.apply(tmp_path / "handfast.toml")
+        elif call == "add_database":
+            handfast_server.add_database("shop", url(unregistered("sqlite")))
+        else:
+            stack.enter_context(use_server())
+        staging.create_queue(queue)
+        staging.send(queue, "after")
+        assert texts(handfast_server, queue) == ["after"]
+
+
+def test_a_second_private_server_keeps_its_clients(tmp_path: Path) -> None:
+    with use_server(), PrivateServer(tmp_path) as second, handfast.connect(second.url) as client:
+        second.run("queue", "create", "orders")
+        client.send("orders", "lamp")
+        assert texts(second, "orders") == ["lamp"]
 
 
 def test_an_ordinary_server_is_not_reset(server: Handfast, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -155,6 +181,20 @@ def test_drain_raises_for_a_handler_that_fails(
     with pytest.raises((KeyError, HandfastError), match=raised):
         handfast_server.drain(worker)
     assert handler.call_count == calls
+
+
+@pytest.mark.skipif(not hasattr(builtins, "ExceptionGroup"), reason="it needs Python 3.11")
+def test_a_wrapped_reject_counts_unless_another_error_is_beside_it(
+    hf: handfast.Handfast, handfast_server: TestServer
+) -> None:
+    worker, group, wrapper = Worker(), vars(builtins)["ExceptionGroup"], RuntimeError()
+    wrapper.__cause__ = Reject("no article")
+    errors = [wrapper, group("tasks", [Reject("no price"), wrapper]), group("mixed", [wrapper, KeyError()])]
+    worker.handler("orders")(mock.Mock(side_effect=errors))
+    hf.send_many("orders", ["wrapped", "grouped", "mixed"])
+    with pytest.raises(group, match="mixed"):
+        handfast_server.drain(worker)
+    assert texts(handfast_server, "dead-letter") == ["wrapped", "grouped"]
 
 
 def test_no_rate_selector_or_held_message_makes_drain_hang(hf: handfast.Handfast, handfast_server: TestServer) -> None:

@@ -233,7 +233,7 @@ class AsyncHandfast(AsyncAdministration):
 
     def close(self) -> None:
         """Closes idle connections. The client remains usable."""
-        self._server.close()
+        self._target.close()
 
     async def __aenter__(self) -> AsyncHandfast:
         return self

@@ -18,7 +18,7 @@ import functools
 import re
 import traceback
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar
 
 from . import _wire as wire
 from ._location import located, shortened
@@ -99,16 +99,24 @@ def blame_for_request(error: RequestError) -> wire.Blame:
     return blame(error, wire.Blame.OUTAGE if is_outage(error) else wire.Blame.UNKNOWN)
 
 
-def asked_retry(error: BaseException | None, seen: tuple[BaseException, ...] = ()) -> RetryAfter | None:
-    """The `RetryAfter` that `error` is or wraps. An error that has only occurred beside or after one is a failure."""
-    if isinstance(error, RetryAfter):
-        return error
-    if not isinstance(error, Exception) or isinstance(error, (EndedByProgram, Unknown)) or error in seen:
-        return None
+_E = TypeVar("_E", bound=Exception)
+
+
+def unwrapped(kind: type[_E], error: BaseException | None, seen: tuple[BaseException, ...] = ()) -> list[_E]:
+    """The exceptions of `kind` that `error` is or wraps, or none if another error has occurred beside or after one."""
+    if isinstance(error, kind):
+        return [error]
+    if not isinstance(error, Exception) or isinstance(error, (EndedByProgram, Unknown, RetryAfter)) or error in seen:
+        return []
     members = getattr(error, "exceptions", None)
     wrapped = members if isinstance(members, tuple) and members else (error.__cause__,)
-    found = [retry for each in wrapped if (retry := asked_retry(each, (*seen, error)))]
-    return max(found, key=lambda retry: retry.delay) if len(found) == len(wrapped) else None
+    found = [unwrapped(kind, each, (*seen, error)) for each in wrapped]
+    return [each for some in found for each in some] if all(found) else []
+
+
+def asked_retry(error: BaseException | None) -> RetryAfter | None:
+    """The longest `RetryAfter` that `error` is or wraps."""
+    return max(unwrapped(RetryAfter, error), key=lambda retry: retry.delay, default=None)
 
 
 def of_batch(told: wire.Blame) -> wire.Blame:

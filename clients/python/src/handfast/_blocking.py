@@ -264,7 +264,7 @@ class Handfast(Administration):
             messages = self._kept.pop((process, queue), [])
             if process == os.getpid():
                 self._send_back(queue, messages)
-        self._server.close()
+        self._target.close()
 
     def _send_back(self, queue: str, messages: list[Received]) -> None:
         for old in messages:

@@ -7,13 +7,16 @@ from collections.abc import Iterator
 import pytest
 
 from ._blocking import Handfast
-from .testing import TestServer, use_server
+from .testing import TestServer, _replace_usual_server
 
 
 @pytest.fixture
 def handfast_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[TestServer]:
-    """An empty Handfast server for one test, which the application's clients and workers connect to."""
-    with use_server(tmp_path_factory.mktemp("handfast")) as server:
+    """An empty Handfast server for one test, which the application's clients and workers connect to.
+
+    A client with a URL of its own does so from the first call of `apply`, `add_database` or `drain`.
+    """
+    with _replace_usual_server(tmp_path_factory.mktemp("handfast")) as server:
         yield server
 
 

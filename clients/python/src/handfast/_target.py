@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 from collections.abc import Iterator
-from typing import NamedTuple
+from dataclasses import dataclass
 
 from ._addresses import parse
 from ._io import Asyncio, Blocking, Io
@@ -17,16 +17,20 @@ PORT = 1801
 SERVER = f"http://127.0.0.1:{PORT}"
 
 
-class Redirect(NamedTuple):
+@dataclass
+class Redirect:
     """A test server, whose sessions all redirected clients share."""
 
     url: str
     usual_url: str
     blocking: Server
     asyncio: Server
+    takes_all: bool = False
 
 
 _redirects: list[Redirect] = []
+# The URLs of this process's test servers, whose clients `redirect_all` leaves alone.
+test_urls: set[str] = set()
 
 
 def server_url(url: str | None) -> str:
@@ -49,9 +53,21 @@ class Target:
     @property
     def server(self) -> Server:
         for redirect in _redirects[-1:]:
-            if self._is_usual or self._url in (redirect.url, redirect.usual_url):
+            is_taken = redirect.takes_all and self._url not in test_urls
+            if is_taken or self._is_usual or self._url in (redirect.url, redirect.usual_url):
                 return redirect.blocking if isinstance(self._own.io, Blocking) else redirect.asyncio
         return self._own
+
+    def close(self) -> None:
+        """Also closes the idle sessions from before a redirect."""
+        for server in {self._own, self.server}:
+            server.close()
+
+
+def redirect_all() -> None:
+    """Extends the current redirect, if there is one, to the clients that have a URL of their own."""
+    for redirect in _redirects[-1:]:
+        redirect.takes_all = True
 
 
 @contextlib.contextmanager

@@ -1,4 +1,4 @@
-"""Servers for an application's tests. The pytest fixture `handfast_server` calls `use_server` for each test."""
+"""Servers for an application's tests. The pytest fixture `handfast_server` provides one for each test."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from ._arguments import as_seconds, as_text
 from ._blocking import Handfast
 from ._io import Asyncio
 from ._names import as_queue
-from ._target import redirected
+from ._target import redirect_all, redirected, test_urls
 from ._test_database import database_of
 from .errors import HandfastError
 from .messages import Message, PeekedMessage, Received, outgoing, received
@@ -43,12 +43,20 @@ _port = 0
 def use_server(directory: str | os.PathLike[str] | None = None) -> Iterator[TestServer]:
     """Gives a `with` block an empty server, in place of the application's usual one.
 
-    That applies to each client and worker, also an existing one, that has no URL of its own, the URL in
-    `HANDFAST_SERVER`, or the default port 1801. Child processes get the server through `HANDFAST_SERVER`.
+    That applies to each client and worker, also an existing one, unless its URL is that of another `PrivateServer`
+    or `TestServer`. Child processes get the server through `HANDFAST_SERVER`.
 
     If `HANDFAST_TEST_SERVER` has the URL of a `handfast serve --for-tests`, that server is reset and used. Otherwise
     this starts a `PrivateServer` in `directory`, or in a temporary one.
     """
+    with _replace_usual_server(directory) as server:
+        redirect_all()
+        yield server
+
+
+@contextlib.contextmanager
+def _replace_usual_server(directory: str | os.PathLike[str] | None) -> Iterator[TestServer]:
+    """Leaves clients with a URL of their own alone, because existing tests use the pytest fixture with proxies."""
     global _port
     with contextlib.ExitStack() as stack:
         if url := os.environ.get("HANDFAST_TEST_SERVER"):
@@ -82,6 +90,7 @@ class TestServer:
 
     def __init__(self, url: str) -> None:
         self._url = parse(as_text("url", url))[0].rstrip("/")
+        test_urls.add(self._url)
 
     @property
     def url(self) -> str:
@@ -92,6 +101,7 @@ class TestServer:
 
         Resources, users, permissions and the addresses of remotes are left out, so the file can be that of production.
         """
+        redirect_all()
         try:
             self._request("/v1/test/definitions", Path(file).read_bytes(), "toml")
         except HandfastError as error:
@@ -103,6 +113,7 @@ class TestServer:
         `database` is a URL, the `Path` of a SQLite file, an engine of SQLAlchemy, or Django's connection. A private
         server is given its password. Any other needs that in its own environment.
         """
+        redirect_all()
         found = database_of(database)
         if found.secret:
             self._keep_secret(as_text("name", name), found.secret)
@@ -125,6 +136,7 @@ class TestServer:
         """Like `drain`, but `async` handlers run in the test's event loop, and so can share its connection pools."""
         if not isinstance(worker, Worker):
             raise TypeError(f"worker must be a Worker, not {type(worker).__name__}")
+        redirect_all()
         await worker._supervise(Drain(self.url, list(worker._handlers), self._settle, as_seconds("timeout", timeout)))
 
     def messages(self, queue: str) -> list[PeekedMessage]:
@@ -204,6 +216,7 @@ class PrivateServer(TestServer):
         (self.directory / "secrets").mkdir(0o700, parents=True, exist_ok=True)
         if not self._serve(self.port) and not (self.port and self._serve(0)):
             raise HandfastError(f"{self._program} does not start:\n{self.log}")
+        test_urls.add(self.url)
 
     def _serve(self, port: int) -> bool:
         command = [self._program, "serve", "--data", "data", "--listen", f"127.0.0.1:{port}", "--reserve", "256MiB"]

@@ -16,7 +16,7 @@ from typing import Any, Callable
 
 from .. import _tracing as tracing
 from .._asyncio import AsyncTransaction
-from .._blame import asked_retry, causes, is_of
+from .._blame import asked_retry, causes, is_of, unwrapped
 from .._blocking import Transaction
 from .._branch import OwnConnection
 from .._ending import ask_outcome
@@ -253,9 +253,11 @@ class Consumer(ABC):
                 await AdapterCall(name, functools.partial(self._call, tx)).run(adapter, tx, self._result)
             else:
                 await self._call(tx, *map(self._connections.get, handler.join))
-        except Reject as error:
-            log.warning("%s is rejected: %s", self.subject, error)
-            await self._result(tx.reject(str(error)))
+        except Exception as error:
+            if not (rejects := unwrapped(Reject, error)):
+                raise
+            log.warning("%s is rejected: %s", self.subject, rejects[0])
+            await self._result(tx.reject(str(rejects[0])))
         finally:
             self.deadline = float("inf")
 
