@@ -1,6 +1,8 @@
 package main
 
 import (
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -23,6 +25,22 @@ func TestAMessageIsSentOnceWithItsProperties(t *testing.T) {
 		t.Errorf("the queue has %v, %v", got, err)
 	}
 	s.wantMessages("orders+later", message{})
+}
+
+func TestEveryClientReachesTheTestServerUntilTheTestEnds(t *testing.T) {
+	staging := httptest.NewServer(http.NotFoundHandler())
+	defer staging.Close()
+	earlier, err := handfast.NewClient(handfast.Config{URL: staging.URL})
+	must(t, err)
+	t.Run("after Reset", func(t *testing.T) {
+		s := newShop(t)
+		later, err := handfast.NewClient(handfast.Config{URL: staging.URL, Key: "hfk_staging"})
+		must(t, err)
+		must(t, earlier.Send(t.Context(), "orders", handfast.Text("lamp")))
+		must(t, later.Send(t.Context(), "orders", handfast.Text("lamp")))
+		s.wantMessages("orders", lamp, lamp)
+	})
+	wantError(t, earlier.Send(t.Context(), "orders", handfast.Text("lamp")), staging.URL)
 }
 
 func TestFingerprintsAndKeys(t *testing.T) {

@@ -147,6 +147,9 @@ func (s shop) losing(isLost func(*http.Request) bool) shop {
 		request.SetURL(target)
 	}})
 	s.Cleanup(proxy.Close)
+	// Reset would redirect a client of any other URL.
+	s.Setenv("HANDFAST_TEST_SERVER", proxy.URL)
+	defer s.Setenv("HANDFAST_TEST_SERVER", target.String())
 	s.hf, err = handfast.NewClient(handfast.Config{URL: proxy.URL})
 	must(s.T, err)
 	return s

@@ -27,20 +27,27 @@ const (
 
 var kinds = map[string]string{"postgres": "postgres-marker", "postgresql": "postgres-marker", "mysql": "mysql-marker"}
 
-// Reset empties the server that HANDFAST_TEST_SERVER names, and returns a client of it. It sets HANDFAST_SERVER for
-// the test, which therefore cannot be parallel. Run several packages with go test -p 1.
+// Reset empties the server that HANDFAST_TEST_SERVER names, and returns a client of it. Until the test ends, all other
+// clients use that server too, whatever their URL, and child processes get it in HANDFAST_SERVER. The test therefore
+// cannot be parallel. Run several packages with go test -p 1.
 //
 // It creates the queues and subscriptions of the file definitions, and registers each database under its name. A URL is
 // postgres://..., mysql://... or sqlite:FILE. A password in it is not passed on, so the server needs its own copy.
 func Reset(t testing.TB, definitions string, databases map[string]string) *handfast.Client {
 	t.Helper()
 	address := os.Getenv("HANDFAST_TEST_SERVER")
-	if err := reset(address, definitions, databases); err != nil {
+	server, err := api.New(address, "", "")
+	if err != nil {
+		t.Fatalf("%s: %v", remedy, err)
+	}
+	if err := reset(server, definitions, databases); err != nil {
 		t.Fatal(err)
 	}
 	t.Setenv("HANDFAST_SERVER", address)
 	t.Setenv("HANDFAST_KEY", "")
 	t.Setenv("HANDFAST_KEY_FILE", "")
+	previous := api.Redirect.Swap(server)
+	t.Cleanup(func() { api.Redirect.Store(previous) })
 	client, err := handfast.NewClient(handfast.Config{})
 	if err != nil {
 		t.Fatal(err)
@@ -48,18 +55,14 @@ func Reset(t testing.TB, definitions string, databases map[string]string) *handf
 	return client
 }
 
-func reset(address, definitions string, databases map[string]string) error {
+func reset(server *api.Server, definitions string, databases map[string]string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), resetTimeout)
 	defer cancel()
 	queues, err := os.ReadFile(definitions)
 	if err != nil {
 		return err
 	}
-	server, err := api.New(address, "", "")
-	if err == nil {
-		_, err = server.Do(ctx, api.Request{Path: "/test/reset"}, nil)
-	}
-	if err != nil {
+	if _, err := server.Do(ctx, api.Request{Path: "/test/reset"}, nil); err != nil {
 		return fmt.Errorf("%s: %w", remedy, err)
 	}
 	if _, err := server.Do(ctx, api.Request{Path: "/test/definitions", Body: queues}, nil); err != nil {

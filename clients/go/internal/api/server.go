@@ -28,6 +28,9 @@ const (
 // ErrNoResponse is the cause of a request that may or may not have taken effect.
 var ErrNoResponse = errors.New("the Handfast server has not responded")
 
+// Redirect is the server of the running test, or nil. It gets the requests that are meant for any other server.
+var Redirect atomic.Pointer[Server]
+
 // Problem is an error response.
 type Problem struct {
 	Status       int
@@ -51,6 +54,7 @@ type Server struct {
 	preferred    atomic.Int64
 	key, keyFile string
 	transport    *http.Transport
+	isForTests   bool
 }
 
 // New checks its arguments, and does not connect.
@@ -65,6 +69,7 @@ func New(address, key, keyFile string) (*Server, error) {
 		IdleConnTimeout:     idleTimeout,
 		MaxIdleConnsPerHost: 100,
 	}}
+	server.isForTests = address == os.Getenv("HANDFAST_TEST_SERVER")
 	if fingerprint != nil {
 		server.transport.TLSClientConfig = pinned(fingerprint)
 	}
@@ -87,6 +92,9 @@ func (s *Server) currentKey() (string, error) {
 // Do decodes the response into result, unless that is nil. After a member has failed, requests go to the next one. This
 // request is repeated there only if it cannot have taken effect.
 func (s *Server) Do(ctx context.Context, request Request, result any) (header http.Header, err error) {
+	if target := Redirect.Load(); target != nil && !s.isForTests {
+		s = target
+	}
 	first, count := s.preferred.Load(), int64(len(s.members))
 	for step := range count {
 		member := (first + step) % count
