@@ -60,9 +60,19 @@ public static class HandfastServices
         protected override async Task ExecuteAsync(CancellationToken stoppingToken)
         {
             using var stop = CancellationTokenSource.CreateLinkedTokenSource(stoppingToken, Route.TestsBegun);
-            if (!stop.IsCancellationRequested)
+            if (stop.IsCancellationRequested)
+            {
+                return;
+            }
+            try
             {
                 await worker.RunAsync(stop.Token).ConfigureAwait(false);
+            }
+            catch (Exception) when (!stop.IsCancellationRequested)
+            {
+                // The host would stop with 0, after which a service manager does not restart it.
+                Environment.ExitCode = 1;
+                throw;
             }
         }
     }

@@ -90,21 +90,26 @@ internal static class WorkerDatabaseTests
                 (_, order, db, _) => hanging is null ? hanging = HangAsync(db, order) : BookAsync(db, order),
                 new() { Timeout = TimeSpan.FromSeconds(1) }));
             await running.LogsAsync("Error", "within its timeout");
-            // SQLite keeps its write lock, and an adapter's transaction keeps its message.
-            await HasAtMostAsync(TestDatabase.Postgres is null ? 2 : isJoined ? 0 : 1);
             if (isJoined && TestDatabase.Postgres is not null)
             {
+                await IsEmptyAsync();
                 using var other = Database.Open();
                 using var locking = other.BeginTransaction();
                 locking.Execute("set local lock_timeout = '60s'; lock table booking");
+                release.SetResult();
             }
-            release.SetResult();
+            else
+            {
+                Assert.Contains("hangs with its locks", (await running.FailsAsync()).Message);
+                release.SetResult();
+                running.Restart();
+            }
             await Assert.EventuallyAsync(() => hanging?.IsCompleted == true);
-            await HasAtMostAsync(0);
+            await IsEmptyAsync();
             Assert.Equal(["a", "b"], TakeRows(orders));
 
-            Task HasAtMostAsync(int left) => Assert.EventuallyAsync(async () =>
-                await Server.Client.GetQueueAsync(orders) is var queue && queue.Messages + queue.Scheduled <= left);
+            Task IsEmptyAsync() => Assert.EventuallyAsync(async () =>
+                await Server.Client.GetQueueAsync(orders) is { Messages: 0, Scheduled: 0 });
 
             async Task HangAsync(DbTransaction db, ReceivedMessage order)
             {

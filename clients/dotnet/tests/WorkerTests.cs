@@ -86,6 +86,7 @@ internal static class WorkerTests
         var queue = Server.NewQueue();
         Refused("Concurrency", () => new HandlerOptions { Concurrency = 0 });
         Refused("Timeout", () => new HandlerOptions { Timeout = Timeout.InfiniteTimeSpan });
+        Refused("24 hours", () => new HandlerOptions { Timeout = TimeSpan.FromHours(25) });
         Refused("selector", () => new HandlerOptions { Selector = " " });
         Refused("isolation", () => HandlerDatabase.Join("shop", () => null!, IsolationLevel.Chaos));
         Refused("max", () => QuietWorker().HandleBatch(queue, 0, (_, _, _) => Task.CompletedTask));

@@ -14,8 +14,9 @@ internal static class ShopTests
     {
         await using var connection = Drivers.Open(DatabaseUrl);
         connection.Execute("create table booking (body text)");
-        // This one is first, because no hosted worker runs after a fixture has started.
+        // These two are first, because no hosted worker runs after a fixture has started.
         await TheHostRunsAndStopsTheWorkerAndGetsItsLog();
+        await AFailedWorkerSetsTheExitCode();
         await AnOrderIsShipped();
         await EachMessageHasItsOwnScope();
 
@@ -69,6 +70,21 @@ internal static class ShopTests
         await host.StopAsync();
 
         Assert.Equal((LogLevel.Information, "stopped", null), log.Lines.Last());
+        Assert.Equal(0, Environment.ExitCode);
+    }
+
+    private static async Task AFailedWorkerSetsTheExitCode()
+    {
+        var builder = Host.CreateApplicationBuilder();
+        builder.Logging.ClearProviders();
+        // A worker without handlers fails before it connects.
+        builder.Services.AddHandfastWorker((_, _) => { });
+        using var host = builder.Build();
+
+        await host.Services.GetRequiredService<IHostedService>().StartAsync(CancellationToken.None);
+
+        await Assert.EventuallyAsync(() => Environment.ExitCode == 1);
+        Environment.ExitCode = 0;
     }
 
     private sealed class RecordingLogger : ILogger<HandfastWorker>

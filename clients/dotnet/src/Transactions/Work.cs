@@ -79,6 +79,9 @@ internal sealed partial class Work(
     /// <summary>Whether a worker runs it. No shutdown cancels that, so a cancellation counts against it.</summary>
     public bool IsOfWorker { get; set; }
 
+    /// <summary>Whether it has a database transaction that its timeout does not end.</summary>
+    public bool KeepsLocks => enclosure is not null || databases.Exists(each => each is SqliteBranch);
+
     private long Left => Math.Max(0, deadline - Clock.Now);
 
     private long WaitsEnd => deadline - Math.Min(WaitMargin, Left / 2);

@@ -24,6 +24,9 @@ internal sealed record Attempt(AttemptResult Result, IReadOnlyList<ReceivedMessa
     /// <summary>If the handler was given up, this completes once it has returned after all.</summary>
     public Task? Hanging { get; init; }
 
+    /// <summary>Whether the handler that hangs has locks which only its return or the process's end frees.</summary>
+    public bool KeepsLocks { get; init; }
+
     /// <summary>Classes a transaction that has ended.</summary>
     public static Attempt Of(Work work, IReadOnlyList<ReceivedMessage> messages, Exception? error)
     {

@@ -128,6 +128,7 @@ internal sealed class Consumer(HandfastClient client, Handler handler) : IDispos
         connections = new();
         return new(AttemptResult.Failed, messages, new TimeoutException(TimedOut))
         {
+            KeepsLocks = work.KeepsLocks,
             Hanging = CleanUpAfterAsync(running, work, used),
         };
     }

@@ -95,7 +95,9 @@ public sealed class HandfastWorker(HandfastClient client)
     }
 
     /// <summary>Runs the handlers until the token is cancelled, and returns when they have finished.</summary>
-    /// <exception cref="HandfastException">The server refuses a selector, or more than 100 handlers hang.</exception>
+    /// <exception cref="HandfastException">
+    /// The server refuses a selector, a handler hangs with its locks, or more than 100 handlers hang.
+    /// </exception>
     /// <exception cref="ObjectDisposedException">The client has been disposed of.</exception>
     public Task RunAsync(CancellationToken cancellationToken = default) =>
         SuperviseAsync(untilEmpty: false, cancellationToken);

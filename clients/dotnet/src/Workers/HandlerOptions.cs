@@ -13,16 +13,17 @@ public sealed class HandlerOptions
     } = 1;
 
     /// <summary>
-    /// The timeout of each transaction, by default 60 seconds and at most 24 days. It cancels the handler's token, and
-    /// counts against the message. A second later, the worker goes on without waiting for the handler.
+    /// The timeout of each transaction, by default 60 seconds and at most 24 hours. It cancels the handler's token, and
+    /// counts against the message. A second later, the worker goes on without waiting for the handler. If that
+    /// still holds the transaction of an adapter or of SQLite after a second timeout, the worker ends with an error.
     /// </summary>
     public TimeSpan Timeout
     {
         get;
-        set => field = value > TimeSpan.Zero && value <= TimeSpan.FromDays(24)
+        set => field = value > TimeSpan.Zero && value <= TimeSpan.FromHours(24)
             ? value
             : throw new ArgumentOutOfRangeException(
-                nameof(value), $"Timeout must be above zero and at most 24 days, not {value}");
+                nameof(value), $"Timeout must be above zero and at most 24 hours, not {value}");
     } = TimeSpan.FromSeconds(60);
 
     /// <summary>Receives only the messages that match this JMS selector, such as <c>region = 'emea'</c>.</summary>

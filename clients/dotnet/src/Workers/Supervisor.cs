@@ -23,6 +23,7 @@ internal sealed class Supervisor(
     private readonly object gate = new();
     private readonly Random jitter = new();
     private readonly List<Task> hanging = [];
+    private readonly List<Task> lockWatches = [];
 
     /// <summary>The consumers that have found their queue empty since <see cref="ended"/> last changed.</summary>
     private readonly HashSet<Consumer> idle = [];
@@ -30,7 +31,13 @@ internal sealed class Supervisor(
     /// <summary>The number of ended transactions with messages. Each may have made further ones available.</summary>
     private int ended;
 
-    public Task RunAsync() => Task.WhenAll(consumers.Select(consumer => Task.Run(async () =>
+    public async Task RunAsync()
+    {
+        await RunConsumersAsync().ConfigureAwait(false);
+        await Task.WhenAll(lockWatches).ConfigureAwait(false);
+    }
+
+    private Task RunConsumersAsync() => Task.WhenAll(consumers.Select(consumer => Task.Run(async () =>
     {
         try
         {
@@ -67,7 +74,7 @@ internal sealed class Supervisor(
                 outages = 0;
             }
             Report(queue, attempt);
-            NoteHanging(attempt);
+            NoteHanging(consumer.Handler, attempt);
         }
     }
 
@@ -118,7 +125,7 @@ internal sealed class Supervisor(
         log(level, text, level == TraceLevel.Info ? null : attempt.Error);
     }
 
-    private void NoteHanging(Attempt attempt)
+    private void NoteHanging(Handler handler, Attempt attempt)
     {
         if (attempt.Hanging is null)
         {
@@ -132,6 +139,23 @@ internal sealed class Supervisor(
             {
                 throw new HandfastException($"more than {HangingMax} handlers hang; restart the worker", false);
             }
+            if (attempt.KeepsLocks)
+            {
+                lockWatches.RemoveAll(each => each.Status == TaskStatus.RanToCompletion);
+                lockWatches.Add(WatchLocksAsync(handler, attempt.Hanging));
+            }
+        }
+    }
+
+    /// <summary>Ends the run after a second timeout, because the locks would make later messages fail too.</summary>
+    private async Task WatchLocksAsync(Handler handler, Task running)
+    {
+        await Signal.PauseAsync((long)handler.Options.Timeout.TotalMilliseconds, stop.Token).ConfigureAwait(false);
+        if (!running.IsCompleted && !stop.IsCancellationRequested)
+        {
+            stop.Cancel();
+            throw new HandfastException(
+                $"a handler of {handler.Queue} hangs with its locks; restart the process", isRetryable: false);
         }
     }
 }

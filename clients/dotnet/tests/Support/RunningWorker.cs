@@ -7,11 +7,12 @@ internal sealed class RunningWorker : IAsyncDisposable
 {
     private readonly CancellationTokenSource stop = new();
     private readonly ConcurrentQueue<string> log = new();
-    private readonly Task running;
+    private readonly HandfastWorker worker;
+    private Task running;
 
     public RunningWorker(Action<HandfastWorker> configure)
     {
-        var worker = new HandfastWorker(TestServer.Shared.Client)
+        worker = new HandfastWorker(TestServer.Shared.Client)
         {
             Log = (level, text, _) => log.Enqueue($"{level}: {text}"),
         };
@@ -31,6 +32,12 @@ internal sealed class RunningWorker : IAsyncDisposable
             throw new AssertionException($"no line has {string.Join(" and ", parts)}:\n{string.Join('\n', log)}");
         }
     }
+
+    /// <summary>Waits for the error that ends the worker.</summary>
+    public Task<HandfastException> FailsAsync() =>
+        Assert.ThrowsAsync<HandfastException>(() => running.WaitAsync(Assert.Patience));
+
+    public void Restart() => running = worker.RunAsync(stop.Token);
 
     public async ValueTask DisposeAsync()
     {
