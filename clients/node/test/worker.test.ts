@@ -64,6 +64,18 @@ test("handlers run concurrently, and untilEmpty includes what they send each oth
   await assertStored({ rows: Array<string>(3).fill("serializable") });
 });
 
+test("handlers with different selectors share a queue", async () => {
+  const [worker, regions] = [new Worker(hf), ["apac", "emea"]];
+  const handled: string[] = [];
+  await hf.sendMany("orders", regions.map((region) => ({ body: region, headers: { region } })));
+  for (const region of regions) {
+    worker.handler("orders", { selector: `region = '${region}'` }, (_, { text }) => handled.push(`${region} ${text}`));
+  }
+  assert.throws(() => worker.handler("orders", { selector: "region = 'emea'" }, nothing), /has a handler already/);
+  await worker.run({ untilEmpty: true });
+  assert.deepEqual(handled.sort(), ["apac apac", "emea emea"]);
+});
+
 test("Reject in a batch dead-letters only the bad message", async () => {
   await hf.sendMany("orders", ["lamp", "junk", "lamp"]);
   const [worker] = loggingWorker();

@@ -74,7 +74,7 @@ export class Worker {
     if (this.#isRunning) {
       throw new HandfastError("the worker is running already; register its handlers before run()");
     }
-    if (this.#handlers.some((other) => other.queue === handler.queue)) {
+    if (this.#handlers.some((other) => other.queue === handler.queue && other.selector === handler.selector)) {
       throw new TypeError(`queue ${handler.queue} has a handler already`);
     }
     if (this.#handlers.reduce((sum, other) => sum + other.concurrency, handler.concurrency) > CONCURRENCY_MAX) {
