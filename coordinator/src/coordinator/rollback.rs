@@ -98,6 +98,14 @@ impl Coordinator {
         self.needed(now, &self.resources_of(id)).any(|(_, is_down)| is_down)
     }
 
+    /// The transactions that lock their messages because their database cannot be reached.
+    pub fn cut_off(&self) -> impl Iterator<Item = GlobalId> {
+        use crate::CallFailed::{TimedOut, Unreachable};
+        let all = self.transactions.iter();
+        all.filter(|(_, live)| matches!(live.fence.failure, Some(Unreachable { .. } | TimedOut { .. })))
+            .map(|(id, _)| *id)
+    }
+
     /// The resources that a live transaction has enlisted.
     pub fn resources_of(&self, id: GlobalId) -> Vec<ResourceName> {
         self.transactions.get(&id).into_iter().flat_map(|live| live.resources()).cloned().collect()

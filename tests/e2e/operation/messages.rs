@@ -68,9 +68,11 @@ async fn a_search_finds_messages_wherever_the_user_may_peek() {
 
     assert_eq!(find(&handfast, MessageSearch::body("d").limit(1)).await.0, all);
     // The number spans two parts of the stored body.
-    let large = Message::text(format!("{}4711", "x".repeat((256 << 10) - 2))).label("scan");
+    let large = Message::text(format!(r"{}4711 M\u00fcller K\u00D6LN", "x".repeat((256 << 10) - 2))).label("scan");
     let large = handfast.send("orders", large).await.unwrap().to_string();
-    assert!(server.run(&["find", "--body", "x4711"]).ok().contains(&large));
+    for text in ["x4711", "Müller", "KÖLN"] {
+        assert!(server.run(&["find", "--body", text]).ok().contains(&large));
+    }
     assert_eq!(each(&request(&server, "GET /v1/messages?body=4711", "").json(), "id"), [&large]);
     assert!(http_get(server.address(), "/search?text=4711&bodies=yes").contains(">scan</a>"));
     assert!(server.run(&["find", "--body", "d", "--count", "1"]).stderr.contains("stopped after 1 message"));

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use handfast_coordinator::{self as coordinator, CallFailed, Report, Resource, ResourceRequest, ResourceResponse};
-use handfast_protocol::{ConnectionId, GlobalId, QueueName, ResourceKind, ResourceName, Settings, Timestamp};
+use handfast_protocol::{ConnectionId, GlobalId, Outcome, QueueName, ResourceKind, ResourceName, Settings, Timestamp};
 use handfast_queue::leader::limits::OUTAGE_DELAY;
 use handfast_queue::leader::{self, NewBody, NewMessage};
 use handfast_queue::{Blame, SettingsInForce};
@@ -109,6 +109,9 @@ impl World {
                     }
                     Action::Call { call, request: ResourceRequest::Scan { .. }, .. } => {
                         (call, ResourceResponse::Scanned(Vec::new()))
+                    }
+                    Action::Call { call, request: ResourceRequest::Fence { .. }, .. } => {
+                        (call, ResourceResponse::Fenced(Outcome::RolledBack))
                     }
                     _ => continue,
                 };
@@ -237,6 +240,25 @@ pub fn restart(order: Order, seed: u64) -> Result<(), Violation> {
     }
     world.consume(Duration::from_mins(1), seed, |_| None);
     require(world.committed.is_sorted(), "A8", || format!("{:?}", world.committed))?;
+    world.judge(&[])
+}
+
+/// The database stops during a commit. The consumer reaches it again before the server's next check does.
+pub fn restart_in_commit(order: Order, seed: u64) -> Result<(), Violation> {
+    let mut world = World::new(order, &[], MESSAGES);
+    let (id, _) = world.receive().expect("the queue is full");
+    world.call(Request::Coordinator(coordinator::Request::Enlist { id, resource: shop().name }));
+    world.call(Request::Coordinator(coordinator::Request::Commit { id, votes: Default::default() }));
+    world.is_down = true;
+    let report = Request::Coordinator(coordinator::Request::Report { id, report: Report::Uncertain });
+    world.server.send_request(world.now, CONSUMER, report);
+    for _ in 0..=seed * 5 {
+        world.tick(Duration::from_secs(1));
+        world.settle();
+    }
+    world.is_down = false;
+    world.consume(Duration::from_mins(1), seed, |_| None);
+    require(order == Order::Keys || world.committed.is_sorted(), "A8", || format!("{:?}", world.committed))?;
     world.judge(&[])
 }
 

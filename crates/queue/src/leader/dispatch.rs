@@ -64,15 +64,19 @@ impl Manager {
         }
         let (mut unfinished, mut wake_at_once, mut wake) = (false, false, None);
         if self.waiting.count(queue) > 0 {
+            let mut search = Search::new(queue, cx.state.order_of(queue));
+            if self.overdue(cx, queue).is_some() {
+                self.serve_waiters(cx, &mut search)?;
+            }
             // Receives with a selector go first, because they have less choice.
             wake = self.serve_selecting(cx, queue)?;
-            let mut search = Search::new(queue, cx.state.order_of(queue));
             self.serve_waiters(cx, &mut search)?;
             unfinished = search.unfinished;
             // If messages are being removed, the result of that command resumes the search, so no timer is needed.
             wake_at_once = unfinished && search.expired.is_empty() && search.deferred.is_empty();
             self.end_search(cx, search);
-            if let Some(until) = self.pacing.waits_until(cx, queue) {
+            if let Some(until) = earlier(self.pacing.waits_until(cx, queue), self.failing.in_order_until(queue, cx.now))
+            {
                 self.ready.edit(queue, |_| ());
                 wake = earlier(wake, Some(until));
             }
@@ -124,7 +128,7 @@ impl Manager {
         let mut wait_list = waiters.filter(|waiter| self.admits(admitted, waiter)).peekable();
         let first = wait_list.peek()?;
         if self.exclusive.reader(queue).is_none() {
-            return Some((first.id, first.in_order));
+            return Some((first.id, first.in_order || self.failing.in_order_until(queue, cx.now).is_some()));
         }
         if cx.state.in_doubt_on(queue) > self.committing_on(cx, queue) && !is(Mutant::ReadsPastHeld) {
             return None;

@@ -4,10 +4,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use handfast_mutants::{Mutant, is};
 use handfast_protocol::Timestamp;
 use handfast_protocol::settings::RetryDelays;
 
-use super::limits::{FAILING_QUEUES_MAX, FAILURES_REPORTED_FOR, OUTAGE_DELAY, STALLED_AFTER};
+use super::limits::{
+    FAILING_QUEUES_MAX, FAILURES_REPORTED_FOR, OUTAGE_DELAY, RECHECK_TIME, RESTART_TIME, STALLED_AFTER,
+};
 use crate::QueueId;
 
 /// Failures with no commit and no long gap between them.
@@ -31,6 +34,8 @@ struct FailingQueue {
     backoff: Option<Timestamp>,
     /// When a message last let others pass (P132).
     passed_at: Option<Timestamp>,
+    /// The first and the last time at which a message was locked because its database could not be reached.
+    cut_off: Option<(Timestamp, Timestamp)>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -93,6 +98,19 @@ impl Failing {
         let backoff = &mut self.0.get_mut(&queue)?.backoff;
         backoff.take_if(|until| *until <= now);
         *backoff
+    }
+
+    pub fn note_cut_off(&mut self, queue: QueueId, now: Timestamp) {
+        self.note_return(queue, now, false);
+        let cut_off = &mut self.0.entry(queue).or_default().cut_off;
+        let ongoing = cut_off.filter(|(_, last)| now.since(*last) < RECHECK_TIME);
+        *cut_off = Some((ongoing.map_or(now, |(first, _)| first), now));
+    }
+
+    /// Until when all receives of the queue are in order, if they are now.
+    pub fn in_order_until(&self, queue: QueueId, now: Timestamp) -> Option<Timestamp> {
+        let (first, last) = self.0.get(&queue)?.cut_off.filter(|_| !is(Mutant::PassesInRestart))?;
+        Some(last.after(RECHECK_TIME).min(first.after(RESTART_TIME))).filter(|until| *until > now)
     }
 
     pub fn note_passing(&mut self, queue: QueueId, now: Timestamp) {

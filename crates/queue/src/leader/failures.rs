@@ -152,7 +152,11 @@ impl Manager {
         let error: Option<Arc<str>> = failure.blame.as_ref().and_then(error_of).map(Arc::from);
         let mut backs_off = BTreeSet::new();
         for &key in &failure.keys {
-            let (history, mut fate) = self.judge(cx, &key, &failure);
+            let (mut history, mut fate) = self.judge(cx, &key, &failure);
+            if let Some(since) = failure.timed_out_since.filter(|_| error.is_some()) {
+                history.failing_since.get_or_insert(since);
+                history.has_timed_out = true;
+            }
             fate.delay = if cx.state.level() >= FAILURE_POLICY_LEVEL { fate.delay + spread } else { Duration::ZERO };
             self.remember(cx, (key, history), failure.consumer, &fate, error.as_ref());
             // A deployment ends many consumers at once, and they do not spin.

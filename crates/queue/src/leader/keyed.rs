@@ -49,6 +49,9 @@ impl Manager {
         if !is_open {
             return Ok(());
         }
+        if let Some(wait) = self.overdue(cx, queue) {
+            self.serve_one(cx, search, wait)?;
+        }
         while self.admitted(cx, queue) == Admitted::All
             && let Some(wait) = self.waiting.take_due(queue)
         {

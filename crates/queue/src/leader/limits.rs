@@ -198,7 +198,10 @@ pub const OUTAGE_DELAY: Duration = Duration::from_secs(1);
 /// have connections from before a restart (Q34).
 pub const RECONNECT_TIME: Duration = Duration::from_secs(5);
 
-/// How long it does so while a database is down, if its consumer reports no outage and so may not need that one (Q34).
+/// How long receives keep the order after a marker could not be checked. The next check ends within 15 seconds (Q34).
+pub const RECHECK_TIME: Duration = Duration::from_secs(20);
+
+/// How long a message keeps its position while a database is down, if its consumer may not need that one (Q34).
 pub const RESTART_TIME: Duration = Duration::from_mins(5);
 
 /// The error texts of returned messages that the leader remembers, and the queues with failures. Each takes up to 2 KiB.

@@ -73,7 +73,7 @@ impl Manager {
         let from = search.from.unwrap_or(SearchPosition { queue: QueueId::DEAD_LETTER, after: None });
         let size = PageSize { limit: search.limit, body_bytes: FOUND_BODY_BYTES, held: true };
         let (mut matches, mut cost) = (Matches::default(), 0);
-        let finder = search.wanted.body.as_deref().map(Finder::new);
+        let finder = search.wanted.body.as_deref().map(BodyFinder::new);
         for (passed, record) in searched(state, search.queue.as_ref(), from.queue).enumerate() {
             let (queue, after) = (record.id, from.after.filter(|_| record.id == from.queue));
             if cost >= FIND_COST_MAX || passed >= FIND_QUEUES_MAX {
@@ -95,7 +95,7 @@ impl Manager {
                     let is_candidate = match (&finder, &message.body) {
                         _ if search.wanted.matches(&message) => true,
                         (None, _) => false,
-                        (Some(finder), Body::Inline(bytes)) => finder.find(bytes).is_some(),
+                        (Some(finder), Body::Inline(bytes)) => finder.is_in(bytes),
                         (Some(_), Body::Apart { length, .. }) => {
                             cost += length / FIND_BYTES_PER_COST;
                             true
@@ -146,14 +146,40 @@ fn searched<'a>(
     Box::new(ids.into_iter().filter(move |id| *id >= from).filter_map(|id| state.queue(id)))
 }
 
+/// Finds a text, also with the `\u` escapes that the JSON libraries of Python and .NET write for letters beyond ASCII.
+struct BodyFinder(Vec<Finder<'static>>);
+
+impl BodyFinder {
+    fn new(wanted: &(impl AsRef<[u8]> + ?Sized)) -> BodyFinder {
+        let mut forms = vec![wanted.as_ref().to_vec()];
+        if let Ok(text) = str::from_utf8(wanted.as_ref()) {
+            let escapes: [fn(u16) -> String; 2] = [|unit| format!("\\u{unit:04x}"), |unit| format!("\\u{unit:04X}")];
+            forms.extend(escapes.map(|escape| {
+                let bytes = |unit: u16| if unit < 0x80 { vec![unit as u8] } else { escape(unit).into_bytes() };
+                text.encode_utf16().flat_map(bytes).collect::<Vec<u8>>()
+            }));
+        }
+        forms.dedup();
+        BodyFinder(forms.iter().map(|form| Finder::new(form).into_owned()).collect())
+    }
+
+    fn is_in(&self, bytes: &[u8]) -> bool {
+        self.0.iter().any(|form| form.find(bytes).is_some())
+    }
+
+    fn longest(&self) -> usize {
+        self.0.iter().map(|form| form.needle().len()).max().unwrap_or(0)
+    }
+}
+
 /// Searches a body that is stored out of line, one part at a time.
-fn parts_contain(cx: &StepContext<'_>, body: BodyId, finder: &Finder<'_>) -> Result<bool, StoreError> {
+fn parts_contain(cx: &StepContext<'_>, body: BodyId, finder: &BodyFinder) -> Result<bool, StoreError> {
     let (mut text, mut part) = (Vec::new(), 0);
     while let Some(bytes) = cx.state.body_part(cx.store, body, part)? {
         // A match may begin in an earlier part.
-        text.drain(..text.len().saturating_sub(finder.needle().len()));
+        text.drain(..text.len().saturating_sub(finder.longest()));
         text.extend_from_slice(&bytes);
-        if finder.find(&text).is_some() {
+        if finder.is_in(&text) {
             return Ok(true);
         }
         part += 1;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use handfast_protocol::{ConnectionId, Outcome, RequestId, RollbackReason, UserId, Xid};
+use handfast_protocol::{ConnectionId, Outcome, RequestId, RollbackReason, Timestamp, UserId, Xid};
 
 use super::applied::ANY_DEAD_LETTER;
 use super::branch::{LiveBranch, Phase};
@@ -98,6 +98,15 @@ impl Manager {
         if !xids.is_empty() {
             in_doubt.retain(|key| state.holder(key).is_some());
             in_doubt.extend(xids.into_iter().filter_map(|xid| state.branch(xid)).flat_map(|branch| &branch.receives));
+        }
+    }
+
+    /// Makes every receive wait for the messages of a branch whose database cannot be reached, as one in order does (Q34).
+    pub fn await_database(&mut self, state: &State, now: Timestamp, xid: &Xid) {
+        let prepared = state.branch(xid).into_iter().flat_map(|branch| &branch.receives);
+        self.failures.in_doubt.extend(prepared.clone());
+        for key in self.locks_of(xid).iter().chain(prepared) {
+            self.failing.note_cut_off(key.queue, now);
         }
     }
 

@@ -79,7 +79,7 @@ impl Manager {
             let is_awaited = history.awaited_until.is_some_and(|until| until > cx.now || history.failures > 1);
             history.deliveries - history.postponements > DELIVERIES_UNREPORTED
                 || history.failing_since.is_some_and(has_lasted)
-                    && (history.failures >= FAILURES_REPORTED || is_awaited)
+                    && (history.failures >= FAILURES_REPORTED || is_awaited || history.has_timed_out)
         };
         let streak = self.failing.streak(queue).filter(|it| it.messages >= FAILURES_REPORTED && has_lasted(it.since));
         let streak = streak.cloned();

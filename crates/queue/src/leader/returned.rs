@@ -25,6 +25,7 @@ pub(super) struct History {
     pub failures: u32,
     pub failing_since: Option<Timestamp>,
     pub failure_number: u64,
+    pub has_timed_out: bool,
     /// If other messages had to wait for it after its last failure, the end of its retry delay.
     pub awaited_until: Option<Timestamp>,
     /// The returns that were put down to an outage since a resource was last seen down, and the time of the first.
@@ -39,8 +40,9 @@ pub(super) struct History {
 impl History {
     /// The history after a postponement, which ends a run of failures.
     pub fn postponed(self) -> History {
+        let History { deliveries, first_returned_at, failures, failure_number, .. } = self;
         let postponements = self.postponements.saturating_add(1);
-        History { postponements, failing_since: None, awaited_until: None, outages: 0, blocks_since: None, ..self }
+        History { deliveries, postponements, first_returned_at, failures, failure_number, ..History::default() }
     }
 
     /// Whether the message has failed in so many outages that it may be their cause.

@@ -10,7 +10,7 @@ use super::Manager;
 use super::context::StepContext;
 use super::limits::RATE_TOLERANCE;
 use super::purge::full_range;
-use super::waiting::Waiter;
+use super::waiting::{WaitId, Waiter};
 use crate::QueueId;
 
 /// The receives that a queue's limits admit now.
@@ -62,6 +62,16 @@ impl Manager {
         let holds =
             || waiter.branch.and_then(|id| self.branches.get(id)).is_some_and(|it| it.held_on(waiter.queue) > 0);
         admitted == Admitted::All || admitted == Admitted::Holders && holds()
+    }
+
+    /// The receive that has waited longest at a limited queue, if it takes any message and others choose. Those go first
+    /// elsewhere, but here they could take every delivery.
+    pub(super) fn overdue(&self, cx: &StepContext<'_>, queue: QueueId) -> Option<WaitId> {
+        self.waiting.choosing(queue).next()?;
+        cx.state.queue(queue).filter(|record| record.settings.limits_consumers())?;
+        let first = self.waiting.wait_list(queue).next()?.id;
+        (self.waiting.choosing(queue).all(|other| first < other.id) && self.admitted(cx, queue) == Admitted::All)
+            .then_some(first)
     }
 
     /// Whether at least `count` transactions, active or prepared, hold messages of the queue.

@@ -122,8 +122,10 @@ impl Leader {
         if self.entries.due().is_some() {
             let queues = &context.state.queue;
             let received = queues.branch(&xid).into_iter().flat_map(|branch| &branch.receives);
-            self.lingering_queues
-                .extend(received.map(|key| key.queue).filter(|queue| queues.order_of(*queue).is_keyed()));
+            let awaited = received
+                .filter_map(|key| queues.queue(key.queue))
+                .filter(|it| queues.order_of(it.id).is_keyed() || it.settings.limits_consumers());
+            self.lingering_queues.extend(awaited.map(|record| record.id));
         }
         let mut actions = Vec::new();
         self.manager.commit_proposed(&context.state.queue, context.store, context.now, xid, &mut actions)?;

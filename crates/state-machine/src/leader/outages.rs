@@ -103,7 +103,14 @@ impl Leader {
         out: &mut Vec<Action>,
     ) -> Result<(), StoreError> {
         let Some(Probe { resource, mut rollbacks, mut later }) = self.probes.running.remove(&call) else {
-            return self.step_coordinator(context, coordinator::Event::Called { call, result }, out);
+            let has_failed = result.is_err();
+            self.step_coordinator(context, coordinator::Event::Called { call, result }, out)?;
+            if has_failed {
+                for id in self.coordinator.cut_off() {
+                    self.manager.await_database(&context.state.queue, context.now, &local_branch(id));
+                }
+            }
+            return Ok(());
         };
         let is_down = result.is_err();
         if is_down || context.state.coordinator.resources().all(|registered| *registered != resource) {

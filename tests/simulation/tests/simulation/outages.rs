@@ -4,8 +4,8 @@
 
 use handfast_simulation::delivery::Violation;
 use handfast_simulation::outages::{
-    ORDERS, Order, bad_deployment, bad_message, blocked_thread, postponements, restart, retries_in_order, seen_outage,
-    unseen_outage,
+    ORDERS, Order, bad_deployment, bad_message, blocked_thread, postponements, restart, restart_in_commit,
+    retries_in_order, seen_outage, unseen_outage,
 };
 
 /// Enough for each blame, before and after the delegation.
@@ -41,6 +41,7 @@ fn a_bad_message_blocks_no_unordered_queue_and_no_ordered_one_silently() {
 #[test]
 fn a_restart_of_the_database_reorders_nothing_for_a_lone_consumer() {
     in_each_order(restart);
+    in_each_order(restart_in_commit);
 }
 
 #[test]
@@ -70,7 +71,8 @@ fn a_postponed_message_counts_no_failure_and_keeps_a_promised_order() {
 fn each_mutant_is_detected() {
     use handfast_mutants::{Mutant, choose};
     type Run = fn(u64) -> Result<(), Violation>;
-    let expected: [(Mutant, Run, &str); 12] = [
+    let expected: [(Mutant, Run, &str); 13] = [
+        (Mutant::PassesInRestart, |seed| restart_in_commit(Order::Any, seed), "A8"),
         (Mutant::PassesPostponed, |seed| postponements(Order::Keys, seed), "A8"),
         (Mutant::PassesInRestart, |seed| restart(Order::Any, seed), "A8"),
         (Mutant::IgnoresStrictOrder, |seed| bad_deployment(Order::Strict, seed), "A8"),
