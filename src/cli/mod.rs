@@ -122,7 +122,7 @@ enum Command {
     Receive(receive::Args),
     /// Print messages without removing them from their queue
     Peek(peek::Args),
-    /// Search for messages by ID, label or correlation ID
+    /// Search for messages by ID, label, correlation ID or body
     Find(find::Args),
     /// Permanently delete one message
     Remove(remove::Args),

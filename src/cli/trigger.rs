@@ -1,5 +1,6 @@
 //! `handfast trigger`: runs trigger files, which process a queue's messages or fill a queue from another system.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -160,7 +161,7 @@ struct Named {
 
 /// Reads and checks all files before any of them runs.
 fn read(paths: &[PathBuf], workers: u16) -> Result<Vec<Named>, CommandError> {
-    let (mut files, mut queues) = (Vec::new(), Vec::new());
+    let (mut files, mut queues, mut schedules) = (Vec::new(), Vec::new(), BTreeSet::new());
     for path in paths {
         let file = ParsedFile::read(path).map_err(TriggerError::from)?;
         file.check()?;
@@ -169,6 +170,11 @@ fn read(paths: &[PathBuf], workers: u16) -> Result<Vec<Named>, CommandError> {
                 return Err(TriggerError::SameQueue { queue: trigger.queue.clone() }.into());
             }
             queues.push(trigger.queue.clone());
+        }
+        if let ParsedFile::Source(source) = &file
+            && let Some(name) = source.schedule_name().and_then(|name| schedules.replace(name.to_owned()))
+        {
+            return Err(TriggerError::SameSchedule { name }.into());
         }
         files.push(Named { name: one_line(&path.to_string_lossy()), file });
     }

@@ -12,7 +12,7 @@ use super::{Handler, WorkerError};
 use crate::limits::{
     OUTAGES_UNTIL_EMPTY_MAX, WORKER_PAUSE_MAX, WORKER_PAUSE_MIN, WORKER_WAIT, WORKER_WAIT_UNTIL_EMPTY,
 };
-use crate::{Handfast, KnownOutcome};
+use crate::{Handfast, KnownOutcome, RefusalCode};
 
 pub(super) struct Consumer {
     pub number: usize,
@@ -27,7 +27,7 @@ impl Consumer {
         let (queue, mut outages, mut unsettled) = (&self.handler.queue, 0, None);
         while !self.progress.borrow().is_stopping {
             let round = self.progress.borrow().round;
-            let attempt = self.attempt(&mut unsettled).await;
+            let attempt = self.attempt(&mut unsettled).await?;
             if self.until_empty {
                 self.progress.send_modify(|progress| progress.record(self.number, round, &attempt));
             }
@@ -50,13 +50,13 @@ impl Consumer {
 
     /// `unsettled` is the last transaction, if its database may not have ended it. The next message must not overtake
     /// one that it returns.
-    async fn attempt(&self, unsettled: &mut Option<GlobalId>) -> Attempt {
+    async fn attempt(&self, unsettled: &mut Option<GlobalId>) -> Result<Attempt, WorkerError> {
         if let Some(id) = *unsettled {
             match self.handfast.outcome(id).await {
                 Ok(KnownOutcome::Undecided { state }) => {
-                    return Attempt::Outage(format!("the outcome of transaction {id} is not known yet: {state}"));
+                    return Ok(Attempt::Outage(format!("the outcome of transaction {id} is not known yet: {state}")));
                 }
-                Err(error) if error.is_retryable() => return Attempt::Outage(error.to_string()),
+                Err(error) if error.is_retryable() => return Ok(Attempt::Outage(error.to_string())),
                 Ok(_) | Err(_) => *unsettled = None,
             }
         }
@@ -64,17 +64,20 @@ impl Consumer {
         let wait = if self.until_empty { WORKER_WAIT_UNTIL_EMPTY } else { WORKER_WAIT };
         let (tx, messages) = match self.handfast.begin_receive_with(queue, receive.clone().wait(wait)).await {
             Ok(Some(received)) => received,
-            Ok(None) => return Attempt::Empty,
-            Err(error) => return Attempt::Outage(error.to_string()),
+            Ok(None) => return Ok(Attempt::Empty),
+            Err(error) if error.code() == Some(RefusalCode::SelectorInvalid) => {
+                return Err(WorkerError::Handler { queue: queue.clone(), reason: error.to_string() });
+            }
+            Err(error) => return Ok(Attempt::Outage(error.to_string())),
         };
         let id = tx.id();
         let attempt = process(&self.handler, tx, &messages).await;
         match (&attempt, &messages[..]) {
-            (Attempt::Outage(_), _) => *unsettled = self.handler.within.is_some().then_some(id),
+            (Attempt::Outage(_), _) => *unsettled = Some(id),
             (Attempt::Failed(error), [only]) => tracing::error!("message {} from {queue} failed: {error:?}", only.id),
             (Attempt::Failed(error), all) => tracing::error!("{} messages from {queue} failed: {error:?}", all.len()),
             _ => {}
         }
-        attempt
+        Ok(attempt)
     }
 }

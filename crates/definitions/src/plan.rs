@@ -46,6 +46,18 @@ impl Plan {
         Plan::of(client, Plan::parse(file).await?).await
     }
 
+    /// Like [`Plan::new`], but a paused queue stays paused. An operator may have paused it for the very deployment that
+    /// applies the file.
+    pub async fn keeping_paused(client: &Handfast, file: &[u8]) -> Result<Plan, DefinitionsError> {
+        let mut file = Plan::parse(file).await?;
+        for (name, now) in server::read_for(client, &file).await?.queues {
+            if let Some(queue) = file.queues.get_mut(&name).filter(|_| now.settings.closed.to_receives()) {
+                queue.settings.closed = queue.settings.closed.with_receives_paused(true);
+            }
+        }
+        Plan::of(client, file).await
+    }
+
     /// Like [`Plan::new`], for the part of the file that [`Definitions::for_test`] keeps. Remotes get no address.
     pub async fn for_test(client: &Handfast, file: &[u8]) -> Result<Plan, DefinitionsError> {
         Plan::of(client, Plan::parse(file).await?.for_test(|_| String::new())).await

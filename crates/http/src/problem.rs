@@ -87,7 +87,7 @@ impl Problem {
         )
     }
 
-    /// The status that the page `docs/guides/http.md` names for a refusal.
+    /// The status that the page `docs/reference/http.md` names for a refusal.
     fn refused(code: RefusalCode, detail: impl Into<String>) -> Problem {
         Problem::new(status(code), code, detail)
     }

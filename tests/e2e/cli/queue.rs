@@ -95,6 +95,8 @@ when full         wait
 audit             none
 public            no
 max blocked ms    -
+max rate          -
+max active        -
 ";
     assert!(rest.ends_with(settings), "{rest}");
 }

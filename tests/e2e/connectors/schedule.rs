@@ -47,14 +47,14 @@ fn after_downtime_only_the_latest_tick_is_sent() {
         command.env("HANDFAST_KEY", &key);
         drain(command)["committed"].as_u64().unwrap()
     };
-    assert_eq!(["body = 'a'", "name = 'sales'"].map(sent), [0, 0], "a first start has missed nothing");
+    assert_eq!(["body = \"a\\r\\n\"", "name = 'sales'"].map(sent), [0, 0], "a first start has missed nothing");
     sleep(Duration::from_secs(2));
     let restarted = handfast_server::wall_clock().to_string();
     // Only a name outlasts an edit.
-    assert_eq!(["body = 'a'", "body = 'b'", "name = 'sales'\ntimezone = 'Asia/Kolkata'"].map(sent), [1, 0, 1]);
+    assert_eq!(["body = \"a\\n\"", "body = 'b'", "name = 'sales'\ntimezone = 'Asia/Kolkata'"].map(sent), [1, 0, 1]);
 
     let [plain, named] = &receive_all(&server, "reports")[..] else { panic!("not two messages") };
-    assert_eq!([plain.text(), named.text()], [Ok("a"), Ok("{}")]);
+    assert_eq!([plain.text(), named.text()], [Ok("a\n"), Ok("{}")]);
     assert!(tick(plain)[..19] >= restarted[..19], "{} is before {restarted}", tick(plain));
     assert!(tick(named).ends_with("+05:30"), "{}", tick(named));
 }
@@ -64,6 +64,7 @@ fn a_bad_schedule_is_refused_with_its_line() {
     let server = Server::start().with_queues(&["reports"]);
     for (keys, error) in [
         ("cron = '61 * * * *'", ":2: cron \"61 * * * *\" is not"),
+        ("cron = '*/90 * * * *'", "cannot keep the interval"),
         ("cron = 'daily'", ":2: cron \"daily\" is not"),
         ("cron = '0 0 30 2 *'", ":2: cron matches no date"),
         ("cron = '@daily'\ntimezone = 'Berlin'", ":3: timezone \"Berlin\" is unknown"),
@@ -72,6 +73,9 @@ fn a_bad_schedule_is_refused_with_its_line() {
         let run = Run::of(schedule(&server, keys).arg("--until-empty"));
         assert!(run.stderr.contains(error), "{keys}: {}", run.stderr);
     }
+    let mut twice = schedule(&server, "cron = '@daily'\nname = 'sales'");
+    let file = twice.get_args().find(|it| it.to_string_lossy().ends_with(".toml")).unwrap().to_owned();
+    assert!(Run::of(twice.arg(file).arg("--until-empty")).stderr.contains("two schedules"));
     let mut list = trigger(&server, "list.toml", "[from.schedule]\ncron = '@daily'\n[send]\nqueue = 'a,b'");
     assert!(Run::of(&mut list).stderr.contains("send to a topic"));
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use handfast_client::{Handfast, ReceiveOptions};
+use handfast_client::{Handfast, Message, ReceiveOptions};
 use serde_json::json;
 
 use super::{json, with_orders};
@@ -38,9 +38,9 @@ async fn a_postponed_message_keeps_its_order_and_its_delay_over_a_kill() {
 
 #[tokio::test]
 async fn more_postponed_messages_than_a_window_holds_delay_no_other() {
-    let (server, handfast) = with_orders(&[]).await;
-    handfast.send_batch("orders", vec![handfast_client::Message::text("poll"); 1501]).await.unwrap();
+    let (server, handfast) = with_orders(&["one more"]).await;
     for _ in 0..3 {
+        handfast.send_batch("orders", vec![Message::text("poll"); 500]).await.unwrap();
         let options = ReceiveOptions::new().max(500).wait(LONG);
         let (transaction, _) = handfast.begin_receive_with("orders", options).await.unwrap().unwrap();
         transaction.retry_after(Duration::from_secs(59)).await.unwrap();
@@ -48,6 +48,9 @@ async fn more_postponed_messages_than_a_window_holds_delay_no_other() {
     assert_eq!(handfast.receive("orders", LONG).await.unwrap().unwrap().deliveries(), 0);
     assert_eq!(request(&server, "POST /v1/queues/orders/retry", "").json()["retried"], 1500);
     assert_eq!(server.queue("orders")["messages"], 1500);
+    let (_, batch) =
+        handfast.begin_receive_with("orders", ReceiveOptions::new().max(9).wait(LONG)).await.unwrap().unwrap();
+    assert_eq!(batch.len(), 1, "one message would postpone its batch for ever");
 }
 
 #[tokio::test]
@@ -71,6 +74,17 @@ async fn prefetching_passes_neither_limit() {
     }
 }
 
+#[tokio::test]
+async fn an_application_that_applies_its_definitions_can_leave_a_queue_paused() {
+    let (server, handfast) = with_orders(&[]).await;
+    handfast.set_paused("orders", true).await.unwrap();
+    for (query, is_paused) in [("?keep-paused=true", true), ("", false)] {
+        request(&server, &format!("POST /v1/definitions{query}"), "queues = { orders.label = 'new', other = {} }");
+        let queue = server.queue("orders");
+        assert!(queue["paused"] == is_paused && queue["label"] == "new", "{queue}");
+    }
+}
+
 const PRODUCTION: &str = r#"
 users.shop = {}
 remotes.berlin.url = "https://127.0.0.1:1"
@@ -88,10 +102,11 @@ fn only_a_server_for_tests_can_be_reset_and_settled() {
     let database = directory.path().join("shop.db");
     std::fs::write(&database, "").unwrap();
     for _ in 0..2 {
-        server.run(&["resource", "add", "shop", "--sqlite", database.to_str().unwrap()]).ok();
+        let shop = format!("resources.shop = {{ kind = 'sqlite-marker', address = '{}' }}", database.display());
+        assert_eq!(request(&server, "POST /v1/definitions", &shop).status, 200);
         let defined = request(&server, "POST /v1/test/definitions", PRODUCTION);
         assert_eq!(defined.status, 204, "{}", defined.body);
-        server.run(&["send", "orders@berlin", "away"]).ok();
+        server.run(&["send", "orders@berlin", "away"]);
         assert_eq!(server.queue("orders@berlin")["messages"], 1);
         server.run(&["send", "orders", "scheduled", "--after", "1h"]).ok();
         request_with(&server, "POST /v1/queues/events/messages", "idempotency-key: one\r\n", b"tea");

@@ -89,10 +89,12 @@ impl Manager {
         Ok((batch, bytes as usize))
     }
 
-    /// A rollback blames all messages of its transaction, so a message that has failed before gets no company (Q30).
+    /// A rollback blames all messages of its transaction, so a message that has failed or was postponed gets no
+    /// company (Q30).
     pub(super) fn has_failed(&self, key: &MessageKey, reading: &Reading) -> bool {
         let is_counted = reading.status.attempts > 0 || reading.status.abandoned > 0;
-        (is_counted || self.returned.of(key).is_suspect()) && !is(Mutant::BatchesFailed)
+        let history = self.returned.of_message(key, reading.message.id);
+        (is_counted || history.is_suspect() || history.postponements > 0) && !is(Mutant::BatchesFailed)
     }
 }
 

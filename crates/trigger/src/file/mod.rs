@@ -176,6 +176,11 @@ impl TriggerFile {
 }
 
 impl SourceFile {
+    /// The name of the file's schedule, if it has one.
+    pub fn schedule_name(&self) -> Option<&str> {
+        if let source::Section::Schedule(schedule) = self.section.get_ref() { schedule.name.as_deref() } else { None }
+    }
+
     fn new(section: Spanned<source::Section>, mut content: Content, lines: &Lines) -> Result<SourceFile, SettingError> {
         if let Some(queue) = &content.queue {
             return Err(SettingError::at(queue, format!("the file has two sources, queue and [from]; {TWO_FILES}")));

@@ -30,6 +30,8 @@ pub enum TriggerError {
     Stopped { system: String, what: String },
     #[error("two files read {queue}, but each message goes to only one of them; use one file with rules, or a topic")]
     SameQueue { queue: QueueName },
+    #[error("two schedules have the name {name:?}, so they could skip each other's ticks; give each its own")]
+    SameSchedule { name: String },
     #[error("--workers applies only to a trigger that reads a queue; remove it")]
     WorkersForSource,
     #[error("cannot install the signal handlers: {0}")]

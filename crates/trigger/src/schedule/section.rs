@@ -17,7 +17,7 @@ pub struct ScheduleSection {
     cron: Spanned<Expression>,
     timezone: Option<Spanned<String>>,
     body: Option<Spanned<String>>,
-    name: Option<String>,
+    pub name: Option<String>,
 }
 
 impl ScheduleSection {
@@ -27,7 +27,8 @@ impl ScheduleSection {
         if ticks.after(Timestamp::now()).is_none() {
             return Err(SettingError::at(&self.cron, "cron matches no date; check its day and month"));
         }
-        let body = self.body.as_ref().map_or("{}", |body| body.get_ref());
+        // A copy of the file with other line ends is the same schedule.
+        let body = &*self.body.as_ref().map_or("{}", |body| body.get_ref()).replace("\r\n", "\n");
         let key = destination.key(body.as_bytes()).map_err(|error| SettingError {
             offset: self.body.as_ref().map_or(self.cron.span(), Spanned::span).start,
             what: format!("body does not fit the key of [send]: {error}"),

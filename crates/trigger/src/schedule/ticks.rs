@@ -25,7 +25,22 @@ impl TryFrom<String> for Expression {
         let cron = parser
             .parse(&text)
             .map_err(|error| format!("cron {text:?} is not of the form \"MINUTE HOUR DAY MONTH WEEKDAY\": {error}"))?;
-        Ok(Expression { text: Vec::from_iter(text.split_whitespace()).join(" "), cron })
+        let fields = Vec::from_iter(text.split_whitespace());
+        for (field, values) in fields.iter().rev().zip([7, 12, 31, 24, 60, 60]) {
+            if field.rsplit_once('/').is_some_and(|(_, step)| step.parse().is_ok_and(|step: u32| step > values)) {
+                return Err(format!(
+                    "cron {text:?} cannot keep the interval {field}; a step there is at most {values}"
+                ));
+            }
+        }
+        // Implementations of cron disagree on whether both fields must match then, or either.
+        if let [.., day, _, weekday] = fields[..]
+            && [day, weekday].iter().all(|field| !matches!(*field, "*" | "?"))
+            && [day, weekday].iter().any(|field| field.starts_with("*/"))
+        {
+            return Err(format!("cron {text:?} is ambiguous; with a step in DAY or WEEKDAY, the other must be *"));
+        }
+        Ok(Expression { text: fields.join(" "), cron })
     }
 }
 
@@ -97,6 +112,12 @@ mod tests {
         ] {
             assert_eq!(three(cron, start), expected);
         }
+    }
+
+    #[test]
+    fn a_step_of_days_beside_a_weekday_is_refused() {
+        assert!(Expression::try_from("0 0 */2 * MON".to_owned()).unwrap_err().contains("ambiguous"));
+        assert!(Expression::try_from("0 0 */2 * *".to_owned()).is_ok());
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use crate::Repository;
 
 /// The start of a path, and the text that precedes the version in such files, without its white space.
-const PLACES: [(&str, &str); 15] = [
+const PLACES: [(&str, &str); 18] = [
     ("clients/dotnet/src/Handfast.csproj", "<Version>"),
     ("clients/java/", "handfast-parent</artifactId><version>"),
     ("clients/java/", "\"handfast-java"),
@@ -14,6 +14,9 @@ const PLACES: [(&str, &str); 15] = [
     ("docs/guides/", "handfast-client</artifactId><version>"),
     ("docs/guides/", "handfast-jms</artifactId><version>"),
     ("docs/guides/", "handfast:handfast-spring:"),
+    ("clients/dotnet/hosting/Handfast.Hosting.csproj", "<Version>"),
+    ("docs/guides/", "handfast-junit</artifactId><version>"),
+    ("docs/guides/", "handfast-spring-boot-starter</artifactId><version>"),
     ("docs/guides/node.md", "file`handfast-"),
     ("docs/guides/node.md", "install./handfast-"),
     ("packaging/helm/handfast/Chart.yaml", "version:"),
