@@ -119,7 +119,8 @@ fn sends_can_be_pipelined() {
 
 /// With fewer keys than clients, some clients always wait for a key.
 #[test]
-fn transfers_can_have_keys() {
+#[ignore = "nightly"]
+fn nightly_transfers_can_have_keys() {
     let server = Server::start();
     let found = bench(&server, &["transfer", "--keys", "2"]);
     assert_eq!((&found["benchmark"], &found["keys"]), (&"transfer".into(), &2.into()));
@@ -127,7 +128,8 @@ fn transfers_can_have_keys() {
 }
 
 #[test]
-fn a_queue_manager_in_the_process_is_measured_without_a_server() {
+#[ignore = "nightly"]
+fn nightly_a_queue_manager_in_the_process_is_measured_without_a_server() {
     let server = Server::start();
     let found = bench(&server, &["transfer", "--in-process", "within"]);
     assert_eq!(found["benchmark"], "transfer");

@@ -37,7 +37,8 @@ fn nightly_batches_at_sqlite() {
 }
 
 #[test]
-fn batches_at_postgres() {
+#[ignore = "nightly"]
+fn nightly_batches_at_postgres() {
     holds(&[&BATCHES, &["--postgres", &postgres().url()]]);
 }
 
@@ -48,7 +49,8 @@ fn nightly_batches_and_keys_at_mariadb() {
 }
 
 #[test]
-fn keys_in_two_phases() {
+#[ignore = "nightly"]
+fn nightly_keys_in_two_phases() {
     holds(&[&KEYS, &["--two-phase", "--acknowledge", "all", "--postgres", &postgres().url()]]);
 }
 

@@ -37,7 +37,8 @@ fn the_leader_is_killed() {
 }
 
 #[test]
-fn the_leader_of_batches_and_keys_is_killed() {
+#[ignore = "nightly"]
+fn nightly_the_leader_of_batches_and_keys_is_killed() {
     let postgres = postgres();
     holds("kill", &["--batch", "10", "--keys", "10", "--workers", "2", "--postgres", &postgres.url()]);
 }

@@ -145,7 +145,8 @@ fn postgres_by_two_phases_crashes_too() {
 
 /// Killed workers leave branches prepared. The work is done seconds before the coordinator may end these (P8).
 #[test]
-fn the_check_waits_for_orphaned_prepared_branches() {
+#[ignore = "nightly"]
+fn nightly_the_check_waits_for_orphaned_prepared_branches() {
     let (server, dir) = (PostgresServer::start(Options::default()).unwrap(), memory_directory());
     let args = ["--kills", "40", "--seed", "1", "--workers", "4", "--two-phase", "--postgres", &server.url()];
     let (code, report) = crash_test(dir.path(), &args);
@@ -229,7 +230,8 @@ fn nightly_a_custom_trigger_is_tested() {
 }
 
 #[test]
-fn a_custom_trigger_is_tested_on_postgres_and_without_privileges() {
+#[ignore = "nightly"]
+fn nightly_a_custom_trigger_is_tested_on_postgres_and_without_privileges() {
     let (dir, server) = (memory_directory(), PostgresServer::start(Options::default()).unwrap());
     server.psql(SALE).unwrap();
     let (own, url) = (write_own(dir.path()), server.url());

@@ -180,7 +180,8 @@ fn within_over_http_follows_the_database_with_and_without_a_query_for_open_marke
 }
 
 #[test]
-fn a_trigger_at_virtuoso_survives_a_crash_test() {
+#[ignore = "nightly"]
+fn nightly_a_trigger_at_virtuoso_survives_a_crash_test() {
     let Some(_) = odbc_program() else { return };
     let (source, kills) = (DataSource::virtuoso(), sized(12, 500).to_string());
     let mut command =
