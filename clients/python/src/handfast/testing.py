@@ -140,11 +140,8 @@ class TestServer:
         await worker._supervise(Drain(self.url, list(worker._handlers), self._settle, as_seconds("timeout", timeout)))
 
     def messages(self, queue: str) -> list[PeekedMessage]:
-        """Lists a queue's messages, once those of `within` and of topics have arrived.
-
-        Like `drain`, it ends the retry delays and removes `max-rate`.
-        """
-        self._settle(as_queue("queue", queue))
+        """Lists a queue's messages, once those of `within` and of topics have arrived."""
+        self._request("/v1/test/settle", '{"queues": []}', "json")
         found: list[PeekedMessage] = []
         with Handfast(self.url) as client:
             while page := client.peek(queue, after=found[-1].place if found else None, held=True):
