@@ -66,6 +66,8 @@ int hf_rollback(hf_client *client, const char *error);
 int hf_abandon(hf_client *client, const char *error);
 /* Rolls back because a database is down, is full or lacks a table. It counts only if other messages succeed. */
 int hf_rollback_for_outage(hf_client *client, const char *error);
+/* Rolls back, and has the received messages delivered again after delay_ms. It counts no failure. */
+int hf_retry_after(hf_client *client, uint32_t delay_ms);
 /* Rolls back, and dead-letters the received messages. */
 int hf_reject(hf_client *client, const char *error);
 

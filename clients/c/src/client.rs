@@ -188,6 +188,16 @@ extern "C" fn hf_rollback_for_outage(client: Option<&Client>, text: Text<'_>) ->
 }
 
 #[unsafe(no_mangle)]
+extern "C" fn hf_retry_after(client: Option<&Client>, delay_ms: u32) -> c_int {
+    guard(|| {
+        let mut inner = lock(client)?;
+        let Mode::Open(transaction) = inner.end()? else { return Ok(()) };
+        inner.connection.wait(transaction.retry_after(Duration::from_millis(delay_ms.into())))?;
+        Ok(())
+    })
+}
+
+#[unsafe(no_mangle)]
 extern "C" fn hf_abandon(client: Option<&Client>, text: Text<'_>) -> c_int {
     roll_back(client, text, |_| None)
 }

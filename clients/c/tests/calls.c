@@ -91,6 +91,18 @@ static void a_repeated_send_arrives_once(void) {
     expect_next(NULL);
 }
 
+static void a_postponed_message_counts_no_failure(void) {
+    hf_message *message;
+    EXPECT(hf_send(plain, "orders", "later", 5, NULL), HF_OK);
+    EXPECT(hf_begin(plain, 0), HF_OK);
+    EXPECT(hf_receive(plain, "orders", 0, &message), HF_OK);
+    hf_message_free(message);
+    EXPECT(hf_retry_after(plain, 50), HF_OK);
+    EXPECT(hf_receive(plain, "orders", 60000, &message), HF_OK);
+    CHECK(hf_message_attempts(message) == 0 && hf_message_abandoned(message) == 0);
+    hf_message_free(message);
+}
+
 static void wrong_xa_calls(void) {
     XID xid = xid_of("wrong"), other = xid_of("other"), null = xid, large = xid;
     null.formatID = -1;
@@ -205,6 +217,7 @@ int main(void) {
     EXPECT(hf_connect(NULL, &plain), HF_OK);
     wrong_arguments();
     a_message_is_sent_on_with_its_properties();
+    a_postponed_message_counts_no_failure();
     a_repeated_send_arrives_once();
     wrong_xa_calls();
     suspended_and_failed_branches();

@@ -23,7 +23,6 @@ from ._addresses import parse
 from ._arguments import as_seconds, as_text
 from ._blocking import Handfast
 from ._io import Asyncio
-from ._names import as_queue
 from ._target import redirect_all, redirected, test_urls
 from ._test_database import database_of
 from .errors import HandfastError
@@ -141,7 +140,7 @@ class TestServer:
 
     def messages(self, queue: str) -> list[PeekedMessage]:
         """Lists a queue's messages, once those of `within` and of topics have arrived."""
-        self._request("/v1/test/settle", '{"queues": []}', "json")
+        self._request("/v1/test/settle", '{"queues": []}')
         found: list[PeekedMessage] = []
         with Handfast(self.url) as client:
             while page := client.peek(queue, after=found[-1].place if found else None, held=True):
