@@ -121,6 +121,7 @@ pub fn alerts(seen: &Observed) -> Vec<Alert> {
     let of_directory = seen.directory.iter().flat_map(directory_alerts::all);
     alerts.extend(first_of(of_directory, "problems concern the directory", "topology"));
     alerts.extend(disk(&seen.gauges));
+    alerts.extend(stored(&seen.gauges));
     let full = seen.full.iter().map(|queue| Alert {
         urgency: Urgency::Now,
         title: format!("{queue} is full"),
@@ -349,6 +350,15 @@ fn disk(gauges: &[GaugeView]) -> Option<Alert> {
     };
     let text = format!("{} are free. {follows}; stored messages can still be received.", show_byte_count(free));
     Some(Alert { urgency, title: title.to_owned(), text, remedy: Remedy::Command("handfast status".to_owned()) })
+}
+
+fn stored(gauges: &[GaugeView]) -> Option<Alert> {
+    gauge_value(gauges, "max_stored_used_percent").filter(|percent| *percent >= 90).map(|percent| Alert {
+        urgency: Urgency::Now,
+        title: format!("Messages take {percent}% of --max-stored"),
+        text: "Sends that do not fit are rejected until messages are received or the limit is raised.".to_owned(),
+        remedy: Remedy::Command("handfast queue list".to_owned()),
+    })
 }
 
 fn dead_letters(seen: &Observed) -> Vec<Alert> {

@@ -169,10 +169,12 @@ impl<S: Store> Node<S> {
             Gauge::new("filter_bytes", "Memory used by the filters of subscriptions", bytes).of(FILTERS_BYTES_MAX);
         let held = "Responses that wait until a quorum confirms that this member leads";
         let held = Gauge::new("responses_held", held, self.held.as_ref().map_or(0, Held::responses));
+        let stored = self.state.queue.stored_bytes().saturating_mul(100) / self.sizes.queues.stored_bytes_max.max(1);
+        let stored = Gauge::new("max_stored_used_percent", "Share of --max-stored that messages take", stored);
         self.leader
             .iter()
             .flat_map(Leader::gauges)
-            .chain([subscriptions, suspended, filters, held, prepared, low, scarce])
+            .chain([subscriptions, suspended, filters, held, prepared, low, scarce, stored])
             .collect()
     }
 

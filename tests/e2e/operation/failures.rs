@@ -101,6 +101,7 @@ async fn a_full_server_drains_in_strict_order_with_bounded_headroom() {
     let handfast = Handfast::connect(&server.url()).await.unwrap();
     handfast.send_batch("orders", ["a", "b"].map(|text| Message::text(text.repeat(512))).into()).await.unwrap();
     assert!(server.run(&["send", "shipments", "x"]).refused(1).contains("the server is full"));
+    assert!(server.run(&["status"]).ok().contains("100% of --max-stored"));
     assert!(server.run(&["receive", "orders", "--key", "a"]).refused(1).contains("strict order"));
 
     let mut chain = handfast.chain("orders", ReceiveOptions::new().wait(LONG), 8).unwrap();

@@ -313,6 +313,7 @@ impl Manager {
         (key, reading): Found,
     ) -> Result<(), StoreError> {
         let waiter = self.dequeue_waiter(wait);
+        self.turns.note_served(cx, &waiter);
         let passes = !self.returned.of(&key).is_suspect();
         let Some(id) = waiter.branch else {
             let queue = cx.state.queue(key.queue).expect("a queue with a receivable message exists");

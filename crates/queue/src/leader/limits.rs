@@ -94,6 +94,9 @@ pub const READY_KEYS_MAX: usize = 256;
 /// many failures in the last minute, the next message would fail too.
 pub const DELAYED_KEYS_MAX: usize = 1_024;
 
+/// The selectors that take turns at a queue with `max-rate` or `max-active`.
+pub const TURNS_MAX: usize = 32;
+
 /// How far a queue with `max-rate` catches up after a late delivery. Without it, every late timer would lower the rate.
 pub const RATE_TOLERANCE: Duration = Duration::from_millis(20);
 

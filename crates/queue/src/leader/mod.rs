@@ -155,7 +155,7 @@ use reach_waits::ReachWaits;
 use ready::Ready;
 use removals::Removals;
 use returned::Returned;
-use throttle::Pacing;
+use throttle::{Pacing, Turns};
 use timers::Timers;
 use waiting::Waiting;
 
@@ -176,6 +176,7 @@ pub struct Manager {
     stalls: BTreeMap<QueueId, Stall>,
     failing: Failing,
     pacing: Pacing,
+    turns: Turns,
     returned: Returned,
     passed: Passed,
     failures: Failures,
@@ -237,6 +238,7 @@ impl Manager {
             stalls: BTreeMap::new(),
             failing: Failing::default(),
             pacing: Pacing::default(),
+            turns: Turns::default(),
             returned: Returned::default(),
             passed: Passed::default(),
             failures: Failures::default(),

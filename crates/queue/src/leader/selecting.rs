@@ -66,7 +66,9 @@ impl Manager {
         // The window has the queue's timer.
         self.ready.edit(queue, |_| ());
         let yielded = self.cursors.replace_yielded(queue, None);
-        selectors.sort_unstable_by_key(|(first, _)| (Some(*first) <= yielded, *first));
+        selectors.sort_unstable_by_key(|(first, selector)| {
+            (Some(*first) <= yielded, self.turns.rank(queue, selector), *first)
+        });
         let (mut search, mut wake) = (Search::new(queue, cx.state.order_of(queue)), None);
         let mut selectors = selectors.into_iter().peekable();
         while let Some((first, selector)) = selectors.next() {

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use handfast_protocol::Timestamp;
 use handfast_protocol::settings::Rate;
+use handfast_protocol::{Selector, Timestamp};
 
 use super::Manager;
 use super::context::StepContext;
-use super::limits::RATE_TOLERANCE;
+use super::limits::{RATE_TOLERANCE, TURNS_MAX};
 use super::purge::full_range;
 use super::waiting::{WaitId, Waiter};
 use crate::QueueId;
@@ -49,6 +49,44 @@ impl Pacing {
     }
 }
 
+/// Who was served last at each limited queue. The wait list cannot tell, because workers renew their receives.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Turns(BTreeMap<QueueId, QueueTurns>);
+
+#[derive(Debug, Clone, Default)]
+struct QueueTurns {
+    last_has_chosen: bool,
+    /// The latest last.
+    selectors: Vec<Selector>,
+}
+
+impl Turns {
+    pub fn note_served(&mut self, cx: &StepContext<'_>, waiter: &Waiter) {
+        let has_chosen = waiter.key.is_some() || waiter.selector.is_some();
+        let is_limited = |queue: &QueueId| cx.state.queue(*queue).is_some_and(|it| it.settings.limits_consumers());
+        if !has_chosen && self.0.is_empty() {
+            return;
+        }
+        if !is_limited(&waiter.queue) {
+            self.0.remove(&waiter.queue);
+            return;
+        }
+        if !self.0.contains_key(&waiter.queue) {
+            self.0.retain(|queue, _| is_limited(queue));
+        }
+        let QueueTurns { last_has_chosen, selectors } = self.0.entry(waiter.queue).or_default();
+        *last_has_chosen = has_chosen;
+        selectors.retain(|other| Some(other) != waiter.selector.as_ref());
+        selectors.extend(waiter.selector.clone());
+        selectors.drain(..selectors.len().saturating_sub(TURNS_MAX));
+    }
+
+    /// Sorts a selector behind those that have not been served for longer.
+    pub fn rank(&self, queue: QueueId, selector: &Selector) -> Option<usize> {
+        self.0.get(&queue)?.selectors.iter().position(|other| other == selector)
+    }
+}
+
 impl Manager {
     pub(super) fn admitted(&self, cx: &StepContext<'_>, queue: QueueId) -> Admitted {
         match cx.state.queue(queue).filter(|record| record.settings.limits_consumers()) {
@@ -64,14 +102,11 @@ impl Manager {
         admitted == Admitted::All || admitted == Admitted::Holders && holds()
     }
 
-    /// The receive that has waited longest at a limited queue, if it takes any message and others choose. Those go first
-    /// elsewhere, but here they could take every delivery.
+    /// The first receive of any message, if it is the turn of those at a limited queue. Elsewhere the receives by key or
+    /// selector go first, but here they could take every delivery.
     pub(super) fn overdue(&self, cx: &StepContext<'_>, queue: QueueId) -> Option<WaitId> {
-        self.waiting.choosing(queue).next()?;
-        cx.state.queue(queue).filter(|record| record.settings.limits_consumers())?;
-        let first = self.waiting.wait_list(queue).next()?.id;
-        (self.waiting.choosing(queue).all(|other| first < other.id) && self.admitted(cx, queue) == Admitted::All)
-            .then_some(first)
+        self.turns.0.get(&queue).filter(|turns| turns.last_has_chosen && self.admitted(cx, queue) == Admitted::All)?;
+        self.waiting.wait_list(queue).next().map(|waiter| waiter.id)
     }
 
     /// Whether at least `count` transactions, active or prepared, hold messages of the queue.
