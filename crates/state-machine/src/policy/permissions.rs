@@ -220,6 +220,7 @@ fn remote_permissions(request: &RemoteRequest) -> Requirements<'_> {
     }
 }
 
+#[expect(clippy::too_many_lines)]
 fn queue_permissions(request: &leader::Request) -> Requirements<'_> {
     use leader::Request;
     match request {
