@@ -290,6 +290,8 @@ pub fn postponements(order: Order, seed: u64) -> Result<(), Violation> {
             deliveries += u32::from(received.1 == 0);
             world.finish(received, (received.1 == 0).then_some(Blame::Postponed { delay }), seed % 2 == 1);
         }
+        let is_passed = order != Order::Any && world.committed.contains(&2);
+        require(!is_passed, "A8", || format!("{:?}", world.committed))?;
         require(deliveries == 1, "A61", || format!("{deliveries} deliveries in round {round}"))?;
     }
     require(world.stalls().is_empty(), "A61", || "the queue is reported".to_owned())?;
