@@ -17,6 +17,21 @@ pub fn is_key(text: &str) -> bool {
     digits.is_some_and(|digits| digits.len() == DIGITS && digits.bytes().all(|digit| digit.is_ascii_hexdigit()))
 }
 
+/// The length of an access token. It leaves room for the other headers in a request head of 16 KiB.
+pub const TOKEN_BYTES_MAX: usize = 12 * 1024;
+
+/// A client that reads its token from a file sends this header. An expired token then gets status 503 instead of 401,
+/// because a later attempt can succeed.
+pub const RENEWS_HEADER: &str = "handfast-renews";
+
+/// Returns whether `text` has the format of a signed JSON Web Token, which a client may present in place of a key.
+pub fn is_token(text: &str) -> bool {
+    let is_base64 =
+        |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
+    // In Base64, a JSON object starts with this letter.
+    text.starts_with('e') && text.len() <= TOKEN_BYTES_MAX && text.split('.').map(is_base64).eq([true; 3])
+}
+
 /// Formats random bytes as an API key.
 pub fn key_of(bytes: [u8; DIGITS / 2]) -> String {
     bytes.iter().fold(PREFIX.to_owned(), |key, byte| key + &format!("{byte:02x}"))

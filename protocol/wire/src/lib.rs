@@ -23,10 +23,10 @@ mod sent;
 
 /// The highest protocol version that this crate supports. A client sends its version in `Hello`, and the server
 /// responds with the lower of the two versions.
-pub const VERSION: u32 = 19;
+pub const VERSION: u32 = 20;
 
 pub use codec::{SparingCodec, SparingEncoder};
 pub use convert::Malformed;
 pub use delimited::{Delimited, HEARTBEAT, NO_PAGE_HEADER, SESSION_PATH, SESSION_PROTOCOL, from_no_page, local_name};
 pub use delivery_options::{decode_class, decode_options, encode_class, encode_options};
-pub use entry::{ShownKey, is_key, key_of};
+pub use entry::{RENEWS_HEADER, ShownKey, TOKEN_BYTES_MAX, is_key, is_token, key_of};

@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: bfffadc4e10390331839948214d5dc8cf21b25b865e91ada94234acf23fef7d2
+// Digest of its definitions: 83dd12ee2d3298628a7abd2fdcb7bcfec28073518cc2e3660d198311916343a5
 namespace Handfast;
 
 /// <summary>The fields of the protocol's messages, and the values of its enums.</summary>
@@ -460,6 +460,37 @@ internal static class Wire
         public const TextField Id = (TextField)2;
     }
 
+    internal static class Issuer
+    {
+        public const TextField Name = (TextField)1;
+        public const TextField Url = (TextField)2;
+        public const TextField Audience = (TextField)3;
+        public const TextField ConsoleClient = (TextField)4;
+        public const TextField GroupsClaim = (TextField)5;
+        public const TextField Ca = (TextField)6;
+    }
+
+    internal static class RemoveIssuer
+    {
+        public const TextField Name = (TextField)1;
+    }
+
+    internal static class BindSubject
+    {
+        public const TextField Issuer = (TextField)1;
+        public const TextField Subject = (TextField)2;
+        public const TextField User = (TextField)3;
+        public const FlagField Remove = (FlagField)4;
+    }
+
+    internal static class MapGroup
+    {
+        public const TextField Issuer = (TextField)1;
+        public const TextField Value = (TextField)2;
+        public const TextField Group = (TextField)3;
+        public const FlagField Remove = (FlagField)4;
+    }
+
     internal static class ChangeAccess
     {
         public const MessageField AddUser = (MessageField)1;
@@ -473,6 +504,10 @@ internal static class Wire
         public const MessageField SetOwner = (MessageField)9;
         public const MessageField AddSigningKey = (MessageField)170;
         public const MessageField DropSigningKey = (MessageField)171;
+        public const MessageField SetIssuer = (MessageField)293;
+        public const MessageField RemoveIssuer = (MessageField)294;
+        public const MessageField BindSubject = (MessageField)295;
+        public const MessageField MapGroup = (MessageField)296;
     }
 
     internal static class ShowRights
@@ -522,6 +557,11 @@ internal static class Wire
     {
         public const TextField Gtrid = (TextField)1;
         public const FlagField Probes = (FlagField)2;
+    }
+
+    internal static class RenewToken
+    {
+        public const TextField Token = (TextField)1;
     }
 
     internal static class Request
@@ -576,6 +616,7 @@ internal static class Wire
         public const MessageField FindMessages = (MessageField)223;
         public const MessageField ListAnchors = (MessageField)260;
         public const MessageField CheckMarker = (MessageField)262;
+        public const MessageField RenewToken = (MessageField)291;
     }
 
     internal static class ClientFrame

@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: bfffadc4e10390331839948214d5dc8cf21b25b865e91ada94234acf23fef7d2
+// Digest of its definitions: 83dd12ee2d3298628a7abd2fdcb7bcfec28073518cc2e3660d198311916343a5
 
 export interface Hello {
   version: number;
@@ -382,6 +382,10 @@ export interface CheckMarker {
   probes: boolean;
 }
 
+export interface RenewToken {
+  token: string;
+}
+
 export interface Request {
   hello?: Hello;
   keepAlive?: KeepAlive;
@@ -433,6 +437,7 @@ export interface Request {
   listSigningKeys?: ListSigningKeys;
   listAnchors?: ListAnchors;
   checkMarker?: CheckMarker;
+  renewToken?: RenewToken;
 }
 
 export interface ClientFrame {
@@ -1167,6 +1172,9 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
     [1, "gtrid", "string", "plain"],
     [2, "probes", "boolean", "plain"],
   ],
+  RenewToken: [
+    [1, "token", "string", "plain"],
+  ],
   Request: [
     [1, "hello", "Hello", "optional"],
     [2, "keepAlive", "KeepAlive", "optional"],
@@ -1218,6 +1226,7 @@ export const LAYOUTS: Record<string, [number: number, name: string, kind: string
     [171, "listSigningKeys", "ListSigningKeys", "optional"],
     [260, "listAnchors", "ListAnchors", "optional"],
     [262, "checkMarker", "CheckMarker", "optional"],
+    [291, "renewToken", "RenewToken", "optional"],
   ],
   ClientFrame: [
     [1, "id", "number", "plain"],

@@ -1,5 +1,5 @@
 # Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-# Digest of its definitions: bfffadc4e10390331839948214d5dc8cf21b25b865e91ada94234acf23fef7d2
+# Digest of its definitions: 83dd12ee2d3298628a7abd2fdcb7bcfec28073518cc2e3660d198311916343a5
 """The protocol messages that this client uses."""
 
 from __future__ import annotations
@@ -541,6 +541,12 @@ class CheckMarker(Ask):
     ASKS = 262
     gtrid: str = protobuf.plain(1, str)
     probes: bool = protobuf.plain(2, bool)
+
+
+@dataclasses.dataclass
+class RenewToken(Ask):
+    ASKS = 291
+    token: str = protobuf.plain(1, str)
 
 
 @dataclasses.dataclass

@@ -1,5 +1,5 @@
 // Generated from handfast.proto by: UPDATE=1 cargo test -p handfast-generator
-// Digest of its definitions: bfffadc4e10390331839948214d5dc8cf21b25b865e91ada94234acf23fef7d2
+// Digest of its definitions: 83dd12ee2d3298628a7abd2fdcb7bcfec28073518cc2e3660d198311916343a5
 package handfast;
 
 /** The fields of the protocol's messages, and the values of its enums. */
@@ -381,6 +381,10 @@ final class Wire {
         Field.Flag PROBES = new Field.Flag(2);
     }
 
+    interface RenewToken {
+        Field.Text TOKEN = new Field.Text(1);
+    }
+
     interface Request {
         Field.Message HELLO = new Field.Message(1);
         Field.Message KEEP_ALIVE = new Field.Message(2);
@@ -433,6 +437,7 @@ final class Wire {
         Field.Message SHOW_RECIPIENT = new Field.Message(170);
         Field.Message LIST_SIGNING_KEYS = new Field.Message(171);
         Field.Message CHECK_MARKER = new Field.Message(262);
+        Field.Message RENEW_TOKEN = new Field.Message(291);
     }
 
     interface ClientFrame {
