@@ -73,24 +73,28 @@ fn lock_key(id: GlobalId) -> i64 {
     (id.to_bytes().into_iter().fold(0xcbf2_9ce4_8422_2325, mix) >> 1).cast_signed()
 }
 
-/// Whether all these markers are open. It reads no table, because `VACUUM FULL` or a migration may wait for the markers,
+/// Returns the markers that are open. It reads no table, because `VACUUM FULL` or a migration may wait for the markers,
 /// whose clients wait for this check.
-pub async fn are_all_open(session: &Session, ids: &[GlobalId]) -> Result<bool, Failure> {
+pub async fn find_open(session: &mut Session, ids: &[GlobalId]) -> Result<BTreeSet<GlobalId>, Failure> {
     let keys: Vec<i64> = ids.iter().copied().map(lock_key).collect();
-    let locked = "SELECT NOT EXISTS (SELECT FROM unnest($1) AS key WHERE pg_try_advisory_xact_lock(key))";
-    Ok(session.client.query_typed_one(locked, &[(&keys, Type::INT8_ARRAY)]).await?.try_get(0)?)
+    let locked = "SELECT key FROM unnest($1) AS key WHERE NOT pg_try_advisory_xact_lock(key)";
+    let locked = session.prepared(locked, Type::INT8_ARRAY).await?;
+    let rows = session.client.query(&locked, &[&keys]).await?;
+    let locked: BTreeSet<i64> = rows.iter().map(|row| row.try_get(0)).collect::<Result<_, _>>()?;
+    Ok(ids.iter().copied().filter(|id| locked.contains(&lock_key(*id))).collect())
 }
 
-pub async fn inspect(session: &Session, resource: &Resource, ids: &[GlobalId]) -> Result<Vec<MarkerState>, Failure> {
-    let keys: Vec<i64> = ids.iter().copied().map(lock_key).collect();
-    let locked = "SELECT ARRAY (SELECT key FROM unnest($1) AS key WHERE NOT pg_try_advisory_xact_lock(key))";
+pub async fn inspect(
+    session: &mut Session,
+    resource: &Resource,
+    ids: &[GlobalId],
+) -> Result<Vec<MarkerState>, Failure> {
+    let open = find_open(session, ids).await?;
     let gtrids: Vec<Vec<u8>> = ids.iter().map(|id| id.to_bytes().to_vec()).collect();
-    let locked = session.client.query_typed_one(locked, &[(&keys, Type::INT8_ARRAY)]).await?;
+    // A prepared plan from a time when the table was empty would scan all of it.
     let read = Tables::of(resource).select_stored();
     let read = session.client.query_typed_one(&read, &[(&gtrids, Type::BYTEA_ARRAY)]).await?;
     expect_resource(resource, read.try_get::<_, Option<&str>>(1)?.and_then(read_resource_id))?;
-    let locked: BTreeSet<i64> = locked.try_get::<_, Vec<i64>>(0)?.into_iter().collect();
-    let open = ids.iter().copied().filter(|id| locked.contains(&lock_key(*id))).collect();
     let stored = read.try_get::<_, Vec<&[u8]>>(0)?.into_iter().filter_map(GlobalId::from_bytes).collect();
     Ok(marker_states(ids, &open, &stored))
 }

@@ -13,7 +13,7 @@ use handfast_protocol::{
 };
 use tokio_postgres::types::Type;
 
-use super::early::{are_all_open, inspect};
+use super::early::{find_open, inspect};
 use super::failure::Failure;
 use super::instance_lock::InstanceLock;
 use super::session::{LockSession, Session, expect_flushed, expect_resource, expect_setting, read_resource_id};
@@ -57,8 +57,8 @@ impl PostgresMarker {
                 if is_prompt && self.are_all_open(&ids).await? {
                     return Ok(ResourceResponse::Inspected(vec![MarkerState::Open; ids.len()]));
                 }
-                let lease = self.sessions.take().await?;
-                let states = inspect(&lease.session, &self.resource, &ids).await?;
+                let mut lease = self.sessions.take().await?;
+                let states = inspect(&mut lease.session, &self.resource, &ids).await?;
                 lease.give_back();
                 Ok(ResourceResponse::Inspected(states))
             }
@@ -92,20 +92,20 @@ impl PostgresMarker {
     }
 
     async fn are_all_open(&self, ids: &[GlobalId]) -> Result<bool, Failure> {
-        let lease = self.lock_sessions.take().await?;
+        let mut lease = self.lock_sessions.take().await?;
         // No health check finds this session stale, so the full check decides after a failure.
-        let Ok(are_open) = are_all_open(&lease.session.0, ids).await else { return Ok(false) };
+        let Ok(open) = find_open(&mut lease.session.0, ids).await else { return Ok(false) };
         lease.give_back();
-        Ok(are_open)
+        Ok(ids.iter().all(|id| open.contains(id)))
     }
 
     /// Returns the outcomes of transactions, and ends those that are undecided (P12). The rows arrive before the
     /// statement has committed; only the end of the stream confirms the commit, and `tokio_postgres` waits for it.
     async fn fence(&self, ids: &[GlobalId]) -> Result<Vec<Outcome>, Failure> {
-        let lease = self.sessions.take().await?;
+        let mut lease = self.sessions.take().await?;
         let gtrids: Vec<Vec<u8>> = ids.iter().map(|id| id.to_bytes().to_vec()).collect();
-        let fence = Tables::of(&self.resource).fence();
-        let rows = lease.session.client.query_typed(&fence, &[(&gtrids, Type::BYTEA_ARRAY)]).await?;
+        let fence = lease.session.prepared(&Tables::of(&self.resource).fence(), Type::BYTEA_ARRAY).await?;
+        let rows = lease.session.client.query(&fence, &[&gtrids]).await?;
         lease.session.check_replicated()?;
         let mut found = Vec::new();
         for row in rows {

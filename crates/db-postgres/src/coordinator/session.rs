@@ -1,11 +1,14 @@
 //! One connection to PostgreSQL, set up so that its commits are durable and its waits are bounded.
 
+use std::collections::HashMap;
+
 use async_trait::async_trait;
 use handfast_db::Secrets;
 use handfast_db::limits::{CONNECT_TIMEOUT, LOCK_TIMEOUT, STATEMENT_TIMEOUT};
 use handfast_protocol::{Resource, ResourceKind, ResourceName};
 use tokio::task::JoinHandle;
-use tokio_postgres::Client;
+use tokio_postgres::types::Type;
+use tokio_postgres::{Client, Statement};
 use uuid::Uuid;
 
 use super::address::PostgresAddress;
@@ -24,6 +27,7 @@ pub struct Session {
     pub tls_failure: Option<String>,
     io: JoinHandle<()>,
     notices: Notices,
+    statements: HashMap<String, Statement>,
 }
 
 impl Session {
@@ -38,7 +42,8 @@ impl Session {
         let target = Target { resource: name, address: address.text(), config: address.config(), passwords_bound };
         match connect(target, secrets, CONNECT_TIMEOUT).await {
             Ok(Connected { client, io, notices, server, tls, tls_failure, .. }) => {
-                Ok(Session { client, server, is_encrypted: tls.is_some(), tls_failure, io, notices })
+                let statements = HashMap::new();
+                Ok(Session { client, server, is_encrypted: tls.is_some(), tls_failure, io, notices, statements })
             }
             Err(ConnectError::Postgres { cause, ignored }) if is_refused_login(&cause) => {
                 let is_local = is_elsewhere(address.config()).await.is_none();
@@ -77,6 +82,14 @@ impl Session {
         let session = Session::connect(&address, &resource.name, resource.passwords_bound, secrets).await?;
         session.prepare_for_work().await?;
         Ok(session)
+    }
+
+    /// Prepares a statement with one parameter, once for the session.
+    pub async fn prepared(&mut self, sql: &str, parameter: Type) -> Result<Statement, Failure> {
+        if !self.statements.contains_key(sql) {
+            self.statements.insert(sql.to_owned(), self.client.prepare_typed(sql, &[parameter]).await?);
+        }
+        Ok(self.statements[sql].clone())
     }
 
     /// Fails if a commit of this session has not waited for the synchronous standbys (P124).
