@@ -179,7 +179,8 @@ pub struct Votes {
 pub enum Report {
     /// The database answered COMMIT with COMMIT.
     Committed,
-    /// The same from a client that has gone on. It is never verified, because later transactions would overtake it.
+    /// The same from a client that has gone on. Except after `within` (P157), it is not verified, because later
+    /// transactions would overtake it.
     CommittedAhead,
     /// The commit failed or its result is unknown. Only the marker row can determine the outcome (P11).
     Uncertain,

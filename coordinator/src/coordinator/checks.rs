@@ -10,15 +10,16 @@ use std::time::Duration;
 
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::{
-    Caller, GlobalId, MarkerState, Outcome, RequestId, ResourceKind, ResourceName, RollbackReason, Timestamp,
+    Caller, ConnectionId, GlobalId, MarkerState, Outcome, RequestId, ResourceKind, ResourceName, RollbackReason,
+    Timestamp,
 };
-use handfast_store::StoreError;
+use handfast_store::{Store, StoreError};
 
 use super::calls::ResourceCall;
 use super::early::OwnersCheck;
 use super::timer::{Timer, backoff};
 use super::transaction::{LiveTransaction, Phase};
-use super::{Context, Coordinator};
+use super::{Action, Context, Coordinator};
 use crate::limits::{CHECK_PAUSE_MAX, CHECK_PAUSE_MIN, PREPARE_CHECKS_MAX};
 use crate::state::State;
 use crate::{CallFailed, RequestRefused, ResourceResponse, Response};
@@ -36,6 +37,8 @@ pub(super) struct Checks {
     is_in_round: bool,
     /// Whether the next round is to follow at once.
     is_wanted: bool,
+    /// The sessions that have reported ahead since the last round began (P157).
+    reporters: BTreeSet<ConnectionId>,
     next_round: Option<Timestamp>,
     pause: Duration,
     failures: u32,
@@ -221,6 +224,32 @@ impl Coordinator {
         }
     }
 
+    /// Like [`Self::watch`], for a worker that has gone on to its next message (P157).
+    pub(super) fn check_soon(&mut self, now: Timestamp, id: GlobalId, connection: ConnectionId) {
+        let name = self.watch(now, id);
+        self.checks(&name).reporters.insert(connection);
+    }
+
+    /// Returns a resource whose next round has reports of this session to answer, unless its last round has failed.
+    pub fn deferred_round(&self, connection: ConnectionId) -> Option<ResourceName> {
+        let is_deferred = |checks: &Checks| checks.failures == 0 && checks.reporters.contains(&connection);
+        self.attachments.iter().find(|(_, attachment)| is_deferred(&attachment.checks)).map(|(name, _)| name.clone())
+    }
+
+    /// Starts the session's deferred rounds, because its receive has found no message (P157).
+    pub fn start_deferred_rounds(
+        &mut self,
+        state: &State,
+        store: &dyn Store,
+        now: Timestamp,
+        connection: ConnectionId,
+        out: &mut Vec<Action>,
+    ) {
+        while let Some(name) = self.deferred_round(connection) {
+            self.start_round(&mut Context { state, store, now, out }, &name);
+        }
+    }
+
     fn schedule_round(&mut self, at: Timestamp, name: &ResourceName) {
         if self.checks(name).next_round.is_none_or(|next| at < next) {
             self.cancel_round(name);
@@ -237,6 +266,7 @@ impl Coordinator {
 
     pub(super) fn start_round(&mut self, cx: &mut Context<'_>, name: &ResourceName) {
         let Some(checks) = self.attachments.get_mut(name).map(|attachment| &mut attachment.checks) else { return };
+        checks.reporters.clear();
         checks.is_wanted = checks.is_in_round;
         if checks.is_in_round {
             return;

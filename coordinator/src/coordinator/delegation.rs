@@ -68,7 +68,7 @@ impl Coordinator {
             }
             Phase::Holding => self.outcome_requested(cx, caller.request, id, OPEN_AWAITED_FOR)?,
             Phase::Delegated | Phase::InDoubt if leads && transaction.is_within() => {
-                self.report_within(cx, caller.request, id);
+                self.report_within(cx, caller, id, report);
             }
             // This report is authoritative, so it is accepted even if too many other requests are waiting.
             Phase::Delegated | Phase::InDoubt if leads => {

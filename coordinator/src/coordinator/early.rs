@@ -5,8 +5,8 @@
 use handfast_mutants::{Mutant, is};
 use handfast_protocol::marker::Anchor;
 use handfast_protocol::{
-    Caller, CountedBlame, GlobalId, MarkerState, Outcome, RequestId, ResourceKind, ResourceName, RollbackReason,
-    Timestamp,
+    Caller, ConnectionId, CountedBlame, GlobalId, MarkerState, Outcome, RequestId, ResourceKind, ResourceName,
+    RollbackReason, Timestamp,
 };
 use handfast_store::StoreError;
 
@@ -16,7 +16,7 @@ use super::timer::Timer;
 use super::transaction::{LiveTransaction, Phase};
 use super::{Action, Context, Coordinator};
 use crate::limits::{BLAME_AWAITED_FOR, EARLY_MARKERS_MAX, OPEN_AWAITED_FOR, WAITING_FOR_ONE_MAX};
-use crate::{CallFailed, EarlyMarker, KnownOutcome, RequestRefused, Resource, Response, Within};
+use crate::{CallFailed, EarlyMarker, KnownOutcome, Report, RequestRefused, Resource, Response, Within};
 
 /// Frameworks read these characters as parameters, escapes or the end of a statement, even between quotes.
 const SPECIAL_CHARACTERS: [char; 8] = ['?', '%', ':', '$', '@', '{', '\\', ';'];
@@ -81,6 +81,16 @@ pub(super) enum OwnersCheck {
     NotAsked,
     InFlight,
     Answered,
+}
+
+/// What the response to the owner's report or rollback waits for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Wait {
+    Nothing,
+    /// A round of checks that starts at once.
+    Round,
+    /// The next scheduled round, while this session goes on (P157).
+    SharedRound(ConnectionId),
 }
 
 impl LiveTransaction {
@@ -333,13 +343,14 @@ impl Coordinator {
             }
             Phase::Holding | Phase::Concluding { .. } | Phase::Ending { .. } => {}
         }
-        self.await_outcome(cx, request, id, is_ahead);
+        self.await_outcome(cx, request, id, if is_ahead { Wait::Nothing } else { Wait::Round });
     }
 
     /// Handles the owner's report at the end of `within`, which only asks for the outcome (P127).
-    pub(super) fn report_within(&mut self, cx: &mut Context<'_>, request: RequestId, id: GlobalId) {
+    pub(super) fn report_within(&mut self, cx: &mut Context<'_>, caller: &Caller, id: GlobalId, report: Report) {
         self.assume_blame(cx, id);
-        self.await_outcome(cx, request, id, false);
+        let wait = if report == Report::CommittedAhead { Wait::SharedRound(caller.connection) } else { Wait::Round };
+        self.await_outcome(cx, caller.request, id, wait);
     }
 
     /// Sets the blame for a database's rollback that the client has not explained.
@@ -352,11 +363,11 @@ impl Coordinator {
         }
     }
 
-    fn await_outcome(&mut self, cx: &mut Context<'_>, request: RequestId, id: GlobalId, is_ahead: bool) {
+    fn await_outcome(&mut self, cx: &mut Context<'_>, request: RequestId, id: GlobalId, wait: Wait) {
         let transaction = self.transactions.get_mut(&id).expect("the caller found it");
         let (phase, is_fenced) = (transaction.phase, transaction.fence.is_rolled_back);
         let undecided = KnownOutcome::Undecided(transaction.state());
-        if is_ahead || transaction.committers.len() >= WAITING_FOR_ONE_MAX {
+        if wait == Wait::Nothing || transaction.committers.len() >= WAITING_FOR_ONE_MAX {
             let known = transaction.held_for().map_or(undecided, KnownOutcome::RolledBack);
             self.respond(cx, request, Ok(Response::Outcome(known)));
         } else {
@@ -365,10 +376,13 @@ impl Coordinator {
         }
         match phase {
             Phase::Delegated | Phase::InDoubt if is_fenced => self.conclude_rolled_back(cx, id),
-            Phase::Delegated | Phase::InDoubt if is(Mutant::BelievesRollback) && !is_ahead => {
+            Phase::Delegated | Phase::InDoubt if is(Mutant::BelievesRollback) && wait != Wait::Nothing => {
                 self.conclude(cx, id, Outcome::RolledBack, false);
             }
-            Phase::Delegated | Phase::InDoubt | Phase::Holding => self.check_now(cx, id),
+            Phase::Delegated | Phase::InDoubt | Phase::Holding => match wait {
+                Wait::SharedRound(connection) => self.check_soon(cx.now, id, connection),
+                Wait::Nothing | Wait::Round => self.check_now(cx, id),
+            },
             _ => {}
         }
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use handfast_coordinator as coordinator;
 use handfast_mutants::{Mutant, is};
-use handfast_protocol::{Caller, GlobalId, RequestId, Xid};
+use handfast_protocol::{Caller, ConnectionId, GlobalId, RequestId, Xid};
 use handfast_queue::leader;
 use handfast_store::StoreError;
 
@@ -33,13 +33,32 @@ impl Leader {
         match started {
             Ok(id) => {
                 self.beginning.insert(caller.request, (id, timeout));
-                self.submit_to_queues(context, caller, receive(local_branch(id)), out)
+                self.submit_to_queues(context, caller, receive(local_branch(id)), out)?;
+                self.check_if_idle(context, caller.connection, id, out)
             }
             Err(refusal) => {
                 out.push(Action::Response { request: caller.request, response: Err(refusal) });
                 Ok(())
             }
         }
+    }
+
+    /// A worker without a message gains nothing from a shared round, and may be waiting for a key that its previous
+    /// transaction holds (P157).
+    fn check_if_idle(
+        &mut self,
+        context: StepContext<'_>,
+        connection: ConnectionId,
+        id: GlobalId,
+        out: &mut Vec<Action>,
+    ) -> Result<(), StoreError> {
+        if self.coordinator.deferred_round(connection).is_none() || self.manager.locked_by(&local_branch(id)) > Some(0)
+        {
+            return Ok(());
+        }
+        let (StepContext { state, store, now }, mut actions) = (context, Vec::new());
+        self.coordinator.start_deferred_rounds(&state.coordinator, store, now, connection, &mut actions);
+        self.carry_coordinator(context, actions, None, out)
     }
 
     /// The messages join the transaction only if the commit is accepted, so a retried request does not send them twice.

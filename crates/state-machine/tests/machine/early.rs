@@ -2,11 +2,15 @@
 
 use std::time::Duration;
 
-use handfast_coordinator::{EarlyMarker, KnownOutcome, Request, RequestRefused, ResourceResponse, Response};
-use handfast_protocol::{GlobalId, Incarnation, MarkerState, ResourceKind, ResourceName, RollbackReason};
+use handfast_coordinator::{
+    EarlyMarker, KnownOutcome, Request, RequestRefused, ResourceRequest, ResourceResponse, Response, Votes,
+};
+use handfast_protocol::{
+    GlobalId, Incarnation, MarkerState, Outcome, RequestId, ResourceKind, ResourceName, RollbackReason,
+};
 use handfast_queue::leader;
 use handfast_state_machine::limits::LOGGED_LOCKS_LEVEL;
-use handfast_state_machine::{Event, Refusal, local_branch};
+use handfast_state_machine::{Event, Refusal, Request as Combined, local_branch};
 
 use crate::marker::is_check;
 use crate::world::{World, queue, resource};
@@ -53,6 +57,42 @@ fn p128_a_lost_lease_returns_no_message_before_the_check() {
     world.told(is_check, Ok(ResourceResponse::Inspected(vec![MarkerState::Stored])));
     assert_eq!((world.count("orders"), world.count("dead-letter")), (0, 1));
     world.check();
+}
+
+/// Takes a worker's next order through `within`, up to its report.
+fn work_ahead(world: &mut World) -> Option<(GlobalId, RequestId)> {
+    let (timeout, wait) = (Duration::from_mins(1), Duration::from_mins(1));
+    let receive = world.send_request(Combined::BeginReceive { timeout, queue: queue("orders"), wait, in_order: false });
+    let Ok(handfast_state_machine::Response::Begun { id, .. }) = world.response(receive)? else { panic!() };
+    enlist(world, id).unwrap();
+    world.send_request(Combined::Coordinator(Request::Commit { id, votes: Votes::default() }));
+    world.told(is_check, Ok(ResourceResponse::Inspected(vec![MarkerState::Open])));
+    Some((id, world.send_request(Combined::ReportAhead { id })))
+}
+
+#[test]
+fn p157_reports_ahead_share_a_round_until_its_time_or_until_the_worker_waits() {
+    for waits in [false, true] {
+        let mut world = World::new();
+        world.create("orders");
+        world.add(resource("ledger", ResourceKind::PostgresMarker));
+        ["one", "two"].into_iter().for_each(|body| world.send(None, "orders", body));
+        let (ids, reports): (Vec<_>, Vec<_>) = (0..2).map(|_| work_ahead(&mut world).unwrap()).unzip();
+        assert!(!world.calls.iter().any(|(_, _, call)| is_check(call)));
+        if waits {
+            assert_eq!(work_ahead(&mut world), None);
+        } else {
+            world.now = world.now.after(Duration::from_millis(10));
+            world.step(Event::Tick);
+        }
+        world.told(is_check, Ok(ResourceResponse::Inspected(vec![MarkerState::Stored, MarkerState::Absent])));
+        let (fence, outcomes) = (ResourceRequest::FenceAll { ids }, vec![Outcome::Committed, Outcome::RolledBack]);
+        world.told(|call| *call == fence, Ok(ResourceResponse::FencedAll(outcomes)));
+        let committed = handfast_state_machine::Response::Coordinator(Response::Outcome(KnownOutcome::Committed));
+        assert_eq!(world.response(reports[0]), Some(Ok(committed.clone())));
+        assert_ne!(world.response(reports[1]), Some(Ok(committed)), "a report is not believed");
+        world.check();
+    }
 }
 
 /// A server that has restarted while a transaction with an early marker had two orders, one from after its enlist.

@@ -1,5 +1,6 @@
 //! Two transactions that one program prepares in turn, without waiting for their outcomes (P127). They commit one after
-//! the other, or together as parts of one database transaction. Their sends must enter the queue in that order.
+//! the other, as a worker's do (P157), or together as parts of one database transaction. Their sends must enter the
+//! queue in that order, whenever the checks begin.
 
 use stateright::{Model, Property};
 

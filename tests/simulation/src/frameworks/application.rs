@@ -241,6 +241,11 @@ impl World {
     fn report(&mut self, at: usize, id: GlobalId, end: End) {
         let request = match (end, self.applications[at].receives) {
             (End::Commit, false) => return self.applications[at].enter(Step::Idle),
+            // A worker goes on without the outcome (P157).
+            (End::Commit, true) if self.applications[at].marker == EarlyMarker::Within && self.reports_ahead => {
+                self.request(at, Step::Asking(id), Request::ReportAhead { id });
+                return self.told(at, id, None);
+            }
             (End::Commit, true) => Request::Coordinator(coordinator::Request::Report { id, report: Report::Uncertain }),
             (End::Fail(blame), true) => Request::Rollback { id, blame },
             (End::Swallow, true) => Request::Rollback { id, blame: unknown() },

@@ -1,7 +1,7 @@
-//! Simulates applications whose transactions have early markers (P125 to P128, P137, P144). Their frameworks commit,
-//! roll back and swallow errors at any step. Meanwhile applications die, transactions time out, the server's calls are
-//! late or fail, the database loses power, and in half of the runs the server crashes. The checker judges rows and
-//! messages (A60).
+//! Simulates applications whose transactions have early markers (P125 to P128, P137, P144, P157). Their frameworks
+//! commit, roll back and swallow errors at any step. Meanwhile applications die, transactions time out, the server's
+//! calls are late or fail, the database loses power, and in half of the runs the server crashes. The checker judges
+//! rows and messages (A60).
 
 mod application;
 pub(crate) mod database;
@@ -69,6 +69,7 @@ struct World {
     random: SplitMix64,
     database: Database,
     applications: Vec<Application>,
+    reports_ahead: bool,
     attempts: BTreeMap<GlobalId, Attempt>,
     /// The server's calls that have not completed in the database, and the responses on their way back.
     calls: Vec<Call>,
@@ -123,6 +124,7 @@ impl World {
             random: SplitMix64::new(seed),
             database: Database::new(kind),
             applications: Vec::new(),
+            reports_ahead: [2, 4].contains(&(seed % 5)),
             attempts: BTreeMap::new(),
             calls: Vec::new(),
             responses: Vec::new(),
