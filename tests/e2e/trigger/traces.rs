@@ -198,14 +198,39 @@ fn a_collector_that_hangs_or_is_absent_delays_no_commit_and_the_exit_only_briefl
 }
 
 #[test]
-fn an_unsupported_setting_turns_tracing_off_and_then_no_message_changes() {
+fn an_unsupported_value_is_ignored_with_a_warning() {
+    let (server, collector) = (with_queues("1"), Collector::start());
+    send_all(&server, "orders", [order(0)]);
+    let ignored = [
+        ("OTEL_EXPORTER_OTLP_COMPRESSION", "gzip"),
+        ("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc"),
+        ("OTEL_PROPAGATORS", "tracecontext,b3"),
+        ("OTEL_ATTRIBUTE_VALUE_LENGTH_LIMIT", "4095"),
+        ("OTEL_BSP_MAX_QUEUE_SIZE", "0"),
+        ("OTEL_TRACES_SAMPLER_ARG", "-1"),
+        ("OTEL_RESOURCE_ATTRIBUTES", "site=K%C3%B6ln%2C%20DE,odd,service.name=other"),
+    ];
+    let mut command = traced(&server, &collector.url, SEND);
+    command.envs(ignored).env("OTEL_TRACES_SAMPLER", "traceidratio").env("OTEL_SERVICE_NAME", "shop");
+    let run = Run::of(command.arg("--until-empty"));
+    for (name, _) in ignored {
+        assert!(run.code == Some(0) && run.stderr.contains(&format!("ignoring a value of {name}: ")), "{run:?}");
+    }
+    assert_eq!(collector.spans().len(), 3);
+    let resource = collector.exports()[0].resource_spans[0].resource.clone().unwrap();
+    let resource = attributes(&resource.attributes);
+    assert_eq!([resource["site"].as_str(), resource["service.name"].as_str()], ["Köln, DE", "shop"]);
+}
+
+#[test]
+fn an_unusable_endpoint_turns_tracing_off_and_then_no_message_changes() {
     let (server, collector) = (with_queues("1"), Collector::start());
     send_all(&server, "orders", [order(0), Message::text("tea")]);
     let mut command = traced(&server, &collector.url, SEND);
     command.arg("--until-empty");
     for (name, value, expected) in [
         ("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "localhost:4318", "must begin with https://HOST or http://HOST"),
-        ("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc", "support http/protobuf, but not grpc"),
+        ("OTEL_EXPORTER_OTLP_CLIENT_KEY", "key.pem", "do not support client certificates"),
     ] {
         let run = Run::of(command.env(name, value));
         assert!(run.code == Some(0) && run.stderr.contains(name) && run.stderr.contains(expected), "{run:?}");

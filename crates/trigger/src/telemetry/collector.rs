@@ -29,7 +29,7 @@ struct Collector {
     is_failing: AtomicBool,
 }
 
-pub fn exporter(Settings { url, certificate, headers, timeout }: &Settings) -> Result<SpanExporter, VariableError> {
+pub fn exporter(Settings { url, certificate, headers, timeout, .. }: &Settings) -> Result<SpanExporter, VariableError> {
     let uri: Uri = url.value.parse().map_err(|_| url.error("this is not a URL such as http://HOST:4318"))?;
     if uri.authority().is_some_and(|authority| authority.as_str().contains('@')) {
         return Err(url.error("the URL has a user; put the credentials into OTEL_EXPORTER_OTLP_HEADERS"));

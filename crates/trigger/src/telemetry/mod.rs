@@ -1,7 +1,7 @@
 //! OpenTelemetry traces of the triggers in this process. They are off unless the environment names a collector.
 //!
 //! ```text
-//! variables   checks the standard `OTEL_` variables
+//! variables   reads the standard `OTEL_` variables
 //! collector   posts spans, on the thread of the SDK's batch processor
 //! context     the W3C trace context in the headers of a message
 //! span        one span, by the messaging conventions that the clients follow
@@ -15,9 +15,10 @@ mod variables;
 use std::sync::OnceLock;
 
 use opentelemetry::trace::TracerProvider;
-use opentelemetry::{InstrumentationScope, Key};
+use opentelemetry::{InstrumentationScope, KeyValue};
 use opentelemetry_sdk::Resource;
-use opentelemetry_sdk::trace::{SdkTracer, SdkTracerProvider};
+use opentelemetry_sdk::resource::TelemetryResourceDetector;
+use opentelemetry_sdk::trace::{BatchSpanProcessor, SdkTracer, SdkTracerProvider};
 
 pub(crate) use context::{TraceHeaders, copy_context};
 pub(crate) use span::Span;
@@ -48,14 +49,18 @@ impl Telemetry {
 
     fn try_start() -> Result<Option<Telemetry>, VariableError> {
         let Some(settings) = variables::read(&|name| std::env::var_os(name))? else { return Ok(None) };
-        let name = Resource::builder().build().get(&Key::new("service.name"));
-        let resource = match name.filter(|name| !name.as_str().starts_with("unknown_service")) {
-            Some(_) => Resource::builder(),
-            None => Resource::builder().with_service_name("handfast-trigger"),
-        };
         let exporter = collector::exporter(&settings)?;
-        let provider =
-            SdkTracerProvider::builder().with_resource(resource.build()).with_batch_exporter(exporter).build();
+        for ignored in &settings.ignored {
+            tracing::warn!("ignoring a value of {ignored}");
+        }
+        let resource = Resource::builder_empty()
+            .with_detector(Box::new(TelemetryResourceDetector))
+            .with_attributes(settings.resource.into_iter().map(|(name, value)| KeyValue::new(name, value)));
+        let provider = SdkTracerProvider::builder()
+            .with_resource(resource.build())
+            .with_sampler(settings.sampler)
+            .with_span_processor(BatchSpanProcessor::builder(exporter).with_batch_config(settings.batch).build())
+            .build();
         let scope = InstrumentationScope::builder("handfast").with_version(env!("CARGO_PKG_VERSION"));
         TRACER.get_or_init(|| provider.tracer_with_scope(scope.with_schema_url(SCHEMA_URL).build()));
         Ok(Some(Telemetry(provider)))

@@ -1,11 +1,16 @@
-//! Checks the standard variables that concern traces. The SDK reads most of them itself, but silently replaces a value
-//! that it does not support with its default.
+//! Reads the standard variables that concern traces. As their specification asks, an unsupported value is reported, and
+//! its default applies. The SDK reads most of them too, but reports nothing, and takes numbers of any size.
 
 use std::collections::HashMap;
 use std::ffi::OsString;
+use std::fmt::Display;
+use std::ops::RangeInclusive;
+use std::str::FromStr;
 use std::time::Duration;
 
 use hyper::header::{HeaderName, HeaderValue};
+use opentelemetry_sdk::trace::{BatchConfig, BatchConfigBuilder, Sampler};
+use percent_encoding::percent_decode_str;
 
 use crate::limits::{EXPORT_WITHIN, SPANS_QUEUED_MAX};
 
@@ -31,6 +36,12 @@ pub struct Settings {
     /// The exporter would take an empty variable for traces over the one for all signals.
     pub headers: HashMap<String, String>,
     pub timeout: Duration,
+    /// The resource's attributes, which include `service.name`.
+    pub resource: HashMap<String, String>,
+    pub sampler: Sampler,
+    pub batch: BatchConfig,
+    /// The values that have no effect.
+    pub ignored: Vec<VariableError>,
 }
 
 const SAMPLERS: [&str; 6] = [
@@ -42,59 +53,50 @@ const SAMPLERS: [&str; 6] = [
     "parentbased_traceidratio",
 ];
 
-const UNSUPPORTED: [&str; 10] = [
+const UNSUPPORTED: [&str; 6] = [
     "OTEL_ATTRIBUTE_COUNT_LIMIT",
     "OTEL_ATTRIBUTE_VALUE_LENGTH_LIMIT",
     "OTEL_CONFIG_FILE",
     "OTEL_EXPERIMENTAL_CONFIG_FILE",
-    "OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE",
-    "OTEL_EXPORTER_OTLP_CLIENT_KEY",
-    "OTEL_EXPORTER_OTLP_TRACES_CLIENT_CERTIFICATE",
-    "OTEL_EXPORTER_OTLP_TRACES_CLIENT_KEY",
     "OTEL_LINK_ATTRIBUTE_COUNT_LIMIT",
     "OTEL_SPAN_ATTRIBUTE_VALUE_LENGTH_LIMIT",
 ];
 
-/// Each with its least and its greatest value.
-const NUMBERS: [(&str, u32, u32); 5] = [
-    ("OTEL_BSP_MAX_EXPORT_BATCH_SIZE", 1, SPANS_QUEUED_MAX),
-    ("OTEL_BSP_MAX_QUEUE_SIZE", 1, SPANS_QUEUED_MAX),
-    ("OTEL_BSP_SCHEDULE_DELAY", 1, u32::MAX),
-    ("OTEL_SPAN_ATTRIBUTE_COUNT_LIMIT", 0, u32::MAX),
-    ("OTEL_SPAN_LINK_COUNT_LIMIT", 0, u32::MAX),
-];
-
-/// Returns `None` if tracing is off. The variables of the exporter then do not matter.
+/// Returns `None` if tracing is off. Fails for a client certificate, because a setting that asks for protection must not
+/// be ignored.
 pub fn read(lookup: &dyn Fn(&str) -> Option<OsString>) -> Result<Option<Settings>, VariableError> {
-    let environment = Environment(lookup);
+    let mut environment = Environment { lookup, ignored: Vec::new() };
     let Some(mut url) = environment.of_exporter("ENDPOINT") else { return Ok(None) };
-    let disabled = environment.get("OTEL_SDK_DISABLED").map(Variable::lowercase);
-    if one_of(disabled, &["true", "false"])? == Some("true")
-        || one_of(environment.get("OTEL_TRACES_EXPORTER").map(Variable::lowercase), &["otlp", "none"])? == Some("none")
-    {
+    if environment.is_disabled() {
         return Ok(None);
     }
-    one_of(environment.of_exporter("PROTOCOL").map(Variable::lowercase), &["http/protobuf"])?;
-    one_of(environment.of_exporter("COMPRESSION").map(Variable::lowercase), &["none"])?;
-    environment.check_sdk()?;
-    let headers = pairs(environment.of_exporter("HEADERS"), |name, value| {
-        HeaderName::try_from(name).is_ok() && !value.is_empty() && HeaderValue::from_str(value).is_ok()
-    })?;
-    let milliseconds = |variable: Option<Variable>| variable.map(|it| it.number(1, u32::MAX)).transpose();
-    let timeout = milliseconds(environment.of_exporter("TIMEOUT"))?.unwrap_or(EXPORT_WITHIN.as_millis() as u32);
-    let timeout = timeout.min(milliseconds(environment.get("OTEL_BSP_EXPORT_TIMEOUT"))?.unwrap_or(u32::MAX));
+    if let Some(variable) = ["CLIENT_CERTIFICATE", "CLIENT_KEY"].iter().find_map(|key| environment.of_exporter(key)) {
+        return Err(variable.error("triggers do not support client certificates"));
+    }
     if url.name == "OTEL_EXPORTER_OTLP_ENDPOINT" {
         url.value = format!("{}/v1/traces", url.value.trim_end_matches('/'));
     }
-    let certificate = environment.of_exporter("CERTIFICATE");
-    Ok(Some(Settings { url, certificate, headers, timeout: Duration::from_millis(timeout.into()) }))
+    environment.check_others();
+    Ok(Some(Settings {
+        url,
+        certificate: environment.of_exporter("CERTIFICATE"),
+        headers: environment.headers(),
+        timeout: environment.timeout(),
+        resource: environment.resource(),
+        sampler: environment.sampler(),
+        batch: environment.batch(),
+        ignored: environment.ignored,
+    }))
 }
 
-struct Environment<'l>(&'l dyn Fn(&str) -> Option<OsString>);
+struct Environment<'l> {
+    lookup: &'l dyn Fn(&str) -> Option<OsString>,
+    ignored: Vec<VariableError>,
+}
 
 impl Environment<'_> {
     fn get(&self, name: &str) -> Option<Variable> {
-        let value = self.0(name).filter(|value| !value.is_empty())?;
+        let value = (self.lookup)(name).filter(|value| !value.is_empty())?;
         Some(Variable { name: name.to_owned(), value: value.to_string_lossy().into_owned() })
     }
 
@@ -103,57 +105,118 @@ impl Environment<'_> {
         self.get(&format!("OTEL_EXPORTER_OTLP_TRACES_{key}")).or_else(|| self.get(&format!("OTEL_EXPORTER_OTLP_{key}")))
     }
 
-    fn check_sdk(&self) -> Result<(), VariableError> {
-        if let Some(variable) = UNSUPPORTED.iter().find_map(|name| self.get(name)) {
-            return Err(variable.error("triggers do not support this variable"));
-        }
-        for (name, least, greatest) in NUMBERS {
-            self.get(name).map(|variable| variable.number(least, greatest)).transpose()?;
-        }
-        // A message's `baggage` is passed on like any other header.
-        let propagators = self.get("OTEL_PROPAGATORS").map(|it| Variable { value: it.value.replace(' ', ""), ..it });
-        one_of(propagators, &["tracecontext", "tracecontext,baggage", "baggage,tracecontext"])?;
-        if one_of(self.get("OTEL_TRACES_SAMPLER"), &SAMPLERS)?.is_some_and(|name| name.ends_with("traceidratio"))
-            && let Some(ratio) = self.get("OTEL_TRACES_SAMPLER_ARG")
-            && !ratio.value.parse().is_ok_and(|ratio: f64| (0.0..=1.0).contains(&ratio))
-        {
-            return Err(ratio.error(format!("{:?} is not a number from 0 to 1", ratio.value)));
-        }
-        pairs(self.get("OTEL_RESOURCE_ATTRIBUTES"), |name, _| !name.is_empty()).map(drop)
+    fn is_disabled(&mut self) -> bool {
+        self.one_of(self.get("OTEL_SDK_DISABLED"), &["true", "false"]) == Some("true")
+            || self.one_of(self.get("OTEL_TRACES_EXPORTER"), &["otlp", "none"]) == Some("none")
     }
-}
 
-fn one_of<'s>(variable: Option<Variable>, supported: &[&'s str]) -> Result<Option<&'s str>, VariableError> {
-    let Some(variable) = variable else { return Ok(None) };
-    match supported.iter().find(|value| **value == variable.value) {
-        Some(value) => Ok(Some(value)),
-        None => Err(variable.error(format!("triggers support {}, but not {}", supported.join(" or "), variable.value))),
+    /// Checks the variables that change nothing, and the limits that the SDK reads.
+    fn check_others(&mut self) {
+        for name in UNSUPPORTED {
+            let found = self.get(name).map(|variable| variable.error("triggers do not support this variable"));
+            self.ignored.extend(found);
+        }
+        for name in ["OTEL_SPAN_ATTRIBUTE_COUNT_LIMIT", "OTEL_SPAN_LINK_COUNT_LIMIT"] {
+            self.number(self.get(name), 0..=u32::MAX);
+        }
+        self.one_of(self.of_exporter("PROTOCOL"), &["http/protobuf"]);
+        self.one_of(self.of_exporter("COMPRESSION"), &["none"]);
+        let Some(Variable { name, value }) = self.get("OTEL_PROPAGATORS") else { return };
+        for propagator in value.split_terminator(',') {
+            let propagator = Variable { name: name.clone(), value: propagator.trim().to_owned() };
+            // A message's `baggage` is passed on like any other header.
+            self.one_of(Some(propagator), &["tracecontext", "baggage"]);
+        }
     }
-}
 
-/// The error does not repeat the value, which may be a secret.
-fn pairs(list: Option<Variable>, is_valid: fn(&str, &str) -> bool) -> Result<HashMap<String, String>, VariableError> {
-    let Some(list) = list else { return Ok(HashMap::new()) };
-    let pair = |pair: &str| {
-        let (name, value) = pair.split_once('=').map(|(name, value)| (name.trim(), value.trim()))?;
-        is_valid(name, value).then(|| (name.to_owned(), value.to_owned()))
-    };
-    let pairs: Option<_> = list.value.split_terminator(',').map(pair).collect();
-    pairs.ok_or_else(|| list.error("this is not a list such as NAME=VALUE,NAME=VALUE"))
+    fn headers(&mut self) -> HashMap<String, String> {
+        self.pairs(self.of_exporter("HEADERS"), |name, value| {
+            HeaderName::try_from(name).is_ok() && !value.is_empty() && HeaderValue::from_str(value).is_ok()
+        })
+    }
+
+    fn timeout(&mut self) -> Duration {
+        let of_exporter = self.milliseconds(self.of_exporter("TIMEOUT")).unwrap_or(EXPORT_WITHIN);
+        of_exporter.min(self.milliseconds(self.get("OTEL_BSP_EXPORT_TIMEOUT")).unwrap_or(Duration::MAX))
+    }
+
+    fn resource(&mut self) -> HashMap<String, String> {
+        let decode = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
+        let encoded = self.pairs(self.get("OTEL_RESOURCE_ATTRIBUTES"), |name, _| !name.is_empty());
+        let mut resource = HashMap::from([("service.name".to_owned(), "handfast-trigger".to_owned())]);
+        resource.extend(encoded.iter().map(|(name, value)| (decode(name), decode(value))));
+        resource.extend(self.get("OTEL_SERVICE_NAME").map(|name| ("service.name".to_owned(), name.value)));
+        resource
+    }
+
+    fn sampler(&mut self) -> Sampler {
+        let name = self.one_of(self.get("OTEL_TRACES_SAMPLER"), &SAMPLERS).unwrap_or("parentbased_always_on");
+        let root = match name.trim_start_matches("parentbased_") {
+            "always_on" => Sampler::AlwaysOn,
+            "always_off" => Sampler::AlwaysOff,
+            _ => Sampler::TraceIdRatioBased(self.number(self.get("OTEL_TRACES_SAMPLER_ARG"), 0.0..=1.0).unwrap_or(1.0)),
+        };
+        if name.starts_with("parentbased_") { Sampler::ParentBased(Box::new(root)) } else { root }
+    }
+
+    /// The defaults are those of the specification. The builder's own come from the unchecked variables.
+    fn batch(&mut self) -> BatchConfig {
+        let queued = self.number(self.get("OTEL_BSP_MAX_QUEUE_SIZE"), 1..=SPANS_QUEUED_MAX).unwrap_or(2048);
+        let exported = self.number(self.get("OTEL_BSP_MAX_EXPORT_BATCH_SIZE"), 1..=SPANS_QUEUED_MAX).unwrap_or(512);
+        let delay = self.milliseconds(self.get("OTEL_BSP_SCHEDULE_DELAY")).unwrap_or(Duration::from_secs(5));
+        BatchConfigBuilder::default()
+            .with_max_queue_size(queued as usize)
+            .with_max_export_batch_size(exported as usize)
+            .with_scheduled_delay(delay)
+            .build()
+    }
+
+    fn one_of<'s>(&mut self, variable: Option<Variable>, supported: &[&'s str]) -> Option<&'s str> {
+        let variable = variable?;
+        let found = supported.iter().copied().find(|value| value.eq_ignore_ascii_case(&variable.value));
+        if found.is_none() {
+            let what = format!("triggers support {}, but not {:?}", supported.join(" or "), variable.value);
+            self.ignored.push(variable.error(what));
+        }
+        found
+    }
+
+    fn number<N>(&mut self, variable: Option<Variable>, range: RangeInclusive<N>) -> Option<N>
+    where
+        N: FromStr + PartialOrd + Display,
+    {
+        let variable = variable?;
+        let found = variable.value.parse::<N>().ok().filter(|number| range.contains(number));
+        if found.is_none() {
+            let what = format!("{:?} is not a number from {} to {}", variable.value, range.start(), range.end());
+            self.ignored.push(variable.error(what));
+        }
+        found
+    }
+
+    fn milliseconds(&mut self, variable: Option<Variable>) -> Option<Duration> {
+        self.number(variable, 1..=u32::MAX).map(|number| Duration::from_millis(number.into()))
+    }
+
+    /// The valid entries of a list. An invalid one is reported by its position, because it may be a secret.
+    fn pairs(&mut self, list: Option<Variable>, is_valid: fn(&str, &str) -> bool) -> HashMap<String, String> {
+        let mut pairs = HashMap::new();
+        let Some(list) = list else { return pairs };
+        for (index, entry) in list.value.split_terminator(',').enumerate() {
+            match entry.split_once('=').map(|(name, value)| (name.trim(), value.trim())) {
+                Some((name, value)) if is_valid(name, value) => {
+                    pairs.insert(name.to_owned(), value.to_owned());
+                }
+                _ => self.ignored.push(list.error(format!("entry {} is not NAME=VALUE", index + 1))),
+            }
+        }
+        pairs
+    }
 }
 
 impl Variable {
     pub fn error(&self, what: impl Into<String>) -> VariableError {
         VariableError { name: self.name.clone(), what: what.into() }
-    }
-
-    fn lowercase(self) -> Variable {
-        Variable { value: self.value.to_ascii_lowercase(), ..self }
-    }
-
-    fn number(&self, least: u32, greatest: u32) -> Result<u32, VariableError> {
-        let number = self.value.parse().ok().filter(|number| (least..=greatest).contains(number));
-        number.ok_or_else(|| self.error(format!("{:?} is not a whole number from {least} to {greatest}", self.value)))
     }
 }
 
@@ -164,36 +227,33 @@ mod tests {
     const ON: &str = "EXPORTER_OTLP_ENDPOINT=http://localhost:4318/";
 
     /// The variables are written without `OTEL_`.
-    fn url(variables: &[&str]) -> Result<Option<String>, String> {
+    fn settings(variables: &[&str]) -> Option<Settings> {
         let lookup = |name: &str| {
             variables.iter().find_map(|line| line.strip_prefix(&name[5..])?.strip_prefix('=').map(OsString::from))
         };
-        read(&lookup).map(|found| found.map(|found| found.url.value)).map_err(|error| error.to_string())
+        read(&lookup).unwrap()
     }
 
     #[test]
     fn only_an_endpoint_turns_tracing_on() {
+        let url = |variables: &[&str]| settings(variables).map(|found| found.url.value);
         let grpc = "EXPORTER_OTLP_PROTOCOL=grpc";
         for off in [&[grpc][..], &["EXPORTER_OTLP_ENDPOINT="], &[ON, grpc, "SDK_DISABLED=TRUE"]] {
-            assert_eq!(url(off), Ok(None));
+            assert_eq!(url(off), None);
         }
-        assert_eq!(url(&[ON, "TRACES_EXPORTER=none"]), Ok(None));
-        let http = "EXPORTER_OTLP_TRACES_PROTOCOL=http/protobuf";
-        assert_eq!(url(&[ON, grpc, http]), Ok(Some("http://localhost:4318/v1/traces".into())));
-        assert_eq!(
-            url(&[ON, "EXPORTER_OTLP_TRACES_ENDPOINT=http://localhost/a"]),
-            Ok(Some("http://localhost/a".into()))
-        );
+        assert_eq!(url(&[ON, "TRACES_EXPORTER=none"]), None);
+        assert_eq!(url(&[ON]).unwrap(), "http://localhost:4318/v1/traces");
+        assert_eq!(url(&[ON, "EXPORTER_OTLP_TRACES_ENDPOINT=http://localhost/a"]).unwrap(), "http://localhost/a");
     }
 
     #[test]
-    fn a_value_without_effect_is_an_error() {
+    fn a_value_without_effect_is_reported() {
         for wrong in [
             "EXPORTER_OTLP_TRACES_PROTOCOL=http/json",
             "EXPORTER_OTLP_COMPRESSION=gzip",
             "EXPORTER_OTLP_HEADERS=Bearer hunter2",
             "EXPORTER_OTLP_TIMEOUT=10s",
-            "EXPORTER_OTLP_CLIENT_KEY=key.pem",
+            "ATTRIBUTE_VALUE_LENGTH_LIMIT=4095",
             "TRACES_EXPORTER=zipkin",
             "TRACES_SAMPLER=xray",
             "TRACES_SAMPLER_ARG=10",
@@ -202,9 +262,10 @@ mod tests {
             "RESOURCE_ATTRIBUTES=shop",
             "SDK_DISABLED=1",
         ] {
-            let error = url(&[ON, wrong, "TRACES_SAMPLER=traceidratio"]).unwrap_err();
-            let name = wrong.split('=').next().unwrap();
-            assert!(error.starts_with(&format!("OTEL_{name}: ")) && !error.contains("hunter2"), "{error}");
+            let ignored = settings(&[ON, wrong, "TRACES_SAMPLER=TraceIdRatio"]).unwrap().ignored;
+            let [VariableError { name, what }] = &ignored[..] else { panic!("{wrong}: {ignored:?}") };
+            assert_eq!(name.strip_prefix("OTEL_"), wrong.split('=').next());
+            assert!(!what.contains("hunter2"), "{what}");
         }
     }
 }
