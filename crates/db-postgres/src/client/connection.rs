@@ -424,6 +424,11 @@ fn not_connected(resource: &ResourceName, error: ConnectError) -> JoinError {
             }
             database(cause)
         }
+        // Callers classify the driver's own error, which cannot carry the other servers' causes.
+        ConnectError::Several { causes, last } => {
+            tracing::warn!(%resource, "no server of the database is usable: {causes}");
+            not_connected(resource, *last)
+        }
         ConnectError::TimedOut { within, .. } => JoinError::TimedOut { within },
         ConnectError::Unprotected(_)
         | ConnectError::Trust(_)

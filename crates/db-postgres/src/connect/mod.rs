@@ -109,6 +109,25 @@ pub enum ConnectError {
     Postgres { cause: Error, ignored: Option<PasswordFileIgnored> },
     #[error("the address has no host")]
     NoServer,
+    /// No server of a list is usable. The last failure decides whether callers try again.
+    #[error("{causes}")]
+    Several { causes: String, last: Box<ConnectError> },
+}
+
+impl ConnectError {
+    pub fn last(&self) -> &ConnectError {
+        if let ConnectError::Several { last, .. } = self { last } else { self }
+    }
+
+    /// The text with the driver's causes, which its own text leaves out.
+    fn with_causes(&self) -> String {
+        match self {
+            ConnectError::Postgres { cause, ignored } => {
+                format!("{}{}", postgres_words(cause), in_parentheses(ignored.as_ref()))
+            }
+            other => other.to_string(),
+        }
+    }
 }
 
 /// Connects to the first writable server. If all servers are standbys, it connects to the first, and the caller reports
@@ -119,7 +138,7 @@ pub async fn connect(target: Target<'_>, secrets: &Secrets, within: Duration) ->
     // `connect_timeout` of the address, where 0 means none.
     let most = target.config.get_connect_timeout().copied().filter(|most| !most.is_zero()).unwrap_or(within);
     let settings = Settings::of(target.address, secrets)?;
-    let mut search = Search { target, settings, standby: None, failure: ConnectError::NoServer };
+    let mut search = Search { target, settings, standby: None, failure: ConnectError::NoServer, causes: Vec::new() };
     for (at, server) in servers.iter().enumerate() {
         let share = share(end, servers.len() - at).min(Instant::now() + most);
         if let Some(connected) = search.try_server(server, secrets, servers.len() == 1, share).await {
@@ -128,6 +147,9 @@ pub async fn connect(target: Target<'_>, secrets: &Secrets, within: Duration) ->
     }
     match (search.standby, search.failure) {
         (Some(standby), ConnectError::NoServer) => Ok(standby),
+        (_, last) if servers.len() > 1 => {
+            Err(ConnectError::Several { causes: search.causes.join("; "), last: Box::new(last) })
+        }
         (_, failure) => Err(failure),
     }
 }
@@ -138,9 +160,21 @@ struct Search<'a> {
     standby: Option<Connected>,
     /// The last one.
     failure: ConnectError,
+    /// Each server that was tried, with the reason why it is not used.
+    causes: Vec<String>,
 }
 
 impl Search<'_> {
+    fn note(&mut self, server: &Server, cause: &str) {
+        self.causes.push(format!("{}:{}: {cause}", server.name(), server.port()));
+        self.causes.dedup();
+    }
+
+    fn fail(&mut self, server: &Server, failure: ConnectError) {
+        self.note(server, &failure.with_causes());
+        self.failure = failure;
+    }
+
     async fn try_server(
         &mut self,
         server: &Server,
@@ -155,7 +189,7 @@ impl Search<'_> {
         let login = match self.login(server, secrets, is_local).await {
             Ok(login) => login,
             Err(error) => {
-                self.failure = error;
+                self.fail(server, error);
                 return None;
             }
         };
@@ -167,10 +201,11 @@ impl Search<'_> {
             match opened {
                 Ok(Ok((connected, true))) => return Some(connected),
                 Ok(Ok((standby, false))) => {
+                    self.note(server, "the server is a standby or the database is read-only");
                     self.standby.get_or_insert(standby);
                 }
-                Ok(Err(cause)) => self.failure = ConnectError::Postgres { cause, ignored: login.ignored.clone() },
-                Err(_) => self.failure = ConnectError::TimedOut { server: login.name(), within: end - began },
+                Ok(Err(cause)) => self.fail(server, ConnectError::Postgres { cause, ignored: login.ignored.clone() }),
+                Err(_) => self.fail(server, ConnectError::TimedOut { server: login.name(), within: end - began }),
             }
         }
         None

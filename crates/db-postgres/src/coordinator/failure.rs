@@ -21,8 +21,7 @@ pub enum Failure {
     #[error(transparent)]
     Address(#[from] AddressRefused),
     #[error(
-        "{}: {}add a line to the password file or a secret file to HANDFAST_SECRETS{}",
-        postgres_words(cause),
+        "{cause}: {}add a line to the password file or a secret file to HANDFAST_SECRETS{}",
         variable.as_ref().map(|name| format!("set {name} or PGPASSWORD to the password of user {user}, or ")).unwrap_or_default(),
         ignored.as_ref().map(|ignored| format!(" ({ignored})")).unwrap_or_default()
     )]
@@ -31,7 +30,7 @@ pub enum Failure {
         /// The environment variable that may hold the password, or `None` for a remote database (S13).
         variable: Option<String>,
         ignored: Option<PasswordFileIgnored>,
-        cause: tokio_postgres::Error,
+        cause: String,
     },
     /// The connection failed, and PostgreSQL's message does not give the reason.
     #[error(transparent)]
@@ -78,7 +77,11 @@ impl CallError for Failure {
             }
             Failure::TimedOut => Class::TimedOut,
             Failure::Postgres(error) => class(error),
-            Failure::NotConnected(ConnectError::TimedOut { .. }) => Class::Unreachable,
+            Failure::NotConnected(error) => match error.last() {
+                ConnectError::Postgres { cause, .. } => class(cause),
+                ConnectError::TimedOut { .. } => Class::Unreachable,
+                _ => Class::Refused,
+            },
             _ => Class::Refused,
         }
     }

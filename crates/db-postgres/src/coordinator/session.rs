@@ -12,7 +12,7 @@ use tokio_postgres::{Client, Statement};
 use uuid::Uuid;
 
 use super::address::PostgresAddress;
-use super::failure::{Failure, is_handshake, is_network};
+use super::failure::{Failure, is_handshake, is_network, postgres_words};
 use super::tables::Tables;
 use crate::connect::{ConnectError, Connected, Notices, Target, connect, is_elsewhere};
 
@@ -45,9 +45,13 @@ impl Session {
                 let statements = HashMap::new();
                 Ok(Session { client, server, is_encrypted: tls.is_some(), tls_failure, io, notices, statements })
             }
-            Err(ConnectError::Postgres { cause, ignored }) if is_refused_login(&cause) => {
+            Err(error) if matches!(error.last(), ConnectError::Postgres { cause, .. } if is_refused_login(cause)) => {
                 let is_local = is_elsewhere(address.config()).await.is_none();
                 let variable = (is_local || !passwords_bound).then(|| Secrets::variable_of(name));
+                let (cause, ignored) = match error {
+                    ConnectError::Postgres { cause, ignored } => (postgres_words(&cause), ignored),
+                    several => (several.to_string(), None),
+                };
                 Err(Failure::Authentication { user: address.user().to_owned(), variable, ignored, cause })
             }
             Err(ConnectError::Postgres { cause, .. }) => Err(Failure::Postgres(cause)),

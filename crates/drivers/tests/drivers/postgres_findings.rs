@@ -164,6 +164,13 @@ async fn a_missing_or_replaced_database_is_reported() {
                      database";
     assert_eq!(bad(&drivers().test(Target::Registered(&resource)).await), [read_only, missing]);
 
+    let mut stopped = postgres(&[]);
+    stopped.kill();
+    let [first, second] = [&server, &stopped].map(|server| server.url().split(['@', '/']).nth(3).unwrap().to_owned());
+    let both = bad(&candidate(MARKER, &server.url().replace(&first, &format!("{first},{second}"))).await);
+    let causes = format!("{first}: the server is a standby or the database is read-only; {second}: ");
+    assert!(both[0].contains(&causes) && both[0].contains("Connection refused"), "{both:?}");
+
     let address = server.url().trim_end_matches("postgres").to_owned() + "nowhere";
     let no_database = bad(&candidate(MARKER, &address).await);
     assert!(
