@@ -10,6 +10,7 @@ use handfast_client::{
 };
 use handfast_protocol::{QueueName, Timestamp, show_byte_count};
 use handfast_queue::leader::limits::space_margin;
+use handfast_server::limits::{HELD_REPORTED_AFTER, STORED_REPORTED_PERCENT};
 
 use super::clock_alerts;
 use super::dead_letters::describe_error;
@@ -27,7 +28,7 @@ const DEAD_LETTERED_WITHIN: Duration = Duration::from_secs(24 * 3600);
 const UNREAD_FOR: Duration = Duration::from_secs(600);
 
 /// A consumer raises an alert once it has held a message for this long.
-pub const LOCKED_FOR: Duration = Duration::from_secs(30);
+pub const LOCKED_FOR: Duration = HELD_REPORTED_AFTER;
 
 /// A refused request raises an alert for this long.
 pub const REFUSED_WITHIN: Duration = Duration::from_secs(900);
@@ -353,12 +354,14 @@ fn disk(gauges: &[GaugeView]) -> Option<Alert> {
 }
 
 fn stored(gauges: &[GaugeView]) -> Option<Alert> {
-    gauge_value(gauges, "max_stored_used_percent").filter(|percent| *percent >= 90).map(|percent| Alert {
-        urgency: Urgency::Now,
-        title: format!("Messages take {percent}% of --max-stored"),
-        text: "Sends that do not fit are rejected until messages are received or the limit is raised.".to_owned(),
-        remedy: Remedy::Command("handfast queue list".to_owned()),
-    })
+    gauge_value(gauges, "max_stored_used_percent").filter(|percent| *percent >= STORED_REPORTED_PERCENT).map(
+        |percent| Alert {
+            urgency: Urgency::Now,
+            title: format!("Messages take {percent}% of --max-stored"),
+            text: "Sends that do not fit are rejected until messages are received or the limit is raised.".to_owned(),
+            remedy: Remedy::Command("handfast queue list".to_owned()),
+        },
+    )
 }
 
 fn dead_letters(seen: &Observed) -> Vec<Alert> {

@@ -73,6 +73,15 @@ pub const STANDBY_CHECK_EVERY: Duration = Duration::from_secs(60);
 /// The time after which the log repeats that a resource or a remote is still unavailable.
 pub const OUTAGE_LOGGED_EVERY: Duration = Duration::from_secs(600);
 
+/// The log and the console report a consumer that has held a message for this long.
+pub const HELD_REPORTED_AFTER: Duration = Duration::from_secs(30);
+
+/// The number of such consumers that one health check examines.
+pub const HOLDERS_LOGGED_MAX: usize = 256;
+
+/// The log and the console report that messages take this share of `--max-stored`.
+pub const STORED_REPORTED_PERCENT: u64 = 90;
+
 const _: () = assert!(MESSAGE_BYTES_MAX < REQUESTED_KIB_MAX << 10, "one request of large bodies always fits");
 const _: () = assert!(RECEIVES_OPEN_MAX <= SESSION_UNITS_MAX, "a request takes one unit at least");
 
@@ -201,6 +210,10 @@ pub const RESERVE_BYTES_MIN: u64 = 256 << 20;
 
 /// While disk space is low, a flush is requested after this many checks: every 5 s.
 pub const LOOKS_PER_FLUSH: u32 = 25;
+
+/// Sends resume when free space has stayed above its threshold for this many checks, which take 30 s. A small volume
+/// may never regain the margin at which they resume at once, because the log keeps its segments.
+pub const LOOKS_WITHIN_MARGIN_MAX: u32 = 150;
 
 /// The free space that such a flush needs to write the memtables. Without it, the store would fail and stop the server
 /// (D12).

@@ -102,6 +102,7 @@ async fn a_full_server_drains_in_strict_order_with_bounded_headroom() {
     handfast.send_batch("orders", ["a", "b"].map(|text| Message::text(text.repeat(512))).into()).await.unwrap();
     assert!(server.run(&["send", "shipments", "x"]).refused(1).contains("the server is full"));
     assert!(server.run(&["status"]).ok().contains("100% of --max-stored"));
+    crate::harness::until("the log has it", || server.log().contains("at least 99% of --max-stored"));
     assert!(server.run(&["receive", "orders", "--key", "a"]).refused(1).contains("strict order"));
 
     let mut chain = handfast.chain("orders", ReceiveOptions::new().wait(LONG), 8).unwrap();
@@ -113,4 +114,14 @@ async fn a_full_server_drains_in_strict_order_with_bounded_headroom() {
             chain.commit(transaction).await.unwrap();
         }
     }
+}
+
+#[tokio::test]
+#[ignore = "nightly: it waits for 45 s"]
+async fn nightly_the_log_reports_a_held_message_once() {
+    let (server, handfast) = with_orders(&["tea"]).await;
+    let _held = handfast.begin_receive("orders", LONG).await.unwrap().unwrap();
+    tokio::time::sleep(Duration::from_secs(45)).await;
+    let log = server.log();
+    assert_eq!(log.matches("a consumer of orders has held a message for over 30s").count(), 1, "{log}");
 }

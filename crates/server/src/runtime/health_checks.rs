@@ -16,6 +16,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep};
 
 use super::core_thread::{Core, Stopped};
+use super::queue_warnings::QueueWarnings;
 use super::resource_calls::report_replication;
 use super::standby::Standby;
 use crate::cluster::Cluster;
@@ -26,7 +27,7 @@ pub async fn watch_availability(core: Core, cluster: Arc<Cluster>, drivers: Arc<
     let (mut probes, mut running) = (JoinSet::new(), BTreeMap::<ResourceName, AbortHandle>::new());
     let mut outages = Outages::default();
     let (mut stalled, mut registered) = (BTreeSet::new(), BTreeSet::new());
-    let mut losses = Losses::default();
+    let (mut losses, mut warnings) = (Losses::default(), QueueWarnings::default());
     let mut standby = Standby::new(Arc::clone(&cluster), Arc::clone(&drivers));
     loop {
         sleep(HEALTH_CHECK_EVERY).await;
@@ -60,6 +61,7 @@ pub async fn watch_availability(core: Core, cluster: Arc<Cluster>, drivers: Arc<
             }
         }
         losses.log(&resources);
+        warnings.log(&core).await;
         let before =
             std::mem::replace(&mut registered, resources.iter().map(|view| view.resource.name.clone()).collect());
         before.difference(&registered).for_each(|removed| drivers.forget(removed));

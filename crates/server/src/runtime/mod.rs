@@ -9,6 +9,7 @@ mod command_names;
 pub mod core_thread;
 pub mod health_checks;
 pub mod proposer;
+mod queue_warnings;
 pub mod remote_examination;
 mod remote_fetches;
 pub mod remote_links;

@@ -10,7 +10,7 @@ use handfast_state_machine::Event;
 use tokio::sync::Notify;
 
 use crate::cluster::Cluster;
-use crate::limits::{FLUSH_SPACE_BYTES, HOUSEKEEPING, LOOKS_PER_FLUSH};
+use crate::limits::{FLUSH_SPACE_BYTES, HOUSEKEEPING, LOOKS_PER_FLUSH, LOOKS_WITHIN_MARGIN_MAX};
 use crate::runtime::core_thread::Core;
 
 /// Notifies the core thread when free space falls below its thresholds, and when it recovers. While space is low, this
@@ -18,7 +18,7 @@ use crate::runtime::core_thread::Core;
 /// sends nothing else triggers a flush. If the free space cannot be read, the state is unchanged.
 pub async fn watch_space(core: Core, cluster: &Cluster, path: PathBuf, reserve: u64, flush: &Notify) {
     let mut reported = Space::Ample;
-    let mut watch = Watch { reserve, known: Space::Ample, looks: 0 };
+    let mut watch = Watch::new(reserve);
     loop {
         match free_bytes(&path) {
             Ok(free) => {
@@ -71,6 +71,8 @@ struct Watch {
     known: Space,
     /// Checks since space became low.
     looks: u32,
+    /// Consecutive checks in which only the margin has kept the state.
+    looks_within_margin: u32,
 }
 
 /// The result of one check.
@@ -81,8 +83,16 @@ struct Seen {
 }
 
 impl Watch {
+    fn new(reserve: u64) -> Watch {
+        Watch { reserve, known: Space::Ample, looks: 0, looks_within_margin: 0 }
+    }
+
     fn look(&mut self, free: u64) -> Seen {
-        let space = self.classify(free);
+        let (mut space, without_margin) = (self.classify(free), Watch::new(self.reserve).classify(free));
+        self.looks_within_margin = if space == without_margin { 0 } else { self.looks_within_margin + 1 };
+        if self.looks_within_margin > LOOKS_WITHIN_MARGIN_MAX {
+            space = without_margin;
+        }
         let changed = (space != self.known).then_some(space);
         self.known = space;
         self.looks = if space >= Space::Low { self.looks + 1 } else { 0 };
@@ -128,13 +138,24 @@ mod tests {
             (1 << 40, Space::Low, (1 << 40) + (256 << 20) + 1, Space::Scarce),
         ];
         for (reserve, known, free, expected) in table {
-            assert_eq!(Watch { reserve, known, looks: 0 }.classify(free), expected, "{reserve} {known:?} {free}");
+            assert_eq!(Watch { known, ..Watch::new(reserve) }.classify(free), expected, "{reserve} {known:?} {free}");
         }
     }
 
     #[test]
+    fn p18_sends_resume_if_space_stays_within_the_margin() {
+        let mut watch = Watch::new(100);
+        let mut changes = |free: u64, looks: u32| Vec::from_iter((0..looks).filter_map(|_| watch.look(free).changed));
+        assert_eq!(changes(99, 2 * LOOKS_WITHIN_MARGIN_MAX), [Space::Low]);
+        assert_eq!(changes(120, LOOKS_WITHIN_MARGIN_MAX), []);
+        assert_eq!(changes(99, 1), []);
+        assert_eq!(changes(120, LOOKS_WITHIN_MARGIN_MAX), []);
+        assert_eq!(changes(120, 1), [Space::Scarce]);
+    }
+
+    #[test]
     fn p18_low_space_requests_flushes_while_they_fit() {
-        let mut watch = Watch { reserve: 2 * FLUSH_SPACE_BYTES, known: Space::Ample, looks: 0 };
+        let mut watch = Watch::new(2 * FLUSH_SPACE_BYTES);
         let mut flushes = |free: u64, looks: u32| (0..looks).filter(|_| watch.look(free).flush_now).count();
         assert_eq!(flushes(u64::MAX, 3 * LOOKS_PER_FLUSH), 0);
         assert_eq!(flushes(FLUSH_SPACE_BYTES, 3 * LOOKS_PER_FLUSH), 3);
