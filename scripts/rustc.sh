@@ -6,6 +6,16 @@
 # Huge pages save rustc about a tenth of its time on hosts that give them only on request.
 export MALLOC_CONF=thp:always,metadata_thp:always
 
+# Incremental state costs time that a single build never gets back. Optimised libraries keep it, because it affects
+# their code, whose instructions the tests count.
+if [[ -n ${HANDFAST_BUILD_ONCE:-} && (" $* " == *" --test "* || " $* " != *" opt-level="*) ]]; then
+    arguments=()
+    for argument; do
+        if [[ $argument == incremental=* ]]; then unset 'arguments[-1]'; else arguments+=("$argument"); fi
+    done
+    set -- "${arguments[@]}"
+fi
+
 case " $* " in
     # These spend their time in their own code.
     *" --crate-name handfast_replica "*) ;;
