@@ -89,28 +89,32 @@ fn queues_are_measured_beside_the_disk_of_the_server() {
 }
 
 #[test]
-fn sends_can_be_signed_and_encrypted() {
+#[ignore = "nightly: a variant of a benchmark that runs every time"]
+fn nightly_sends_can_be_signed_and_encrypted() {
     let server = crate::protection::start_with_keys();
     let found = bench(&server, &["send", "--sign", "shop.key", "--encrypt"]);
     assert_eq!((&found["signed"], &found["encrypted"]), (&true.into(), &true.into()));
 }
 
 #[test]
-fn sends_can_be_express() {
+#[ignore = "nightly: a variant of a benchmark that runs every time"]
+fn nightly_sends_can_be_express() {
     let server = Server::start();
     assert_eq!(bench(&server, &["send", "--express"])["express"], true);
     assert_clean(&server);
 }
 
 #[test]
-fn sends_can_go_to_a_topic() {
+#[ignore = "nightly: a variant of a benchmark that runs every time"]
+fn nightly_sends_can_go_to_a_topic() {
     let server = Server::start();
     assert_eq!(bench(&server, &["send", "--subscribers", "3"])["subscribers"], 3);
     assert_clean(&server);
 }
 
 #[test]
-fn sends_can_be_pipelined() {
+#[ignore = "nightly: a variant of a benchmark that runs every time"]
+fn nightly_sends_can_be_pipelined() {
     let server = Server::start();
     let found = bench(&server, &["send", "--window", "100"]);
     assert_eq!((&found["benchmark"], &found["window"]), (&"send".into(), &100.into()));
@@ -139,7 +143,8 @@ fn nightly_a_queue_manager_in_the_process_is_measured_without_a_server() {
 }
 
 #[test]
-fn a_pair_with_sqlite_removes_the_file_that_it_made() {
+#[ignore = "nightly: a variant of a benchmark that runs every time"]
+fn nightly_a_pair_with_sqlite_removes_the_file_that_it_made() {
     let server = Server::start();
     for ahead in [&[][..], &["--phase-one"]] {
         let found = bench(&server, &[&["pair", "--sqlite", "bench.db"][..], ahead].concat());
@@ -229,7 +234,8 @@ fn nightly_a_comparison_does_the_same_on_postgres_and_leaves_nothing_there() {
 }
 
 #[test]
-fn a_comparison_with_sqlite_removes_its_files() {
+#[ignore = "nightly: a variant of a benchmark that runs every time"]
+fn nightly_a_comparison_with_sqlite_removes_its_files() {
     let server = Server::start();
     assert_eq!(compare(&server, &["pair", "--sqlite", "bench.db"], SQLITE), ["rows"]);
     let left = std::fs::read_dir(server.data().parent().unwrap()).unwrap();

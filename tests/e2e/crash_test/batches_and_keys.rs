@@ -31,7 +31,7 @@ fn postgres() -> PostgresServer {
 }
 
 #[test]
-#[ignore = "nightly: the same at PostgreSQL runs every time"]
+#[ignore = "nightly: batches at a cluster run every time"]
 fn nightly_batches_at_sqlite() {
     holds(&[&BATCHES]);
 }

@@ -1,7 +1,7 @@
 //! `handfast crash-test` as a user runs it. It must pass under hundreds of kills, and must detect deliberately injected
 //! faults.
 //!
-//! `HANDFAST_KILLS` (default 30, at night 60) sets the number of kills per run, and `HANDFAST_SEED` (default 1)
+//! `HANDFAST_KILLS` (default 20, at night 60) sets the number of kills per run, and `HANDFAST_SEED` (default 1)
 //! selects the victims.
 
 mod batches_and_keys;
@@ -76,7 +76,7 @@ fn all_is_well(args: &[&str]) {
 /// Runs one crash test, whose report must find nothing wrong. Returns how many transactions were recovered in doubt.
 fn in_doubt_in_a_clean_run(args: &[&str], seed: u64) -> u64 {
     let dir = memory_directory();
-    let (kills, seed) = (variable("HANDFAST_KILLS", sized("30", "60")), seed.to_string());
+    let (kills, seed) = (variable("HANDFAST_KILLS", sized("20", "60")), seed.to_string());
     let (code, report) = crash_test(dir.path(), &[&["--kills", &kills, "--seed", &seed], args].concat());
     assert_eq!((code, wrong(&report)), (Some(0), Vec::new()), "{report:#}");
     println!("{}", std::fs::read_to_string(dir.path().join("report/report.txt")).unwrap());

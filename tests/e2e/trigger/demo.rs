@@ -13,7 +13,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::harness::{Run, Running, handfast, until};
+use crate::harness::{Run, Running, handfast, sized, until};
 
 /// The private PostgreSQL runs as another user if the test is root.
 fn temporary_folder() -> TempDir {
@@ -44,9 +44,10 @@ fn audit(args: &[&str]) -> Value {
 /// Each order is in the database once, in the next queue once, and in order (G1 to G5).
 #[test]
 fn every_order_is_there_once_whatever_is_killed() {
-    let mariadb = MariadbServer::start(&[]).unwrap();
-    let modes: [&[&str]; 4] = [&[], &["--postgres"], &["--postgres", "--two-phase"], &["--database", &mariadb.url()]];
-    for mode in modes {
+    let mariadb = sized(false, true).then(|| MariadbServer::start(&[]).unwrap());
+    let url = mariadb.as_ref().map(MariadbServer::url).unwrap_or_default();
+    let modes: [&[&str]; 4] = [&[], &["--postgres"], &["--postgres", "--two-phase"], &["--database", &url]];
+    for mode in modes.into_iter().take(sized(2, 4)) {
         let found = audit(&[mode, &["--rows", "200", "--kills", "9"]].concat());
         let killed = found["kills"].as_object().unwrap();
         assert_eq!(killed.values().map(|count| count.as_u64().unwrap()).sum::<u64>(), 9, "{found}");

@@ -10,7 +10,7 @@
 //!   `HANDFAST_PAIRS_WITHIN` is set.
 //! - In each scenario, a sample of the pairs of all faults, including pauses, delayed restarts and disk failures.
 //!
-//! `.ci/run` runs only the first group, with one transaction and without a standalone coordinator. `HANDFAST_NIGHTLY`
+//! `.ci/run` runs only the first group, with one transaction, one server and at most PostgreSQL. `HANDFAST_NIGHTLY`
 //! and `--include-ignored` enable everything.
 //!
 //! `HANDFAST_PAIRS_WITHIN` sets the maximum number of steps between the two crashes; `all` removes the limit.
@@ -129,12 +129,14 @@ fn together_marker_postgres() {
 }
 
 #[test]
-fn together_marker_sqlite() {
+#[ignore = "nightly: the same steps at PostgreSQL run every time"]
+fn nightly_together_marker_sqlite() {
     all(CommitMode::MarkerSqlite);
 }
 
 #[test]
-fn together_marker_mysql() {
+#[ignore = "nightly: the same steps at PostgreSQL run every time"]
+fn nightly_together_marker_mysql() {
     all(CommitMode::MarkerMysql);
 }
 
