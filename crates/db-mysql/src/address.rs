@@ -22,6 +22,7 @@ const SOCKETS: [&str; 4] =
 #[derive(Debug, Clone)]
 pub struct MysqlAddress {
     pub opts: Opts,
+    /// Empty if the secret file names the user.
     pub user: String,
     pub database: String,
     pub tls: TlsOptions,
@@ -43,6 +44,8 @@ pub enum AddressRefused {
     Unreadable { reason: String },
     #[error("the address has no {missing}; expected mysql://USER@HOST:PORT/DATABASE")]
     Missing { missing: &'static str },
+    #[error("the address has no user, and a two-phase resource keeps one; expected mysql://USER@HOST:PORT/DATABASE")]
+    TwoPhaseWithoutUser,
     #[error(transparent)]
     Unprotected(#[from] Unprotected),
 }
@@ -54,7 +57,11 @@ impl FromStr for MysqlAddress {
         let rest = SCHEMES.iter().find_map(|scheme| address.strip_prefix(scheme)).ok_or(AddressRefused::NotAUrl)?;
         // A password is looked for first, because later errors may quote the address.
         let (authority, query) = rest.split_once('?').unwrap_or((rest, ""));
-        let (user, place) = authority.rsplit_once('@').ok_or(AddressRefused::Missing { missing: "user" })?;
+        let (user, place) = authority.rsplit_once('@').unwrap_or(("", authority));
+        // A password with a `?` leaves its `@` in the query.
+        if user.is_empty() && query.contains('@') {
+            return Err(AddressRefused::Missing { missing: "user" });
+        }
         if user.contains(':') || query.to_ascii_lowercase().contains("password") {
             return Err(AddressRefused::Password);
         }
@@ -71,11 +78,9 @@ impl FromStr for MysqlAddress {
         tls.check()?;
         let opts = Opts::from_url(&format!("mysql://{authority}?{}", settings.join("&")));
         let opts = opts.map_err(|error| AddressRefused::Unreadable { reason: error.to_string() })?;
-        let named = |value: Option<&str>, missing| {
-            let value = value.filter(|value| !value.is_empty());
-            value.map(str::to_owned).ok_or(AddressRefused::Missing { missing })
-        };
-        let (user, database) = (named(opts.user(), "user")?, named(opts.db_name(), "database")?);
+        let database = opts.db_name().filter(|name| !name.is_empty());
+        let database = database.ok_or(AddressRefused::Missing { missing: "database" })?.to_owned();
+        let user = opts.user().unwrap_or_default().to_owned();
         let host = place.split('/').next().unwrap_or_default();
         let names_port = host.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
         Ok(MysqlAddress { opts, user, database, tls, names_port })
@@ -92,9 +97,9 @@ impl MysqlAddress {
     }
 
     /// The text by which a secret file is matched.
-    pub fn login(&self) -> String {
+    pub fn login(&self, user: &str) -> String {
         let socket = self.socket().map(|socket| format!("?socket={socket}")).unwrap_or_default();
-        format!("mysql://{}@{}:{}{socket}", self.user, self.host().to_ascii_lowercase(), self.port())
+        format!("mysql://{user}@{}:{}{socket}", self.host().to_ascii_lowercase(), self.port())
     }
 
     /// The server's socket: one that the address names, or that of `localhost` without a port.
@@ -137,7 +142,7 @@ mod tests {
             ("mysql://app:s3cret@db/shop", AddressRefused::Password),
             ("mysql://app:s3cret@s3cret@db/shop", AddressRefused::Password),
             ("mysql://app@db/shop?password=s3cret", AddressRefused::Password),
-            ("mysql://db/shop", AddressRefused::Missing { missing: "user" }),
+            ("mysql://app:?s3cret@db/shop", AddressRefused::Missing { missing: "user" }),
             ("mysql://app@db", AddressRefused::Missing { missing: "database" }),
         ];
         for (address, refused) in table {

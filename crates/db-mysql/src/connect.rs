@@ -6,7 +6,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use handfast_db::{
-    DriverPanic, PasswordFileIgnored, SecretFileError, Secrets, catch_panic, in_parentheses, is_local, open_first_of,
+    DriverPanic, NoUser, PasswordFileIgnored, SecretFileError, Secrets, catch_panic, in_parentheses, is_local,
+    open_first_of,
 };
 use handfast_protocol::ResourceName;
 use handfast_tls::Connector;
@@ -31,6 +32,8 @@ pub enum ConnectError {
     Tls(#[from] TlsSettingError),
     #[error(transparent)]
     SecretFile(#[from] SecretFileError),
+    #[error(transparent)]
+    NoUser(#[from] NoUser),
     #[error("{0}; check that the user has a supported authentication plugin")]
     Panic(#[from] DriverPanic),
     #[error("{server} did not respond within {within:?}")]
@@ -91,7 +94,7 @@ async fn open(
         },
     };
     let is_local = socket.is_some() || !addresses.is_empty() && addresses.iter().all(is_local);
-    let (user, host, port) = (&address.user, address.host(), address.port());
+    let (host, port) = (address.host(), address.port());
     // A socket has no TLS, whatever the options are.
     let protection = match socket {
         Some(_) => Protection { mode: Mode::Disabled, tls: DatabaseTls::default() },
@@ -100,14 +103,18 @@ async fn open(
             options.protection().map_err(AddressRefused::from)?
         }
     };
-    let login = Login { resource, user, host, port, is_local, has_tls: protection.mode == Mode::Required };
-    let logins_of = |url: &str| url.parse().iter().map(MysqlAddress::login).collect();
-    let filed = secrets.filed_password(resource, &[address.login()], logins_of).await?;
+    let logins_of = |url: &str| url.parse::<MysqlAddress>().iter().map(|filed| filed.login(&filed.user)).collect();
+    let filed = secrets.filed_login(resource, &address.user, |user| vec![address.login(user)], logins_of).await?;
+    let (user, filed) = filed.map_or_else(|| (address.user.clone(), None), |filed| (filed.user, Some(filed.password)));
+    if user.is_empty() {
+        return Err(NoUser(resource.clone()).into());
+    }
+    let login = Login { resource, user: &user, host, port, is_local, has_tls: protection.mode == Mode::Required };
     let PasswordLookup { password, ignored } = find(secrets, login, filed).await;
     let password = password.map(|password| String::from_utf8_lossy(password.as_bytes()).into_owned());
     // The crate would otherwise leave this address for a socket that the server names.
-    let opts =
-        OptsBuilder::from_opts(address.opts.clone()).prefer_socket(false).tcp_keepalive(Some(KEEPALIVE)).pass(password);
+    let opts = OptsBuilder::from_opts(address.opts.clone()).prefer_socket(false).tcp_keepalive(Some(KEEPALIVE));
+    let opts = opts.user(Some(user)).pass(password);
     let connected = match socket {
         Some(socket) => timeout_at(end, Conn::new(opts.socket(Some(socket)))).await.map_err(timed_out)?,
         None => {

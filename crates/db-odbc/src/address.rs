@@ -3,7 +3,7 @@
 
 use std::str::FromStr;
 
-use handfast_db::{Password, Secrets};
+use handfast_db::{FiledLogin, Secrets};
 use handfast_protocol::ResourceName;
 use percent_encoding::percent_decode_str;
 
@@ -17,7 +17,7 @@ const SOURCE_BYTES_MAX: usize = 32;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Address {
-    /// Empty if the data source or the operating system supplies the login.
+    /// Empty if the secret file, the data source or the operating system supplies the login.
     pub user: String,
     pub source: String,
     pub dialect: Option<String>,
@@ -68,13 +68,13 @@ impl FromStr for Address {
 
 impl Address {
     /// Only a secret file binds a password to a data source. A variable's would go to whichever is registered (S13).
-    pub async fn password(&self, name: &ResourceName, secrets: &Secrets) -> Result<Option<Password>, Failure> {
-        let logins_of = |url: &str| url.parse().iter().map(Address::login).collect();
-        Ok(secrets.filed_password(name, &[self.login()], logins_of).await?)
+    pub async fn filed_login(&self, name: &ResourceName, secrets: &Secrets) -> Result<Option<FiledLogin>, Failure> {
+        let logins_of = |url: &str| url.parse::<Address>().iter().map(|filed| filed.login(&filed.user)).collect();
+        Ok(secrets.filed_login(name, &self.user, |user| vec![self.login(user)], logins_of).await?)
     }
 
-    fn login(&self) -> String {
-        format!("{SCHEME}{}@{}", self.user, self.source)
+    fn login(&self, user: &str) -> String {
+        format!("{SCHEME}{user}@{}", self.source)
     }
 }
 

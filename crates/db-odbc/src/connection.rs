@@ -5,9 +5,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use handfast_db::Secrets;
-use handfast_db::limits::{CONNECT_TIMEOUT, LOCK_TIMEOUT};
+use handfast_db::limits::{CONNECT_TIMEOUT, FILED_USER_AGE_MAX, LOCK_TIMEOUT};
 use handfast_protocol::ResourceName;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::address::Address;
 use crate::codec::{Call, Execution, Isolation, Product, Reply, Rows};
@@ -39,16 +39,25 @@ impl Source {
     pub async fn connect(&self) -> Result<Connection, Failure> {
         static NUMBERS: AtomicU64 = AtomicU64::new(0);
         let address: Address = self.address.parse()?;
-        let password = address.password(&self.name, &self.secrets).await?;
+        let filed = address.filed_login(&self.name, &self.secrets).await?;
+        let (user, password) = filed.map(|filed| (filed.user, filed.password)).unzip();
+        let reused_until =
+            user.as_ref().is_some_and(|user| *user != address.user).then(|| Instant::now() + FILED_USER_AGE_MAX);
         let call = Call::Connect {
             source: address.source.clone(),
-            user: address.user,
+            user: user.unwrap_or(address.user),
             password: password.iter().map(|password| String::from_utf8_lossy(password.as_bytes())).collect(),
             timeout_seconds: CONNECT_TIMEOUT.as_secs() as u32,
         };
         let (process, number) = (self.process()?, NUMBERS.fetch_add(1, Ordering::Relaxed));
-        let mut connection =
-            Connection { process, number, product: Product::default(), is_usable: true, autocommits: true };
+        let mut connection = Connection {
+            process,
+            number,
+            product: Product::default(),
+            is_usable: true,
+            autocommits: true,
+            reused_until,
+        };
         // The driver's own timeout has the better text.
         match timeout(CONNECT_TIMEOUT + Duration::from_secs(1), connection.call(call)).await {
             Ok(Ok(Reply::Connected(product))) => connection.product = product,
@@ -83,11 +92,17 @@ pub struct Connection {
     /// False during a call, so also after a cancelled one, and after a timeout or the loss of the connection.
     is_usable: bool,
     pub(crate) autocommits: bool,
+    /// Set if a secret file has chosen the user.
+    reused_until: Option<Instant>,
 }
 
 impl Connection {
     pub fn is_open(&self) -> bool {
         self.is_usable && self.process.is_running()
+    }
+
+    pub(crate) fn is_reusable(&self) -> bool {
+        self.is_open() && self.reused_until.is_none_or(|until| Instant::now() < until)
     }
 
     /// Runs a statement without parameters, which may wait for a lock for [`LOCK_TIMEOUT`].

@@ -44,7 +44,7 @@ impl Sessions {
     pub async fn take(&self, level: Isolation, autocommits: bool) -> Result<Session, Failure> {
         let idle = {
             let mut idle = self.idle();
-            idle.retain(|(session, since)| session.connection.is_open() && since.elapsed() < SESSION_IDLE);
+            idle.retain(|(session, since)| session.connection.is_reusable() && since.elapsed() < SESSION_IDLE);
             let fits =
                 |(session, _): &(Session, _)| (session.level, session.connection.autocommits) == (level, autocommits);
             idle.iter().rposition(fits).map(|at| idle.remove(at).0)

@@ -32,7 +32,8 @@ impl PostgresAdmin {
         let until = Instant::now() + within;
         let config = config_of(url).map_err(failed)?;
         let nobody = ResourceName::new("look").map_err(|error| AdminError(error.into()))?;
-        let target = Target { resource: &nobody, address: url, config: &config, passwords_bound: true };
+        let target =
+            Target { resource: &nobody, address: url, config: &config, passwords_bound: true, needs_user: false };
         loop {
             match connect(target, &Secrets::from_environment(), within).await {
                 Ok(Connected { client, io, .. }) => return Ok(PostgresAdmin { client, io: io.abort_handle() }),

@@ -92,7 +92,7 @@ pub use registration::{
 };
 pub use rollback::{BranchFailure, DatabaseRefusal, RollbackCause};
 pub use rows::{Field, JsonRows, NamedFields, Wanted};
-pub use secret_files::{SecretFileError, read_secret_file};
+pub use secret_files::{FiledLogin, NoUser, SecretFileError, read_secret_file};
 pub use secrets::{
     IgnoredBecause, ODBC_PROGRAM_VARIABLE, Password, PasswordElsewhere, PasswordFileIgnored, PasswordWithheld, Secrets,
     in_parentheses, read_password_file,

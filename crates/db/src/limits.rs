@@ -76,3 +76,7 @@ pub const LOGIN_CHECKED_EVERY: Duration = Duration::from_secs(30);
 
 /// The connections that a process reuses although they have sent a statement beyond [`PIPELINE_BYTES_MAX`].
 pub const LARGE_BUFFERS_MAX: usize = 2;
+
+/// How long a client reuses a connection whose user a secret file has chosen. That user may since have been replaced,
+/// and have lost its privileges (S42).
+pub const FILED_USER_AGE_MAX: Duration = Duration::from_secs(30);

@@ -21,6 +21,14 @@ pub struct SecretFileError {
     pub reason: String,
 }
 
+/// Neither the address of a database nor a secret file names a user.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "the address of {0} has no user; add USER@ before its host, or write the URL with user and password to the file \
+     {0} in the directory HANDFAST_SECRETS"
+)]
+pub struct NoUser(pub ResourceName);
+
 /// Reads a file that holds one secret, without its byte order mark and its final line break. The secrets of a container
 /// are readable by all, so only a file that others can write is refused.
 pub async fn read_secret_file(path: &Path) -> io::Result<String> {
@@ -40,18 +48,27 @@ pub async fn read_secret_file(path: &Path) -> io::Result<String> {
     Ok(text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']).to_owned())
 }
 
+/// What a secret file gives to a connection.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FiledLogin {
+    pub user: String,
+    pub password: Password,
+}
+
 impl Secrets {
-    /// Returns the password in the secret file of `name`, if there is such a file.
+    /// Returns the user and the password in the secret file of `name`, if there is such a file. The file chooses the
+    /// user only if the `registered` one is empty (S42).
     ///
     /// A login is a text that has the scheme, the user, the host and the port. `logins_of` returns those of a URL
-    /// without a password, or none if the URL is not one of this kind of resource. The file must have every login in
-    /// `wanted`.
-    pub async fn filed_password(
+    /// without a password, or none if the URL is not one of this kind of resource. The file must have every login that
+    /// `wanted` returns for the user.
+    pub async fn filed_login(
         &self,
         name: &ResourceName,
-        wanted: &[String],
+        registered: &str,
+        wanted: impl Fn(&str) -> Vec<String>,
         logins_of: impl Fn(&str) -> Vec<String>,
-    ) -> Result<Option<Password>, SecretFileError> {
+    ) -> Result<Option<FiledLogin>, SecretFileError> {
         let [own, of_systemd] = DIRECTORY_VARIABLES.map(|variable| self.path_in(variable));
         let is_own = own.is_some();
         let Some(directory) = own.or(of_systemd) else { return Ok(None) };
@@ -72,13 +89,17 @@ impl Secrets {
         if !is_own && !text.contains("://") {
             return Ok(None);
         }
-        let (filed, password) = split(&text).map(|(url, password)| (logins_of(&url), password)).unzip();
-        match (filed.filter(|filed| !filed.is_empty()), password) {
-            (Some(filed), Some(password)) if wanted.iter().all(|login| filed.contains(login)) => Ok(Some(password)),
+        let chosen = |login: FiledLogin| match registered {
+            "" => login,
+            user => FiledLogin { user: user.to_owned(), ..login },
+        };
+        let (filed, login) = split(&text).map(|(url, login)| (logins_of(&url), chosen(login))).unzip();
+        match (filed.filter(|filed| !filed.is_empty()), login) {
+            (Some(filed), Some(login)) if wanted(&login.user).iter().all(|one| filed.contains(one)) => Ok(Some(login)),
             (Some(filed), _) => Err(failed(format!(
                 "it is for {}, and {name} is registered for {}; no password was sent",
                 filed.join(" and "),
-                wanted.join(" and ")
+                wanted(registered).join(" and ")
             ))),
             (None, _) => Err(failed(format!(
                 "it must be one line with the URL of {name} and its secret, such as postgres://app:PASSWORD@db/shop or \
@@ -90,12 +111,13 @@ impl Secrets {
 
 /// Takes the password out of a URL. Characters of the password that would need percent-encoding are accepted without
 /// it.
-fn split(text: &str) -> Option<(String, Password)> {
+fn split(text: &str) -> Option<(String, FiledLogin)> {
     let (scheme, rest) = text.trim().split_once("://").filter(|_| !text.contains('\n'))?;
     let (credentials, place) = rest.rsplit_once('@')?;
     let (user, password) = credentials.split_once(':').filter(|(_, password)| !password.is_empty())?;
     let password = Password::new(percent_decode_str(password).decode_utf8().ok()?.into_owned());
-    Some((format!("{scheme}://{user}@{place}"), password))
+    let login = FiledLogin { user: percent_decode_str(user).decode_utf8_lossy().into_owned(), password };
+    Some((format!("{scheme}://{user}@{place}"), login))
 }
 
 #[cfg(test)]
@@ -113,9 +135,9 @@ mod tests {
         fs::write(&file, content).unwrap();
         fs::set_permissions(&file, PermissionsExt::from_mode(mode)).unwrap();
         let secrets = Secrets::given([(variable.to_owned(), directory.path().into())]);
-        let (name, wanted) = (ResourceName::new("ledger").unwrap(), ["db://app@one".to_owned()]);
-        match secrets.filed_password(&name, &wanted, |url| vec![url.to_owned()]).await {
-            Ok(found) => Ok(found.map(|password| String::from_utf8(password.as_bytes().to_vec()).unwrap())),
+        let (name, wanted) = (ResourceName::new("ledger").unwrap(), |user: &str| vec![format!("db://{user}@one")]);
+        match secrets.filed_login(&name, "app", wanted, |url| vec![url.to_owned()]).await {
+            Ok(found) => Ok(found.map(|login| String::from_utf8(login.password.as_bytes().to_vec()).unwrap())),
             Err(error) => Err(error.reason),
         }
     }
@@ -137,7 +159,8 @@ mod tests {
 
     #[tokio::test]
     async fn an_unfit_file_is_refused_without_its_secret() {
-        let table: [(&[u8], u32, &str); 7] = [
+        let table: [(&[u8], u32, &str); 8] = [
+            (b"db://other:s3cret@one", 0o600, "it is for db://other@one, and ledger is registered for db://app@one"),
             (b"db://app:s3cret@two", 0o600, "it is for db://app@two, and ledger is registered for db://app@one"),
             (b"db://app:s3cret@one", 0o646, "chmod o-w"),
             (b"s3cret", 0o600, "must be one line with the URL"),

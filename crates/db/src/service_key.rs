@@ -26,9 +26,10 @@ pub async fn service_key(
 ) -> Result<Option<Password>, PasswordWithheld> {
     let wanted = logins(address);
     if !wanted.is_empty()
-        && let Some(key) = secrets.filed_password(resource, &wanted, |url| logins(&without_user(url))).await?
+        && let Some(filed) =
+            secrets.filed_login(resource, "", |_| wanted.clone(), |url| logins(&without_user(url))).await?
     {
-        return Ok(Some(key));
+        return Ok(Some(filed.password));
     }
     let servers = servers(address);
     let variable = Secrets::variable_of(resource);

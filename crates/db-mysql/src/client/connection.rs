@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use handfast_db::limits::{DATABASE_COMMIT_WITHIN, DATABASE_CONNECT_WITHIN, STATEMENTS_KEPT_MAX};
+use handfast_db::limits::{DATABASE_COMMIT_WITHIN, DATABASE_CONNECT_WITHIN, FILED_USER_AGE_MAX, STATEMENTS_KEPT_MAX};
 use handfast_db::{Buffers, Idle, JoinError, Secrets};
 use handfast_protocol::{GlobalId, Resource, marker};
 use mysql_async::consts::StatusFlags;
@@ -34,6 +34,8 @@ pub struct MysqlConnection {
     pub buffers: Buffers,
     opened: Instant,
     idle_since: Instant,
+    /// Set if a secret file has chosen the user.
+    reused_until: Option<Instant>,
     /// The server's maximum packet size in bytes.
     pub packet_max: usize,
     /// The spare savepoints that the open transaction has left.
@@ -61,6 +63,7 @@ impl MysqlConnection {
         let connected = connect(&address, &resource.name, &Secrets::from_environment(), DATABASE_CONNECT_WITHIN).await;
         let conn = connected.map_err(not_connected)?;
         let mut connection = MysqlConnection::new(resource, conn, None);
+        connection.reused_until = address.user.is_empty().then(|| Instant::now() + FILED_USER_AGE_MAX);
         connection.run(&RECIPE.session.own).await.result.map_err(database)?;
         connection.set().await?;
         Ok(connection)
@@ -114,6 +117,7 @@ impl MysqlConnection {
             buffers: Buffers::default(),
             opened,
             idle_since,
+            reused_until: None,
             packet_max: usize::MAX,
             spares: 0,
             column_types: ColumnTypes::default(),
@@ -292,7 +296,10 @@ impl MysqlConnection {
 
 impl Idle for MysqlConnection {
     fn fits(&self, resource: &Resource) -> bool {
-        *self.resource == *resource && !self.conn.is_disconnected() && self.idle_since.elapsed() < IDLE_AGE_MAX
+        *self.resource == *resource
+            && !self.conn.is_disconnected()
+            && self.idle_since.elapsed() < IDLE_AGE_MAX
+            && self.reused_until.is_none_or(|until| Instant::now() < until)
     }
 }
 
@@ -321,7 +328,7 @@ pub fn database(cause: Error) -> JoinError {
 fn not_connected(error: ConnectError) -> JoinError {
     match error {
         ConnectError::TimedOut { within, .. } => JoinError::TimedOut { within },
-        ConnectError::Address(_) | ConnectError::Tls(_) | ConnectError::SecretFile(_) => {
+        ConnectError::Address(_) | ConnectError::Tls(_) | ConnectError::SecretFile(_) | ConnectError::NoUser(_) => {
             JoinError::Withheld { reason: error.to_string() }
         }
         error => JoinError::Database(Box::new(error)),

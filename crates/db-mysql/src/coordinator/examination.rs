@@ -8,7 +8,7 @@ use tokio::time::timeout;
 
 use super::failure::{Failure, NO_TABLE};
 use super::session::Session;
-use crate::address::MysqlAddress;
+use crate::address::{AddressRefused, MysqlAddress};
 use crate::connect::{ConnectError, is_elsewhere};
 use crate::recipe::RECIPE;
 use crate::tables::{Tables, quoted};
@@ -20,9 +20,9 @@ pub async fn examine(target: Target<'_>, secrets: &Secrets) -> Vec<Finding> {
     if let Err(failure) = looked.unwrap_or(Err(Failure::TimedOut)) {
         let remedy = match &failure {
             Failure::Address(_) => "use a different address",
-            Failure::NotConnected(ConnectError::Address(_) | ConnectError::Tls(_) | ConnectError::SecretFile(_)) => {
-                "then try again"
-            }
+            Failure::NotConnected(
+                ConnectError::Address(_) | ConnectError::Tls(_) | ConnectError::SecretFile(_) | ConnectError::NoUser(_),
+            ) => "then try again",
             _ if findings.is_empty() => {
                 "check that the server is running and listens on this host and port, and that this user may log in"
             }
@@ -42,8 +42,12 @@ const TWO_PHASE_MIN: (u16, u16, u16) = (8, 0, 33);
 
 async fn look(target: Target<'_>, secrets: &Secrets, findings: &mut Vec<Finding>) -> Result<(), Failure> {
     let address: MysqlAddress = target.address().parse()?;
+    if address.user.is_empty() && !target.kind().is_last_resource() {
+        return Err(AddressRefused::TwoPhaseWithoutUser.into());
+    }
     let mut session = Session::connect(&address, target.name(), secrets).await?;
-    let (host, database, user) = (address.host(), &address.database, &address.user);
+    let login: String = session.conn.query_first("SELECT USER()").await?.unwrap_or_default();
+    let (host, database, (user, _)) = (address.host(), &address.database, login.rsplit_once('@').unwrap_or_default());
     let version: String = session.conn.query_first("SELECT VERSION()").await?.unwrap_or_default();
     let (product, oldest) = VERSIONS_MIN[usize::from(!version.contains("MariaDB"))];
     findings.push(Finding::good(format!("connected to {host}/{database} as user {user}, {product} {version}")));

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use futures_util::TryStreamExt;
 use futures_util::future::{join, join_all, join3};
-use handfast_db::limits::{DATABASE_COMMIT_WITHIN, DATABASE_CONNECT_WITHIN, STATEMENTS_KEPT_MAX};
+use handfast_db::limits::{DATABASE_COMMIT_WITHIN, DATABASE_CONNECT_WITHIN, FILED_USER_AGE_MAX, STATEMENTS_KEPT_MAX};
 use handfast_db::{Bound, Buffers, Idle, JoinError, Secrets};
 use handfast_protocol::{Gtrid, Resource, ResourceKind, ResourceName, marker};
 use tokio::runtime::Handle;
@@ -72,6 +72,8 @@ pub struct PostgresConnection {
     is_clean: bool,
     pub buffers: Buffers,
     idle_since: Instant,
+    /// Set if a secret file has chosen the user.
+    reused_until: Option<Instant>,
 }
 
 impl PostgresConnection {
@@ -82,7 +84,8 @@ impl PostgresConnection {
             config.application_name(format!("handfast {name}"));
         }
         let Resource { address, passwords_bound, .. } = &**resource;
-        let target = Target { resource: name, address, config: &config, passwords_bound: *passwords_bound };
+        let target =
+            Target { resource: name, address, config: &config, passwords_bound: *passwords_bound, needs_user: true };
         let connected = connect(target, &Secrets::from_environment(), DATABASE_CONNECT_WITHIN).await;
         // The task ends when the client is dropped or the connection breaks. Every later call reports a broken
         // connection.
@@ -92,6 +95,8 @@ impl PostgresConnection {
         let mut connection = PostgresConnection::new(resource, client, Some(io.abort_handle()), None);
         (connection.canceller, connection.notices) = (Canceller { tls, socket }, notices);
         connection.shares_sync = shares_sync;
+        connection.reused_until =
+            config.get_user().is_none_or(str::is_empty).then(|| Instant::now() + FILED_USER_AGE_MAX);
         connection.check().await?;
         let set = format!("{}; {}", RECIPE.session.set, RECIPE.prepare_mark(&resource.table(marker::OUTCOME_TABLE)));
         connection.configure(&set).await.map_err(database)?;
@@ -152,6 +157,7 @@ impl PostgresConnection {
             is_clean: true,
             buffers: Buffers::default(),
             idle_since: Instant::now(),
+            reused_until: None,
         }
     }
 
@@ -408,7 +414,10 @@ impl PostgresConnection {
 
 impl Idle for PostgresConnection {
     fn fits(&self, resource: &Resource) -> bool {
-        *self.resource == *resource && !self.is_broken() && self.idle_since.elapsed() < IDLE_CONNECTION_AGE_MAX
+        *self.resource == *resource
+            && !self.is_broken()
+            && self.idle_since.elapsed() < IDLE_CONNECTION_AGE_MAX
+            && self.reused_until.is_none_or(|until| Instant::now() < until)
     }
 }
 
@@ -434,6 +443,7 @@ fn not_connected(resource: &ResourceName, error: ConnectError) -> JoinError {
         | ConnectError::Trust(_)
         | ConnectError::PasswordElsewhere(_)
         | ConnectError::SecretFile(_)
+        | ConnectError::NoUser(_)
         | ConnectError::NoServer => JoinError::Withheld { reason: error.to_string() },
     }
 }

@@ -96,7 +96,8 @@ impl PipelineClient {
     pub async fn connect(url: &str) -> Result<PipelineClient, AdminError> {
         let config = config_of(url).map_err(|error| AdminError(error.into()))?;
         let nobody = ResourceName::new("look").map_err(|error| AdminError(error.into()))?;
-        let target = Target { resource: &nobody, address: url, config: &config, passwords_bound: true };
+        let target =
+            Target { resource: &nobody, address: url, config: &config, passwords_bound: true, needs_user: false };
         let connected = connect(target, &Secrets::from_environment(), DATABASE_CONNECT_WITHIN).await;
         let connected = connected.map_err(|error| AdminError(error.into()))?;
         Ok(PipelineClient { shares_sync: connected.turn_filter_on(), client: connected.client })

@@ -17,7 +17,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use handfast_db::{
-    Password, PasswordElsewhere, PasswordFileIgnored, SecretFileError, Secrets, in_parentheses, is_local, share,
+    FiledLogin, NoUser, Password, PasswordElsewhere, PasswordFileIgnored, SecretFileError, Secrets, in_parentheses,
+    is_local, share,
 };
 use handfast_protocol::ResourceName;
 use handfast_tls::database::TlsSettingError;
@@ -59,6 +60,8 @@ pub struct Target<'a> {
     pub config: &'a Config,
     /// False for a resource that was registered before S13, which still gets any password regardless of its address.
     pub passwords_bound: bool,
+    /// If false, a URL without a user logs in under the name of the operating system's user.
+    pub needs_user: bool,
 }
 
 /// An open connection. Aborting `io` closes its socket immediately, even during a request.
@@ -103,6 +106,8 @@ pub enum ConnectError {
     PasswordElsewhere(#[from] PasswordElsewhere),
     #[error(transparent)]
     SecretFile(#[from] SecretFileError),
+    #[error(transparent)]
+    NoUser(#[from] NoUser),
     #[error("{server} did not respond within {within:?}")]
     TimedOut { server: String, within: Duration },
     #[error("{cause}{}", in_parentheses(ignored.as_ref()))]
@@ -218,7 +223,7 @@ impl Search<'_> {
         is_local: bool,
     ) -> Result<ServerLogin<'s>, ConnectError> {
         let protection = Protection::of(&self.settings, server.is_unix_socket())?;
-        let Target { resource, config, passwords_bound, .. } = self.target;
+        let Target { resource, config, passwords_bound, needs_user, .. } = self.target;
         let hosts = server.names_in_password_file(passwords_bound);
         let user = config.get_user().unwrap_or_default();
         let login = Login {
@@ -229,10 +234,14 @@ impl Search<'_> {
             user,
             may_use_variables: is_local || !passwords_bound,
         };
-        let found = match secrets.filed_password(resource, &[server.login(config)], Server::logins_of).await? {
-            Some(password) => Lookup { password: Some(password), ignored: None },
-            None => password::find(secrets, &login).await?,
+        let filed = secrets.filed_login(resource, user, |user| vec![server.login(user)], Server::logins_of).await?;
+        let (user, found) = match filed {
+            Some(FiledLogin { user, password }) => (user, Lookup { password: Some(password), ignored: None }),
+            None => (user.to_owned(), password::find(secrets, &login).await?),
         };
+        if needs_user && user.is_empty() {
+            return Err(NoUser(resource.clone()).into());
+        }
         let allows_cleartext = is_local || !passwords_bound;
         let (tls, tls_failure) = match protection.client_config() {
             Ok(tls) => (tls.map(Arc::new), None),
@@ -241,7 +250,7 @@ impl Search<'_> {
             Err(error) => (None, Some(error.to_string())),
         };
         let (password, ignored) = (found.password, found.ignored);
-        Ok(ServerLogin { server, password, ignored, allows_cleartext, protection, tls, tls_failure })
+        Ok(ServerLogin { server, user, password, ignored, allows_cleartext, protection, tls, tls_failure })
     }
 
     /// Returns the connection and whether it is writable. A single server is not checked, because there is no
@@ -252,7 +261,11 @@ impl Search<'_> {
         address: Option<SocketAddr>,
         is_only: bool,
     ) -> Result<(Connected, bool), Error> {
-        let connected = login.open(&login.server.config(self.target.config, address), address).await?;
+        let mut config = login.server.config(self.target.config, address);
+        if !login.user.is_empty() {
+            config.user(&login.user);
+        }
+        let connected = login.open(&config, address).await?;
         let takes_writes = is_only || takes_writes(&connected.client).await?;
         Ok((connected, takes_writes))
     }
@@ -261,6 +274,7 @@ impl Search<'_> {
 /// The login at one server.
 struct ServerLogin<'a> {
     server: &'a Server,
+    user: String,
     password: Option<Password>,
     ignored: Option<PasswordFileIgnored>,
     allows_cleartext: bool,

@@ -70,16 +70,16 @@ impl Server {
     }
 
     /// The text by which a secret file is matched. It has `hostaddr`, because that decides where the password goes.
-    pub fn login(&self, config: &Config) -> String {
+    pub fn login(&self, user: &str) -> String {
         let host = if self.is_unix_socket() { self.name() } else { self.name().to_ascii_lowercase() };
         let ip = self.ip.map(|ip| format!("?hostaddr={ip}")).unwrap_or_default();
-        format!("postgres://{}@{host}:{}{ip}", config.get_user().unwrap_or_default(), self.port)
+        format!("postgres://{user}@{host}:{}{ip}", self.port)
     }
 
     /// The [`Server::login`] of each server in a URL.
     pub fn logins_of(url: &str) -> Vec<String> {
-        let logins = |config: Config| Server::all_of(&config).iter().map(|server| server.login(&config)).collect();
-        super::config_of(url).map(logins).unwrap_or_default()
+        let Ok(config) = super::config_of(url) else { return Vec::new() };
+        Server::all_of(&config).iter().map(|server| server.login(config.get_user().unwrap_or_default())).collect()
     }
 
     /// Resolves the server's IP addresses. A Unix socket has none.

@@ -26,8 +26,10 @@ pub enum AddressRefused {
     Password,
     #[error("the address is invalid: {reason}; expected postgres://USER@HOST:PORT/DATABASE")]
     Unreadable { reason: String },
-    #[error("the address has no user; expected postgres://USER@HOST:PORT/DATABASE")]
+    #[error("the address has no user and no database; expected postgres://USER@HOST:PORT/DATABASE")]
     NoUser,
+    #[error("the address has no user, and a two-phase resource keeps one; expected postgres://USER@HOST:PORT/DATABASE")]
+    TwoPhaseWithoutUser,
     #[error("the address has no host; expected postgres://USER@HOST:PORT/DATABASE")]
     NoHost,
     #[error(transparent)]
@@ -44,13 +46,14 @@ impl PostgresAddress {
         &self.config
     }
 
-    pub(crate) fn user(&self) -> &str {
-        self.config.get_user().expect("parse refuses an address without a user")
+    /// `None` if the secret file names the user.
+    pub(crate) fn user(&self) -> Option<&str> {
+        self.config.get_user().filter(|user| !user.is_empty())
     }
 
     /// As PostgreSQL does it: a database of the user's name when none is named.
     pub(crate) fn database(&self) -> &str {
-        self.config.get_dbname().unwrap_or_else(|| self.user())
+        self.config.get_dbname().or(self.user()).expect("parse refuses an address that has neither")
     }
 }
 
@@ -72,7 +75,7 @@ impl FromStr for PostgresAddress {
         if config.get_password().is_some() {
             return Err(AddressRefused::Password);
         }
-        if config.get_user().is_none_or(str::is_empty) {
+        if config.get_user().is_none_or(str::is_empty) && config.get_dbname().is_none_or(str::is_empty) {
             return Err(AddressRefused::NoUser);
         }
         if config.get_hosts().is_empty() && config.get_hostaddrs().is_empty() {
@@ -111,7 +114,7 @@ mod tests {
         ];
         for (text, database) in table {
             let address = text.parse::<PostgresAddress>().unwrap();
-            assert_eq!((address.text(), address.user(), address.database()), (text, "app", database));
+            assert_eq!((address.text(), address.user(), address.database()), (text, Some("app"), database));
         }
     }
 
@@ -124,7 +127,7 @@ mod tests {
             ("postgres://app:@127.0.0.1/shop", AddressRefused::Password),
             ("postgres://app@127.0.0.1/shop?password=s3cret", AddressRefused::Password),
             ("postgres://app@127.0.0.1/shop?p%61ssword=s3cret", AddressRefused::Password),
-            ("postgres://127.0.0.1/shop", AddressRefused::NoUser),
+            ("postgres://127.0.0.1", AddressRefused::NoUser),
             ("postgres://app@/shop", AddressRefused::NoHost),
         ];
         for (address, refused) in table {

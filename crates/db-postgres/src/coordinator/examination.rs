@@ -7,7 +7,7 @@ use tokio::time::timeout;
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
-use super::address::PostgresAddress;
+use super::address::{AddressRefused, PostgresAddress};
 use super::failure::{Failure, is_handshake};
 use super::installation::quoted_schema;
 use super::session::{Session, read_resource_id};
@@ -55,10 +55,14 @@ fn again(target: Target<'_>) -> String {
 
 async fn look(target: Target<'_>, secrets: &Secrets, findings: &mut Vec<Finding>) -> Result<(), Failure> {
     let address: PostgresAddress = target.address().parse()?;
+    if address.user().is_none() && !target.kind().is_last_resource() {
+        return Err(AddressRefused::TwoPhaseWithoutUser.into());
+    }
     let session = Session::connect(&address, target.name(), target.passwords_bound(), secrets).await?;
     let row = session.client.query_typed_one(SETTINGS, &[]).await?;
     let version: &str = row.try_get("version")?;
-    let (server, database, user) = (&session.server, address.database(), address.user());
+    let user: &str = row.try_get("login")?;
+    let (server, database) = (&session.server, address.database());
     findings.push(Finding::good(format!("connected to {server}/{database} as user {user}, PostgreSQL {version}")));
     if session.is_encrypted {
         findings.push(Finding::good("the connection is encrypted with TLS"));
@@ -87,7 +91,7 @@ async fn look(target: Target<'_>, secrets: &Secrets, findings: &mut Vec<Finding>
     settings(&row, target.kind(), findings)?;
     match target {
         Target::Registered(resource) => registered(&session, resource, findings).await,
-        Target::Candidate { name, schema, .. } => candidate(&session, (name, schema), &address, findings).await,
+        Target::Candidate { name, schema, .. } => candidate(&session, (name, schema), user, findings).await,
     }
 }
 
@@ -104,7 +108,7 @@ async fn is_shared(
     Ok(other.client.query_typed_one(is_set, &[]).await?.try_get::<_, Option<bool>>(0)? == Some(true))
 }
 
-const SETTINGS: &str = "SELECT current_setting('server_version') AS version, \
+const SETTINGS: &str = "SELECT current_setting('server_version') AS version, session_user::text AS login, \
      current_setting('server_version_num')::int AS version_number, \
      pg_is_in_recovery() AS standby, \
      current_setting('transaction_read_only') AS read_only, \
@@ -233,16 +237,16 @@ async fn privilege(
 async fn candidate(
     session: &Session,
     (name, schema): (&ResourceName, Option<&SchemaName>),
-    address: &PostgresAddress,
+    user: &str,
     findings: &mut Vec<Finding>,
 ) -> Result<(), Failure> {
-    if schema.is_some_and(|schema| schema.as_str() == address.user()) {
+    if schema.is_some_and(|schema| schema.as_str() == user) {
         findings.push(Finding::noted(
             "the schema has the user's name, which makes it that user's default schema",
-            format!("if migrations run as that user, run ALTER ROLE {} SET search_path = public", address.user()),
+            format!("if migrations run as that user, run ALTER ROLE {user} SET search_path = public"),
         ));
     }
-    let (schema, user) = (quoted_schema(session, schema).await?, address.user());
+    let schema = quoted_schema(session, schema).await?;
     let may = "SELECT has_schema_privilege(to_regnamespace($1), 'USAGE'), \
          has_database_privilege(current_database(), 'CREATE')";
     let row = session.client.query_typed_one(may, &[(&schema, Type::TEXT)]).await?;

@@ -39,7 +39,13 @@ impl Session {
         passwords_bound: bool,
         secrets: &Secrets,
     ) -> Result<Session, Failure> {
-        let target = Target { resource: name, address: address.text(), config: address.config(), passwords_bound };
+        let target = Target {
+            resource: name,
+            address: address.text(),
+            config: address.config(),
+            passwords_bound,
+            needs_user: true,
+        };
         match connect(target, secrets, CONNECT_TIMEOUT).await {
             Ok(Connected { client, io, notices, server, tls, tls_failure, .. }) => {
                 let statements = HashMap::new();
@@ -47,12 +53,13 @@ impl Session {
             }
             Err(error) if matches!(error.last(), ConnectError::Postgres { cause, .. } if is_refused_login(cause)) => {
                 let is_local = is_elsewhere(address.config()).await.is_none();
-                let variable = (is_local || !passwords_bound).then(|| Secrets::variable_of(name));
+                let user = address.user().filter(|_| is_local || !passwords_bound);
+                let variable = user.map(|_| Secrets::variable_of(name));
                 let (cause, ignored) = match error {
                     ConnectError::Postgres { cause, ignored } => (postgres_words(&cause), ignored),
                     several => (several.to_string(), None),
                 };
-                Err(Failure::Authentication { user: address.user().to_owned(), variable, ignored, cause })
+                Err(Failure::Authentication { user: user.unwrap_or_default().to_owned(), variable, ignored, cause })
             }
             Err(ConnectError::Postgres { cause, .. }) => Err(Failure::Postgres(cause)),
             Err(error) => Err(Failure::NotConnected(error)),

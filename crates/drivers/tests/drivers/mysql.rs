@@ -85,6 +85,13 @@ async fn a_secret_file_gives_the_password_for_its_address_only() {
     let findings = examined(MYSQL, &address, &variables).await;
     assert!(!findings.contains("refused: "), "{findings}");
     assert_connection(&examined(MYSQL, &server.url(), &variables).await, "it is for mysql://till@", "another user");
+
+    let without_user = address.replace("till@", "");
+    let findings = examined(MYSQL, &without_user, &variables).await;
+    assert!(findings.contains("as user till,") && !findings.contains("refused: "), "{findings}");
+    assert_connection(&examined(MYSQL, &without_user, &[]).await, "ledger has no user", "no file");
+    let findings = examined(ResourceKind::MysqlTwoPhase, &without_user, &variables).await;
+    assert_connection(&findings, "a two-phase resource keeps one", "two phases");
 }
 
 #[tokio::test]
