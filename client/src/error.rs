@@ -258,7 +258,7 @@ pub enum ConnectError {
     #[error("{url} cannot be used with TLS: {reason}")]
     Protection { url: String, reason: String },
     #[error(
-        "HANDFAST_KEY is not a valid key; a key is hfk_ followed by 64 hexadecimal digits; create one with: handfast user add NAME"
+        "HANDFAST_KEY is not a valid key or token; a key is hfk_ followed by 64 hexadecimal digits; create one with: handfast user add NAME"
     )]
     Key,
     #[error("cannot use HANDFAST_KEY_FILE: {reason}")]

@@ -40,6 +40,7 @@ impl Handfast {
     /// Use an `https` URL for a server on another host. To pin the server's CA, append `#` and its fingerprint; no
     /// other CA is then trusted. If the server has users, the client authenticates with the key in the environment
     /// variable `HANDFAST_KEY`, or in the file that `HANDFAST_KEY_FILE` names, which it reads for each connection.
+    /// Either may hold a token of an identity provider instead. An open session follows the renewals of the file.
     ///
     /// For a cluster, `url` may list several members, as in `https://alpha:1801,beta:1801#sha256:...`. The client finds
     /// the leader and the other members through any one of them.

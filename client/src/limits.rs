@@ -175,3 +175,7 @@ pub(crate) const HANDLER_TIMEOUT_MAX: Duration = Duration::from_hours(24);
 
 /// Maximum number of tasks for one handler, as in the other clients.
 pub(crate) const HANDLER_CONCURRENCY_MAX: usize = 1_000;
+
+/// How often a session with a token looks for a new one in its key file. A server accepts a token for a minute after
+/// its expiry.
+pub(crate) const TOKEN_READ_EVERY: Duration = Duration::from_secs(2);

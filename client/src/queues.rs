@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use handfast_db::{BranchFailure, RollbackCause, Secrets, service_key};
+use handfast_db::{BranchFailure, RollbackCause};
 use handfast_protocol::{MessageId, Resource, Xid};
 use handfast_wire::v1;
 use handfast_wire::v1::move_message::To;
@@ -42,12 +42,11 @@ impl QueuesBranch {
         let session = match pool.queue_manager(&resource.address) {
             Some(session) => session,
             None => {
-                let key = service_key(&Secrets::from_environment(), &resource.name, &resource.address).await;
+                let key = EntryKey::of_service(&resource.name, &resource.address).await;
                 let key = key.map_err(|error| EnlistError::Withheld {
                     resource: resource.name.clone(),
                     reason: error.to_string(),
                 })?;
-                let key = key.and_then(|key| EntryKey::new(std::str::from_utf8(key.as_bytes()).ok()?));
                 let session = Session::connect(&resource.address, key, Route::Listed).await.map_err(unreachable)?;
                 pool.keep_queue_manager(&resource.address, &session);
                 session

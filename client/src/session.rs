@@ -6,6 +6,7 @@ mod entry_key;
 mod link;
 #[cfg(target_os = "linux")]
 mod local;
+mod renewal;
 mod server_address;
 mod servers;
 mod tls_channel;
@@ -112,6 +113,9 @@ impl Session {
     pub async fn connect(url: &str, key: Option<EntryKey>, route: Route) -> Result<Session, ConnectError> {
         let session = Session::start(Servers::of_url(url, key.as_ref(), route)?, url);
         session.connection().await?;
+        if let Some(key) = key.filter(EntryKey::can_rotate) {
+            session.runtime.spawn(renewal::run(key, Arc::clone(&session.shared), session.orders.downgrade()));
+        }
         Ok(session)
     }
 

@@ -1,11 +1,12 @@
-//! The API key with which the client authenticates.
+//! The API key or the token with which the client authenticates.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
-use handfast_db::read_secret_file;
-use handfast_wire::is_key;
+use handfast_db::{PasswordWithheld, Secrets, read_secret_file, service_key};
+use handfast_protocol::ResourceName;
+use handfast_wire::{is_key, is_token};
 use hyper::header::HeaderValue;
 
 use crate::error::ConnectError;
@@ -14,12 +15,27 @@ use crate::error::ConnectError;
 const VARIABLE: &str = "HANDFAST_KEY";
 const FILE_VARIABLE: &str = "HANDFAST_KEY_FILE";
 
-/// An API key as an `Authorization` header value. It is never printed.
+/// An API key or a token as an `Authorization` header value. It is never printed.
 #[derive(Clone)]
 pub struct EntryKey {
     header: Arc<HeaderValue>,
-    /// The file that had the key.
-    file: Option<Arc<Path>>,
+    rotation: Option<Arc<Rotation>>,
+}
+
+/// What the successive keys from one source share.
+struct Rotation {
+    source: Source,
+    /// The key that a server has accepted last, or else the first one.
+    accepted: Mutex<Arc<HeaderValue>>,
+}
+
+enum Source {
+    File(PathBuf),
+    /// The key of another queue manager, which is looked up like a database's password.
+    Service {
+        name: ResourceName,
+        address: String,
+    },
 }
 
 impl EntryKey {
@@ -27,12 +43,12 @@ impl EntryKey {
     /// trimmed, because secrets read from files often end with a newline.
     pub fn new(text: &str) -> Option<EntryKey> {
         let text = text.trim_start_matches('\u{feff}').trim();
-        if !is_key(text) {
+        if !is_key(text) && !is_token(text) {
             return None;
         }
         let mut header = HeaderValue::from_str(&format!("Bearer {text}")).ok()?;
         header.set_sensitive(true);
-        Some(EntryKey { header: Arc::new(header), file: None })
+        Some(EntryKey { header: Arc::new(header), rotation: None })
     }
 
     /// The key of the environment. An empty variable counts as not set.
@@ -43,21 +59,62 @@ impl EntryKey {
             (None, None) => return Ok(None),
             (Some(text), None) => return text.to_str().and_then(EntryKey::new).map(Some).ok_or(ConnectError::Key),
             (Some(_), Some(_)) => return Err(failed(format!("{VARIABLE} is set too; unset one of them"))),
-            (None, Some(path)) if path.to_str().and_then(EntryKey::new).is_some() => {
+            // A file's name can have the form of a token.
+            (None, Some(path)) if path.to_str().and_then(EntryKey::new).is_some() && !Path::new(&path).exists() => {
                 return Err(failed(format!("it has a key, and not the path of a file; use {VARIABLE}")));
             }
             (None, Some(path)) => PathBuf::from(path),
         };
-        let malformed = || "it does not hold a key, which is hfk_ followed by 64 hexadecimal digits".to_owned();
+        let malformed =
+            || "it does not hold a key, which is hfk_ followed by 64 hexadecimal digits, or a token".to_owned();
         let text = read_secret_file(&path).await.map_err(|error| error.to_string());
         let key = text.and_then(|text| EntryKey::new(&text).ok_or_else(malformed));
         let key = key.map_err(|reason| failed(format!("{}: {reason}", path.display())))?;
-        Ok(Some(EntryKey { file: Some(path.into()), ..key }))
+        Ok(Some(key.with_source(Source::File(path))))
+    }
+
+    /// The key for a queue manager that is registered with a coordinator.
+    pub async fn of_service(name: &ResourceName, address: &str) -> Result<Option<EntryKey>, PasswordWithheld> {
+        let key = service_key(&Secrets::from_environment(), name, address).await?;
+        let key = key.and_then(|key| EntryKey::new(std::str::from_utf8(key.as_bytes()).ok()?));
+        Ok(key.map(|key| key.with_source(Source::Service { name: name.clone(), address: address.to_owned() })))
+    }
+
+    fn with_source(self, source: Source) -> EntryKey {
+        let accepted = Mutex::new(Arc::clone(&self.header));
+        EntryKey { header: self.header, rotation: Some(Arc::new(Rotation { source, accepted })) }
+    }
+
+    /// Whether [`Self::read_again`] can return another key.
+    pub fn can_rotate(&self) -> bool {
+        self.rotation.is_some()
     }
 
     /// The key that its file has now. `None` without a file, and while the file is missing or half written.
     pub async fn read_again(&self) -> Option<EntryKey> {
-        EntryKey::new(&read_secret_file(self.file.as_ref()?).await.ok()?)
+        let current = match &self.rotation.as_ref()?.source {
+            Source::File(path) => EntryKey::new(&read_secret_file(path).await.ok()?)?,
+            Source::Service { name, address } => Box::pin(EntryKey::of_service(name, address)).await.ok()??,
+        };
+        Some(EntryKey { header: current.header, rotation: self.rotation.clone() })
+    }
+
+    /// The key from the same source that a server has accepted last, or else the first one.
+    pub fn last_accepted(&self) -> EntryKey {
+        let Some(rotation) = &self.rotation else { return self.clone() };
+        let header = Arc::clone(&rotation.accepted.lock().unwrap_or_else(PoisonError::into_inner));
+        EntryKey { header, rotation: self.rotation.clone() }
+    }
+
+    pub fn note_accepted(&self) {
+        if let Some(rotation) = &self.rotation {
+            *rotation.accepted.lock().unwrap_or_else(PoisonError::into_inner) = Arc::clone(&self.header);
+        }
+    }
+
+    /// `None` for an API key.
+    pub fn token(&self) -> Option<&str> {
+        self.header.to_str().ok()?.strip_prefix("Bearer ").filter(|text| is_token(text))
     }
 
     pub fn header(&self) -> &HeaderValue {

@@ -9,7 +9,7 @@ use handfast_db::is_local_host;
 use handfast_protocol::ServerList;
 use handfast_tls::{Connector, Fingerprint, Trust};
 use handfast_wire::v1::handfast_client::HandfastClient;
-use handfast_wire::{from_no_page, v1};
+use handfast_wire::{RENEWS_HEADER, from_no_page, v1};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
@@ -65,7 +65,7 @@ impl ServerAddress {
     /// Opens a session whose first message is `hello`.
     pub async fn open(&self, hello: &v1::ClientFrames) -> Result<Transport, NotOpened> {
         match self {
-            ServerAddress::Url(remote) => remote.with_current_key().await.open(hello).await,
+            ServerAddress::Url(remote) => remote.open_with_current_key(hello).await,
             ServerAddress::InProcess(server) => {
                 let (outbound, frames) = channel_with(hello);
                 Ok((outbound, server.open(frames)))
@@ -131,14 +131,19 @@ impl Remote {
         url.parse::<Uri>().is_ok_and(|url| url.scheme() == own.scheme() && url.authority() == own.authority())
     }
 
-    async fn with_current_key(&self) -> Remote {
-        let mut remote = self.clone();
-        if let Some(key) = &mut remote.key
-            && let Some(current) = key.read_again().await
-        {
-            *key = current;
+    /// A new key may reach the client's file before the server knows it. The previous one is then used (S41).
+    async fn open_with_current_key(&self, hello: &v1::ClientFrames) -> Result<Transport, NotOpened> {
+        let Some(previous) = self.key.as_ref().map(EntryKey::last_accepted) else { return self.open(hello).await };
+        let with = |key: &EntryKey| Remote { key: Some(key.clone()), ..self.clone() };
+        if let Some(current) = previous.read_again().await.filter(|current| current.header() != previous.header()) {
+            match with(&current).open(hello).await {
+                Err(NotOpened::Refused(refused)) => {
+                    tracing::warn!(%refused, "the new key is refused; trying the previous one")
+                }
+                opened => return opened.inspect(|_| current.note_accepted()),
+            }
         }
-        remote
+        with(&previous).open(hello).await
     }
 
     async fn open(&self, hello: &v1::ClientFrames) -> Result<Transport, NotOpened> {
@@ -177,6 +182,9 @@ impl Remote {
             && let Ok(value) = MetadataValue::try_from(key.header().as_bytes())
         {
             request.metadata_mut().insert("authorization", value);
+            if key.can_rotate() {
+                request.metadata_mut().insert(RENEWS_HEADER, MetadataValue::from_static("1"));
+            }
         }
         Ok((outbound, Box::pin(client.session(request).await.map_err(failed)?.into_inner())))
     }

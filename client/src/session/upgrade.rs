@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::stream;
 use handfast_db::{is_local, open_first};
-use handfast_wire::{Delimited, HEARTBEAT, SESSION_PATH, SESSION_PROTOCOL, v1};
+use handfast_wire::{Delimited, HEARTBEAT, RENEWS_HEADER, SESSION_PATH, SESSION_PROTOCOL, v1};
 use hyper::header::{AUTHORIZATION, CONNECTION, HOST, UPGRADE};
 use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
@@ -96,6 +96,7 @@ async fn ask(
     let request = Request::get(format!("{SESSION_PATH}{query}"));
     let request = request.header(HOST, host).header(CONNECTION, "upgrade").header(UPGRADE, SESSION_PROTOCOL);
     let request = match key {
+        Some(key) if key.can_rotate() => request.header(AUTHORIZATION, key.header()).header(RENEWS_HEADER, "1"),
         Some(key) => request.header(AUTHORIZATION, key.header()),
         None => request,
     };
