@@ -20,8 +20,9 @@ use handfast_server::rpc::session::{OwnProcess, Sessions};
 use handfast_server::runtime::core_thread::Core;
 use handfast_state_machine::limits::DEFINITIONS_LEVEL;
 use handfast_state_machine::{Request, Response};
-use handfast_tls::sha256;
+use handfast_tls::{Reloaded, sha256};
 use tokio::sync::{oneshot, watch};
+use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::serve::ServeError;
@@ -79,15 +80,39 @@ fn records(part: Part, own: &[Digest; 3], applied: &[Digest]) -> Vec<Digest> {
 pub(super) struct DefinitionsFile {
     path: PathBuf,
     objects: Definitions,
-    keys: Vec<(UserName, NewKey)>,
+    keys: Reloaded<Arc<Keys>>,
     resources: Definitions,
+}
+
+/// The content of the key files at one time. They are read again while the server runs, unlike the file that names them.
+struct Keys {
+    of_users: Vec<(UserName, NewKey)>,
+    /// The digest of each part, with these keys.
     digests: [Digest; 3],
+}
+
+impl Keys {
+    /// `content` is that of the definitions file.
+    fn read(content: &[u8], files: &[(UserName, PathBuf)]) -> Result<Arc<Keys>, Failure> {
+        let (mut of_users, mut with_keys) = (Vec::new(), content.to_vec());
+        for (user, file) in files {
+            let key = keys::stored(&keys::in_file(file)?, "key-file".to_owned(), None);
+            if of_users.iter().any(|(_, other)| *other == key) {
+                return Err(format!("another user has the key of {user} too").into());
+            }
+            with_keys.extend(key.hash.0);
+            of_users.push((user.clone(), key));
+        }
+        let digests = [Part::Objects.digest(content), Part::Keys.digest(&with_keys), Part::Resources.digest(content)];
+        Ok(Arc::new(Keys { of_users, digests }))
+    }
 }
 
 /// What the failed attempts of this server have left to do.
 struct Left {
     steps: Option<Plan>,
     keys: Vec<(UserName, NewKey)>,
+    digests: [Digest; 3],
 }
 
 impl DefinitionsFile {
@@ -95,19 +120,15 @@ impl DefinitionsFile {
         let read = || -> Result<DefinitionsFile, Failure> {
             let mut content = Vec::new();
             File::open(path)?.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut content)?;
-            let (mut objects, mut keys, mut with_keys) = (Definitions::parse(&content)?, Vec::new(), content.clone());
-            for (user, file) in objects.take_key_files() {
-                let key = keys::in_file(&path.parent().unwrap_or(path).join(file))?;
-                let key = keys::stored(&key, "key-file".to_owned(), None);
-                if keys.iter().any(|(_, other)| *other == key) {
-                    return Err(format!("another user has the key of {user} too").into());
-                }
-                with_keys.extend(key.hash.0);
-                keys.push((user, key));
-            }
-            let digests =
-                [Part::Objects.digest(&content), Part::Keys.digest(&with_keys), Part::Resources.digest(&content)];
-            Ok(DefinitionsFile { path: path.to_owned(), resources: objects.take_resources(), objects, keys, digests })
+            let mut objects = Definitions::parse(&content)?;
+            let directory = path.parent().unwrap_or(path);
+            let files: Vec<_> =
+                objects.take_key_files().into_iter().map(|(user, file)| (user, directory.join(file))).collect();
+            let keys = match files.is_empty() {
+                true => Reloaded::fixed(Keys::read(&content, &files)?),
+                false => Reloaded::new(move || Keys::read(&content, &files))?,
+            };
+            Ok(DefinitionsFile { path: path.to_owned(), resources: objects.take_resources(), objects, keys })
         };
         read().map_err(|reason| ServeError::Definitions { path: path.to_owned(), reason: reason.to_string() })
     }
@@ -119,11 +140,13 @@ impl DefinitionsFile {
         let (mut pause, mut left, mut was_applied) = (first, None, false);
         let (mut is_new, mut blocked_polls) = (true, 0_u8);
         loop {
+            let files = self.keys.clone();
+            let Ok(keys) = spawn_blocking(move || files.current()).await else { return };
             // Only a server that has led before it reads them has the latest records.
             let is_leader = cluster.is_leader() && !cluster.is_forming();
-            let is_shared = cluster.share_definitions(&self.digests[Part::Keys as usize]);
+            let is_shared = cluster.share_definitions(&keys.digests[Part::Keys as usize]);
             let Ok((level, applied)) = core.applied_definitions().await else { return };
-            let due = due(&self.digests, &applied);
+            let due = due(&keys.digests, &applied);
             if !std::mem::replace(&mut was_applied, due.is_none()) && was_applied {
                 tracing::info!("the definitions {path} are applied");
                 drop(tried.take());
@@ -143,7 +166,11 @@ impl DefinitionsFile {
                 sleep(first).await;
                 continue;
             };
-            let left = left.get_or_insert_with(|| Left { steps: None, keys: self.keys.clone() });
+            let left =
+                left.get_or_insert_with(|| Left { steps: None, keys: keys.of_users.clone(), digests: keys.digests });
+            if std::mem::replace(&mut left.digests, keys.digests) != keys.digests {
+                left.keys.clone_from(&keys.of_users);
+            }
             let Err(reason) = self.apply(part, &applied, left, core, OwnProcess(own.clone())).await else { continue };
             tracing::warn!("the definitions {path} are not applied yet: {reason}");
             cluster.report_definitions(Some("its definitions are not applied; its log has the cause"));
@@ -176,7 +203,7 @@ impl DefinitionsFile {
             }
             plan.attempt(&client, &mut left.steps).await?;
         }
-        for digest in records(part, &self.digests, applied) {
+        for digest in records(part, &left.digests, applied) {
             record(core, digest).await?;
         }
         Ok(())

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use handfast_connector::{Run, Stream};
+use handfast_tls::Reloaded;
 use http_body_util::BodyExt;
 use hyper::body::{Body, Incoming};
 use hyper::ext::ReasonPhrase;
@@ -37,7 +38,7 @@ use crate::wire::{Request, Unreadable};
 pub struct Listener<'a> {
     receiver: Receiver<'a>,
     senders: &'a Senders<'a>,
-    tls: Option<TlsAcceptor>,
+    tls: Option<Reloaded<Arc<ServerConfig>>>,
     run: &'a Run,
     connections: Semaphore,
     /// Counts bytes.
@@ -65,13 +66,13 @@ impl<'a> Listener<'a> {
     pub fn new(
         receiver: Receiver<'a>,
         senders: &'a Senders<'a>,
-        tls: Option<Arc<ServerConfig>>,
+        tls: Option<Reloaded<Arc<ServerConfig>>>,
         run: &'a Run,
     ) -> Listener<'a> {
         Listener {
             receiver,
             senders,
-            tls: tls.map(TlsAcceptor::from),
+            tls,
             run,
             connections: Semaphore::new(CONNECTIONS_MAX),
             memory: Semaphore::new(BUFFERED_BYTES_MAX),
@@ -133,7 +134,7 @@ impl<'a> Listener<'a> {
 
     async fn handshake(&self, stream: TcpStream) -> io::Result<Box<dyn Stream>> {
         match &self.tls {
-            Some(tls) => Ok(Box::new(timeout(HEAD_WITHIN, tls.accept(stream)).await??)),
+            Some(tls) => Ok(Box::new(timeout(HEAD_WITHIN, TlsAcceptor::from(tls.current()).accept(stream)).await??)),
             None => Ok(Box::new(stream)),
         }
     }

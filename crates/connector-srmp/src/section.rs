@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use handfast_connector::{Endpoint, EndpointKeys, Schemes, SettingError, Spanned, read_pem};
 use handfast_protocol::{QueueName, ResourceName};
-use handfast_tls::provider;
+use handfast_tls::{Reloaded, provider};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -84,28 +84,37 @@ impl SourceSection {
         Ok(senders)
     }
 
-    fn tls(&self, directory: &Path) -> Result<Option<Arc<ServerConfig>>, SettingError> {
+    fn tls(&self, directory: &Path) -> Result<Option<Reloaded<Arc<ServerConfig>>>, SettingError> {
         let (certificate, key) = match (&self.certificate, &self.key) {
             (None, None) => return Ok(None),
-            (Some(certificate), Some(key)) => (certificate, key),
+            (Some(certificate), Some(key)) => (certificate.clone(), key.clone()),
             (Some(one), None) | (None, Some(one)) => {
                 return Err(SettingError::at(one, "HTTPS needs both certificate and key"));
             }
         };
-        let chain = read_pem(certificate, directory, |pem| {
-            let chain = CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>()?;
-            if chain.is_empty() { Err("it has no certificate in PEM format".into()) } else { Ok(chain) }
-        })?;
-        read_pem(key, directory, |pem| {
-            let key = PrivateKeyDer::from_pem_slice(pem).map_err(|_| "it has no PEM key without a passphrase")?;
-            let certified = CertifiedKey::new(chain, provider().key_provider.load_private_key(key)?);
-            // The check also fails for a certificate of version 1, which a client may accept.
-            if certified.keys_match() == Err(InconsistentKeys::KeyMismatch.into()) {
-                return Err("it is not the key of the first certificate".into());
-            }
-            let config = ServerConfig::builder_with_provider(provider()).with_safe_default_protocol_versions()?;
-            let config = config.with_no_client_auth().with_cert_resolver(Arc::new(SingleCertAndKey::from(certified)));
-            Ok(Some(Arc::new(config)))
-        })
+        let directory = directory.to_owned();
+        Reloaded::new(move || server_config(&certificate, &key, &directory)).map(Some)
     }
+}
+
+fn server_config(
+    certificate: &Spanned<String>,
+    key: &Spanned<String>,
+    directory: &Path,
+) -> Result<Arc<ServerConfig>, SettingError> {
+    let chain = read_pem(certificate, directory, |pem| {
+        let chain = CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>()?;
+        if chain.is_empty() { Err("it has no certificate in PEM format".into()) } else { Ok(chain) }
+    })?;
+    read_pem(key, directory, |pem| {
+        let key = PrivateKeyDer::from_pem_slice(pem).map_err(|_| "it has no PEM key without a passphrase")?;
+        let certified = CertifiedKey::new(chain, provider().key_provider.load_private_key(key)?);
+        // The check also fails for a certificate of version 1, which a client may accept.
+        if certified.keys_match() == Err(InconsistentKeys::KeyMismatch.into()) {
+            return Err("it is not the key of the first certificate".into());
+        }
+        let config = ServerConfig::builder_with_provider(provider()).with_safe_default_protocol_versions()?;
+        let config = config.with_no_client_auth().with_cert_resolver(Arc::new(SingleCertAndKey::from(certified)));
+        Ok(Arc::new(config))
+    })
 }

@@ -8,6 +8,7 @@ use futures_util::future::join_all;
 use handfast_client::{Handfast, RefusalCode};
 use handfast_connector::{Backoff, Guarantee, Run, SourceError, Stopped, TransactionalSource, async_trait};
 use handfast_protocol::{QueueName, ResourceName};
+use handfast_tls::Reloaded;
 use rustls::ServerConfig;
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
@@ -24,7 +25,7 @@ use crate::warnings::Warnings;
 #[derive(Debug)]
 pub struct SrmpSource {
     pub(crate) listen: SocketAddr,
-    pub(crate) tls: Option<Arc<ServerConfig>>,
+    pub(crate) tls: Option<Reloaded<Arc<ServerConfig>>>,
     pub(crate) senders: Vec<Sender>,
     pub(crate) queues: Vec<QueueName>,
     pub(crate) resource: ResourceName,

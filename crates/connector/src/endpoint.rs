@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use handfast_db::{is_local_host, open_first, read_secret_file};
-use handfast_tls::{Trust, provider};
+use handfast_tls::{Reloaded, Trust, provider};
 use percent_encoding::percent_decode_str;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
@@ -67,7 +67,7 @@ pub struct Endpoint {
     user: Option<String>,
     security: Security,
     credential: Option<Credential>,
-    tls: Option<Arc<ClientConfig>>,
+    tls: Option<Reloaded<Arc<ClientConfig>>>,
 }
 
 #[derive(Debug, Clone)]
@@ -104,11 +104,17 @@ impl Endpoint {
             (Security::Plain, Some(file)) => {
                 return Err(SettingError::at(file, format!("ca_file has no effect with {plain}://; use {secure}://")));
             }
-            (_, None) => Some(Trust::Authorities.client_config().map_err(|error| wrong(error.to_string()))?),
-            (_, Some(file)) => Some(read_pem(file, directory, trusting)?),
+            (_, None) => {
+                let config = Trust::Authorities.client_config().map_err(|error| wrong(error.to_string()))?;
+                Some(Reloaded::fixed(Arc::new(config)))
+            }
+            (_, Some(file)) => {
+                let (file, directory) = (file.clone(), directory.to_owned());
+                Some(Reloaded::new(move || read_pem(&file, &directory, trusting).map(Arc::new))?)
+            }
         };
         let (port, user) = (url.port().unwrap_or(port), Some(user).filter(|user| !user.is_empty()));
-        Ok(Endpoint { url, port, user, security, credential: credential(keys, directory)?, tls: tls.map(Arc::new) })
+        Ok(Endpoint { url, port, user, security, credential: credential(keys, directory)?, tls })
     }
 
     /// The URL, which has no password. The connector must refuse a path or a query that it does not use.
@@ -161,9 +167,9 @@ impl Endpoint {
         }
     }
 
-    /// `None` with [`Security::Plain`].
+    /// The configuration for one connection, because the `ca_file` may change. `None` with [`Security::Plain`].
     pub fn tls_config(&self) -> Option<Arc<ClientConfig>> {
-        self.tls.clone()
+        self.tls.as_ref().map(Reloaded::current)
     }
 
     /// Opens a connection, which is encrypted with [`Security::Tls`]. It has its own timeout.

@@ -5,6 +5,7 @@
 
 pub mod database;
 mod fingerprint;
+mod reloaded;
 mod subject;
 mod trust;
 mod verifier;
@@ -18,6 +19,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 
 pub use fingerprint::{Fingerprint, NotAFingerprint, sha256};
+pub use reloaded::Reloaded;
 pub use subject::{SubjectError, canonical_subject};
 pub use tokio_rustls::client::TlsStream;
 pub use trust::{Trust, TrustError};

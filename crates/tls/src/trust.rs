@@ -2,16 +2,17 @@
 
 use std::sync::{Arc, OnceLock};
 
+use rustls::client::Resumption;
 use rustls::{ClientConfig, RootCertStore};
 
 use crate::fingerprint::Fingerprint;
 use crate::verifier::{Check, Verifier};
-use crate::{NoProvider, client_provider};
+use crate::{NoProvider, Reloaded, client_provider};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Trust {
     /// Trusts servers that have a certificate for their host name from a CA in the system trust store. `SSL_CERT_FILE`
-    /// overrides the trust store.
+    /// overrides the trust store. A change of it also applies to existing configurations.
     Authorities,
     /// Trusts only the server, or group of servers, whose CA has this public key. Host names are not checked.
     Pinned(Fingerprint),
@@ -39,17 +40,21 @@ impl Trust {
         let verifier = Verifier { check, algorithms: provider.signature_verification_algorithms };
         let config = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
         let config = config.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
-        Ok(config.with_no_client_auth())
+        let mut config = config.with_no_client_auth();
+        if *self == Trust::Authorities {
+            // A resumed session is not verified, so it would outlast the removal of its CA.
+            config.resumption = Resumption::disabled();
+        }
+        Ok(config)
     }
 }
 
-/// Returns the system's trusted CAs. The list is large, so it is loaded only once.
-fn of_machine() -> Result<Arc<RootCertStore>, TrustError> {
-    static ROOTS: OnceLock<Arc<RootCertStore>> = OnceLock::new();
-    let roots = ROOTS.get_or_init(|| {
+/// Returns the system's trusted CAs.
+fn of_machine() -> Result<Reloaded<Arc<RootCertStore>>, TrustError> {
+    static ROOTS: OnceLock<Reloaded<Arc<RootCertStore>>> = OnceLock::new();
+    Reloaded::shared(&ROOTS, || {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        Arc::new(roots)
-    });
-    if roots.is_empty() { Err(TrustError::NoSystem) } else { Ok(Arc::clone(roots)) }
+        if roots.is_empty() { Err(TrustError::NoSystem) } else { Ok(Arc::new(roots)) }
+    })
 }

@@ -9,11 +9,12 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
+use crate::Reloaded;
 use crate::fingerprint::Fingerprint;
 
 #[derive(Debug)]
 pub enum Check {
-    Authorities(Arc<RootCertStore>),
+    Authorities(Reloaded<Arc<RootCertStore>>),
     Pinned(Fingerprint),
 }
 
@@ -105,7 +106,7 @@ impl ServerCertVerifier for Verifier {
     ) -> Result<ServerCertVerified, Error> {
         match &self.check {
             Check::Authorities(roots) => {
-                self.check_signature(end_entity, roots, intermediates, now)?;
+                self.check_signature(end_entity, &roots.current(), intermediates, now)?;
                 verify_server_name(&ParsedCertificate::try_from(end_entity)?, server_name)?;
             }
             Check::Pinned(pin) => self.check_pin(*pin, end_entity, intermediates, now)?,
@@ -182,7 +183,7 @@ mod tests {
         let mut roots = RootCertStore::empty();
         roots.add(own[1].clone()).unwrap();
         let roots = Arc::new(roots);
-        let check = || Check::Authorities(Arc::clone(&roots));
+        let check = || Check::Authorities(Reloaded::fixed(Arc::clone(&roots)));
         assert_eq!(checked(check(), &own, "queue.example.org"), Ok(()));
         assert!(checked(check(), &own, "other.example.org").is_err());
         let unknown = checked(check(), &other, "queue.example.org").unwrap_err();
@@ -204,7 +205,7 @@ mod tests {
         roots.add(listed[0].clone()).unwrap();
         roots.add(ended[0].clone()).unwrap();
         let roots = Arc::new(roots);
-        let check = || Check::Authorities(Arc::clone(&roots));
+        let check = || Check::Authorities(Reloaded::fixed(Arc::clone(&roots)));
         assert_eq!(checked(check(), &listed, "queue.example.org"), Ok(()));
         assert!(checked(check(), &listed, "other.example.org").is_err());
         let unknown = checked(check(), &other, "queue.example.org").unwrap_err();

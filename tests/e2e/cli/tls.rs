@@ -184,6 +184,26 @@ fn a_subject_is_taken_in_each_form_that_openssl_prints() {
 }
 
 #[test]
+fn s40_the_authority_of_clients_is_replaced_without_a_restart() {
+    let fixture = fixture_with_clients();
+    fixture.shell(&format!("openssl req -x509 {NEW_KEY} -keyout next.key -out next.pem -subj /CN=Next"));
+    fixture.issue("old", "/CN=till", "ca", "extendedKeyUsage=clientAuth");
+    fixture.issue("new", "/CN=till", "next", "extendedKeyUsage=clientAuth");
+    fixture.run(&["user", "certificate", "shop", "CN=till"]).ok();
+    let status = |name: &str| {
+        fixture.status("localhost/v1/queues", &format!("--cacert first.pem --cert {name}.pem --key {name}.key"))
+    };
+    fixture.shell("cp ca.pem first.pem; echo >ca.pem");
+    until("the empty file is reported", || {
+        assert_eq!(["old", "new"].map(status), ["200", "000"]);
+        fixture.log().contains("its earlier content stays in use")
+    });
+    fixture.shell("cp next.pem ca.pem");
+    until("the new authority is trusted", || status("new") == "200");
+    assert_eq!(status("old"), "000");
+}
+
+#[test]
 fn a_failed_handshake_is_logged_once_with_its_cause() {
     let fixture = fixture_with_clients();
     fixture.shell(&format!("openssl req -x509 {NEW_KEY} -keyout other.key -out other.pem -subj /CN=Other"));

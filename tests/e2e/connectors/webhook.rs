@@ -13,7 +13,7 @@ use super::support::{
     Trigger, assert_at_least_once, dead_letters, drain, kill_while_sending, length, orders, receive_all, send_all,
     trigger,
 };
-use crate::harness::{Run, Server, free_port, sized};
+use crate::harness::{Run, Server, free_port, sized, until};
 use crate::protection::add_keys;
 
 /// `more` continues the section.
@@ -247,14 +247,14 @@ fn https_trusts_only_the_authority_of_ca_file() {
     let mut command = webhook(&server, &format!("https://localhost:{}", shop.port), "ca_file = 'ca.pem'");
 
     std::fs::write(server.path("ca.pem"), other.cert.pem()).unwrap();
-    let mut distrusting = Trigger::start(&mut command);
-    distrusting.until_logged("invalid peer certificate");
-    distrusting.terminate();
+    let mut trigger = Trigger::start(&mut command);
+    trigger.until_logged("invalid peer certificate");
     assert_eq!(shop.count(), 0);
 
     // Editors on Windows write a byte order mark.
     std::fs::write(server.path("ca.pem"), format!("\u{feff}{}", ours.cert.pem())).unwrap();
-    drain(command);
+    until("the running trigger trusts the new authority", || shop.count() > 0);
+    trigger.terminate();
     assert_eq!(shop.bodies(), ["tea"]);
 }
 

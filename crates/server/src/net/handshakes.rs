@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use handfast_protocol::Timestamp;
-use handfast_tls::provider;
+use handfast_tls::{Reloaded, provider};
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
@@ -31,17 +31,22 @@ const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
 /// Performs TLS handshakes. Unauthenticated clients can trigger this work, so it runs on dedicated threads and takes no
 /// time from the core thread (S17).
 pub struct Handshakes {
-    acceptor: TlsAcceptor,
-    /// `None` if client certificates are not accepted.
-    verifier: Option<Arc<dyn ClientCertVerifier>>,
+    settings: Reloaded<Settings>,
     threads: Handle,
     /// Taken on drop, because a runtime cannot wait for its threads from inside another runtime.
     runtime: Option<Runtime>,
 }
 
-impl Handshakes {
-    /// `client_authority`: a file with the CAs that are trusted to sign client certificates.
-    pub fn new(certificates: Arc<Certificates>, client_authority: Option<&Path>) -> Result<Handshakes, TlsError> {
+/// What depends on the clients' CAs. New settings resume no earlier TLS session, whose CA may have been removed.
+#[derive(Clone)]
+struct Settings {
+    acceptor: TlsAcceptor,
+    /// `None` if client certificates are not accepted.
+    verifier: Option<Arc<dyn ClientCertVerifier>>,
+}
+
+impl Settings {
+    fn read(certificates: Arc<Certificates>, client_authority: Option<&Path>) -> Result<Settings, TlsError> {
         let config = ServerConfig::builder_with_provider(provider()).with_safe_default_protocol_versions()?;
         let verifier_of = |file| {
             let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(authorities(file)?), provider());
@@ -52,17 +57,28 @@ impl Handshakes {
             config.with_client_cert_verifier(verifier.clone().unwrap_or_else(WebPkiClientVerifier::no_client_auth));
         let mut config = config.with_cert_resolver(certificates);
         config.alpn_protocols = PROTOCOLS.map(<[u8]>::to_vec).into();
+        Ok(Settings { acceptor: TlsAcceptor::from(Arc::new(config)), verifier })
+    }
+}
+
+impl Handshakes {
+    /// `client_authority`: a file with the CAs that are trusted to sign client certificates.
+    pub fn new(certificates: Arc<Certificates>, client_authority: Option<&Path>) -> Result<Handshakes, TlsError> {
+        let settings = match client_authority.map(Path::to_path_buf) {
+            Some(file) => Reloaded::new(move || Settings::read(Arc::clone(&certificates), Some(&file)))?,
+            None => Reloaded::fixed(Settings::read(certificates, None)?),
+        };
         let runtime = Builder::new_multi_thread().worker_threads(HANDSHAKE_THREADS).thread_name("tls").build();
         let runtime = runtime.map_err(TlsError::Thread)?;
         let threads = runtime.handle().clone();
-        Ok(Handshakes { acceptor: TlsAcceptor::from(Arc::new(config)), verifier, threads, runtime: Some(runtime) })
+        Ok(Handshakes { settings, threads, runtime: Some(runtime) })
     }
 
     /// Verifies the chain of a client that has completed its handshake at another member, which may trust other CAs.
     pub fn verify(&self, chain: &[Bytes]) -> Option<Arc<ClientCertificate>> {
         let chain: Vec<CertificateDer<'_>> = chain.iter().map(|der| CertificateDer::from(&der[..])).collect();
         let (own, intermediates) = chain.split_first()?;
-        self.verifier.as_ref()?.verify_client_cert(own, intermediates, UnixTime::now()).ok()?;
+        self.settings.current().verifier?.verify_client_cert(own, intermediates, UnixTime::now()).ok()?;
         read(own)
     }
 
@@ -73,7 +89,8 @@ impl Handshakes {
     ) -> Result<(TlsStream<TcpStream>, Option<Arc<ClientCertificate>>), String> {
         // Dropping the set cancels the handshake.
         let mut handshake = JoinSet::new();
-        handshake.spawn_on(self.acceptor.accept(stream), &self.threads);
+        let settings = self.settings.clone();
+        handshake.spawn_on(async move { settings.current().acceptor.accept(stream).await }, &self.threads);
         let Some(Ok(shaken)) = handshake.join_next().await else { return Err("its task has ended".to_owned()) };
         let stream = shaken.map_err(|error| cause(&error))?;
         let (_, connection) = stream.get_ref();

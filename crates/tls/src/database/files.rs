@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, OnceLock};
 
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
@@ -15,7 +15,7 @@ use super::certificate::Certificate;
 use super::chain::Checks;
 use super::revocation::RevocationList;
 use super::{ClientIdentity, Verification};
-use crate::NoProvider;
+use crate::{NoProvider, Reloaded};
 
 /// The file size limit, which exceeds the largest revocation lists of public CAs.
 const FILE_BYTES_MAX: u64 = 64 << 20;
@@ -35,22 +35,27 @@ pub enum TlsSettingError {
     Tls(#[from] rustls::Error),
 }
 
-/// The system's trusted CAs. The list is large, so it is loaded only once.
-static OF_MACHINE: LazyLock<Arc<[Certificate]>> =
-    LazyLock::new(|| parsable(&rustls_native_certs::load_native_certs().certs));
+/// The name of the system's trusted CAs in errors.
+const OF_MACHINE: &str = "this machine's list (SSL_CERT_FILE names another)";
 
-fn parsable(certificates: &[CertificateDer<'_>]) -> Arc<[Certificate]> {
-    certificates.iter().filter_map(|certificate| Certificate::parse(certificate).ok()).collect()
+fn of_machine() -> Result<Reloaded<Arc<[Certificate]>>, TlsSettingError> {
+    static ROOTS: OnceLock<Reloaded<Arc<[Certificate]>>> = OnceLock::new();
+    Reloaded::shared(&ROOTS, || parsable(&rustls_native_certs::load_native_certs().certs, OF_MACHINE))
+}
+
+fn parsable(certificates: &[CertificateDer<'_>], place: &str) -> Result<Arc<[Certificate]>, TlsSettingError> {
+    let roots: Arc<[Certificate]> = certificates.iter().filter_map(|der| Certificate::parse(der).ok()).collect();
+    if roots.is_empty() {
+        return Err(TlsSettingError::Missing { place: place.to_owned(), wanted: "certificate in PEM form" });
+    }
+    Ok(roots)
 }
 
 pub fn checks(verification: &Verification) -> Result<Checks, TlsSettingError> {
     let (roots, roots_from) = match verification.roots.as_slice() {
-        [] => (Arc::clone(&OF_MACHINE), "this machine's list (SSL_CERT_FILE names another)".to_owned()),
-        paths => (parsable(&read_all(paths)?), shown(paths)),
+        [] => (of_machine()?.current(), OF_MACHINE.to_owned()),
+        paths => (parsable(&read_all(paths)?, &shown(paths))?, shown(paths)),
     };
-    if roots.is_empty() {
-        return Err(TlsSettingError::Missing { place: roots_from, wanted: "certificate in PEM form" });
-    }
     let mut revocation_lists = Vec::new();
     for path in &verification.revocation_lists {
         for list in read::<CertificateRevocationListDer<'_>>(path)? {
