@@ -103,12 +103,12 @@ if is_for tests nightly; then
             need libnode-dev 'the tests of the Node client compile better-sqlite3'
     fi
     found /usr/lib/mono/4.5/Mono.Data.Sqlite.dll || need libmono-sqlite4.0-cil 'the tests of the .NET package open SQLite'
+    have promtool || need prometheus "tests check the alert rules and the dashboard's queries"
     have shellcheck || need shellcheck 'lints the scripts'
     have chromium || need chromium 'tests open web pages'
 fi
 if [ "$purpose" = nightly ]; then
     have mcs || need mono-devel 'tests of the .NET package run under Mono, and read its System.Messaging.dll'
-    have promtool || need prometheus "tests check the alert rules and the dashboard's queries"
     have mkfs.btrfs || have /usr/sbin/mkfs.btrfs || need btrfs-progs 'a test makes a snapshot of a disk'
     have skopeo || need skopeo 'a test reads the container images'
 fi
@@ -130,6 +130,11 @@ if [ -n "$packages" ]; then
     # Debian would start a new Dovecot as a service, which listens on all addresses.
     if [ "${packages#*dovecot-imapd}" != "$packages" ] && [ ! -e /usr/sbin/dovecot ] && [ -d /run/systemd/system ]; then
         $as_root systemctl mask dovecot.service dovecot.socket </dev/null
+    fi
+    # The same holds for Prometheus.
+    if [ "${packages#*prometheus}" != "$packages" ] && [ -d /run/systemd/system ] &&
+        ! systemctl cat prometheus >/dev/null 2>&1; then
+        $as_root systemctl mask prometheus.service </dev/null
     fi
     echo "installing:$packages"
     $as_root apt-get update --quiet </dev/null

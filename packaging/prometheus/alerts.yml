@@ -4,12 +4,22 @@ groups:
   - name: handfast-server
     rules:
       - alert: HandfastDown
-        expr: up{job="handfast"} == 0
+        expr: up{job="handfast"} == 0 or (up == 0 and on (job, instance) last_over_time(handfast_build_info[1d]))
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: Prometheus cannot scrape {{ $labels.instance }}
-          description: Check the service with `systemctl status handfast`. This rule expects the job name `handfast`.
+          description: Check the service with `systemctl status handfast`, or its pod with `kubectl describe pod`.
+      # A target that service discovery has dropped has no `up` series.
+      - alert: HandfastAbsent
+        expr: >-
+          (group by (job, queue_manager) (last_over_time(handfast_build_info[1d])) unless on (job, queue_manager) up)
+          or on () absent(handfast_build_info or up{job="handfast"})
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: Prometheus finds no server of {{ or $labels.queue_manager $labels.job "Handfast" }}
+          description: Its pods are gone, or the scrape job no longer selects them.
       - alert: HandfastMetricsHidden
         expr: up{job="handfast"} == 1 unless on (job, instance) handfast_build_info
         for: 1m
@@ -39,6 +49,12 @@ groups:
           summary: >-
             {{ $labels.instance }} refuses messages for remotes for lack of disk space
           description: Free disk space. `handfast remote list` shows where messages are waiting.
+      - alert: HandfastMaxStoredHigh
+        expr: handfast_max_stored_used_percent >= 90
+        labels: {severity: warning}
+        annotations:
+          summary: Messages take {{ $value }}% of --max-stored at {{ $labels.instance }}
+          description: Sends that do not fit are refused. `handfast queue list` shows the backlog.
       - alert: HandfastMemoryHigh
         expr: handfast_memory_bytes / handfast_memory_bytes_limit > 0.9
         for: 5m
@@ -259,7 +275,9 @@ groups:
             {{ $labels.instance }} knows no leader
           description: It is cut off, or the cluster has no quorum. `handfast member list` shows the members.
       - alert: HandfastNoRedundancy
-        expr: handfast_members_may_fail == 0 and handfast_members > 1 and handfast_member_is_leader == 1
+        expr: >-
+          handfast_members_may_fail == 0 and handfast_member_is_leader == 1
+          and count without (member) (handfast_member_reachable unless handfast_member_standby == 1) > 1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -267,7 +285,9 @@ groups:
           description: >-
             `handfast member list` gives the cause.
       - alert: HandfastMemberBehind
-        expr: handfast_member_behind_seconds > 60 and ignoring (member) handfast_member_is_leader == 1
+        expr: >-
+          (handfast_member_behind_seconds > 60 unless handfast_member_standby == 1)
+          and ignoring (member) handfast_member_is_leader == 1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -281,3 +301,31 @@ groups:
           summary: Member {{ $labels.member }} has a problem
           description: >-
             `handfast member list` names the problem.
+  - name: handfast-recovery
+    rules:
+      # For daily backups. Any member can have made the last one, and may be down now.
+      - alert: HandfastBackupOld
+        expr: >-
+          time() - max by (job, queue_manager) (last_over_time(handfast_last_backup_timestamp_seconds[26h])) > 26 * 3600
+        labels: {severity: warning}
+        annotations:
+          summary: The last backup of {{ or $labels.queue_manager $labels.job }} is {{ $value | humanizeDuration }} old
+          description: Read the log of the job that runs `handfast backup`.
+      - alert: HandfastBackupMissing
+        expr: >-
+          group by (job, queue_manager) (last_over_time(handfast_build_info[1h]))
+          unless on (job, queue_manager) handfast_last_backup_timestamp_seconds
+        for: 26h
+        labels: {severity: warning}
+        annotations:
+          summary: No server of {{ or $labels.queue_manager $labels.job }} has made a backup
+          description: Run `handfast backup` every day, or remove this rule.
+      - alert: HandfastStandbyBehind
+        expr: >-
+          handfast_member_behind_seconds > 60 and handfast_member_standby == 1
+          and ignoring (member) handfast_member_is_leader == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: Standby {{ $labels.member }} lacks the last {{ $value | humanizeDuration }}
+          description: That work would be lost with the main site. `handfast member list` gives the cause.

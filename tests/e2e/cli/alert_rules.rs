@@ -1,8 +1,6 @@
 //! The Prometheus alert rules that the packages carry.
 
-use std::process::Command;
-
-use crate::harness::{Run, Server, http_get};
+use crate::harness::{Server, http_get};
 
 const RULES: &str = "packaging/prometheus/alerts.yml";
 
@@ -17,9 +15,12 @@ fn the_server_exports_every_metric_that_a_rule_names() {
     assert!(missing.is_empty(), "{missing:?}");
 }
 
+/// `.ci/run lint` runs these tests with promtool.
 #[test]
-#[ignore = "nightly: it needs Prometheus"]
-fn nightly_promtool_accepts_the_rules() {
-    let checked = Run::of(Command::new("promtool").args(["check", "rules", RULES]));
-    assert!(checked.done().contains("SUCCESS"), "{checked:?}");
+fn every_rule_fires_in_a_test() {
+    let read = |name: &str| std::fs::read_to_string(RULES.replace("alerts", name)).unwrap();
+    let tests = ["alerts_test", "backups_test"].map(read).concat();
+    for name in read("alerts").lines().filter_map(|line| line.trim().strip_prefix("- alert: ")) {
+        assert!(tests.contains(&format!("alertname=\"{name}\"")), "{name}");
+    }
 }
