@@ -6,6 +6,7 @@ import json
 import os
 import shutil
 from collections.abc import Mapping
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
@@ -32,6 +33,59 @@ def render(**values: object) -> list[Manifest]:
 def find(manifests: list[Manifest], kind: str, name: str | None = None) -> Manifest:
     (found,) = (each for each in manifests if each["kind"] == kind and name in (None, each["metadata"]["name"]))
     return found
+
+
+@dataclass
+class Kubelet:
+    """Makes containers from pod templates. `claims` has the directory of each PersistentVolumeClaim."""
+
+    image: Image
+    manifests: list[Manifest]
+    secrets: Secrets
+    claims: Mapping[str, Path]
+
+    def create(self, name: str, host: Host, template: Manifest) -> Container:
+        pod = template["spec"]
+        (spec,) = pod["containers"]
+        assert not {"command", "envFrom"} & spec.keys()
+        security = pod["securityContext"]
+        directory, group = host.network.directory / host.id, security["fsGroup"]
+        volumes = {each["name"]: self._provide(each, directory / each["name"], group) for each in pod["volumes"]}
+        settings = Settings(
+            name,
+            env={variable["name"]: variable["value"] for variable in spec.get("env", [])},
+            mounts=[
+                Mount(volumes[each["name"]], each["mountPath"], each.get("readOnly", False))
+                for each in spec["volumeMounts"]
+            ],
+            arguments=spec.get("args"),
+            user=f"{security['runAsUser']}:{security['runAsGroup']}",
+            group=group,
+            read_only=spec["securityContext"]["readOnlyRootFilesystem"],
+        )
+        return Container(self.image, host, settings)
+
+    def _provide(self, volume: Manifest, directory: Path, group: int) -> Path:
+        """Returns a volume's directory. The files of Secrets and ConfigMaps are links into `..data`."""
+        if source := volume.get("persistentVolumeClaim"):
+            return self.claims[source["claimName"]]
+        if source := volume.get("secret"):
+            files = self.secrets[source["secretName"]]
+        elif source := volume.get("projected"):
+            parts = (each["secret"] for each in source["sources"])
+            files = {item["path"]: self.secrets[part["name"]][item["key"]] for part in parts for item in part["items"]}
+        else:
+            source = volume["configMap"]
+            files = find(self.manifests, "ConfigMap", source["name"])["data"]
+        shutil.rmtree(directory, ignore_errors=True)
+        (directory / "..data").mkdir(parents=True)
+        for name, text in files.items():
+            file = directory / "..data" / name
+            file.write_text(text)
+            os.chown(file, 0, group)
+            file.chmod(source.get("defaultMode", 0o644))
+            (directory / name).symlink_to(f"..data/{name}")
+        return directory
 
 
 class Pod:
@@ -65,42 +119,11 @@ class Pod:
         self.template: Manifest = stateful_set["template"]
         pod = self.template["spec"]
         (self.spec,) = pod["containers"]
-        assert "command" not in self.spec
-        security = pod["securityContext"]
-        self.group: int = security["fsGroup"]
-        (claim,) = stateful_set["volumeClaimTemplates"]
-        volumes = {each["name"]: self._project(each, manifests) for each in pod["volumes"]}
-        volumes[claim["metadata"]["name"]] = self.disk
-        settings = Settings(
-            self.name,
-            env={variable["name"]: variable["value"] for variable in self.spec["env"]},
-            mounts=[
-                Mount(volumes[each["name"]], each["mountPath"], each.get("readOnly", False))
-                for each in self.spec["volumeMounts"]
-            ],
-            arguments=self.spec.get("args"),
-            user=f"{security['runAsUser']}:{security['runAsGroup']}",
-            group=self.group,
-            read_only=self.spec["securityContext"]["readOnlyRootFilesystem"],
-        )
-        self.container = Container(self.image, self.host, settings)
-
-    def _project(self, volume: Manifest, manifests: list[Manifest]) -> Path:
-        """Writes the files of a Secret or ConfigMap, which are links into `..data`."""
-        if "secret" in volume:
-            source, files = volume["secret"], self.secrets[volume["secret"]["secretName"]]
-        else:
-            source, files = volume["configMap"], find(manifests, "ConfigMap", volume["configMap"]["name"])["data"]
-        directory: Path = self.directory / volume["name"]
-        shutil.rmtree(directory, ignore_errors=True)
-        (directory / "..data").mkdir(parents=True)
-        for name, text in files.items():
-            file = directory / "..data" / name
-            file.write_text(text)
-            os.chown(file, 0, self.group)
-            file.chmod(source.get("defaultMode", 0o644))
-            (directory / name).symlink_to(f"..data/{name}")
-        return directory
+        self.group: int = pod["securityContext"]["fsGroup"]
+        (claim,) = (each["metadata"]["name"] for each in stateful_set["volumeClaimTemplates"])
+        volumes = [*pod["volumes"], {"name": claim, "persistentVolumeClaim": {"claimName": claim}}]
+        kubelet = Kubelet(self.image, manifests, self.secrets, {claim: self.disk})
+        self.container = kubelet.create(self.name, self.host, {"spec": pod | {"volumes": volumes}})
 
     def erase(self) -> None:
         """Gives the stopped pod a new volume, which belongs to root and to `fsGroup`."""
@@ -115,8 +138,11 @@ class Pod:
         self.host.assign()
         self.container.start()
 
+    def port(self, name: str) -> int:
+        (port,) = (each["containerPort"] for each in self.spec["ports"] if each["name"] == name)
+        return int(port)
+
     def passes(self, probe: str) -> bool:
         self.container.check_running()
         request = self.spec[probe]["httpGet"]
-        (port,) = (each["containerPort"] for each in self.spec["ports"] if each["name"] == request["port"])
-        return self.host.get(request["scheme"].lower(), port, request["path"]) is not None
+        return self.host.get(request["scheme"].lower(), self.port(request["port"]), request["path"]) is not None

@@ -10,9 +10,10 @@ from contextlib import ExitStack
 
 import pytest
 import yaml
-from chart import CHART, NAMESPACE, RELEASE, REQUIRED, find, helm, render
+from chart import CHART, NAMESPACE, RELEASE, REQUIRED, Manifest, find, helm, render
 from runtime import BRIDGE_ADDRESS, PACKAGING, attempt, output, run, wait_until
 
+TRIGGER = {"file": 'queue = "orders" # Käse: {{ a }} <&>\n'}
 EVERY_VALUE = REQUIRED | {
     "imagePullPolicy": "Always",
     "imagePullSecrets": ["registry"],
@@ -22,6 +23,29 @@ EVERY_VALUE = REQUIRED | {
     "definitions": '  [queues.orders]\nlabel = "Käse: {{ a }} <&>"\n',
     "resourceSecret": "passwords",
     "tlsSecret": "certificate",
+    "caSecret": "ca",
+    "caFingerprint": "",
+    "triggers": {
+        "orders": TRIGGER,
+        "1": {
+            **TRIGGER,
+            "key": "mail-key",
+            "replicas": 0,
+            "workers": 8,
+            "env": {"OTEL_SERVICE_NAME": "mail"},
+            "envSecret": "mail",
+            "podAnnotations": {"example.org/team": "mail"},
+            "resources": {"limits": {"memory": "1Gi"}},
+            "image": "registry.example.org/handfast-odbc:test",
+            "resourceSecret": "",
+            "volumes": [],
+            "volumeMounts": [],
+        },
+    },
+    "backup": {"claimName": "backups", "schedule": "*/30 * * * *", "withCa": True, "podAnnotations": {"a": "b"}},
+    "restore": "",
+    "podMonitor": {"enabled": True, "labels": {"release": "prometheus"}},
+    "serviceAccount": {"create": True, "annotations": {"example.org/role": "queues"}},
     "hostNames": ["queue.example.org"],
     "env": {"HANDFAST_MAX_STORED": "5GiB", "HANDFAST_LISTEN": "[::]:1801"},
     "volumes": [{"name": "ca", "configMap": {"name": "ca"}}],
@@ -38,9 +62,21 @@ EVERY_VALUE = REQUIRED | {
     "podSecurityContext": {"runAsUser": 1000680000, "runAsGroup": None, "fsGroup": None},
     "clusterDomain": "example.internal",
 }
+RESTORE = EVERY_VALUE | {"restore": "handfast-20270101T020000Z.tar", "podMonitor": {"enabled": False}}
 VALUES = pytest.mark.parametrize(
-    "values", [REQUIRED, REQUIRED | {"members": 1}, EVERY_VALUE], ids=["required", "one", "every"]
+    "values", [REQUIRED, REQUIRED | {"members": 1}, EVERY_VALUE, RESTORE], ids=["required", "one", "every", "restore"]
 )
+
+
+def pods(manifests: list[Manifest]) -> Iterator[Manifest]:
+    """One pod of each workload, with the workload's name."""
+    for workload in manifests:
+        if workload["kind"] in ("StatefulSet", "Deployment", "CronJob", "Job"):
+            template = workload["spec"].get("jobTemplate", workload)["spec"]["template"]
+            claims = [{"name": "data", "emptyDir": {}}] if workload["kind"] == "StatefulSet" else []
+            spec = template["spec"] | {"volumes": template["spec"]["volumes"] + claims}
+            metadata = template["metadata"] | {"name": workload["metadata"]["name"]}
+            yield {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
 
 
 @pytest.fixture(scope="module")
@@ -81,12 +117,10 @@ def test_lint_finds_nothing(values: dict[str, object]) -> None:
 
 @VALUES
 def test_the_api_server_accepts_the_manifests_and_their_pod(values: dict[str, object], kubeconfig: str) -> None:
-    manifests = render(**values)
-    template = find(manifests, "StatefulSet")["spec"]["template"]
-    spec = template["spec"] | {"volumes": [*template["spec"]["volumes"], {"name": "data", "emptyDir": {}}]}
-    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": template["metadata"] | {"name": "member"}, "spec": spec}
+    # This API server lacks the definitions of the Prometheus Operator.
+    manifests = [each for each in render(**values) if each["kind"] != "PodMonitor"]
     options = ["--dry-run=server", "--validate=strict", "--warnings-as-errors", "--filename=-"]
-    run("kubectl", kubeconfig, "create", *options, stdin=yaml.safe_dump_all([*manifests, pod]))
+    run("kubectl", kubeconfig, "create", *options, stdin=yaml.safe_dump_all([*manifests, *pods(manifests)]))
 
 
 def test_an_upgrade_changes_the_image_but_not_the_number_of_members(kubeconfig: str) -> None:
@@ -98,18 +132,59 @@ def test_an_upgrade_changes_the_image_but_not_the_number_of_members(kubeconfig: 
     assert replicas == "3"
 
 
+def test_nothing_else_runs_during_a_restore_and_its_volume_stays(kubeconfig: str) -> None:
+    def get(kinds: str, field: str) -> str:
+        options = ["--selector=app.kubernetes.io/instance=restored", f"--output=jsonpath={{.items[*].{field}}}"]
+        return run("kubectl", kubeconfig, "get", kinds, *options)
+
+    command = ["upgrade", "--install", kubeconfig, "restored", str(CHART)]
+    output(helm(*command, values=RESTORE))
+    assert (get("statefulsets,deployments", "spec.replicas"), get("jobs,cronjobs", "kind")) == ("0 0 0", "Job")
+    output(helm(*command, "--set", "restore=", values=RESTORE))
+    assert (get("statefulsets,deployments", "spec.replicas"), get("jobs,cronjobs", "kind")) == ("5 0 1", "CronJob")
+    assert (get("pvc", "metadata.name"), get("pvc", "metadata.deletionTimestamp")) == ("data-restored-handfast-0", "")
+
+
 def test_rendering_is_repeatable_and_makes_no_secret() -> None:
     manifests = render(**EVERY_VALUE)
     assert render(**EVERY_VALUE) == manifests
     assert "Secret" not in {each["kind"] for each in manifests}
-    assert find(manifests, "ConfigMap")["data"] == {"definitions.toml": EVERY_VALUE["definitions"]}
+    files = {name: text for each in manifests for name, text in each.get("data", {}).items()}
+    assert (files["definitions.toml"], files["orders.toml"]) == (EVERY_VALUE["definitions"], TRIGGER["file"])
+
+
+@VALUES
+def test_each_selector_finds_only_its_own_pods(values: dict[str, object]) -> None:
+    manifests = render(**values)
+    labels = {pod["metadata"]["name"]: pod["metadata"]["labels"] for pod in pods(manifests)}
+    for each in manifests:
+        if selector := each.get("spec", {}).get("selector"):
+            found = [name for name in labels if selector.get("matchLabels", selector).items() <= labels[name].items()]
+            assert found == [each["metadata"]["name"].removesuffix("-members")]
+
+
+def test_an_empty_value_of_a_trigger_replaces_the_default() -> None:
+    manifests = render(**EVERY_VALUE)
+    for name, replicas, inherited in [("1", 0, []), ("orders", 1, ["resources", "ca"])]:
+        spec = find(manifests, "Deployment", f"shop-handfast-trigger-{name}")["spec"]
+        volumes = [each["name"] for each in spec["template"]["spec"]["volumes"]]
+        assert (spec["replicas"], volumes) == (replicas, ["secret", "trigger", *inherited])
+
+
+@pytest.mark.parametrize(("version", "pauses"), [("1.29.9", False), ("1.30.0-eks-1", True)])
+def test_a_member_pauses_before_it_stops_if_kubernetes_can(version: str, pauses: bool) -> None:
+    assert ("preStop" in output(helm("template", CHART, "--kube-version", version, values=REQUIRED))) == pauses
 
 
 def test_members_share_no_node_and_are_evicted_one_at_a_time() -> None:
     manifests = render()
     template = find(manifests, "StatefulSet")["spec"]["template"]
     members = {"matchLabels": template["metadata"]["labels"]}
-    assert find(manifests, "PodDisruptionBudget")["spec"] == {"maxUnavailable": 1, "selector": members}
+    assert find(manifests, "PodDisruptionBudget")["spec"] == {
+        "maxUnavailable": 1,
+        "unhealthyPodEvictionPolicy": "AlwaysAllow",
+        "selector": members,
+    }
     assert template["spec"]["affinity"]["podAntiAffinity"] == {
         "requiredDuringSchedulingIgnoredDuringExecution": [
             {"topologyKey": "kubernetes.io/hostname", "labelSelector": members}
@@ -124,6 +199,15 @@ def test_members_share_no_node_and_are_evicted_one_at_a_time() -> None:
         ({"storage": {"class": "fast"}}, "class"),
         ({"members": 2}, "members"),
         ({"members": 9}, "members"),
+        ({"triggers": {"orders": TRIGGER}}, "set tlsSecret"),
+        ({"triggers": {"Orders": TRIGGER}}, "Orders"),
+        ({"triggers": {"orders": {"file": "orders.toml"}}}, "orders/file"),
+        ({"triggers": {"orders": {**TRIGGER, "worker": 2}}}, "worker"),
+        ({"triggers": {"a": {**TRIGGER, "env": {"HANDFAST_KEY": ""}}}}, "a.env.HANDFAST_KEY cannot be set"),
+        ({"backup": {"claimName": "backups"}}, "set tlsSecret"),
+        ({"backup": {"keep": 0}}, "keep"),
+        ({"restore": "a.tar"}, "restore needs backup.claimName"),
+        ({"podMonitor": {"enabled": True}}, "podMonitor needs"),
         ({"image": ""}, "set image"),
         ({"existingSecret": ""}, "set existingSecret"),
         ({"env": {"HANDFAST_CLUSTER": ""}}, "env.HANDFAST_CLUSTER cannot be set"),

@@ -30,13 +30,69 @@ resourceSecret: ""
 # notes print. Default: certificates from the built-in CA.
 tlsSecret: ""
 
+# The name of an existing Secret whose key ca.crt has the CA by which triggers, backups and Prometheus verify the members.
+# Default: tlsSecret.
+caSecret: ""
+
+# For triggers and backups, in place of caSecret: the fingerprint of the built-in CA, sha256:..., which the members print
+# when they start.
+caFingerprint: ""
+
+# A Deployment for each trigger: helm install --set-file triggers.NAME.file=FILE. Only `file` is required:
+#   orders:
+#     file: ""            the text of the trigger file; a change restarts the trigger
+#     key: trigger-key    the key of existingSecret that has the key of the trigger's user
+#     replicas: 1         more than one replica or worker keeps the order only in a queue with `--order`
+#     workers: 1
+#     env: {}             further variables, such as OTEL_EXPORTER_OTLP_ENDPOINT
+#     envSecret: ""       a Secret with further variables, such as that of a password_env
+#     podAnnotations: {}
+#     resources: {requests: {cpu: 100m, memory: 64Mi}}
+# A trigger has the members' image, resourceSecret, volumes and volumeMounts, unless it sets its own.
+triggers: {}
+
+backup:
+  # The name of an existing PersistentVolumeClaim, into which a CronJob then writes archives.
+  claimName: ""
+  schedule: "0 2 * * *"
+  timeZone: Etc/UTC
+  # The number of archives to keep.
+  keep: 7
+  # The key of existingSecret that has an administrator's key.
+  key: admin-key
+  # Whether archives include the built-in CA with its private key, so that its fingerprint survives a restore.
+  withCa: false
+  podAnnotations: {}
+  resources:
+    requests:
+      cpu: 100m
+      memory: 128Mi
+
+# The name of an archive in backup.claimName, which a Job restores into a new volume. No member runs while this is set.
+restore: ""
+
+# A PodMonitor for the Prometheus Operator.
+podMonitor:
+  enabled: false
+  # The key of existingSecret that has the key of a user with GetProperties.
+  key: prometheus-key
+  # The labels by which your Prometheus selects monitors.
+  labels: {}
+
+# The service account of all pods, which need no permission in Kubernetes.
+serviceAccount:
+  create: false
+  # Default: the StatefulSet's name with `create`, and otherwise the namespace's default account.
+  name: ""
+  annotations: {}
+
 # Further names by which clients reach the members, such as that of a load balancer.
 hostNames: []
 
 # Further variables, such as HANDFAST_MAX_STORED: 5GiB. Pods with IPv6 need HANDFAST_LISTEN: "[::]:1801".
 env: {}
 
-# Further volumes of each pod, such as a database's CA, and where they are mounted.
+# Further volumes of the members, such as a database's CA, and where they are mounted.
 volumes: []
 volumeMounts: []
 

@@ -54,6 +54,9 @@ HANDFAST_DEFINITIONS: /etc/handfast/definitions/definitions.toml
 {{- if .Values.resourceSecret }}
 HANDFAST_SECRETS: /run/secrets/resources
 {{- end }}
+{{- if (.Values.backup).withCa }}
+HANDFAST_ALLOW_CA_EXPORT: "true"
+{{- end }}
 {{- if .Values.tlsSecret }}
 HANDFAST_CERTIFICATE: /run/secrets/tls/tls.crt
 HANDFAST_CERTIFICATE_KEY: /run/secrets/tls/tls.key
@@ -66,4 +69,22 @@ topologyKey: kubernetes.io/hostname
 labelSelector:
   matchLabels:
     {{- include "handfast.selector" . | nindent 4 }}
+{{- end -}}
+
+{{/* The name of the pods' service account, or nothing for the namespace's default. */}}
+{{- define "handfast.serviceAccount" -}}
+{{- with .Values.serviceAccount -}}
+{{- if .name }}{{ .name }}{{ else if .create }}{{ include "handfast.name" $ }}{{ end -}}
+{{- end -}}
+{{- end -}}
+
+{{/* The claim of a member's volume. */}}
+{{- define "handfast.claim" -}}
+accessModes: [ReadWriteOnce]
+{{- with .Values.storage.className }}
+storageClassName: {{ quote . }}
+{{- end }}
+resources:
+  requests:
+    storage: {{ .Values.storage.size }}
 {{- end -}}

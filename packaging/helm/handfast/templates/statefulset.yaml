@@ -14,7 +14,7 @@ metadata:
   {{- include "handfast.metadata" . | nindent 2 }}
 spec:
   serviceName: {{ include "handfast.name" . }}-members
-  replicas: {{ int .Values.members }}
+  replicas: {{ if .Values.restore }}0{{ else }}{{ int .Values.members }}{{ end }}
   # No member is ready before the others run.
   podManagementPolicy: Parallel
   # A pause between the members of a rolling update. Some versions of Kubernetes ignore it under this policy.
@@ -32,18 +32,8 @@ spec:
         {{- toYaml . | nindent 8 }}
         {{- end }}
     spec:
-      automountServiceAccountToken: false
-      # A Service named handfast would add variables that begin with HANDFAST_.
-      enableServiceLinks: false
+      {{- include "handfast.pod" . | nindent 6 }}
       terminationGracePeriodSeconds: 60
-      securityContext:
-        runAsNonRoot: true
-        seccompProfile: {type: RuntimeDefault}
-        # Otherwise each start would open the data's files to the group.
-        fsGroupChangePolicy: OnRootMismatch
-        {{- range $key, $id := .Values.podSecurityContext }}
-        {{ $key }}: {{ int64 $id }}
-        {{- end }}
       affinity:
         podAntiAffinity:
           {{- if eq .Values.antiAffinity "required" }}
@@ -62,32 +52,10 @@ spec:
           labelSelector:
             matchLabels:
               {{- include "handfast.selector" . | nindent 14 }}
-      {{- with .Values.nodeSelector }}
-      nodeSelector:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.tolerations }}
-      tolerations:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.priorityClassName }}
-      priorityClassName: {{ quote . }}
-      {{- end }}
-      {{- with .Values.imagePullSecrets }}
-      imagePullSecrets:
-        {{- range . }}
-        - name: {{ quote . }}
-        {{- end }}
-      {{- end }}
       containers:
         - name: handfast
-          image: {{ required "set image to the image that you have built and pushed" .Values.image | quote }}
-          imagePullPolicy: {{ .Values.imagePullPolicy }}
-          env:
-            {{- range $variable, $value := $env }}
-            - name: {{ quote $variable }}
-              value: {{ quote $value }}
-            {{- end }}
+          {{- include "handfast.container" .Values | nindent 10 }}
+          {{- include "handfast.variables" $env | nindent 10 }}
           ports:
             - {name: handfast, containerPort: 1801}
           # The probes use plain HTTP, because a server has no certificate until it has joined.
@@ -108,13 +76,11 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 3
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
-          {{- with .Values.resources }}
-          resources:
-            {{- toYaml . | nindent 12 }}
+          {{- if semverCompare ">=1.30.0-0" .Capabilities.KubeVersion.Version }}
+          # The pod must leave the Service before it stops listening.
+          lifecycle:
+            preStop:
+              sleep: {seconds: 5}
           {{- end }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/handfast}
@@ -159,10 +125,4 @@ spec:
           # Kubernetes refuses any change here. Fewer pods would be no quorum of the members that the cluster has.
           handfast/members: {{ int .Values.members | quote }}
       spec:
-        accessModes: [ReadWriteOnce]
-        {{- with .Values.storage.className }}
-        storageClassName: {{ quote . }}
-        {{- end }}
-        resources:
-          requests:
-            storage: {{ .Values.storage.size }}
+        {{- include "handfast.claim" . | nindent 8 }}
