@@ -305,6 +305,8 @@ pub struct ResourceView {
     /// Whether the resource is usable for commits and recovery: it was attached in this epoch, and its last health
     /// check did not fail.
     pub attached: bool,
+    /// Whether it was attached in this epoch, whatever its health is now.
+    pub was_attached: bool,
     /// Why the resource is not attached, with the remedy.
     pub problem: Option<String>,
     pub in_doubt: u64,

@@ -53,8 +53,8 @@ impl Args {
         }
         recover(survivor)?;
         let sentence = format!(
-            "{name} is now a single server. Start it without --join, then run `handfast resource adopt NAME` for \
-             each resource, and `handfast remote adopt --all`."
+            "{name} is now a single server. Start it without --join and --standby, then run `handfast resource adopt \
+             NAME` for each resource, and `handfast remote adopt --all`."
         );
         Ok(print_done(output, &record, &sentence)?)
     }

@@ -119,6 +119,9 @@ pub struct Common {
     /// With --join: the member whose place this server takes
     #[arg(long, env = "HANDFAST_REPLACE", value_name = "NAME", requires = "join", value_parser = member_name)]
     pub replace: Option<RemoteName>,
+    /// With --join: keep a copy of all data for another site, but never vote or lead
+    #[arg(long, env = "HANDFAST_STANDBY", requires_if("true", "join"))]
+    pub standby: bool,
     /// Name of this server as a member of a cluster; it cannot be changed once the cluster exists [default: the host
     /// name]
     #[arg(long, env = "HANDFAST_MEMBER_NAME", value_name = "NAME", value_parser = member_name)]
@@ -184,7 +187,8 @@ impl Common {
             builder = builder.cluster(members, secret_file);
         }
         if let Some(address) = self.join {
-            builder = builder.join(address, self.replace);
+            let join = if self.standby { ServerBuilder::join_as_standby } else { ServerBuilder::join };
+            builder = join(builder, address, self.replace);
         }
         if let Some(address) = self.advertise {
             builder = builder.advertise(address);

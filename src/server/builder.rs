@@ -108,6 +108,13 @@ impl ServerBuilder {
         self
     }
 
+    /// Like [`Self::join`], for a member that receives all data but never votes.
+    #[must_use]
+    pub fn join_as_standby(mut self, address: impl Into<String>, replace: Option<RemoteName>) -> ServerBuilder {
+        self.cluster.is_standby = true;
+        self.join(address, replace)
+    }
+
     /// Makes the servers with these addresses form a cluster by themselves. All need the same list, and the same secret
     /// of at least 32 bytes in `secret_file`.
     #[must_use]

@@ -238,7 +238,7 @@ async fn open_site(options: ServeOptions, mut settings: ServerBuilder) -> Result
     };
     let directory = match (&cluster.join, &discovery) {
         (Some(address), _) if locked.identity()?.is_none() => {
-            let joining = join::join(locked, address, cluster.replace.as_ref(), new.clone());
+            let joining = join::join(locked, address, cluster, new.clone());
             listeners.while_joining(None, joining).await.map_err(cannot_listen)??
         }
         (_, Some(listed)) if locked.identity()?.is_none() => {

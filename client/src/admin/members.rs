@@ -10,6 +10,9 @@ use crate::view::{ChecksumsView, MembersView};
 /// The first protocol version with clusters.
 const CLUSTERS_SINCE: u32 = 9;
 
+/// An older server would take a standby for an ordinary member, and give it a vote.
+const STANDBYS_SINCE: u32 = 20;
+
 impl Handfast {
     /// Lists the members of the cluster. A single server lists itself. To list them while there is no leader, connect
     /// with [`Handfast::connect_to_member`].
@@ -40,6 +43,11 @@ impl Handfast {
     /// Asks the leader to admit a server. Used by `handfast serve --join`.
     #[doc(hidden)]
     pub async fn join_cluster(&self, join: v1::Join) -> Result<v1::Joined, RequestError> {
+        let is_standby = join.member.as_ref().is_some_and(|member| member.standby);
+        if is_standby && self.session.connection().await?.version < STANDBYS_SINCE {
+            let text = "this server is too old for a standby; upgrade all members".to_owned();
+            return Err(RequestError::Refused(Refused { code: RefusalCode::Invalid, text, expected: 0 }));
+        }
         let answer = self.ask_cluster(Ask::Join(join)).await?;
         expect_response!(self.session, answer, Joined, "join")
     }

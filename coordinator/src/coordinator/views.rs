@@ -15,6 +15,7 @@ impl Coordinator {
     pub(super) fn list_resources(&mut self, cx: &mut Context<'_>, request: RequestId, only: Option<&ResourceName>) {
         let view = |resource: &crate::Resource| {
             let attachment = self.attachments.get(&resource.name);
+            let state = attachment.map(|found| found.attach_state);
             ResourceView {
                 resource: resource.clone(),
                 attached: attachment.is_some_and(|found| {
@@ -22,6 +23,7 @@ impl Coordinator {
                         && found.outage.is_none()
                         && found.missing.failure.is_none()
                 }),
+                was_attached: state == Some(AttachState::Attached),
                 problem: attachment
                     .and_then(super::Attachment::problem_text)
                     .or_else(|| self.dropped_markers_text(cx, &resource.name))

@@ -8,7 +8,11 @@ use super::format::approximate;
 pub fn alert(seen: &Observed) -> Option<Alert> {
     let difference =
         |name| gauge_value(&seen.gauges, name).filter(|seconds| *seconds > 0).map(Duration::from_secs).map(approximate);
-    let voters = seen.cluster.iter().flat_map(|cluster| &cluster.members).filter(|member| member.role != "learner");
+    let voters = seen
+        .cluster
+        .iter()
+        .flat_map(|cluster| &cluster.members)
+        .filter(|member| matches!(member.role.as_str(), "leader" | "follower"));
     let (title, text, command) = match difference("clock_log_ahead_seconds") {
         Some(ahead) => (
             format!("The log's time is {ahead} ahead of the clock"),

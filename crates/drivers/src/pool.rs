@@ -110,6 +110,13 @@ impl Drivers {
         Some(called.unwrap_or_else(|panic| Err(panic.at(resource))).map(drop))
     }
 
+    /// Whether the database confirms that no other incarnation has adopted it (P154). `None` as for [`Self::probe`].
+    pub async fn is_still_own(&self, resource: &Resource, identity: Identity) -> Option<bool> {
+        let driver = Arc::clone(&self.lock().get(&resource.name).filter(|ready| ready.resource == *resource)?.driver);
+        let called = catch_panic(driver.stand_by(Identity { epoch: u64::MAX, ..identity })).await;
+        Some(matches!(called, Ok(Ok(ResourceResponse::Attached { .. }))))
+    }
+
     /// See [`Driver::allows_anchors`].
     pub fn allows_anchors(&self, resource: &Resource) -> bool {
         self.lock().get(&resource.name).is_none_or(|ready| ready.driver.allows_anchors())

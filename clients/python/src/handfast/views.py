@@ -101,7 +101,7 @@ class MemberView:
     url: str
     """The URL for clients, without a fingerprint."""
     role: str
-    """One of "leader", "follower" and "learner"."""
+    """One of "leader", "follower", "learner" and "standby"."""
     state: str
     """One of "ok", "joining" and "unreachable"."""
     behind: int

@@ -22,6 +22,8 @@ pub enum ClusterError {
     OtherCluster { path: PathBuf, address: String },
     #[error("this member is named {kept} and cannot be renamed to {given}; omit --member-name, or replace the member")]
     Renamed { kept: RemoteName, given: RemoteName },
+    #[error("this member did not join as a standby; omit --standby, or remove it and join with an empty directory")]
+    NotAStandby,
     #[error("this member was removed from its cluster; to add the host again, join with an empty directory")]
     Removed,
     #[error(

@@ -48,8 +48,12 @@ pub async fn check_settings(directory: &DataDirectory, settings: &ClusterSetting
     if let Some(given) = settings.member_name.clone().filter(|given| *given != member.name) {
         return Err(ClusterError::Renamed { kept: member.name.clone(), given });
     }
+    let stored = Stored::read(&path);
+    if settings.is_standby && stored.known.roster.members.get(&member.number).is_some_and(|own| !own.standby) {
+        return Err(ClusterError::NotAStandby);
+    }
     // The original address may belong to a wiped server by now, which must not keep this member from starting.
-    let Some(address) = settings.join.clone().filter(|address| *address != Stored::read(&path).joined_at) else {
+    let Some(address) = settings.join.clone().filter(|address| *address != stored.joined_at) else {
         return Ok(());
     };
     let asked = async { Handfast::connect_to_member(&url_of(&address), None).await.ok()?.server().await.ok() };
@@ -66,12 +70,13 @@ pub async fn check_settings(directory: &DataDirectory, settings: &ClusterSetting
 pub async fn join(
     directory: LockedDirectory,
     address: &str,
-    replace: Option<&RemoteName>,
+    settings: &ClusterSettings,
     mut profile: Profile,
 ) -> Result<DataDirectory, ClusterError> {
     let (data, is_first_attempt) = (directory.path(), !directory.path().join(TLS).exists());
     profile.description.fingerprint = MemberKey::create(data)?.fingerprint;
-    profile.description.replaces = replace.map(ToString::to_string).unwrap_or_default();
+    profile.description.replaces = settings.replace.as_ref().map(ToString::to_string).unwrap_or_default();
+    profile.description.standby = settings.is_standby;
     let mut attempts = Attempts { address, is_undecided: !is_first_attempt, logged: Instant::now() };
     let joined = loop {
         match attempts.join(&profile).await {

@@ -186,10 +186,10 @@ impl Cluster {
         self.member.as_ref().map_or(FEATURE_LEVEL, |member| member.common_level())
     }
 
-    /// The URLs of all members, and the leader's URL. Both are empty for a single server.
+    /// The URLs of all members but standbys, and the leader's URL. Both are empty for a single server.
     pub fn urls(&self) -> (Vec<String>, String) {
         let Some(member) = &self.member else { return Default::default() };
-        let members = member.registry.members().into_values().filter(|member| !member.leaving);
+        let members = member.registry.members().into_values().filter(|member| !member.leaving && !member.standby);
         let mut urls: Vec<String> = Vec::new();
         for url in members.map(|member| member.url).filter(|url| !url.is_empty()) {
             if !urls.contains(&url) {
@@ -204,6 +204,21 @@ impl Cluster {
         let member = self.member.as_ref()?;
         let leader = (*member.leader.borrow())?;
         member.registry.description(leader)
+    }
+
+    /// Whether a standby does not answer, so that it may have been promoted (P154).
+    pub(crate) fn has_absent_standby(&self) -> bool {
+        let Some(member) = &self.member else { return false };
+        let heard = member.registry.heard();
+        let answers = |id: &u64| heard.get(id).is_some_and(|heard| heard.is_reachable);
+        member.registry.members().iter().any(|(id, other)| other.standby && !answers(id))
+    }
+
+    /// Makes a leading member begin a new epoch, in which it attaches all resources again.
+    pub(crate) fn end_epoch(&self) {
+        if let Some(member) = &self.member {
+            member.raft.end_tenure();
+        }
     }
 
     /// Resolves when a single server has accepted a join, and must restart as the first member.

@@ -51,6 +51,15 @@ impl View {
             })
     }
 
+    /// Whether the member may keep its vote, or get one (P153).
+    fn may_vote(&self, id: u64) -> bool {
+        !self.is_leaving(id) && self.members.get(&id).is_some_and(|member| !member.standby)
+    }
+
+    pub fn count_without_standbys(&self) -> usize {
+        self.members.values().filter(|member| !member.standby).count()
+    }
+
     /// The voter that should lead in place of the leader, if there is one.
     pub fn successor(&self) -> Option<u64> {
         let others = self.current.iter().copied().filter(|&id| id != self.leader && self.is_voter(id));
@@ -64,7 +73,7 @@ impl View {
     /// The largest odd number of members that stay: the leader, the voters, and learners that have caught up.
     fn wanted_voters(&self) -> BTreeSet<u64> {
         let mut candidates: Vec<u64> = self.members.keys().copied().collect();
-        candidates.retain(|&id| !self.is_leaving(id) && (self.is_voter(id) || self.current.contains(&id)));
+        candidates.retain(|&id| self.may_vote(id) && (self.is_voter(id) || self.current.contains(&id)));
         let is_replacement = |id: &u64| !self.members[id].replaces.is_empty();
         candidates.sort_by_key(|id| {
             (*id != self.leader, !self.is_voter(*id), !self.current.contains(id), !is_replacement(id))
@@ -84,7 +93,7 @@ impl View {
         let successor = self.successor().filter(|&id| !self.is_leaving(id));
         if self.is_leaving(self.leader) {
             // Without a voter that stays, a learner first gets a vote.
-            let learner = self.current.iter().copied().find(|&id| !self.is_leaving(id));
+            let learner = self.current.iter().copied().find(|&id| self.may_vote(id));
             let with_learner = learner.map(|id| Step::SetVoters(voters.iter().copied().chain([id]).collect()));
             return successor.map(Step::Transfer).or(with_learner);
         }
@@ -124,7 +133,7 @@ impl View {
         after.members.entry(id).or_default().leaving = true;
         let name = after.members[&id].name.clone();
         if after.is_leaving(after.leader) {
-            let successor = after.current.iter().copied().find(|&id| !after.is_leaving(id));
+            let successor = after.current.iter().copied().find(|&id| after.may_vote(id));
             after.leader =
                 successor.ok_or_else(|| format!("{name} cannot be removed: no other member can lead now"))?;
         }
@@ -138,6 +147,7 @@ impl View {
     pub fn check_transfer(&self, id: u64) -> Result<(), &'static str> {
         match id {
             _ if id == self.leader => Ok(()),
+            _ if self.members.get(&id).is_some_and(|member| member.standby) => Err("it is a standby"),
             _ if !self.is_voter(id) => Err("it is a learner"),
             _ if !self.reachable.contains_key(&id) => Err("it is unreachable"),
             _ if self.unfit.contains(&id) => Err("it has a problem; see: handfast member list"),
@@ -154,7 +164,7 @@ pub(super) fn is_loopback(member: &MemberDescription) -> bool {
 
 /// Returns the reason for which a new server cannot join these members, if there is one.
 pub(super) fn check_join(members: &Descriptions, new: &MemberDescription) -> Result<(), String> {
-    let MemberDescription { name, address, url, fingerprint, replaces, leaving } = new;
+    let MemberDescription { name, address, url, fingerprint, replaces, leaving, standby } = new;
     RemoteName::new(name.as_str()).map_err(|_| format!("{name:?} is not a valid member name"))?;
     address.parse::<MemberAddress>().map_err(|error| format!("{address:?} is {error}"))?;
     fingerprint.parse::<Fingerprint>().map_err(|error| error.to_string())?;
@@ -164,6 +174,9 @@ pub(super) fn check_join(members: &Descriptions, new: &MemberDescription) -> Res
     }
     if !replaces.is_empty() && !members.values().any(|member| member.name == *replaces) {
         return Err(format!("there is no member {replaces} to replace; see: handfast member list"));
+    }
+    if *standby && members.values().any(|member| member.name == *replaces && !member.standby) {
+        return Err(format!("a standby can replace only a standby, which {replaces} is not"));
     }
     for other in members.values().filter(|member| member.name != *replaces) {
         let other_name = &other.name;
@@ -262,6 +275,22 @@ mod tests {
         assert_eq!(settle(leaving(view(&[1, 2, 3], &[4], &[]), 1)).0, [2, 3, 4]);
         assert_eq!(settle(leaving(view(&[1], &[2], &[]), 1)), (vec![2], vec![2], vec![2, 1]));
         assert!(view(&[1], &[], &[]).check_removal(1).unwrap_err().contains("no other member"));
+    }
+
+    #[test]
+    fn p153_a_standby_never_gets_a_vote() {
+        let standby = |view, id| with(view, id, |member| member.standby = true);
+        assert_eq!(standby(view(&[1], &[2, 3], &[]), 3).next_step(), None);
+        assert_eq!(settle(standby(view(&[1], &[2, 3, 4], &[]), 2)).0, [1, 3, 4]);
+        let shrinking = with(standby(view(&[1, 2, 3], &[4], &[]), 4), 3, |member| member.leaving = true);
+        assert_eq!(settle(shrinking), (vec![1], vec![1, 2, 4], vec![1]));
+
+        let pair = standby(view(&[1], &[2], &[]), 2);
+        assert_eq!(pair.check_transfer(2), Err("it is a standby"));
+        assert!(pair.check_removal(1).is_err() && pair.check_removal(2).is_ok());
+        let new = |name: &str| MemberDescription { replaces: name.to_owned(), standby: true, ..member("new", "new") };
+        assert_eq!(["m1", "m2"].map(|name| check_join(&pair.members, &new(name)).is_ok()), [false, true]);
+        assert_eq!(with(pair, 1, |member| member.leaving = true).next_step(), None);
     }
 
     #[test]

@@ -27,6 +27,8 @@ pub struct ClusterSettings {
     pub member_address: Option<MemberAddress>,
     /// The member whose place the joining server takes.
     pub replace: Option<RemoteName>,
+    /// Whether the joining server never gets a vote.
+    pub is_standby: bool,
     pub election_timeout: Option<Duration>,
     /// The addresses of all members, and the file with their secret.
     pub listed: Option<(MemberList, PathBuf)>,

@@ -61,10 +61,12 @@ pub(super) fn of_cluster(
         let role = match id {
             _ if leads && id == view.leader => "leader",
             _ if view.is_voter(id) => "follower",
+            _ if recorded.standby => "standby",
             _ => "learner",
         };
         let state = match id {
             _ if !view.reachable.contains_key(&id) => "unreachable",
+            _ if recorded.standby && heard.get(&id).is_some_and(|heard| heard.status.applied > 0) => "ok",
             _ if leads && !view.is_voter(id) && !view.current.contains(&id) => "joining",
             _ => "ok",
         };
@@ -137,8 +139,9 @@ fn failed_voters(view: &View, lags: bool) -> Vec<String> {
 
 fn why_none_may_fail(view: &View) -> String {
     let failed = failed_voters(view, true);
-    match view.members.len() {
+    match view.count_without_standbys() {
         _ if !failed.is_empty() => failed.join(", "),
+        1 if view.members.len() > 1 => "a standby does not take over by itself".to_owned(),
         1 => "the cluster has one member; add two more".to_owned(),
         2 => "two members are a leader and a learner; add a third".to_owned(),
         _ => "the learners get their votes when two of them have caught up".to_owned(),

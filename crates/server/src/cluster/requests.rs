@@ -35,6 +35,9 @@ const NEWER_KINDS_LEVEL: u16 = 11;
 /// Likewise for `odbc-marker`.
 const ODBC_LEVEL: u16 = 18;
 
+/// Below this level, a member could lead that would give a standby a vote (P153).
+const STANDBY_LEVEL: u16 = 26;
+
 const NEWER_KIND: &str =
     "a member runs an older version, which does not know this kind of resource; upgrade all members";
 
@@ -151,7 +154,11 @@ impl Cluster {
         let (membership, view) = member.view().filter(is_described).ok_or_else(not_leader)?;
         let known = view.members.iter().find(|(_, member)| member.fingerprint == new.fingerprint);
         let number = match known {
-            Some((&number, known)) if known.name == new.name && known.address == new.address => number,
+            Some((&number, known))
+                if (&known.name, &known.address, known.standby) == (&new.name, &new.address, new.standby) =>
+            {
+                number
+            }
             Some((_, known)) => {
                 let (name, address) = (&known.name, &known.address);
                 return Err(invalid(format!(
@@ -160,7 +167,7 @@ impl Cluster {
             }
             None => {
                 self.check_join(&join, &view.members).await?;
-                let detail = format!("address: {}", new.address);
+                let detail = format!("address: {}{}", new.address, if new.standby { ", standby" } else { "" });
                 self.core.record(by, AuditAction::MemberJoin, &new.name, detail).await.map_err(|_| not_leader())?;
                 let number = membership.index + 1;
                 member.take_step(&membership, &view, Step::Describe(number, new)).await.map_err(unfinished)?;
@@ -194,6 +201,9 @@ impl Cluster {
             return Err(invalid(format!(
                 "it has feature level {level}, and this version supports {supported}; upgrade it"
             )));
+        }
+        if new.standby && level < STANDBY_LEVEL {
+            return Err(invalid("a member's version is too old for a standby; upgrade all members".to_owned()));
         }
         let name = self.profile.manager_name.as_ref().map(ToString::to_string).unwrap_or_default();
         if !join.manager_name.is_empty() && join.manager_name != name {
@@ -247,7 +257,8 @@ impl LocalMember {
         self.core.record(by, AuditAction::MemberRemove, &leaving.name, detail).await.map_err(|_| not_leader())?;
         self.take_step(&membership, &view, Step::Describe(id, leaving)).await.map_err(unfinished)?;
         let note = "Two members are a leader and a learner, and none may fail until a third one joins.";
-        Ok(done(Vec::from_iter((view.members.len() == 3).then(|| note.to_owned()))))
+        let leaves_two = view.count_without_standbys() == 3 && !view.members[&id].standby;
+        Ok(done(Vec::from_iter(leaves_two.then(|| note.to_owned()))))
     }
 
     async fn transfer(&self, name: &str, by: &Principal) -> Result<Answer, Refused> {

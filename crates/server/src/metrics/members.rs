@@ -9,12 +9,13 @@ use super::exposition::{MetricKind, Page};
 /// The name of a series, its help text, and its value.
 type Series = (&'static str, &'static str, fn(&v1::Member) -> f64);
 
-const OF_MEMBERS: [Series; 4] = [
+const OF_MEMBERS: [Series; 5] = [
     ("handfast_member_reachable", "1 while the member answers", |member| f64::from(member.state != "unreachable")),
     ("handfast_member_behind_entries", "Committed log entries that the member lacks", |member| member.behind as f64),
     ("handfast_member_behind_seconds", "Age of the oldest committed log entry that the member lacks", |member| {
         member.behind_ms as f64 / 1000.0
     }),
+    ("handfast_member_standby", "1 if the member is a standby", |member| f64::from(member.role == "standby")),
     ("handfast_member_problems", "Problems that the member reports", |member| member.problems.len() as f64),
 ];
 

@@ -68,11 +68,33 @@ pub async fn watch_availability(core: Core, cluster: Arc<Cluster>, drivers: Arc<
         // Each resource has at most one check in progress, so a hanging resource delays no other.
         while probes.try_join_next().is_some() {}
         running.retain(|_, probe| !probe.is_finished());
-        for ResourceView { resource, .. } in resources {
-            running
-                .entry(resource.name.clone())
-                .or_insert_with(|| probes.spawn(probe(core.clone(), Arc::clone(&drivers), resource, identity)));
+        for ResourceView { resource, was_attached, .. } in resources {
+            let may_be_adopted = was_attached && resource.kind.is_database() && cluster.has_absent_standby();
+            running.entry(resource.name.clone()).or_insert_with(|| {
+                let (core, cluster, drivers) = (core.clone(), Arc::clone(&cluster), Arc::clone(&drivers));
+                probes.spawn(async move {
+                    if may_be_adopted {
+                        check_ownership(&core, &cluster, &drivers, &resource, identity).await;
+                    }
+                    probe(core, drivers, resource, identity).await;
+                })
+            });
         }
+    }
+}
+
+/// Ends the epoch if a promoted standby has adopted the database, or could do so unnoticed (P154).
+async fn check_ownership(core: &Core, cluster: &Cluster, drivers: &Drivers, resource: &Resource, identity: Identity) {
+    // The first failure may come from one stale connection.
+    for _ in 0..2 {
+        if drivers.is_still_own(resource, identity).await != Some(false) {
+            return;
+        }
+    }
+    if core.identity().await.is_ok_and(|now| now == Some(identity)) {
+        let name = &resource.name;
+        tracing::warn!("a standby is unreachable and may have adopted resource {name}: attaching the resources again");
+        cluster.end_epoch();
     }
 }
 

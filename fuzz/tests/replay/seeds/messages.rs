@@ -388,6 +388,7 @@ fn member() -> v1::MemberDescription {
         fingerprint: format!("sha256:{}", "0f".repeat(32)),
         replaces: "gamma".to_owned(),
         leaving: false,
+        standby: false,
     }
 }
 

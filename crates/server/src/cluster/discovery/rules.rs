@@ -42,7 +42,7 @@ pub(super) fn decide(is_first: bool, before: &[Found], now: &[Found]) -> Decisio
 /// of a member that has the server's name or address, and still answers.
 pub(super) fn replaced(view: &View, new: &MemberDescription) -> Result<String, String> {
     let is_earlier = |old: &MemberDescription| {
-        old.fingerprint != new.fingerprint && (old.name == new.name || old.address == new.address)
+        !old.standby && old.fingerprint != new.fingerprint && (old.name == new.name || old.address == new.address)
     };
     let mut name = String::new();
     for (id, old) in view.members.iter().filter(|(_, old)| is_earlier(old)) {
@@ -177,5 +177,8 @@ mod tests {
         assert_eq!(replaced(&view, &member("x", "b:1", "X")), Ok("b".to_owned()));
         assert_eq!(replaced(&view, &member("b", "b:1", "B")), Ok(String::new()));
         assert_eq!(replaced(&view, &member("c", "c:1", "C")), Ok(String::new()));
+        let mut with_standby = view;
+        with_standby.members.get_mut(&2).unwrap().standby = true;
+        assert_eq!(replaced(&with_standby, &member("b", "b:1", "X")), Ok(String::new()), "P153");
     }
 }

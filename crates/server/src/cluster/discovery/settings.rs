@@ -63,7 +63,8 @@ impl MemberList {
         let is_listed = |member: &&MemberDescription| {
             self.0.iter().any(|listed| listed.to_string().eq_ignore_ascii_case(&member.address))
         };
-        let (listed, others): (Vec<_>, Vec<_>) = members.filter(|member| !member.leaving).partition(is_listed);
+        let (listed, others): (Vec<_>, Vec<_>) =
+            members.filter(|member| !member.leaving && !member.standby).partition(is_listed);
         listed.len() > others.len()
     }
 
