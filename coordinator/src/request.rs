@@ -310,6 +310,8 @@ pub struct ResourceView {
     /// Why the resource is not attached, with the remedy.
     pub problem: Option<String>,
     pub in_doubt: u64,
+    /// Whether a copy of this server has used it more recently. The host says in `problem` what can repeat.
+    pub can_repeat: bool,
     /// The loss that no operator has confirmed yet. The host describes it in `problem`.
     pub lost: Option<LostCommits>,
 }

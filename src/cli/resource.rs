@@ -6,6 +6,7 @@ use handfast_client::{Finding, Handfast, NewResource};
 use handfast_drivers::databases;
 use handfast_json::{FindingRecord, ResourceChanged, ResourceRecord};
 use handfast_protocol::{ResourceKind, ResourceName, ResourceNameError, SchemaName};
+use handfast_state_machine::REPEAT_WARNING;
 use serde_json::json;
 
 use super::database::{self, DatabaseArgs};
@@ -112,6 +113,8 @@ enum Action {
     },
     /// Let this server recover transactions in a resource, confirming that no other server uses the resource under this
     /// server's identity
+    ///
+    /// After a restore, it first says which queues have messages that can repeat, and asks at a terminal.
     Adopt {
         /// Name of the resource
         #[arg(value_parser = resource_name)]
@@ -179,9 +182,9 @@ impl Args {
                 done(&name, "removed")?;
             }
             Action::Adopt { name } => {
+                confirm_repeats(&handfast, &name).await?;
                 handfast.adopt_resource(name.as_str()).await?;
                 done(&name, "adopted")?;
-                // The permission to adopt does not include the permission to list.
                 let views = handfast.resources().await.unwrap_or_default();
                 if let Some(view) = views.iter().find(|view| view.resource.name == name && !view.problem.is_empty()) {
                     print_note(&format!("note: {}", view.problem));
@@ -189,6 +192,19 @@ impl Args {
             }
         }
         Ok(Ended::Done)
+    }
+}
+
+/// Warns before the adoption, because waiting consumers resume at once.
+async fn confirm_repeats(handfast: &Handfast, name: &ResourceName) -> Result<(), CommandError> {
+    // The permission to adopt does not include the permission to list.
+    let views = handfast.resources().await.unwrap_or_default();
+    let view = views.iter().find(|view| view.resource.name == *name);
+    let Some((_, rest)) = view.and_then(|view| view.problem.split_once(REPEAT_WARNING)) else { return Ok(()) };
+    print_note(&format!("warning: {REPEAT_WARNING}{rest}"));
+    match terminal::confirm(&format!("Adopt {name} now?")).map_err(CommandError::Input)? {
+        true => Ok(()),
+        false => Err(CommandError::NotAdopted { name: name.clone() }),
     }
 }
 

@@ -42,6 +42,7 @@ pub mod policy;
 mod readable_bodies;
 mod received_messages;
 mod remotes;
+mod repeats;
 mod request;
 mod request_fields;
 mod sizes;
@@ -69,6 +70,7 @@ pub use remotes::{
     AWAITS_DEFINITIONS, Fetched, LinkAction, LinkEvent, Outbound, OutboundBundle, OutboundMessage, Probed,
     RemoteQueueView, RemoteRequest, RemoteResponse, RemoteView, StopCause,
 };
+pub use repeats::REPEAT_WARNING;
 pub use request::{
     BegunAhead, Denied, ForeignBranch, ForeignState, Refusal, Request, Response, SubscriptionState, SubscriptionView,
 };

@@ -22,7 +22,10 @@ pub(crate) fn complete(response: &mut Response, context: StepContext<'_>, manage
         Response::Transaction(view) => complete(view),
         Response::Transactions(views) => views.iter_mut().try_for_each(complete),
         Response::Resources(views) => {
-            views.iter_mut().for_each(|view| crate::lost_commits::describe(view, context.state));
+            for view in views {
+                crate::lost_commits::describe(view, context.state);
+                crate::repeats::describe(view, context.state);
+            }
             Ok(())
         }
         Response::Done

@@ -31,7 +31,7 @@ mod service;
 mod settings;
 mod signals;
 mod start;
-mod terminal;
+pub mod terminal;
 pub mod tls;
 mod transaction;
 mod usage;

@@ -5,7 +5,8 @@ use serde_json::json;
 
 use handfast_test_disks::copy_directory;
 
-use crate::harness::{Running, Server, handfast, until};
+use crate::cli::terminal::at_terminal;
+use crate::harness::{Running, Server, handfast, http_get, until};
 use crate::trigger::sqlite::with_ledger;
 use crate::trigger::{run, summary, write};
 
@@ -47,7 +48,12 @@ fn a_joint_backup_restores_consistently() {
         let listed = restored.run(&["resource", "list", "--output", "json"]).json();
         listed[0]["problem"].as_str().unwrap().contains("handfast resource adopt ledger")
     });
-    restored.run(&["resource", "adopt", "ledger"]).ok();
+    let warning = format!("up to {} in orders. ", ORDERS - then);
+    assert!(http_get(restored.address(), "/resource?name=ledger").contains(&warning));
+    let declined = at_terminal(&restored, "resource adopt ledger", "\n");
+    assert!(declined.code == Some(1) && declined.text().contains(&warning), "{}", declined.text());
+    let adopted = restored.run(&["resource", "adopt", "ledger"]);
+    assert!(adopted.code == Some(0) && adopted.stderr.contains(&warning), "{adopted:?}");
     assert_eq!(run(&restored, &STATEMENTS), summary(u64::from(ORDERS - then), 0, 0));
 
     let ledger = rusqlite::Connection::open(before.path().join("ledger.db")).unwrap();
