@@ -116,6 +116,13 @@ impl QueueName {
         QueueName { shown: "dead-letter".to_owned(), folded: None, part: None }
     }
 
+    /// Whether a purge can dead-letter this queue's messages, instead of deleting them.
+    pub fn can_purge_to_dead_letter(&self) -> bool {
+        *self != QueueName::dead_letter()
+            && self.part != Some(QueuePart::Journal)
+            && self.transit_destination().is_none()
+    }
+
     /// Returns the name in its original case.
     pub fn as_str(&self) -> &str {
         &self.shown

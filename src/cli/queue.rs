@@ -138,6 +138,8 @@ enum Action {
         journal: bool,
     },
     /// Permanently delete all messages in a queue
+    ///
+    /// At a terminal, it first offers to dead-letter them, which you can undo.
     Purge {
         /// Name of the queue
         #[arg(value_parser = queue_to_read)]
@@ -232,10 +234,7 @@ impl Args {
                 print_done(output, &deleted, &format!("queue {queue} deleted"))?;
             }
             Action::Purge { queue, to_dead_letter } => {
-                let fate = if to_dead_letter { Fate::DeadLetter } else { Fate::Discard };
-                if fate == Fate::Discard {
-                    confirm_purge(&handfast, &queue).await?;
-                }
+                let fate = if to_dead_letter { Fate::DeadLetter } else { confirm_purge(&handfast, &queue).await? };
                 let QueuePurge { removed, on_their_way, .. } =
                     with_progress(&handfast, &queue, handfast.purge(queue.as_str(), fate)).await?;
                 let purged = QueuePurged { queue: queue.as_str(), removed, on_their_way };
@@ -245,6 +244,9 @@ impl Args {
                 };
                 let removed = counted(removed, "message");
                 print_done(output, &purged, &format!("{removed} removed from queue {queue}{left}"))?;
+                if fate == Fate::DeadLetter && terminal::is_interactive() {
+                    print_note("to undo this, see `handfast dead-letter groups`, and use `dead-letter return --group`");
+                }
             }
             Action::Move { queue, to, count, since, before, lost_at } => {
                 let options = count.map_or(MoveOptions::new(), |count| MoveOptions::new().count(count));
@@ -288,16 +290,20 @@ async fn existing(handfast: &Handfast, queue: &QueueName) -> Result<QueueDetails
 }
 
 /// Asks for confirmation if there is a terminal and messages would be lost. A purge skips locked messages (P17) and
-/// includes scheduled ones.
-async fn confirm_purge(handfast: &Handfast, queue: &QueueName) -> Result<(), CommandError> {
+/// includes scheduled ones. The purge that can be undone is offered first.
+async fn confirm_purge(handfast: &Handfast, queue: &QueueName) -> Result<Fate, CommandError> {
     let free = |view: QueueView| view.messages.saturating_sub(view.locked + view.in_doubt) + view.scheduled;
     let messages = match if_permitted(handfast, queue).await?.map(free) {
-        Some(0) => return Ok(()),
+        Some(0) => return Ok(Fate::Discard),
         Some(free) => counted(free, "message"),
         None => "all messages".to_owned(),
     };
+    let offer = format!("Dead-letter {messages} from queue {queue}, so that you can undo the purge?");
+    if terminal::is_interactive() && queue.can_purge_to_dead_letter() && terminal::confirm(&offer)? {
+        return Ok(Fate::DeadLetter);
+    }
     let question = format!("Permanently delete {messages} from queue {queue}?");
-    if terminal::confirm(&question)? { Ok(()) } else { Err(CommandError::NotConfirmed) }
+    if terminal::confirm(&question)? { Ok(Fate::Discard) } else { Err(CommandError::NotConfirmed) }
 }
 
 /// Like [`existing`], for a command that does not need `GetQueueProperties`. `None` if the user lacks it.

@@ -169,6 +169,10 @@ fn notice(fields: &Fields) -> String {
         "queue-paused" => "Queue paused.".to_owned(),
         "queue-retried" => format!("Ended the retry delay of {}.", counted(number, "message", "messages")),
         "queue-resumed" => "Queue resumed.".to_owned(),
+        "purged-to-dead-letter" => format!(
+            "{} dead-lettered. To undo this, return the group under Dead letters.",
+            counted(number, "message", "messages")
+        ),
         "purged" => format!("{} deleted.", counted(number, "message", "messages")),
         "returned" => format!("{} returned.{held}", counted(number, "dead letter", "dead letters")),
         "dropped" => format!("{} discarded.{held}", counted(number, "dead letter", "dead letters")),

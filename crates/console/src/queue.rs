@@ -56,6 +56,7 @@ struct QueuePage {
     count: String,
     draft: Draft,
     is_ordered_by_key: bool,
+    can_undo_purge: bool,
 }
 
 /// A link to the queue's own messages, or to those of a subqueue.
@@ -152,6 +153,7 @@ pub async fn show(State(console): State<Console>, user: ConsoleUser, fields: Fie
     Ok(page(&QueuePage {
         frame: Layout::new(&console, &user, &fields, At::Queues, queue.name.clone()).await?,
         name: queue.name.clone(),
+        can_undo_purge: listed.can_purge_to_dead_letter(),
         listed: listed.to_string(),
         part,
         tabs: tabs(&name, part),

@@ -25,7 +25,12 @@ pub async fn act(user: ConsoleUser, fields: Fields) -> Result<Response, PageErro
         "move" => return move_messages(client, &queue, &fields).await,
         "purge" => {
             fields.confirm(name)?;
-            ("purged", Some(client.purge_queue(name, Fate::Discard).await?))
+            let (done, fate) = match fields.text("fate") {
+                "dead-letter" => ("purged-to-dead-letter", Fate::DeadLetter),
+                "discard" | "" => ("purged", Fate::Discard),
+                other => return Err(PageError::unknown_action(other)),
+            };
+            (done, Some(client.purge_queue(name, fate).await?))
         }
         "delete" => {
             fields.confirm(name)?;

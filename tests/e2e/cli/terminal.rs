@@ -20,10 +20,15 @@ fn purge_asks_for_confirmation() {
     let server = Server::start().with_queues(&["orders"]);
     server.run_with(&["send", "orders", "--lines"], b"1\n2\n").ok();
     let question = "Permanently delete 2 messages from queue orders? [y/N]";
-    let no = at_terminal(&server, "queue purge orders", "\n");
+    let no = at_terminal(&server, "queue purge orders", "\n\n");
     assert!(no.text().contains(question) && no.text().contains("nothing was removed"), "{}", no.text());
     assert_eq!((no.code, server.bodies("orders").len()), (Some(1), 2));
-    let yes = at_terminal(&server, "queue purge orders", "y\n");
+    let kept = at_terminal(&server, "queue purge orders", "y\n");
+    assert!(kept.text().contains("to undo this") && server.bodies("orders").is_empty(), "{}", kept.text());
+    let groups = server.run_line("dead-letter groups --output json").json();
+    server.run(&["dead-letter", "return", "--group", groups[0]["group"].as_str().unwrap()]).done();
+    assert_eq!(server.bodies("orders"), ["1", "2"]);
+    let yes = at_terminal(&server, "queue purge orders", "n\ny\n");
     assert!(yes.text().contains(question) && yes.text().contains("2 messages removed"), "{}", yes.text());
     assert_eq!((yes.code, server.bodies("orders").len()), (Some(0), 0));
     let empty = at_terminal(&server, "queue purge orders", "");

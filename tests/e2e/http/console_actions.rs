@@ -53,6 +53,8 @@ fn scheduled_and_journaled_messages_are_listed() {
     assert_eq!(server.bodies("orders"), ["current", "earlier"]);
     let (_, transaction) = receive(&server, "orders");
     visitor.sees("queue?name=orders", &["locked</b>", &transaction]);
+    visitor.press("queue?name=orders", "Purge queue", &[("typed", "orders")], "2 messages dead-lettered");
+    assert_eq!(server.bodies("dead-letter").len(), 2);
 }
 
 #[test]

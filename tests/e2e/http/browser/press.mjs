@@ -54,6 +54,7 @@ const queues = async (page) => {
   await follow("newsletter");
   await unfold("Purge");
   await fill("to confirm the purge", "newsletter");
+  await tick("Discard them permanently");
   await press("Purge queue");
   await see("1,204 messages deleted.");
   await go("queue?name=prices");
